@@ -19,10 +19,16 @@ const long =
         "test/e2e/kubernetes.test.ts",
       ];
 
+/**
+ * A time limit finds a test that hangs, and says nothing about speed. Beside the other steps of `npm test`, a test of one second
+ * has taken more than a minute.
+ */
+const HANGS_AFTER_MS = 300_000;
+
 const shared = {
   environment: "node",
   exclude: ["**/node_modules/**", "dist/**"],
-  hookTimeout: 60_000,
+  hookTimeout: HANGS_AFTER_MS,
   expect: { poll: { interval: 5, timeout: 30_000 } }, // a busy machine is slow, not wrong
 };
 
@@ -45,7 +51,7 @@ export default defineConfig({
             "console/**/*.test.ts",
             "lab/**/*.test.ts",
           ],
-          testTimeout: 60_000,
+          testTimeout: HANGS_AFTER_MS,
         },
       },
       {
@@ -54,10 +60,10 @@ export default defineConfig({
           name: "scenario",
           isolate: false,
           include: ["test/{paper,scenario,conformance}/**/*.test.ts"],
-          testTimeout: 60_000,
+          testTimeout: HANGS_AFTER_MS,
         },
       },
-      { test: { ...shared, name: "tidy", include: ["test/tidy/**/*.test.ts"], testTimeout: 300_000 } },
+      { test: { ...shared, name: "tidy", include: ["test/tidy/**/*.test.ts"], testTimeout: HANGS_AFTER_MS } },
       {
         test: {
           ...shared,
@@ -73,7 +79,7 @@ export default defineConfig({
           name: "e2e",
           include: ["test/e2e/**/*.test.ts", "examples/**/*.test.ts"],
           exclude: [...shared.exclude, ...long],
-          testTimeout: 180_000,
+          testTimeout: HANGS_AFTER_MS,
           fileParallelism: false,
         },
       },

@@ -56,7 +56,10 @@ class Rig {
 }
 
 test("chunks of any size arrive whole and in order, also if one is larger than the stream's window", async () => {
-  const size = fc.oneof(fc.nat(10), fc.integer({ min: 1, max: 300_000 }), fc.constant(3 * STREAM_WINDOW_BYTES));
+  // Huge chunks are rare, because each is copied five times. The example has them first, last and side by side.
+  const huge = 3 * STREAM_WINDOW_BYTES;
+  const usual = fc.oneof(fc.nat(10), fc.integer({ min: 1, max: 300_000 }));
+  const size = fc.oneof({ arbitrary: usual, weight: 19 }, { arbitrary: fc.constant(huge), weight: 1 });
   await fc.assert(
     fc.asyncProperty(fc.array(size, { minLength: 1, maxLength: 30, size: "max" }), async (sizes) => {
       const rig = new Rig();
@@ -74,7 +77,7 @@ test("chunks of any size arrive whole and in order, also if one is larger than t
       );
       expect(rig.channel.streamedBytes).toBe(0);
     }),
-    { numRuns: 20 },
+    { numRuns: 20, examples: [[[huge, huge, 0, 300_000, huge]]] },
   );
 });
 
