@@ -10,25 +10,22 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs, promisify } from "node:util";
-import { Client } from "pg";
 import { PostgresServer } from "../src/host/postgres/testing/postgres-server.ts";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { freePorts } from "../test/e2e/lib/free-ports.ts";
 import { hardware } from "./lib/hardware.ts";
-import { treeCpuMs } from "./lib/process-cost.ts";
+import {
+  connectTo,
+  cpuMsOfSystem,
+  type LargeTable,
+  largeTablePage,
+  measureLargeTable,
+  type System,
+} from "./lib/sql-large-table.ts";
 import { median } from "./lib/stats.ts";
 
 const root = resolve(dirname(fileURLToPath(import.meta.url)), "..");
 const run = promisify(execFile);
-
-interface System {
-  readonly name: string;
-  readonly port: number;
-  readonly database: string;
-  /** Its first process: the others are below it. */
-  readonly pid: number;
-  close(): Promise<void>;
-}
 
 interface Load {
   readonly name: string;
@@ -61,7 +58,7 @@ async function althing(nodes: number, folder: string): Promise<System> {
     name: `Althing, ${nodes === 1 ? "one node" : `${nodes} nodes`}`,
     port,
     database: "althing",
-    pid: child.pid ?? 0,
+    pids: [child.pid ?? 0],
     close: () => ended(child),
   };
 }
@@ -71,15 +68,26 @@ function ended(child: ChildProcess): Promise<void> {
   return new Promise((resolve) => child.once("exit", () => resolve()));
 }
 
-async function postgres(): Promise<System> {
+/** With more than one node a commit waits for a majority of them, as in Althing. */
+async function postgres(nodes: number): Promise<System> {
   const server = await PostgresServer.start({ isSynced: true, folder: tmpdir() });
-  return {
-    name: "PostgreSQL",
+  const all = [server];
+  while (all.length < nodes) all.push(await server.startStandby());
+  const system: System = {
+    name: nodes === 1 ? "PostgreSQL" : `PostgreSQL, ${nodes - 1} standbys`,
     port: Number(new URL(server.url).port),
     database: "postgres",
-    pid: server.pid,
-    close: () => server.close(),
+    pids: all.map(({ pid }) => pid),
+    close: async () => {
+      for (const one of all) await one.close();
+    },
   };
+  if (nodes > 1) {
+    await using client = await connectTo(system);
+    await client.query(`ALTER SYSTEM SET synchronous_standby_names = 'ANY ${Math.floor(nodes / 2)} (*)'`);
+    await client.query("SELECT pg_reload_conf()");
+  }
+  return system;
 }
 
 async function pgbench({ port, database }: System, args: readonly string[]): Promise<string> {
@@ -90,23 +98,21 @@ async function pgbench({ port, database }: System, args: readonly string[]): Pro
 
 async function measure(system: System, { flags, clients }: Load, seconds: number): Promise<Measured> {
   await sleep(SETTLE_MS);
-  const before = treeCpuMs(system.pid);
+  const before = cpuMsOfSystem(system);
   const text = await pgbench(system, ["-n", "-M", "prepared", "-c", String(clients), "-T", String(seconds), ...flags]);
   await sleep(SETTLE_MS);
   const count = Number(/actually processed: (\d+)/.exec(text)?.[1]);
   const tps = Number(/^tps = ([\d.]+)/m.exec(text)?.[1]);
-  return { tps, cpuMicros: ((treeCpuMs(system.pid) - before) * 1_000) / count };
+  return { tps, cpuMicros: ((cpuMsOfSystem(system) - before) * 1_000) / count };
 }
 
 /** Each transaction adds the same number to an account and to the history, so the sums agree unless an update was lost or done twice. */
-async function verify({ name, port, database }: System): Promise<void> {
-  const client = new Client({ host: "127.0.0.1", port, user: "althing", database });
-  await client.connect();
+async function verify(system: System): Promise<void> {
+  await using client = await connectTo(system);
   const sums =
     "SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history) AS agree";
   const { rows } = await client.query<{ agree: boolean }>(sums);
-  await client.end();
-  if (rows[0]?.agree !== true) throw new Error(`${name}: the sum of all balances is not the sum of the history`);
+  if (rows[0]?.agree !== true) throw new Error(`${system.name}: the sum of all balances is not the sum of the history`);
 }
 
 export async function benchSql(args: readonly string[]): Promise<void> {
@@ -117,6 +123,7 @@ export async function benchSql(args: readonly string[]): Promise<void> {
       seconds: { type: "string", default: "5" },
       rounds: { type: "string", default: "3" },
       scale: { type: "string", default: "1" },
+      rows: { type: "string", default: "5000000" },
       out: { type: "string" },
     },
   });
@@ -125,31 +132,43 @@ export async function benchSql(args: readonly string[]): Promise<void> {
   const systems: System[] = [];
   const found = new Map<string, Measured[]>();
   const load: string[] = [];
+  const large: LargeTable[] = [];
   try {
     systems.push(await althing(Number(values.nodes), folder));
-    systems.push(await postgres());
+    systems.push(await postgres(Number(values.nodes)));
     for (const system of systems) {
       const from = performance.now();
       await pgbench(system, ["-i", "-q", "-s", values.scale]);
       load.push(`${system.name}: ${((performance.now() - from) / 1_000).toFixed(1)} s`);
     }
-    for (let round = 1; round <= Number(values.rounds); round++) {
+    for (let round = 0; round <= Number(values.rounds); round++) {
       for (const each of loads) {
         // In turns, so that both have the same neighbours on the machine.
         for (const system of round % 2 === 0 ? systems.toReversed() : systems) {
           process.stderr.write(`round ${round}: ${each.name}, ${system.name}\n`);
           const key = `${each.name} ${system.name}`;
-          found.set(key, [...(found.get(key) ?? []), await measure(system, each, Number(values.seconds))]);
+          const measured = await measure(system, each, Number(values.seconds));
+          if (round > 0) found.set(key, [...(found.get(key) ?? []), measured]); // in round 0 code is still being compiled
         }
       }
     }
     for (const system of systems) await verify(system);
+    for (const system of Number(values.rows) > 0 ? systems : []) {
+      process.stderr.write(`${values.rows} rows: ${system.name}\n`);
+      large.push(await measureLargeTable(system, Number(values.rows)));
+    }
   } finally {
     for (const system of systems) await system.close();
   }
-  const page = pageOf(systems, found, load, values.scale, folder);
+  const page = pageOf(systems, found, load, values.scale, folder) + largeTablePage(systems, large);
   process.stdout.write(page);
-  const out = values.out ?? join(root, "bench/results", `sql-${new Date().toISOString().slice(0, 10)}.md`);
+  const out =
+    values.out ??
+    join(
+      root,
+      "bench/results",
+      `sql-${values.nodes === "1" ? "" : "cluster-"}${new Date().toISOString().slice(0, 10)}.md`,
+    );
   mkdirSync(dirname(out), { recursive: true });
   writeFileSync(out, page);
 }

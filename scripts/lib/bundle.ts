@@ -22,6 +22,7 @@ export const bundleEntries: Readonly<Record<string, string>> = {
   main: "src/cli/main.ts",
   "lmdb-writer-thread": "src/host/lmdb/lmdb-writer-thread.ts",
   "reader-thread": "src/protocols/reader-thread.ts",
+  "tablet-reader-thread": "src/protocols/tablet-reader-thread.ts",
   "digest-thread": "src/protocols/s3/digest-thread.ts",
   "job-executor": "src/client/jobs/job-executor.ts",
   "worker-process": "src/client/jobs/cluster/worker-process.ts",

@@ -119,6 +119,8 @@ class MemoryTransaction implements PlainTransaction {
         const rows = (step.reverse ? found.reverse() : found).slice(0, step.limit);
         return { type: "rows", rows, at: timestamp(at) };
       }
+      case "compute":
+        return { type: "computed", page: undefined };
       case "lock":
         return { type: "locked" }; // whoever commits second is told so then
       case "lock-rows":

@@ -35,7 +35,8 @@ import type { Clock } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { EngineWrite } from "../storage/engine/engine.ts";
 import { checkpointWrites } from "./checkpoint-writes.ts";
-import { containsKey, isEmptyRange, type KeyRange } from "./key-range.ts";
+import { type HandedRange, type HandOver, packRange } from "./handed-range.ts";
+import { containsKey, containsRange, isEmptyRange, type KeyRange } from "./key-range.ts";
 import type { RangeTombstone, SharedEngine } from "./shared-engine.ts";
 import { SnapshotInstallation } from "./snapshot-installation.ts";
 import { type EngineSpan, headKey, STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX, TabletKeys } from "./stored-keys.ts";
@@ -228,6 +229,15 @@ export class TabletStore implements MergeableTablet {
     const [horizon, latin1, engine] = [this.#horizon, this.#latin1, this.#engine.snapshot()];
     const layersOf = ({ layers }: TabletPiece) => layers.map((layer) => layer.view());
     return { view: this.#pieces.view({ horizon, latin1, engine, layersOf }), close: () => engine.close() };
+  }
+
+  /** For a reader thread. undefined: this replica cannot serve the range at that timestamp. */
+  handOver(what: HandOver): HandedRange | undefined {
+    const pieces = this.#pieces; // a snapshot brings others
+    const isStillValid = (): boolean =>
+      this.isReady && this.#pieces === pieces && what.at >= this.#horizon && containsRange(this.range, what.range);
+    if (!isStillValid()) return undefined;
+    return { ...packRange(pieces.at(what.range.from), what, this.#latin1), isStillValid };
   }
 
   // Checkpoints

@@ -20,9 +20,10 @@ import { ThreadStatementParser } from "../host/statement-parser.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Observer } from "../ports/observer.ts";
+import { TABLET_ENGINE_FOLDER } from "../node/tablets/tablet-engine.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { SqlServer } from "../sql/session/sql-session.ts";
-import type { EngineOpener } from "../storage/engine/engine.ts";
+import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { checkReach } from "./address.ts";
 import type { DevControl } from "./console/dev-control.ts";
@@ -192,7 +193,11 @@ async function openStorage(
     return { ports, engines: memoryEngineOpener(ports) };
   }
   const ports = await openNodePorts({ folder: dir, observer });
-  return { ports, engines: lmdbOpener(dir, { readerModule: siblingModule(import.meta.url, "reader-thread") }) };
+  const readerModule = (folder: string): URL =>
+    siblingModule(import.meta.url, folder === TABLET_ENGINE_FOLDER ? "tablet-reader-thread" : "reader-thread");
+  const open = (folder: string): Promise<Engine> =>
+    lmdbOpener(dir, { readerModule: readerModule(folder) }).open(folder);
+  return { ports, engines: { ...lmdbOpener(dir), open } };
 }
 
 function etcdNumbers(

@@ -87,6 +87,18 @@ export type TabletRequest =
       readonly transaction: TransactionId | undefined;
     }
   /**
+   * A scan whose rows go through a program at the tablet (`tablet/row-programs.ts`). `limit`: rows of the answer. The answer is `computed`, or `done`:
+   * then the program did not run.
+   */
+  | {
+      readonly type: "compute";
+      readonly at: Timestamp;
+      readonly range: KeyRange;
+      readonly limit: number;
+      readonly program: Uint8Array;
+      readonly transaction: TransactionId | undefined;
+    }
+  /**
    * Waits in the key's queue, first come first served, for at most `waitMs` (0: NOWAIT). The grant carries the newest
    * version.
    */
@@ -209,6 +221,12 @@ export type TabletAnswer =
       readonly rows: readonly (readonly [key: Uint8Array, value: VersionedValue])[];
       readonly more: Uint8Array | undefined;
     }
+  /** What a program has made of the rows before `more`. */
+  | {
+      readonly type: "computed";
+      readonly rows: readonly (readonly [key: Uint8Array, value: Uint8Array])[];
+      readonly more: Uint8Array | undefined;
+    }
   /** `grant`: a number that no other grant of this tablet ever has, under any leader. */
   | {
       readonly type: "locked";
@@ -253,6 +271,8 @@ export type RecordState =
       readonly keys: readonly Uint8Array[];
     }
   | Decision;
+
+export type ComputeRequest = Extract<TabletRequest, { readonly type: "compute" }>;
 
 /** A request that a tablet's leader can often answer from memory. */
 export type ReadRequest = Extract<TabletRequest, { readonly type: "read" | "scan" }>;

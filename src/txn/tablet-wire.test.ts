@@ -72,6 +72,7 @@ const version: fc.Arbitrary<VersionedValue> = fc.record({ timestamp: at, value }
 const request: fc.Arbitrary<TabletRequest> = fc.oneof(
   fc.record({ type: type("read"), at, keys, transaction: optional(id) }),
   fc.record({ type: type("scan"), at, range, limit: fc.nat(), reverse: fc.boolean(), transaction: optional(id) }),
+  fc.record({ type: type("compute"), at, range, limit: fc.nat(), program: value, transaction: optional(id) }),
   fc.record({
     type: type("lock"),
     transaction: id,
@@ -107,6 +108,7 @@ const answer: fc.Arbitrary<TabletAnswer> = fc.oneof(
   fc.record({ type: type("elsewhere"), range, epoch: fc.nat() }),
   fc.record({ type: type("unavailable"), why: fc.string({ unit: "grapheme", maxLength: 20 }) }),
   fc.record({ type: type("changed"), keys }),
+  fc.record({ type: type("computed"), rows: fc.array(fc.tuple(key, key)), more: fc.option(key, { nil: undefined }) }),
 );
 const message: fc.Arbitrary<DeadlockMessage> = fc.oneof(
   fc.record({ type: type("blocked"), transaction: id, key, holders: ids }),

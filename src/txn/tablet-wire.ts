@@ -61,6 +61,7 @@ const requestTags = [
   "inquire",
   "heartbeat",
   "watch",
+  "compute",
 ] as const satisfies readonly TabletRequest["type"][];
 
 const answerTags = [
@@ -80,6 +81,7 @@ const answerTags = [
   "unavailable",
   "unknown",
   "changed",
+  "computed",
 ] as const satisfies readonly TabletAnswer["type"][];
 
 const messageTags = ["blocked", "probe", "victim"] as const satisfies readonly DeadlockMessage["type"][];
@@ -98,6 +100,11 @@ export function encodeRequest(request: TabletRequest): Uint8Array {
       putTransaction(out.u53(request.at), request.transaction);
       encodeRange(out, request.range);
       out.varint(request.limit).u8(request.reverse ? 1 : 0);
+      break;
+    case "compute":
+      putTransaction(out.u53(request.at), request.transaction);
+      encodeRange(out, request.range);
+      out.varint(request.limit).bytes(request.program);
       break;
     case "lock":
       encodeTransactionId(out, request.transaction);
@@ -167,6 +174,12 @@ function takeRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
       const range = decodeRange(input);
       const limit = input.varint();
       return { type, at, range, limit, reverse: takeFlag(input), transaction };
+    }
+    case "compute": {
+      const at = takeTimestamp(input);
+      const transaction = takeTransaction(input);
+      const range = decodeRange(input);
+      return { type, at, range, limit: input.varint(), program: input.bytes(), transaction };
     }
     case "lock": {
       const transaction = decodeTransactionId(input);
@@ -244,6 +257,11 @@ export function encodeAnswer(answer: TabletAnswer, mark?: number): Uint8Array {
       for (const [key, found] of answer.rows) out.bytes(key).u53(found.timestamp).bytes(found.value);
       putOptional(out, answer.more);
       break;
+    case "computed":
+      out.varint(answer.rows.length);
+      for (const [key, value] of answer.rows) out.bytes(key).bytes(value);
+      putOptional(out, answer.more);
+      break;
     case "locked":
       putOptional(out.u53(answer.seen).u53(answer.grant), answer.value);
       break;
@@ -312,6 +330,11 @@ function takeAnswer(input: ByteReader, type: TabletAnswer["type"]): TabletAnswer
         const key = input.bytes();
         rows.push([key, { timestamp: takeTimestamp(input), value: input.bytes() }]);
       }
+      return { type, rows, more: takeOptional(input) };
+    }
+    case "computed": {
+      const rows: (readonly [Uint8Array, Uint8Array])[] = [];
+      for (let left = takeCount(input, 2); left > 0; left--) rows.push([input.bytes(), input.bytes()]);
       return { type, rows, more: takeOptional(input) };
     }
     case "locked":
@@ -413,6 +436,7 @@ function answerBytes(answer: TabletAnswer): number {
   let size = 32;
   if (answer.type === "values") for (const found of answer.values) size += 16 + (found?.value.length ?? 0);
   if (answer.type === "rows") for (const [key, { value }] of answer.rows) size += 20 + key.length + value.length;
+  if (answer.type === "computed") for (const [key, value] of answer.rows) size += 8 + key.length + value.length;
   if (answer.type === "locked") size += answer.value?.length ?? 0;
   return size;
 }

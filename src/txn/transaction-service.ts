@@ -169,6 +169,18 @@ export type Statement =
       readonly waitMs?: number;
     }
   /**
+   * The next part of a scan, through a program at the tablet (`tablet/row-programs.ts`). `at`, `written`: of an earlier page. Only in the process of the
+   * gateway.
+   */
+  | {
+      readonly type: "compute";
+      readonly range: KeyRange;
+      readonly program: Uint8Array;
+      readonly at: Timestamp;
+      readonly written: number;
+      readonly isLatest?: boolean;
+    }
+  /**
    * Locks and returns no rows, so it takes no snapshot. As the first statement it makes sure that the snapshot is newer
    * than the locks.
    */
@@ -207,6 +219,12 @@ export type RowLockState = "locked" | "changed" | "busy";
 
 export type Row = readonly [key: Uint8Array, value: Uint8Array];
 
+export interface RowPage {
+  readonly rows: readonly Row[];
+  /** What is left of the range. */
+  readonly rest: KeyRange | undefined;
+}
+
 export type StatementResult =
   /** One value for each key of the statement. */
   | {
@@ -219,6 +237,8 @@ export type StatementResult =
     }
   /** `at`: the snapshot timestamp of the rows, for the next page. `written`: as for values. */
   | { readonly type: "rows"; readonly rows: readonly Row[]; readonly at: Timestamp; readonly written?: number }
+  /** `page` undefined: the program did not run, and the caller scans the rows themselves. */
+  | { readonly type: "computed"; readonly page: RowPage | undefined }
   | { readonly type: "locked" }
   /** One for each key of `lock-rows`, and for `shared`. */
   | { readonly type: "row-locks"; readonly states: readonly RowLockState[] }

@@ -4,8 +4,59 @@ import type { Mutant } from "./mutant.ts";
 const concurrency = "src/sql/session/concurrency.test.ts";
 const notifications = "src/sql/session/notifications.test.ts";
 const connection = "src/protocols/pg/pg-connection.test.ts";
+const programs = "src/sql/query/programs/row-program.test.ts";
 
 export const sqlMutants: readonly Mutant[] = [
+  {
+    name: "program-without-own-writes",
+    engine: "unit",
+    invariant: "sql K1",
+    test: programs,
+    edits: [
+      {
+        file: "src/txn/gateway/statement-run.ts",
+        find: "buffer.within(piece, written).length > 0",
+        replace: "buffer.within(piece, written).length < 0",
+      },
+    ],
+    why: "a large scan misses what its own transaction has written",
+  },
+  {
+    name: "program-not-validated",
+    engine: "unit",
+    invariant: "txn M4",
+    test: programs,
+    edits: [
+      {
+        file: "src/txn/gateway/statement-run.ts",
+        find: "this.#state.noteRead({ from: piece.from, to: more ?? piece.to });",
+        replace: "",
+      },
+    ],
+    why: "at SERIALIZABLE a row that a program has left out may change unnoticed",
+  },
+  {
+    name: "program-leaves-no-read-stamp",
+    engine: "unit",
+    invariant: "txn G4",
+    test: programs,
+    edits: [
+      {
+        file: "src/txn/tablet/tablet-leader.ts",
+        find: "this.#timestampCache.raiseRange(range, at);\n    this.#answer(id, DONE);",
+        replace: "this.#answer(id, DONE);",
+      },
+    ],
+    why: "a slow write is placed below a snapshot that a program has read",
+  },
+  {
+    name: "handed-range-below-the-horizon",
+    engine: "unit",
+    invariant: "keyspace D2",
+    test: "src/keyspace/tablet-store.test.ts",
+    edits: [{ file: "src/keyspace/tablet-store.ts", find: " && what.at >= this.#horizon", replace: "" }],
+    why: "a reader thread misses versions that were garbage collected meanwhile",
+  },
   {
     name: "changed-row-written-over",
     engine: "unit",

@@ -3,9 +3,16 @@
  * To run more seeds, or one again: `ALTHING_SQL_SEED=300 ALTHING_SQL_SEEDS=200 npx vitest run test/sim/sql.test.ts`.
  */
 import { beforeAll, expect, test } from "vitest";
+import { storeWorks } from "../../src/coordination/reader/reader-works.ts";
+import type { Ports } from "../../src/ports/ports.ts";
+import { withReaders } from "../../src/sim/sim-reader.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
+import { openRowProgram } from "../../src/sql/query/programs/row-program.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
+import type { EngineOpener } from "../../src/storage/engine/engine.ts";
+import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
+import { rowProgramWorks } from "../../src/txn/tablet/row-programs.ts";
 import { keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { sqlLoad } from "./lib/sql-load.ts";
 
@@ -15,6 +22,10 @@ const seeds = Number(
 );
 const DURATION_MS = 3_000;
 
+/** Scans go through programs in reader threads, which are late, and sometimes lost. */
+const engines = (ports: Ports): EngineOpener =>
+  withReaders(memoryEngineOpener(ports), { ...storeWorks, ...rowProgramWorks(openRowProgram) }, ports);
+
 beforeAll(loadParser); // the only thing that takes real time
 
 test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
@@ -22,7 +33,14 @@ test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
   async (seed) => {
     const { level = "serializable", ...shape } = shapeOf(seed);
     const load = sqlLoad({ seed, level, repeatChance: 0.3 });
-    const scenario = keyspaceScenario(seed, { ...shape, level, durationMs: DURATION_MS, loads: [load], clients: 4 });
+    const scenario = keyspaceScenario(seed, {
+      ...shape,
+      level,
+      durationMs: DURATION_MS,
+      loads: [load],
+      clients: 4,
+      engines,
+    });
     try {
       await runSimulation(scenario);
     } catch (cause) {

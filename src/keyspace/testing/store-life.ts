@@ -3,7 +3,7 @@
  * merges and garbage collection. After many of them each store is compared with its naive twin.
  */
 import { assert } from "../../base/assert.ts";
-import { compareBytes } from "../../base/bytes.ts";
+import { ByteReader, compareBytes, hexOf } from "../../base/bytes.ts";
 import { groupId } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
@@ -12,6 +12,7 @@ import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { Engine } from "../../storage/engine/engine.ts";
 import { MemoryEngine } from "../../storage/engine/memory-engine.ts";
 import { CrashDisk } from "../../storage/wal/testing/crash-disk.ts";
+import { type HandedRange, openHandedRange } from "../handed-range.ts";
 import { EVERY_KEY, equalRanges, singleKeyRange } from "../key-range.ts";
 import type { RowSpace, TabletState, Version } from "../tablet-state.ts";
 import type { NaiveTablet } from "./naive-tablet.ts";
@@ -35,6 +36,9 @@ const spaces: readonly RowSpace[] = ["intent", "record", "refusal"];
 
 const valueOf = (prng: Prng): Uint8Array => new Uint8Array(prng.pick([0, 1, 20, 20, 300])).fill(prng.below(256));
 
+const textOf = (rows: Iterable<readonly [Uint8Array, Version]>): string =>
+  [...rows].map(([key, { timestamp: at, value }]) => (value === undefined ? "" : `${hexOf(key)}@${at} `)).join("");
+
 /** A random sequence of operations on one node. */
 export class StoreLife {
   readonly node: TabletNode;
@@ -44,6 +48,8 @@ export class StoreLife {
   readonly #isTidy: boolean;
   #now = 100;
   #tablets = 1;
+  /** Ranges that were handed over, and that their thread has not read yet. */
+  #handed: { readonly handed: HandedRange; readonly at: Timestamp; readonly rows: string }[] = [];
 
   constructor(node: TabletNode, prng: Prng, reopen: () => Promise<Engine>) {
     this.#isTidy = prng.chance(0.5);
@@ -68,8 +74,25 @@ export class StoreLife {
     else if (dice < 94) await this.#gcStep(replica);
     else if (dice < 96) await this.node.sharedEngine.gcStep();
     else if (dice < 98) await this.node.reinstall(replica, { cut: prng.between(1, 4_000), isSaved: prng.chance(0.7) });
-    else if (dice < 99) await this.node.crash(this.#reopen);
+    else if (dice < 99) {
+      this.#handed = [];
+      await this.node.crash(this.#reopen);
+    }
     if (prng.chance(0.4)) compare(replica, prng);
+    this.#handOver(replica);
+  }
+
+  /** D1, D2 of `handed-range.ts`: whenever the thread reads, it finds what the tablet had, or its answer does not count. */
+  #handOver({ store, naive }: Replica): void {
+    this.#handed = this.#handed.filter(({ handed }) => handed.isStillValid()).slice(-4);
+    for (const { handed, rows } of this.#handed) {
+      const found = openHandedRange(new ByteReader(handed.bytes), this.node.engine, (key) => nodeKernels.latin1(key));
+      assert(textOf(found) === rows, "D1: a reader thread sees what the tablet would return");
+    }
+    if (store === undefined || this.#now % 3 !== 0) return;
+    const at = timestamp(Math.max(naive.horizon, this.#now - (this.#now % 4)));
+    const handed = store.handOver({ range: store.range, at, unsavedKeysMax: 1 + (this.#now % 7) });
+    if (handed !== undefined) this.#handed.push({ handed, at, rows: textOf(naive.scan(handed.range, { at })) });
   }
 
   async #gcStep({ store }: Replica): Promise<void> {
@@ -89,6 +112,7 @@ export class StoreLife {
       this.node.execute(replica, { type: "read", key, at: time, found: naive.get(key, time)?.timestamp });
     }
     const version: Version = { timestamp: timestamp(at), value: prng.chance(0.3) ? undefined : valueOf(prng) };
+    this.#handed = this.#handed.filter((one) => one.at < at); // a leader writes nothing below a read
     this.node.execute(replica, { type: "put", key, version });
   }
 

@@ -167,6 +167,7 @@ export class Keyspace {
       link,
       recoveries,
       calls: tabletCalls,
+      readers: () => engine.readers,
       txn: limits,
       limits: { ...defaultTabletControllerLimits, ...options.controller },
     };

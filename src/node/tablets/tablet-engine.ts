@@ -12,10 +12,11 @@ import { type AlthingError, hasCode } from "../../base/errors.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Engine, EngineOpener } from "../../storage/engine/engine.ts";
+import { ReaderLane } from "../../storage/engine/reader-lane.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMark, removeDamageMark } from "../store-damage.ts";
 
 const FOLDER = "tablets";
-const ENGINE_FOLDER = "tablets/engine";
+export const TABLET_ENGINE_FOLDER = "tablets/engine";
 
 export interface TabletEngineOptions {
   readonly engines: EngineOpener;
@@ -36,6 +37,8 @@ export class TabletEngine implements DamageSource {
   #damageHandler: DamageHandler | undefined;
   /** Undefined before it is open. */
   opened: SharedEngine | undefined;
+  /** Its thread starts with the first large scan. Undefined: the engine is not open, or has no threads. */
+  readers: ReaderLane | undefined;
   damage: AlthingError | undefined;
 
   constructor(ports: Ports, options: TabletEngineOptions) {
@@ -72,6 +75,7 @@ export class TabletEngine implements DamageSource {
 
   async close(): Promise<void> {
     await this.#opening?.catch(() => undefined); // the caller of `open` has got the error
+    this.readers?.close();
     await this.#damageHandler?.close();
     await this.#engine?.close();
   }
@@ -84,21 +88,22 @@ export class TabletEngine implements DamageSource {
     const discard = async (damage: AlthingError, wasAlone: boolean): Promise<void> => {
       if (wasAlone) throw noOtherCopy(damage);
       observer.observe({ type: "engine-discarded", level: "warn", why: damage.message });
-      await engines.discard(ENGINE_FOLDER);
+      await engines.discard(TABLET_ENGINE_FOLDER);
     };
     const marked = await readDamageMark(disk, FOLDER);
     if (marked !== undefined) {
       await discard(marked.damage, marked.wasAlone);
       await removeDamageMark(disk, FOLDER);
     }
-    if (hasLostLog) await engines.discard(ENGINE_FOLDER);
+    if (hasLostLog) await engines.discard(TABLET_ENGINE_FOLDER);
     for (let tries = 1; ; tries++) {
       let engine: Engine | undefined;
       try {
-        engine = await engines.open(ENGINE_FOLDER);
+        engine = await engines.open(TABLET_ENGINE_FOLDER);
         const share = new SharedEngine(engine, (error) => this.#damaged(error));
         this.#engine = engine;
         this.opened = share;
+        this.readers = engine.startReader && new ReaderLane(engine.startReader, this.#ports);
         const options = { store: this, folder: FOLDER, isAlone, tell: () => Promise.resolve(), fail };
         this.#damageHandler = new DamageHandler(this.#ports, options);
         return share;

@@ -10,11 +10,14 @@ import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
+import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
+import type { ReaderLane } from "../../storage/engine/reader-lane.ts";
 import type { RecoveryDriver } from "../../txn/recovery/recovery-driver.ts";
+import { computeInThread } from "../../txn/tablet/row-programs.ts";
 import { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TabletLink } from "../../txn/tablet-link.ts";
-import type { ReadRequest, TabletAnswer, TabletRequest } from "../../txn/tablet-protocol.ts";
+import type { ComputeRequest, ReadRequest, TabletAnswer, TabletRequest } from "../../txn/tablet-protocol.ts";
 import type { TxnLimits } from "../../txn/txn-limits.ts";
 import type { TabletLeaderInfo } from "./keyspace-admin.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
@@ -33,6 +36,7 @@ export interface SharedTabletServices {
   readonly link: TabletLink;
   readonly recoveries: RecoveryDriver;
   readonly calls: TabletCallClient;
+  readonly readers: () => ReaderLane | undefined;
   readonly txn: TxnLimits;
   readonly limits: TabletControllerLimits;
 }
@@ -41,6 +45,7 @@ export class TabletService {
   readonly replica: TabletReplica;
   readonly server: TabletServer;
   readonly load: TabletLoad;
+  readonly #shared: SharedTabletServices;
   readonly #controller: TabletController;
 
   constructor(replica: TabletReplica, shared: SharedTabletServices) {
@@ -48,6 +53,7 @@ export class TabletService {
     const { clock, kernels, observer } = ports;
     const { tablet, group, machine } = replica;
     this.replica = replica;
+    this.#shared = shared;
     this.load = new TabletLoad(clock);
     this.server = new TabletServer({
       tablet,
@@ -78,7 +84,35 @@ export class TabletService {
   handle(request: TabletRequest, timeoutMs: number, done: (answer: TabletAnswer) => void): () => void {
     if (this.load.count()) this.load.sample(keyOf(request));
     this.#controller.requestArrived();
+    if (request.type === "compute") return this.#compute(request, timeoutMs, done);
     return this.server.handle(request, timeoutMs, done);
+  }
+
+  /** The leader settles the range, and answers `done`. Then the program runs, if this node has a thread for it. */
+  #compute(request: ComputeRequest, timeoutMs: number, done: (answer: TabletAnswer) => void): () => void {
+    let timer: Timer | undefined;
+    let isWanted = true;
+    const end = (answer: TabletAnswer | undefined): void => {
+      timer?.cancel();
+      if (isWanted && answer !== undefined) done(answer);
+      isWanted = false;
+    };
+    const cancel = this.server.handle(request, timeoutMs, (settled) => {
+      const readers = this.#shared.readers();
+      if (settled.type !== "done" || readers === undefined) return end(settled);
+      timer = this.#shared.ports.clock.timer(timeoutMs / 2, () => end(settled));
+      const { store } = this.replica;
+      void computeInThread(
+        readers,
+        request,
+        (what) => store.handOver(what),
+        () => isWanted,
+      ).then(end);
+    });
+    return () => {
+      end(undefined);
+      cancel();
+    };
   }
 
   /** What the leader reports about the tablet to operators. */
@@ -110,6 +144,7 @@ function keyOf(request: TabletRequest): Uint8Array {
     case "forbid":
       return request.keys[0] ?? EMPTY_BYTES;
     case "scan":
+    case "compute":
       return request.range.from;
     case "lock":
       return request.key;

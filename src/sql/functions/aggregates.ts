@@ -37,9 +37,15 @@ function addExactly(a: SqlValue, b: SqlValue): SqlValue {
 
 const wide = (state: SqlValue): bigint => BigInt(state as number | bigint);
 
-interface Average<T> {
+/** The state of `avg`. */
+export class Average<T> {
   count: number;
   sum: T | undefined;
+
+  constructor(count: number, sum: T | undefined) {
+    this.count = count;
+    this.sum = sum;
+  }
 }
 
 /** The sum and the count. The state changes in place, because there is one for each group and millions of rows. */
@@ -48,7 +54,7 @@ function averaging<T extends SqlValue>(
   divide: (sum: T, count: number) => SqlValue,
 ): AggregateBody {
   return {
-    start: (): Average<T> => ({ count: 0, sum: undefined }),
+    start: (): Average<T> => new Average<T>(0, undefined),
     add(state, _, value) {
       const average = state as Average<T>; // `start` made it, here and below
       average.count++;
@@ -58,7 +64,7 @@ function averaging<T extends SqlValue>(
     merge(left, right) {
       const [a, b] = [left as Average<T>, right as Average<T>];
       if (a.sum === undefined || b.sum === undefined) return a.sum === undefined ? b : a;
-      return { count: a.count + b.count, sum: add(a.sum, b.sum) };
+      return new Average(a.count + b.count, add(a.sum, b.sum));
     },
     finish(state) {
       const { count, sum } = state as Average<T>;

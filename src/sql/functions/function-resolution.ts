@@ -15,6 +15,7 @@ import { actualType, type Generics, matchGenerics } from "./common-type.ts";
 import type { CallTypes, FunctionDefinition } from "./define-function.ts";
 import { functionsNamed, operatorsNamed } from "./function-catalog.ts";
 import type {
+  CallOrigin,
   Evaluate,
   OutputColumn,
   ResolvedAggregate,
@@ -63,7 +64,7 @@ export function resolveOperator(
   const choice =
     direct === undefined ? chooseCandidate(candidates, actual, types) : { type: "found" as const, candidate: direct };
   if (choice.type === "found") {
-    const resolved = finish(choice.candidate, actual, types, {});
+    const resolved = finish(choice.candidate, actual, types, {}, { name, isOperator: true, types: actual });
     if (resolved.type === "scalar") return resolved.call;
   }
   const operands = actual.map((type) => type.sqlName);
@@ -88,7 +89,16 @@ export function resolveFunction(
 ): ResolvedFunction {
   const candidates = functionsNamed(name).flatMap((definition) => candidateOf(definition, actual.length, form));
   const choice = chooseCandidate(candidates, actual, types);
-  if (choice.type === "found") return finish(choice.candidate, actual, types, form);
+  if (choice.type === "found") {
+    const isPlain = form.isVariadic !== true && form.argumentNames?.some((given) => given !== undefined) !== true;
+    return finish(
+      choice.candidate,
+      actual,
+      types,
+      form,
+      isPlain ? { name, isOperator: false, types: actual } : undefined,
+    );
+  }
   const conversion = castCall(name, actual, types);
   if (conversion !== undefined) return { type: "scalar", call: conversion };
   const text = `${name}(${actual.map((type) => type.sqlName).join(", ")})`;
@@ -168,6 +178,7 @@ function finish(
   actual: readonly SqlType[],
   types: SqlTypes,
   form: CallForm,
+  origin: CallOrigin | undefined,
 ): ResolvedFunction {
   const generics = matchGenerics(declared, actual, types) ?? noGenerics;
   const text = types.byName("text");
@@ -183,7 +194,7 @@ function finish(
   });
   const { isStrict, volatility } = definition;
   const name = definition.name;
-  const facts = { name, casts, argumentTypes, resultType, isStrict, volatility };
+  const facts = { name, casts, argumentTypes, resultType, isStrict, volatility, origin };
   const order =
     form.argumentNames?.some((given) => given !== undefined) === true
       ? positionsOf(definition, form.argumentNames)

@@ -15,6 +15,14 @@ export type Volatility = "immutable" | "stable" | "volatile";
  */
 export type Evaluate = { evaluate(environment: SqlEnvironment, ...args: readonly SqlValue[]): SqlValue }["evaluate"];
 
+/** What `function-resolution.ts` needs to find the same call on another node. */
+export interface CallOrigin {
+  readonly name: string;
+  readonly isOperator: boolean;
+  /** Of the arguments, before their casts. */
+  readonly types: readonly SqlType[];
+}
+
 export interface ResolvedCall {
   /** As in the result's column name and in errors: `substr`, `+`. */
   readonly name: string;
@@ -27,6 +35,8 @@ export interface ResolvedCall {
   readonly isStrict: boolean;
   readonly volatility: Volatility;
   readonly evaluate: Evaluate;
+  /** Absent if name and types do not say all, as with named arguments. */
+  readonly origin?: CallOrigin | undefined;
 }
 
 /** How a cast may be used: everywhere, also in assignments, only where it is written. */
@@ -62,6 +72,7 @@ export interface ResolvedSetCall extends Omit<ResolvedCall, "evaluate"> {
  */
 export interface ResolvedAggregate {
   readonly name: string;
+  readonly origin?: CallOrigin | undefined;
   readonly casts: readonly (ResolvedCast | undefined)[];
   readonly argumentTypes: readonly SqlType[];
   readonly resultType: SqlType;

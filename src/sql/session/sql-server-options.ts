@@ -33,6 +33,8 @@ export interface SqlServerOptions {
   readonly parser?: StatementParser;
   /** CREATE INDEX CONCURRENTLY fills an index for so many rows at once. Writers of these rows wait meanwhile. Default 500. */
   readonly indexPortionRows?: number;
+  /** A scan reads so many rows as they are, before it asks tablets to filter and aggregate. At least 1. Default 640. */
+  readonly plainRows?: number;
   /** Cancels a session of another node. */
   readonly cancelElsewhere?: (processId: number, key: number) => void;
 }

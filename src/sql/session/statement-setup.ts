@@ -81,6 +81,7 @@ export class StatementSetup {
       lockTimeoutMs: () => session.settings.number("lock_timeout"),
       check: () => session.check(),
       pause: session.parts.pause,
+      plainRows: session.parts.plainRows,
     });
   }
 

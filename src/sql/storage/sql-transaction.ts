@@ -12,6 +12,8 @@
  *     same statement reads at the same timestamp.
  * K4. Of the new unique entries of a statement the first 5,000 are locked. For the others the commit finds out whether somebody else was faster, and fails
  *     with 40001 then: a million locks would fill the memory of the tablet's leader.
+ * K5. A scan reads its first rows as they are, so a short one needs neither a program nor a thread. After a program that did not run it reads twice as
+ *     many so, before it tries again.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -26,6 +28,7 @@ import type {
   PlainWrite,
   ReadAnswer,
   RowLockState,
+  RowPage,
   StepResult,
   TransactionService,
   TransactionStep,
@@ -45,6 +48,8 @@ export interface SqlTransactionOptions {
   readonly pause?: (() => Promise<void>) | undefined;
   /** K4. For tests. */
   readonly lockedEntriesMax?: number;
+  /** K5. For tests. */
+  readonly plainRows?: number | undefined;
 }
 
 /** As good as for ever: a client that waits longer has other problems. */
@@ -53,6 +58,8 @@ const FIRST_PAGE_ROWS = 128;
 const PAGE_ROWS_MAX = 1_024;
 /** Keys that one call locks or writes: other work of the node comes between two calls. */
 const KEYS_AT_ONCE = 256;
+/** K5: two pages. */
+const PLAIN_ROWS = 5 * FIRST_PAGE_ROWS;
 /** K4 */
 const LOCKED_ENTRIES_MAX = 5_000;
 
@@ -68,6 +75,7 @@ export class SqlTransaction {
   readonly #check: (() => void) | undefined;
   readonly #pause: (() => Promise<void>) | undefined;
   readonly #lockedEntriesMax: number;
+  readonly #plainRows: number;
   /** What successful statements have written, and no call has carried yet. */
   #writes: PlainWrite[] = [];
   /** The last call that carried writes, and why they got lost on their way. It may have been a cursor's, whose failure nobody saw. */
@@ -84,6 +92,7 @@ export class SqlTransaction {
   constructor(service: TransactionService, options: SqlTransactionOptions) {
     const { level, lockTimeoutMs, check, pause, lockedEntriesMax = LOCKED_ENTRIES_MAX } = options;
     this.#lockedEntriesMax = lockedEntriesMax;
+    this.#plainRows = options.plainRows ?? PLAIN_ROWS;
     this.#lockTimeoutMs = lockTimeoutMs;
     this.#check = check;
     this.#pause = pause;
@@ -121,6 +130,7 @@ export class SqlTransaction {
       isLatest,
       pause: this.#pause,
       lockedEntriesMax: this.#lockedEntriesMax,
+      plainRows: this.#plainRows,
     });
   }
 
@@ -235,6 +245,7 @@ interface StatementContext {
   readonly isLatest: boolean;
   readonly pause: (() => Promise<void>) | undefined;
   readonly lockedEntriesMax: number;
+  readonly plainRows: number;
 }
 
 const tooLarge = (bytesMax: number): SqlError =>
@@ -253,12 +264,6 @@ interface Change {
   /** Nobody else has the key. */
   readonly isNew?: boolean;
   strength: "update" | "no-key-update";
-}
-
-interface Page {
-  readonly rows: readonly StoredRow[];
-  /** What is left to scan. */
-  readonly rest: KeyRange | undefined;
 }
 
 /** K1 */
@@ -296,7 +301,18 @@ export class SqlStatement implements StatementWrites {
     const { isReversed: reverse = false, limit = Number.POSITIVE_INFINITY } = options;
     if (limit <= 0) return;
     let left = limit;
-    let size = Math.min(FIRST_PAGE_ROWS, left);
+    let { plainRows } = this.#context;
+    let plainLeft = plainRows;
+    let size = Math.min(FIRST_PAGE_ROWS, left, plainRows);
+    let program: Uint8Array | undefined;
+    let makeProgram = reverse ? undefined : options.program;
+    const computed = async (rest: KeyRange, bytes: Uint8Array): Promise<RowPage> => {
+      const found = await this.#computedPage(rest, bytes);
+      if (found !== undefined) return found;
+      plainRows *= 2; // K5
+      plainLeft = plainRows;
+      return await this.#page(rest, reverse, size);
+    };
     let page = this.#page(range, reverse, size);
     for (;;) {
       const { rows, rest } = page instanceof Promise ? await page : page;
@@ -305,25 +321,35 @@ export class SqlStatement implements StatementWrites {
         if (rows.length > 0) yield rows;
         return;
       }
+      plainLeft -= rows.length + 1; // a page may have deleted rows only
       size = Math.min(size * 4, PAGE_ROWS_MAX, left);
-      page = this.#page(rest, reverse, size);
+      if (plainLeft <= 0 && makeProgram !== undefined) [program, makeProgram] = [makeProgram(), undefined];
+      page = plainLeft <= 0 && program !== undefined ? computed(rest, program) : this.#page(rest, reverse, size);
       if (page instanceof Promise) page.catch(() => undefined); // the next turn of the loop sees the failure, unless the caller has left
       if (rows.length > 0) yield rows;
     }
   }
 
-  #page(range: KeyRange, reverse: boolean, limit: number): Page | Promise<Page> {
+  #page(range: KeyRange, reverse: boolean, limit: number): RowPage | Promise<RowPage> {
     const now = this.#readNow({ type: "scan", range, reverse, limit });
     return now?.type === "rows" ? now : this.#nextPage(range, reverse, limit);
   }
 
-  async #nextPage(range: KeyRange, reverse: boolean, limit: number): Promise<Page> {
+  async #nextPage(range: KeyRange, reverse: boolean, limit: number): Promise<RowPage> {
     const result = await this.#read((at) => ({ type: "scan", range, reverse, limit, ...at }));
     assert(result.type === "rows", "a scan returns rows", { type: result.type });
     const { rows } = result;
     const last = rows.at(-1)?.[0];
     if (rows.length < limit || last === undefined) return { rows, rest: undefined };
     return { rows, rest: reverse ? { from: range.from, to: last } : { from: successor(last), to: range.to } };
+  }
+
+  async #computedPage(range: KeyRange, program: Uint8Array): Promise<RowPage | undefined> {
+    const snapshot = await this.#snapshot;
+    assert(snapshot !== undefined, "K5: the first page has brought the snapshot");
+    const result = await this.#context.run({ type: "compute", range, program, ...snapshot });
+    assert(result.type === "computed", "a program returns what it has computed", { type: result.type });
+    return result.page;
   }
 
   /** The statement has read something, so it can lock. */

@@ -24,6 +24,11 @@ export interface ScanOptions {
   readonly isReversed?: boolean;
   /** How many rows the caller will need at most. Default: all. */
   readonly limit?: number;
+  /**
+   * Makes a row program (`query/programs/`), for a scan in the order of keys. It is called once the scan has turned out to be large. From then on any
+   * page may be what the program has made of its rows.
+   */
+  readonly program?: (() => Uint8Array | undefined) | undefined;
 }
 
 /** What to do about a row that another transaction has locked: wait, fail with 55P03, or leave it out. */

@@ -210,6 +210,7 @@ export class GatewayTransaction implements PlainTransaction {
     switch (step.type) {
       case "read":
       case "scan":
+      case "compute":
       case "lock":
       case "lock-rows":
       case "write":

@@ -76,12 +76,12 @@ function rowsNow(
 }
 
 /** The part of the range that is in one tablet, and comes first. */
-function pieceOf(routing: Routing, range: KeyRange, reverse: boolean): KeyRange | undefined {
+export function pieceOf(routing: Routing, range: KeyRange, reverse: boolean): KeyRange | undefined {
   return intersectRanges(range, (reverse ? routing.below(range.to) : routing.at(range.from)).range);
 }
 
 /** `more`: where the tablet has stopped. */
-function restOf(
+export function restOf(
   range: KeyRange,
   piece: KeyRange,
   reverse: boolean,

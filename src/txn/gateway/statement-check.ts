@@ -26,6 +26,8 @@ export function statementFault(
     case "scan":
       if (!Number.isSafeInteger(statement.limit) || statement.limit < 0) return "a limit is not a count";
       return isLong(statement.range.from) || isLong(statement.range.to) ? keyFault : undefined;
+    case "compute":
+      return isLong(statement.range.from) || isLong(statement.range.to) ? keyFault : undefined;
     case "write": {
       let bytes = written;
       for (const { key, value } of statement.writes) {

@@ -15,7 +15,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
-import { singleKeyRange } from "../../keyspace/key-range.ts";
+import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { type FinalAnswer, RetriedKeysRequest, RetriedRequest, type SendEffect } from "../retried-request.ts";
 import type { LockStrength, TabletAnswer } from "../tablet-protocol.ts";
@@ -28,6 +28,7 @@ import type {
   TransactionOutcome,
   WriteStatement,
 } from "../transaction-service.ts";
+import { pieceOf, restOf } from "./read-now.ts";
 import { ScanCursor } from "./scan-cursor.ts";
 import { MANY_LOCKS, TOO_MANY_LOCKS } from "../txn-limits.ts";
 import type { TransactionState } from "./transaction-state.ts";
@@ -46,7 +47,9 @@ type Stage =
   | { readonly type: "timing" }
   | { readonly type: "locking"; readonly open: LockCall[]; readonly untilMs: number }
   | { readonly type: "reading"; readonly call: RetriedKeysRequest }
-  | { readonly type: "scanning"; readonly scan: ScanCursor };
+  | { readonly type: "scanning"; readonly scan: ScanCursor }
+  /** `id`: of the request. `piece`: the part of `range` that it asks for. */
+  | { readonly type: "computing"; readonly id: number; readonly range: KeyRange; readonly piece: KeyRange };
 
 interface LockCall {
   readonly key: Uint8Array;
@@ -55,6 +58,7 @@ interface LockCall {
 }
 
 const NOTHING: readonly StatementEffect[] = [];
+const NOT_COMPUTED: StatementResult = { type: "computed", page: undefined };
 /** How much longer than its tablet the gateway waits for a lock: time for the answer to arrive. */
 const GRACE_MS = 1_000;
 /** A lock request that got no refusal for so long is in the tablet's queue. Shorter than `LOCK_ASK_MS` of `gateway.ts`. */
@@ -162,6 +166,8 @@ export class StatementRun {
         return this.#lock(this.#unlocked(statement.keys, statement.lock), statement.lock, nowMs);
       case "scan":
         return this.#scan(statement);
+      case "compute":
+        return this.#compute(statement);
       case "lock": {
         const { keys, strength } = statement;
         const wanted = keys.filter((key) => !this.#isLocked({ key, strength }));
@@ -221,7 +227,7 @@ export class StatementRun {
   ): readonly StatementEffect[] {
     if (keys.length === 0 && shared === undefined) return this.#locked();
     const { id, ids, options } = this.#state;
-    const { waitMs: longestMs = options.lockMs } = this.#statement;
+    const longestMs = ("waitMs" in this.#statement ? this.#statement.waitMs : undefined) ?? options.lockMs;
     const waitMs = this.#waitsApart ? longestMs : Math.max(0, Math.min(longestMs, this.#untilMs - nowMs));
     const newCall = (key: Uint8Array, wanted: LockStrength): LockCall => {
       const request = { type: "lock", transaction: id, key, strength: wanted, waitMs } as const;
@@ -255,6 +261,7 @@ export class StatementRun {
   /** The statement has all locks that it needs. */
   #locked(): readonly StatementEffect[] {
     const statement = this.#statement;
+    assert(statement.type !== "compute", "a program locks nothing");
     // M3. And a key that changed since it was first locked shows that the lock was lost: the commit would fail (M2 of
     //     `held-locks.ts`).
     if (this.#isOutdated && !this.#mayRestart) return fail({ type: "retry", why: "changed" });
@@ -327,6 +334,32 @@ export class StatementRun {
     return scan.isDone ? done(this.#rowsAt([])) : sends;
   }
 
+  /** One request, which is never repeated: the scan that the caller falls back on knows what to do about each answer. */
+  #compute({ range, program, written }: Extract<Statement, { readonly type: "compute" }>): readonly StatementEffect[] {
+    const { id: transaction, buffer, routing, ids, options } = this.#state;
+    const piece = pieceOf(routing, range, false);
+    // A tablet does not know the transaction's own writes.
+    if (piece === undefined || buffer.within(piece, written).length > 0) return done(NOT_COMPUTED);
+    const id = ids.next();
+    this.#stage = { type: "computing", id, range, piece };
+    const request = {
+      type: "compute",
+      at: this.#snapshot,
+      range: piece,
+      limit: options.pageRowsMax,
+      program,
+      transaction,
+    } as const;
+    return [{ type: "send", id, key: piece.from, request }];
+  }
+
+  #computed({ range, piece }: Extract<Stage, { readonly type: "computing" }>, answer: TabletAnswer): StatementResult {
+    if (answer.type !== "computed") return NOT_COMPUTED;
+    const { rows, more } = answer;
+    this.#state.noteRead({ from: piece.from, to: more ?? piece.to });
+    return { type: "computed", page: { rows, rest: restOf(range, piece, false, more) } };
+  }
+
   #scanned(scan: ScanCursor, nowMs: number): readonly StatementEffect[] {
     const statement = this.#statement;
     assert(statement.type === "scan", "a scan statement scans");
@@ -395,6 +428,8 @@ export class StatementRun {
         const sends = stage.scan.take(id, answer, nowMs);
         return stage.scan.isDone ? this.#scanned(stage.scan, nowMs) : sends;
       }
+      case "computing":
+        return id === stage.id ? done(this.#computed(stage, answer)) : NOTHING;
     }
   }
 
@@ -453,6 +488,7 @@ export class StatementRun {
     }
     switch (stage.type) {
       case "timing":
+      case "computing":
         return NOTHING;
       case "locking":
         return stage.open.flatMap(({ call }) => call.tick(nowMs));

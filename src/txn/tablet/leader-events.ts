@@ -8,7 +8,7 @@
  *
  * - One leader for each term in which this replica leads. It is created once the replica has applied an entry of that
  *   term, with a timestamp that is taken from the oracle after that (G1). The old leader gets `stop`.
- * - Before a `read`, `scan`, `validate` or `watch`: prove that this replica still leads. The proof begins after the request
+ * - Before a `read`, `scan`, `compute`, `validate` or `watch`: prove that this replica still leads. The proof begins after the request
  *   came, and the request is evaluated in the turn in which the proof succeeds.
  * - `propose` commands at once and in their order, through one handle of the group. Their ends go to the leader that
  *   proposed them, stopped or not.

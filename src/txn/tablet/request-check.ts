@@ -20,6 +20,7 @@ export function faultOf(request: TabletRequest, limits: TxnLimits): string | und
       if (!isAttempt(request.attempt)) return ATTEMPT;
       return request.keys.length === 0 ? "it names no key" : request.keys.some(isLong) ? LONG_KEY : undefined;
     case "scan":
+    case "compute":
       if (isLong(request.range.from) || (request.range.to !== undefined && isLong(request.range.to))) return LONG_KEY;
       return Number.isSafeInteger(request.limit) && request.limit >= 1 ? undefined : "its limit is no positive number";
     case "lock":

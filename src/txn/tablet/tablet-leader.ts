@@ -40,6 +40,7 @@ import { containsKey, containsRange, type KeyRange } from "../../keyspace/key-ra
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
 import type {
+  ComputeRequest,
   ReadRequest,
   Refusal,
   TabletAnswer,
@@ -81,7 +82,11 @@ type CommitRequest = Extract<TabletRequest, { readonly type: "one-phase-commit" 
 /** An answer, or whom the request has to wait for. */
 type Found = TabletAnswer | readonly Blocker[];
 /** Requests that may wait for writes of other transactions. */
-type WaitingRequest = CommitRequest | ReadRequest | Extract<TabletRequest, { readonly type: "validate" }>;
+type WaitingRequest =
+  | CommitRequest
+  | ReadRequest
+  | ComputeRequest
+  | Extract<TabletRequest, { readonly type: "validate" }>;
 
 interface Pending {
   readonly transaction: TransactionId;
@@ -214,6 +219,7 @@ export class TabletLeader {
     switch (request.type) {
       case "read":
       case "scan":
+      case "compute":
       case "validate":
       case "one-phase-commit":
       case "prepare":
@@ -249,6 +255,8 @@ export class TabletLeader {
       case "read":
       case "scan":
         return this.#read(id, request);
+      case "compute":
+        return this.#settle(id, request);
       case "validate":
         return this.#validate(id, request);
       case "one-phase-commit":
@@ -321,6 +329,17 @@ export class TabletLeader {
     if (blockers.length > 0) return blockers;
     this.#timestampCache.raiseRange(covered, at); // G4
     return { type: "rows", rows, more };
+  }
+
+  /** G4 for a range that somebody else will read: after `done`, its content at `at` is final. */
+  #settle(id: number, request: ComputeRequest): void {
+    const { at, range, transaction } = request;
+    if (!containsRange(this.#state.range, range)) return this.#answer(id, this.#elsewhere());
+    if (at < this.#state.horizon) return this.#answer(id, FORBIDDEN);
+    const blockers = this.#conflicts.within(range, at, transaction);
+    if (blockers.length > 0) return this.#wait(id, request, transaction, blockers);
+    this.#timestampCache.raiseRange(range, at);
+    this.#answer(id, DONE);
   }
 
   #validate(id: number, request: Extract<TabletRequest, { readonly type: "validate" }>): void {

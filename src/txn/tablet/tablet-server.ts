@@ -229,7 +229,7 @@ export class TabletServer {
     if (type === "watch") this.#calls.wait(call); // so that the leader hears when its caller gives up
     // A watch is only a hint, and a proof for each would keep the group from becoming quiescent. Whoever waits at a leader that has been replaced hears of it
     // as soon as that leader does.
-    if (type === "read" || type === "scan" || type === "validate") this.#prove(leader, call);
+    if (type === "read" || type === "scan" || type === "compute" || type === "validate") this.#prove(leader, call);
     else this.#step(leader, { type: "request", id, request, nowMs });
   }
 

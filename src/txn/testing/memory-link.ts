@@ -6,6 +6,7 @@
 import { assert } from "../../base/assert.ts";
 import type { AlthingError } from "../../base/errors.ts";
 import { term } from "../../base/ids.ts";
+import { runToEnd, unlimited } from "../../base/slices.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import { NaiveTablet } from "../../keyspace/testing/naive-tablet.ts";
@@ -15,6 +16,7 @@ import { BLOCKED_MS, type DeadlockMessage } from "../deadlock.ts";
 import { keyName, keyOfName } from "../key-name.ts";
 import type { LeaderEffect } from "../tablet/leader-events.ts";
 import { Participant } from "../tablet/participant.ts";
+import { computeRows, type ProgramRun } from "../tablet/row-programs.ts";
 import { decodeCommand } from "../tablet/tablet-command-codec.ts";
 import { TabletLeader } from "../tablet/tablet-leader.ts";
 import type { TabletLink } from "../tablet-link.ts";
@@ -39,6 +41,8 @@ export class MemoryLink implements TabletLink {
   oracleError: AlthingError | undefined;
   /** The leaders are in the process of the gateways. */
   readsNow = true;
+  /** Runs row programs. Without it no tablet does. */
+  programs: ((program: Uint8Array) => ProgramRun) | undefined;
   /** How often the oracle was called. */
   oracleCalls = 0;
   #onSend: (request: TabletRequest) => Mishap = () => undefined;
@@ -104,10 +108,17 @@ export class MemoryLink implements TabletLink {
     queueMicrotask(() => {
       if (mishap === "lost" || isDone) return;
       if (typeof mishap === "object") return answer(mishap);
-      const back = (given: TabletAnswer): void => queueMicrotask(() => answer(given));
+      const back = (given: TabletAnswer): void => queueMicrotask(() => answer(this.#computed(tablet, request, given)));
       takeBack = tablet.receive(request, mishap === "lost-answer" ? () => undefined : back);
     });
     return () => takeBack?.();
+  }
+
+  #computed({ state }: MemoryTablet, request: TabletRequest, settled: TabletAnswer): TabletAnswer {
+    const { programs } = this;
+    if (request.type !== "compute" || settled.type !== "done" || programs === undefined) return settled;
+    const rows = state.scan(request.range, { at: request.at, withDeleted: true });
+    return runToEnd(computeRows(() => programs(request.program), rows, request.limit, unlimited));
   }
 
   tell(process: number, message: DeadlockMessage): void {
@@ -160,6 +171,7 @@ export class MemoryLink implements TabletLink {
 
 class MemoryTablet {
   readonly leader: TabletLeader;
+  readonly state: NaiveTablet;
   readonly #participant: Participant;
   readonly #clock: Clock;
   readonly #replies = new Map<number, (answer: TabletAnswer) => void>();
@@ -167,6 +179,7 @@ class MemoryTablet {
 
   constructor(range: KeyRange, low: Timestamp, clock: Clock) {
     const state = new NaiveTablet(range);
+    this.state = state;
     this.#clock = clock;
     this.#participant = new Participant({ state, split: () => assert(false, "these tablets are not split") });
     this.leader = new TabletLeader({ state, term: TERM, low, limits: defaultTxnLimits, latin1: keyName });

@@ -435,6 +435,7 @@ async function startNode(
     observer: ports.observer,
     node: config.id,
     firstDatabase: { name: "althing", owner: "althing" },
+    plainRows: 1,
   });
   const close = async (): Promise<void> => {
     await sql.close();

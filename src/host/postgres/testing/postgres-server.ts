@@ -3,7 +3,7 @@ import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statfsSync } from "node:fs";
 import { Socket } from "node:net";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { freePorts } from "../../../../test/e2e/lib/free-ports.ts";
 import { until } from "../../../../test/e2e/lib/until.ts";
 
@@ -79,6 +79,18 @@ export class PostgresServer {
     return server;
   }
 
+  /** A copy that follows this server, for benchmarks. This server knows it as `walreceiver`. */
+  async startStandby(): Promise<PostgresServer> {
+    const [port = 0] = await freePorts(1);
+    const own = mkdtempSync(join(dirname(this.#folder), "althing-postgres-"));
+    const owner = ownerOf(own);
+    const copy = ["-d", this.url, "-D", own, "--write-recovery-conf", "--checkpoint", "fast"];
+    execFileSync(program("pg_basebackup"), copy, { ...owner, cwd: "/", stdio: ["ignore", "ignore", "pipe"] });
+    const standby = new PostgresServer(port, own, owner, this.#isSynced);
+    await standby.start();
+    return standby;
+  }
+
   /** The process id of the server. */
   get pid(): number {
     return Number(readFileSync(join(this.#folder, "postmaster.pid"), "utf8").split("\n")[0]);
@@ -109,7 +121,7 @@ export class PostgresServer {
     });
     await until("PostgreSQL", START_MS, () => {
       if (this.#child !== child) throw new Error(`Cannot start PostgreSQL: ${log}`);
-      return log.includes("ready to accept connections") ? true : undefined;
+      return /ready to accept (read-only )?connections/.test(log) ? true : undefined;
     });
   }
 

@@ -1,6 +1,8 @@
 /** GROUP BY and window functions: operators that keep rows, and compute with plain closures only. */
+import type { SqlType } from "../../values/sql-type.ts";
 import type { AggregateCall, Expression, FrameBound, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, keyOf, variableOf } from "../bound/expression.ts";
+import { statesColumn } from "../programs/row-program.ts";
 import { aggregate } from "../run/aggregate.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import type { Compute, ComputeSoon } from "../run/compute.ts";
@@ -9,6 +11,14 @@ import type { Frame, Place } from "../run/place.ts";
 import { firstValues, projectSoon } from "../run/row-operators.ts";
 import { type CompiledBound, window } from "../run/window.ts";
 import { type Planning, type Wish, withColumns } from "./planning.ts";
+
+const isTable = (node: QueryNode): boolean =>
+  node.type === "scan" || (node.type === "filter" && node.input.type === "scan");
+
+/** A column that no query names. */
+function hiddenVariable(planner: Planning, type: SqlType, typmod: number): Variable {
+  return { id: -1_000_000 - planner.slots.take(), name: "value", type, typmod, tableOid: 0, columnNumber: 0 };
+}
 
 /**
  * min(x) and max(x) are the first and the last entry of an index on x.
@@ -20,8 +30,7 @@ function planEnds(
   aggregates: readonly AggregateCall[],
   frame: Frame | undefined,
 ): Operator | undefined {
-  const isTable = input.type === "scan" || (input.type === "filter" && input.input.type === "scan");
-  if (!isTable || keys.length > 0 || sets.length !== 1 || setNumber !== undefined || aggregates.length === 0)
+  if (!isTable(input) || keys.length > 0 || sets.length !== 1 || setNumber !== undefined || aggregates.length === 0)
     return undefined;
   const ends: { readonly operator: Operator; readonly position: number }[] = [];
   for (const {
@@ -95,7 +104,12 @@ export function planAggregate(
       call.filter,
     ]),
   ];
-  const input = ready(planner, node.input, expressions, frame);
+  const states = hiddenVariable(planner, statesColumn.type, -1);
+  const grouping = { keys: node.keys.map(({ expression }) => expression), aggregates, states };
+  const input = ready(planner, node.input, expressions, {
+    frame,
+    grouping: isTable(node.input) ? grouping : undefined,
+  });
   const keys = node.keys.map(({ expression }) => input.compile(expression));
   const isPlain = node.keys.length === 0;
   const groups = isPlain ? 1 : Math.max(1, input.operator.shown.rows / 10);
@@ -122,6 +136,7 @@ export function planAggregate(
         type: key.expression.dataType,
       })),
     })),
+    statesAt: input.operator.variables.indexOf(states),
     hasSetNumber: node.setNumber !== undefined,
     variables: [
       ...node.keys.map(({ variable }) => variable),
@@ -139,14 +154,13 @@ function ready(
   planner: Planning,
   node: QueryNode,
   expressions: readonly (Expression | undefined)[],
-  frame: Frame | undefined,
-  keep: ReadonlySet<number> = new Set(),
+  { frame, grouping, needed = new Set() }: Pick<Wish, "frame" | "grouping"> & { readonly needed?: ReadonlySet<number> },
 ): {
   readonly operator: Operator;
   readonly place: Place;
   readonly compile: (e: Expression) => Compute;
 } {
-  const below = planner.plan(node, { needed: withColumns(keep, expressions), frame }).operator;
+  const below = planner.plan(node, { needed: withColumns(needed, expressions), frame, grouping }).operator;
   const waiting = new Map(expressions.flatMap((e) => (e !== undefined && mayWait(e) ? [[keyOf(e), e] as const] : [])));
   if (waiting.size === 0) {
     const place = planner.placeOver(below, frame);
@@ -154,10 +168,7 @@ function ready(
   }
   const place = planner.placeOver(below, frame);
   const columns = new Map<string, Variable>();
-  for (const [key, { dataType, typmod }] of waiting) {
-    const id = -1_000_000 - planner.slots.take(); // no variable of the query has it
-    columns.set(key, { id, name: "value", type: dataType, typmod, tableOid: 0, columnNumber: 0 });
-  }
+  for (const [key, { dataType, typmod }] of waiting) columns.set(key, hiddenVariable(planner, dataType, typmod));
   const computes: ComputeSoon[] = [
     ...below.variables.map((variable) => compile(variableOf(variable), place)),
     ...[...waiting.values()].map((e) => compileSoon(e, place)),
@@ -187,7 +198,7 @@ export function planWindow(
     ...node.order.map(({ expression }) => expression),
     ...node.calls.flatMap(({ args, filter: condition }) => [...args, condition]),
   ];
-  const input = ready(planner, node.input, [...expressions, ...offsets], frame, needed);
+  const input = ready(planner, node.input, [...expressions, ...offsets], { frame, needed });
   const currentSlot = planner.slots.take();
   const place = node.frame.current === undefined ? input.place : input.place.with([[node.frame.current, currentSlot]]);
   const bound = (at: FrameBound): CompiledBound =>

@@ -4,6 +4,7 @@ import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { variablesIn } from "../bound/expression.ts";
+import type { WishedGrouping } from "../programs/plan-program.ts";
 import type { Operator, ShownOperator } from "../run/operator.ts";
 import type { Frame, Place, Slots } from "../run/place.ts";
 import type { Runtime } from "../run/runtime.ts";
@@ -16,6 +17,8 @@ export interface Wish {
   readonly order?: readonly SortKey[] | undefined;
   /** The caller takes no more rows than this; with an `order`, the first ones in it. */
   readonly limit?: ((runtime: Runtime) => number) | undefined;
+  /** Only for a scan, with or without a filter. */
+  readonly grouping?: WishedGrouping | undefined;
 }
 
 export interface Planned {

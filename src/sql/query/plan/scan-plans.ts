@@ -7,6 +7,8 @@ import { storagePrefix } from "../../storage/row-keys.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
+import { planProgram } from "../programs/plan-program.ts";
+import { statesColumn } from "../programs/row-program.ts";
 import { compile, mayWait } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
 import { lookup, type RowParts, scan } from "../run/scan.ts";
@@ -70,14 +72,35 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
   const needed = new Set(wish.needed);
   for (const e of checked) variablesIn(e, needed);
   const wanted = columns.filter(({ id }) => needed.has(id));
+  const read = wanted.map((variable) => ({ variable, stored: storedColumn(planner, table, variable) }));
+  const hasKey = identity !== undefined && needed.has(identity.key.id);
+  const hasStored = identity !== undefined && needed.has(identity.stored.id);
+  const outside = planner.placeOver({ variables: [] }, wish.frame);
+  const isLookup =
+    best.secondary === undefined &&
+    best.index.key.length > 0 &&
+    best.span.equal.length === best.index.key.length &&
+    best.span.equal.every(({ operator: op }) => op !== "null");
+  const program =
+    isLookup || best.secondary !== undefined || best.direction === "reversed"
+      ? undefined
+      : planProgram({
+          columns: read,
+          hasUnusedColumns: !hasStored && wanted.length < columns.length,
+          conditions: plain,
+          grouping: above === undefined && !hasKey && !hasStored ? wish.grouping : undefined,
+          outside,
+        });
+  const states = program?.isGrouping === true ? wish.grouping?.states : undefined;
   const parts: RowParts = {
-    columns: wanted.map((variable) => storedColumn(planner, table, variable)),
-    hasKey: identity !== undefined && needed.has(identity.key.id),
-    hasStored: identity !== undefined && needed.has(identity.stored.id),
+    columns: [...read.map(({ stored }) => stored), ...(states === undefined ? [] : [statesColumn])],
+    hasKey,
+    hasStored,
     types: planner.types,
   };
   const variables = [
     ...wanted,
+    ...(states === undefined ? [] : [states]),
     ...(parts.hasKey && identity !== undefined ? [identity.key] : []),
     ...(parts.hasStored && identity !== undefined ? [identity.stored] : []),
   ];
@@ -87,19 +110,14 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
   const details = [
     ...(covered.length === 0 ? [] : [["Index Cond", covered] as const]),
     ...(condition === undefined ? [] : [["Filter", [condition]] as const]),
+    ...(program === undefined || program.steps.length === 0 ? [] : [["In Tablets", program.steps.join(", ")] as const]),
   ];
-  const outside = planner.placeOver({ variables: [] }, wish.frame);
   const place = planner.placeOver({ variables }, wish.frame);
   const compute = condition && compile(condition, place);
-  const isKey = best.secondary === undefined && best.index.key.length > 0;
   const shown = planner.shown(titleOf(best, table, name), [], rows, best.cost, details);
 
   let operator: Operator;
-  if (
-    isKey &&
-    best.span.equal.length === best.index.key.length &&
-    best.span.equal.every(({ operator: op }) => op !== "null")
-  ) {
+  if (isLookup) {
     operator = lookup({
       parts,
       variables,
@@ -119,6 +137,7 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
       isReversed: best.direction === "reversed",
       condition: compute,
       limit: above === undefined && (wish.order === undefined || best.direction !== undefined) ? wish.limit : undefined,
+      program: program?.encode,
       shown,
     });
   }

@@ -6,6 +6,7 @@ import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { AggregateCall, Variable } from "../bound/bound-tree.ts";
+import { mergeStates } from "../programs/partial-states.ts";
 import type { Compute } from "./compute.ts";
 import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
 import { keyMaker, type RowKey } from "./row-map.ts";
@@ -40,13 +41,16 @@ export interface AggregateParts {
   readonly keyTypes: readonly SqlType[];
   readonly sets: readonly (readonly number[])[];
   readonly aggregates: readonly CompiledAggregate[];
+  /** Where a row has the states of a group that a tablet has added up (W2 of `programs/row-program.ts`); −1: nowhere. */
+  readonly statesAt: number;
   readonly hasSetNumber: boolean;
   readonly variables: readonly Variable[];
   readonly shown: ShownOperator;
 }
 
 export function aggregate(parts: AggregateParts): Operator {
-  const { input, keys, keyTypes, sets, aggregates, hasSetNumber, variables, shown } = parts;
+  const { input, keys, keyTypes, sets, aggregates, statesAt, hasSetNumber, variables, shown } = parts;
+  const functions = aggregates.map(({ call }) => call.aggregate);
   const makers = sets.map((set) => keyMaker(set.map((number) => keyTypes[number] as SqlType)));
   const isKept = aggregates.map(({ call, order }) => order.length > 0 || call.isDistinct);
   const distinctKeys = aggregates.map(({ call }) =>
@@ -65,6 +69,11 @@ export function aggregate(parts: AggregateParts): Operator {
 
   /** Returns how many bytes the group has grown by. */
   function add(group: Group, row: SqlRow, runtime: Runtime): number {
+    const partial = statesAt < 0 ? null : row[statesAt];
+    if (partial instanceof Uint8Array) {
+      mergeStates(functions, group.states, partial);
+      return 0;
+    }
     let grown = 0;
     for (let i = 0; i < aggregates.length; i++) {
       const { call, args, filter, order } = aggregates[i] as CompiledAggregate;

@@ -59,6 +59,8 @@ export interface ScanParts {
   readonly condition: Compute | undefined;
   /** How many rows the query takes at most, if it says so. */
   readonly limit: ((runtime: Runtime) => number) | undefined;
+  /** What tablets do with the rows, if they are many. */
+  readonly program: ((runtime: Runtime) => Uint8Array | undefined) | undefined;
   readonly shown: ShownOperator;
 }
 
@@ -71,6 +73,7 @@ export function scan({
   isReversed,
   condition,
   limit,
+  program,
   shown,
 }: ScanParts): Operator {
   const decode = rowDecoder(parts);
@@ -97,7 +100,8 @@ export function scan({
     const all = await ranges(runtime);
     const most = limit?.(runtime);
     // with a condition more rows may be needed than are wanted
-    const options = most === undefined || condition !== undefined ? { isReversed } : { isReversed, limit: most };
+    const limited = most === undefined || condition !== undefined ? {} : { limit: most };
+    const options = { isReversed, ...limited, program: program && (() => program(runtime)) };
     for (const range of isReversed ? all.toReversed() : all) {
       for await (const page of runtime.execution.reads.scan(range, options)) {
         const pause = runtime.spend(page.length);

@@ -13,6 +13,7 @@ import { encodeRow } from "../../values/row-codec.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { builtinTypes } from "../../values/type-registry.ts";
+import { openRowProgram } from "../programs/row-program.ts";
 import type { Execution, TableExpression } from "../query-plan.ts";
 import { planStoredExpression } from "../table-expressions.ts";
 
@@ -41,6 +42,17 @@ const quote = (text: string | null): string => (text === null ? "NULL" : `'${tex
 
 const whereOf = (keys: readonly string[]): string | undefined => keys.find((key) => key.startsWith("WHERE "));
 const keysOf = (keys: readonly string[]): readonly string[] => keys.filter((key) => !key.startsWith("WHERE "));
+
+function computed(program: Uint8Array | undefined, page: readonly StoredRow[]): readonly StoredRow[] | undefined {
+  if (program === undefined) return undefined;
+  const run = openRowProgram(program, environment.kernels); // a program that cannot be opened fails the test
+  try {
+    for (const [key, value] of page) run.add(key, value);
+  } catch {
+    return undefined;
+  }
+  return run.finish();
+}
 
 /** The same tables for PostgreSQL. */
 export function createSql(tables: readonly TableDefinition[], views: readonly ViewDefinition[] = []): string {
@@ -238,7 +250,7 @@ export class MemoryTables implements StatementReads {
   /** Pages of three rows, so that tests go through several. */
   async *scan(
     range: KeyRange,
-    { isReversed = false, limit = Number.POSITIVE_INFINITY }: ScanOptions = {},
+    { isReversed = false, limit = Number.POSITIVE_INFINITY, program }: ScanOptions = {},
   ): AsyncGenerator<readonly StoredRow[]> {
     const [start, end] = this.#range(range);
     let rows = this.#rows.slice(start, end);
@@ -248,7 +260,8 @@ export class MemoryTables implements StatementReads {
       const page = rows.slice(at, at + 3);
       this.counts.scanned += page.length;
       if (!page.every(([key]) => containsKey(range, key))) throw new Error("a row outside of the range");
-      yield page;
+      // Pages of both kinds in turn, as after a program that did not run.
+      yield at % 9 === 0 || isReversed ? page : (computed(program?.(), page) ?? page);
     }
   }
 

@@ -1,6 +1,7 @@
 /** SQL over tablets in memory, for tests. Time passes while somebody waits. */
 import { MemoryCluster } from "../../../database/testing/memory-database.ts";
 import { silentObserver } from "../../../ports/observer.ts";
+import { openRowProgram } from "../../query/programs/row-program.ts";
 import { SqlError } from "../../sql-error.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { LocalSqlServer } from "../sql-server.ts";
@@ -13,6 +14,7 @@ export class MemoryServer {
 
   constructor(splits: readonly string[] = []) {
     this.cluster = new MemoryCluster(splits);
+    this.cluster.link.programs = (program) => openRowProgram(program, testEnvironment().kernels);
     this.server = this.newServer(1);
   }
 

@@ -1,0 +1,116 @@
+/** The part of `npm run bench sql` about one large table: loading it with COPY, adding it up, and small reads meanwhile. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { Readable } from "node:stream";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Client } from "pg";
+import { treeCpuMs } from "./process-cost.ts";
+import { median } from "./stats.ts";
+
+export interface System {
+  readonly name: string;
+  readonly port: number;
+  readonly database: string;
+  /** Its first processes: the others are below them. */
+  readonly pids: readonly number[];
+  close(): Promise<void>;
+}
+
+export interface LargeTable {
+  readonly rows: number;
+  readonly copiedPerSecond: number;
+  readonly summedPerSecond: number;
+  readonly summedPerCpuSecond: number;
+  readonly worstSelectMs: number;
+}
+
+const SUMS = 3;
+const LINES_AT_ONCE = 10_000;
+const valueOf = (id: number): number => id % 1_000;
+
+export const cpuMsOfSystem = ({ pids }: System): number => pids.reduce((sum, pid) => sum + treeCpuMs(pid), 0);
+
+export async function connectTo({ port, database }: System): Promise<Client & AsyncDisposable> {
+  const client = new Client({ host: "127.0.0.1", port, user: "althing", database });
+  await client.connect();
+  return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
+}
+
+function* linesOf(rows: number): Generator<string> {
+  for (let from = 0; from < rows; from += LINES_AT_ONCE) {
+    let text = "";
+    for (let id = from; id < Math.min(rows, from + LINES_AT_ONCE); id++) text += `${id}\t${valueOf(id)}\tname ${id}\n`;
+    yield text;
+  }
+}
+
+/** The table is made in the same transaction, as a restore or `pgbench -i` does it. */
+async function copy({ name, port, database }: System, rows: number): Promise<void> {
+  const commands = ["CREATE TABLE large (id int PRIMARY KEY, n int, name text)", "COPY large FROM STDIN"];
+  const where = ["-h", "127.0.0.1", "-p", String(port), "-U", "althing", "-d", database];
+  const args = [...where, "-qX1", "-v", "ON_ERROR_STOP=1", ...commands.flatMap((command) => ["-c", command])];
+  const psql = spawn("psql", args, { stdio: ["pipe", "ignore", "inherit"] });
+  psql.stdin.on("error", () => undefined); // its exit code says so
+  Readable.from(linesOf(rows)).pipe(psql.stdin);
+  const [code] = (await once(psql, "exit")) as [number | null];
+  if (code !== 0) throw new Error(`${name}: COPY has failed`);
+}
+
+export async function measureLargeTable(system: System, rows: number): Promise<LargeTable> {
+  const beganMs = performance.now();
+  await copy(system, rows);
+  const copiedPerSecond = (rows * 1_000) / (performance.now() - beganMs);
+  await using client = await connectTo(system);
+  await using other = await connectTo(system);
+  let expected = 0;
+  for (let id = 0; id < rows; id++) expected += valueOf(id);
+  const sum = async (): Promise<{ readonly ms: number; readonly cpuMs: number }> => {
+    const [fromMs, cpuMs] = [performance.now(), cpuMsOfSystem(system)];
+    const answer = await client.query<{ sum: string }>("SELECT sum(n) FROM large");
+    if (answer.rows[0]?.sum !== String(expected)) throw new Error(`${system.name}: the sum is wrong`);
+    return { ms: performance.now() - fromMs, cpuMs: cpuMsOfSystem(system) - cpuMs };
+  };
+  await sum(); // a warm-up
+  const sums = [];
+  for (let i = 0; i < SUMS; i++) sums.push(await sum());
+
+  let worstSelectMs = 0;
+  let isSumming = true;
+  const summing = sum().finally(() => (isSumming = false));
+  for (let id = 0; isSumming; id = (id + 7_919) % rows) {
+    const fromMs = performance.now();
+    const answer = await other.query<{ n: number }>({
+      name: "one",
+      text: "SELECT n FROM large WHERE id = $1",
+      values: [id],
+    });
+    if (answer.rows[0]?.n !== valueOf(id)) throw new Error(`${system.name}: the row ${id} is wrong`);
+    worstSelectMs = Math.max(worstSelectMs, performance.now() - fromMs);
+    await sleep(5);
+  }
+  await summing;
+  return {
+    rows,
+    copiedPerSecond,
+    summedPerSecond: (rows * 1_000) / median(sums.map(({ ms }) => ms)),
+    summedPerCpuSecond: (rows * 1_000) / median(sums.map(({ cpuMs }) => cpuMs)),
+    worstSelectMs,
+  };
+}
+
+export function largeTablePage(systems: readonly System[], found: readonly LargeTable[]): string {
+  if (found[0] === undefined) return "";
+  const whole = (value: number): string => Math.round(value).toLocaleString("en-US");
+  const line = (name: string, field: keyof LargeTable, aim: string): string =>
+    `| ${name} | ${found.map((one) => whole(one[field])).join(" | ")} | ${aim} |`;
+  return [
+    "",
+    `| A table of ${whole(found[0].rows)} rows | ${systems.map(({ name }) => name).join(" | ")} | Aim |`,
+    "|---|--:|--:|--:|",
+    line("COPY, rows/s", "copiedPerSecond", "≥ 100,000"),
+    line("sum of a column, rows/s", "summedPerSecond", ""),
+    line("the same, for each second of processor time", "summedPerCpuSecond", "≥ 600,000"),
+    line("worst point select meanwhile, ms", "worstSelectMs", "≤ 60"),
+    "",
+  ].join("\n");
+}

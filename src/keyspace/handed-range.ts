@@ -1,0 +1,94 @@
+/**
+ * A range of a tablet at one timestamp, handed to a reader thread: where its rows are in the engine, and what is not in the engine yet.
+ * Source  ADR 18 (reader threads) and ADR 31.
+ *
+ * D1. The thread sees what the tablet itself would return at that timestamp. Its view of the engine is opened later than the memtables were copied, so
+ *     each version is in one of the two, or in both.
+ * D2. Rows may leave the engine before the thread has its view: by garbage collection, after a split, or with their replica. So its answer counts only
+ *     if the tablet could still serve the same read when the answer has come (`isStillValid`).
+ *
+ * Example for D2: the range is handed over at timestamp 10. The horizon rises to 20, and GC removes a@5, because there is a@15. The thread finds no
+ * version of a at 10. Its answer is thrown away.
+ */
+import { type ByteReader, ByteWriter } from "../base/bytes.ts";
+import { groupId } from "../base/ids.ts";
+import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
+import type { EngineReader } from "../storage/engine/engine.ts";
+import { compareEnds, decodeRange, encodeRange, type KeyRange } from "./key-range.ts";
+import { Memtable } from "./memtable.ts";
+import { TabletKeys } from "./stored-keys.ts";
+import { timestampOf, versionOf } from "./stored-version.ts";
+import type { TabletPiece } from "./tablet-piece.ts";
+import type { Version } from "./tablet-state.ts";
+import { TabletView } from "./tablet-view.ts";
+import { type VersionEntry, versionAt } from "./version-chain.ts";
+
+export interface HandedRange {
+  /** For `openHandedRange`. It has its own memory. */
+  readonly bytes: Uint8Array;
+  /** The first part of the range that was asked for, or all of it. */
+  readonly range: KeyRange;
+  /** D2 */
+  readonly isStillValid: () => boolean;
+}
+
+export interface HandOver {
+  /** It begins in the piece. */
+  readonly range: KeyRange;
+  readonly at: Timestamp;
+  /** Of each memtable. The range ends where there are more. At least 1. */
+  readonly unsavedKeysMax: number;
+}
+
+type Latin1 = (bytes: Uint8Array) => string;
+
+/** Copied of each memtable, and one version more. */
+const UNSAVED_BYTES_MAX = 1024 * 1024;
+
+export function packRange(
+  piece: TabletPiece,
+  { range: { from, to: wanted }, at, unsavedKeysMax }: HandOver,
+  latin1: Latin1,
+): Omit<HandedRange, "isStillValid"> {
+  let to = compareEnds(wanted, piece.range.to) <= 0 ? wanted : piece.range.to;
+  const unsaved: VersionEntry[] = [];
+  let bytes = 0;
+  // The oldest first, because a version of a newer memtable replaces one with the same timestamp.
+  for (const { versions } of piece.layers.toReversed()) {
+    const cursor = versions.cursor(latin1(from), to === undefined ? undefined : latin1(to));
+    const bytesMax = bytes + UNSAVED_BYTES_MAX;
+    for (let keys = 0; cursor.current !== undefined; keys++, cursor.advance()) {
+      if (keys === unsavedKeysMax || bytes > bytesMax) {
+        to = cursor.current.key;
+        break;
+      }
+      const entry = versionAt(cursor.current, at);
+      if (entry === undefined) continue;
+      unsaved.push(entry);
+      bytes += entry.key.length + entry.stored.length + 8;
+    }
+  }
+  const range = { from, to };
+  const out = new ByteWriter(bytes + 256).varint(piece.keys.storageId).varint(piece.keys.tablet).u53(at);
+  encodeRange(out, range);
+  for (const { key, stored } of unsaved) out.bytes(key).bytes(stored);
+  return { bytes: out.finish(), range };
+}
+
+/** D1. The keys of the range in their order, deleted ones too. Throws `BytesError`, and DATA_CORRUPT. */
+export function openHandedRange(
+  input: ByteReader,
+  engine: EngineReader,
+  latin1: Latin1,
+): Iterable<readonly [key: Uint8Array, version: Version]> {
+  const keys = new TabletKeys(input.varint(), groupId(input.varint()));
+  const at = timestamp(input.u53());
+  const range = decodeRange(input);
+  const unsaved = new Memtable(TIMESTAMP_MAX); // nothing is known of what the engine has by now
+  while (input.remaining > 0) {
+    const [key, stored] = [input.bytes(), input.bytes()];
+    unsaved.putVersion(latin1(key), key, versionOf(stored, timestampOf(stored)));
+  }
+  const view = new TabletView({ range, horizon: TIMESTAMP_ZERO, layers: [unsaved], engine, keys, latin1 });
+  return view.scan(range, { at, withDeleted: true });
+}

@@ -1,0 +1,6 @@
+/** The module that the reader thread of the tablets starts with. */
+import { serveReader } from "../host/lmdb/lmdb-reader-thread.ts";
+import { openRowProgram } from "../sql/query/programs/row-program.ts";
+import { rowProgramWorks } from "../txn/tablet/row-programs.ts";
+
+await serveReader(rowProgramWorks(openRowProgram));

@@ -1,0 +1,123 @@
+/**
+ * Expressions as text, for another node. A call travels as its name and the types of its arguments, and is looked up again there.
+ *
+ * X1. Only what means the same on every node travels: built-in types, and functions that depend on nothing but their arguments.
+ * X2. What is the same for all rows is computed before, and travels as a constant. So `made > now() - $1` can travel.
+ */
+import { assert } from "../../../base/assert.ts";
+import { findCast } from "../../functions/casts.ts";
+import { resolveFunction, resolveOperator } from "../../functions/function-resolution.ts";
+import type { CallOrigin, ResolvedAggregate, ResolvedCall, ResolvedCast } from "../../functions/resolved-call.ts";
+import { decodeConstant, encodeConstant } from "../../values/row-codec.ts";
+import type { SqlType } from "../../values/sql-type.ts";
+import type { SqlValue } from "../../values/sql-value.ts";
+import { builtinTypes } from "../../values/type-registry.ts";
+import type { Expression, Variable } from "../bound/bound-tree.ts";
+import { childrenOf, constantOf, isVolatile, mapChildren, some } from "../bound/expression.ts";
+
+/** X1. Records may contain the types of a catalog. */
+export function isBuiltIn(type: SqlType): boolean {
+  const { kind, representation, oid } = type.element ?? type;
+  return kind !== "pseudo" && representation !== "record" && builtinTypes.byOid(oid) !== undefined;
+}
+
+/** X1 */
+export const isKnownEverywhere = ({ origin }: { readonly origin?: CallOrigin | undefined }): boolean =>
+  origin?.types.every((type) => isBuiltIn(type) || type.name === "unknown") === true;
+
+/** X2. `own`: the variables that differ from row to row. */
+function isFixed(e: Expression, own: ReadonlySet<number>): boolean {
+  const isOfRow = (at: Expression): boolean =>
+    at.type === "subquery" || (at.type === "variable" && own.has(at.variable.id));
+  return !some(e, isOfRow) && !isVolatile(e);
+}
+
+const withLet = (e: Expression, own: ReadonlySet<number>): ReadonlySet<number> =>
+  e.type === "let" ? new Set([...own, e.variable.id]) : own;
+
+/** X1 */
+export function canTravel(e: Expression, own: ReadonlySet<number>): boolean {
+  if (!isBuiltIn(e.dataType)) return false;
+  return isFixed(e, own) || (isPlain(e) && childrenOf(e).every((child) => canTravel(child, withLet(e, own))));
+}
+
+/** The node itself, without those below it. */
+function isPlain(e: Expression): boolean {
+  if (e.type === "cast") return e.cast.volatility === "immutable";
+  const call = e.type === "call" || e.type === "quantified" ? e.call : e.type === "distinct" ? e.equal : undefined;
+  if (call !== undefined) return call.volatility === "immutable" && isKnownEverywhere(call);
+  return e.type !== "subquery" && e.type !== "session-call" && e.type !== "set-call";
+}
+
+/** X2, for an expression that can travel. */
+export function withConstants(
+  e: Expression,
+  own: ReadonlySet<number>,
+  valueOf: (fixed: Expression) => SqlValue,
+): Expression {
+  if (isFixed(e, own)) return constantOf(valueOf(e), e.dataType, e.typmod);
+  return mapChildren(e, (child) => withConstants(child, withLet(e, own), valueOf));
+}
+
+interface StoredConstant {
+  readonly type: "constant";
+  readonly dataType: SqlType;
+  readonly stored: string;
+}
+
+type StoredOrigin = Omit<CallOrigin, "types"> & { readonly types: readonly number[] };
+
+/** `data` has expressions after `withConstants`, and plain data around them. The casts hold by the names of the fields in `bound-tree.ts`. */
+export function toText(data: object): string {
+  return JSON.stringify(data, (field, value: unknown) => {
+    if (value === undefined || field === "location") return undefined;
+    if (field === "dataType") return (value as SqlType).oid;
+    if (field === "variable") return (value as Variable).id;
+    if (field === "cast") return [(value as ResolvedCast).from.oid, (value as ResolvedCast).to.oid];
+    if (field === "call" || field === "equal" || field === "aggregate") {
+      const { origin } = value as ResolvedCall;
+      assert(origin !== undefined, "X1: only calls that can be looked up again travel");
+      return { ...origin, types: origin.types.map(({ oid }) => oid) } satisfies StoredOrigin;
+    }
+    if (!isConstant(value)) return value;
+    const { dataType, value: constant } = value as Expression & { readonly type: "constant" };
+    return { type: "constant", dataType, stored: encodeConstant(constant, dataType, builtinTypes) };
+  });
+}
+
+/** What `toText` has got. Throws if this node lacks a type or a function. */
+export function fromText(text: string): unknown {
+  return JSON.parse(text, (field, value: unknown) => {
+    if (field === "dataType") return typeOf(value as number);
+    if (field === "variable") return { id: value };
+    if (field === "cast") return castOf(value as readonly [number, number]);
+    if (field === "call" || field === "equal" || field === "aggregate") return callOf(value as StoredOrigin);
+    if (!isConstant(value)) return value;
+    const { dataType, stored } = value as StoredConstant;
+    return constantOf(decodeConstant(stored, dataType, builtinTypes), dataType);
+  });
+}
+
+const isConstant = (value: unknown): boolean =>
+  typeof value === "object" && value !== null && "type" in value && value.type === "constant";
+
+function typeOf(oid: number): SqlType {
+  const type = builtinTypes.byOid(oid);
+  assert(type !== undefined, "X1: a built-in type", { oid });
+  return type;
+}
+
+function castOf([from, to]: readonly [number, number]): ResolvedCast {
+  const cast = findCast(typeOf(from), typeOf(to), "explicit");
+  assert(cast !== undefined, "X1: a built-in cast", { from, to });
+  return cast;
+}
+
+function callOf({ name, isOperator, types: oids }: StoredOrigin): ResolvedCall | ResolvedAggregate {
+  const types = oids.map(typeOf);
+  const right = types.at(-1);
+  if (isOperator && right !== undefined) return resolveOperator(name, types.at(-2), right, builtinTypes);
+  const found = resolveFunction(name, types, builtinTypes);
+  assert(found.type === "scalar" || found.type === "aggregate", "X1: a function of one row, or an aggregate", { name });
+  return found.call;
+}

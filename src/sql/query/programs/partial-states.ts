@@ -1,0 +1,59 @@
+/** The states of a group's aggregates as bytes: a tablet has added some rows, and the gateway merges them into its own. */
+import { assert } from "../../../base/assert.ts";
+import { ByteReader, ByteWriter } from "../../../base/bytes.ts";
+import { Average } from "../../functions/aggregates.ts";
+import type { ResolvedAggregate } from "../../functions/resolved-call.ts";
+import type { SqlType } from "../../values/sql-type.ts";
+import type { SqlValue } from "../../values/sql-value.ts";
+import { storedReader, writeStored } from "../../values/stored-value.ts";
+import { builtinTypes } from "../../values/type-registry.ts";
+
+/** Their states are those of `functions/aggregates.ts`. */
+const names = new Set("count sum avg min max bool_and bool_or every bit_and bit_or bit_xor".split(" "));
+
+const Tag = { none: 0, number: 1, bigint: 2, average: 3, value: 4 } as const;
+
+/** Sums of floating-point numbers are left out: their last digits would depend on where the pages end. */
+export function hasPartialStates({ name, argumentTypes: [type] }: ResolvedAggregate): boolean {
+  const isFloat = type?.representation === "float4" || type?.representation === "float8";
+  return names.has(name) && !(isFloat && (name === "sum" || name === "avg"));
+}
+
+export function encodeStates(aggregates: readonly ResolvedAggregate[], states: readonly unknown[]): Uint8Array {
+  const out = new ByteWriter(32);
+  for (const [i, { argumentTypes }] of aggregates.entries()) putState(out, states[i], argumentTypes[0]);
+  return out.finish();
+}
+
+/** Changes `states`. The encoded ones are of later rows. */
+export function mergeStates(aggregates: readonly ResolvedAggregate[], states: unknown[], encoded: Uint8Array): void {
+  const input = new ByteReader(encoded);
+  for (const [i, { merge, argumentTypes }] of aggregates.entries()) {
+    assert(merge !== undefined, "an aggregate with partial states merges them");
+    states[i] = merge(states[i], takeState(input, argumentTypes[0]));
+  }
+}
+
+function putState(out: ByteWriter, state: unknown, type: SqlType | undefined): void {
+  if (state === null || state === undefined) out.u8(Tag.none);
+  else if (typeof state === "number") out.u8(Tag.number).text(Object.is(state, -0) ? "-0" : String(state));
+  else if (typeof state === "bigint") out.u8(Tag.bigint).text(String(state));
+  else if (state instanceof Average) putState(out.u8(Tag.average).varint(state.count), state.sum, type);
+  else {
+    assert(type !== undefined, "any other state is a value of the argument's type");
+    const stored = new ByteWriter(16);
+    writeStored(stored, state as SqlValue, type, builtinTypes);
+    out.u8(Tag.value).bytes(stored.finish());
+  }
+}
+
+function takeState(input: ByteReader, type: SqlType | undefined): unknown {
+  const tag = input.u8();
+  if (tag === Tag.none) return null;
+  if (tag === Tag.number) return Number(input.text());
+  if (tag === Tag.bigint) return BigInt(input.text());
+  if (tag === Tag.average) return new Average(input.varint(), takeState(input, type) ?? undefined);
+  assert(type !== undefined, "any other state is a value of the argument's type");
+  const stored = input.bytes();
+  return storedReader(type, builtinTypes)(stored, 0, stored.length);
+}

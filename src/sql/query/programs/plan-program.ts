@@ -1,0 +1,96 @@
+/** Which part of a scan, and of the aggregation above it, tablets can do themselves (`row-program.ts`). */
+import { utf8 } from "../../../base/bytes.ts";
+import { SqlError } from "../../sql-error.ts";
+import type { StoredColumn } from "../../values/row-codec.ts";
+import type { AggregateCall, Expression, Variable } from "../bound/bound-tree.ts";
+import { conjunction, variablesIn } from "../bound/expression.ts";
+import { compile } from "../run/compile-expression.ts";
+import type { Place } from "../run/place.ts";
+import type { Runtime } from "../run/runtime.ts";
+import { canTravel, isBuiltIn, isKnownEverywhere, toText, withConstants } from "./expression-text.ts";
+import { hasPartialStates } from "./partial-states.ts";
+import { PROGRAM_VERSION, type RowProgram } from "./row-program.ts";
+
+/** The aggregation that gets the rows of a scan, and nobody else. */
+export interface WishedGrouping {
+  readonly keys: readonly Expression[];
+  readonly aggregates: readonly AggregateCall[];
+  /** The scan has this column if tablets aggregate (W2 of `row-program.ts`). */
+  readonly states: Variable;
+}
+
+export interface ScanWork {
+  /** What the scan decodes. */
+  readonly columns: readonly { readonly variable: Variable; readonly stored: StoredColumn }[];
+  /** The scan needs no other columns, and the table has some. */
+  readonly hasUnusedColumns: boolean;
+  readonly conditions: readonly Expression[];
+  readonly grouping: WishedGrouping | undefined;
+  /** Where the variables of outer queries are. */
+  readonly outside: Place;
+}
+
+export interface PlannedProgram {
+  readonly isGrouping: boolean;
+  /** For EXPLAIN. */
+  readonly steps: readonly string[];
+  /** undefined: in this run the gateway does everything. */
+  readonly encode: (runtime: Runtime) => Uint8Array | undefined;
+}
+
+/** It travels with each request. */
+const PROGRAM_BYTES_MAX = 256 * 1024;
+
+export function planProgram({ columns, hasUnusedColumns, conditions, grouping, outside }: ScanWork): PlannedProgram {
+  const own = new Set(columns.map(({ variable }) => variable.id));
+  const travels = (e: Expression | undefined): boolean => e === undefined || canTravel(e, own);
+  const condition = conjunction(conditions.filter(travels));
+  const areBuiltIn = columns.every(({ stored }) => isBuiltIn(stored.type));
+  const isGrouping =
+    grouping !== undefined &&
+    areBuiltIn &&
+    conditions.every(travels) &&
+    grouping.keys.every(travels) &&
+    grouping.aggregates.every((call) => isPartial(call) && call.args.every(travels) && travels(call.filter));
+  const keepsColumnsOnly = areBuiltIn && hasUnusedColumns;
+  const asked = condition === undefined ? new Set<number>() : variablesIn(condition);
+  const read = columns.filter(({ variable }) => isGrouping || keepsColumnsOnly || asked.has(variable.id));
+
+  const programFor = (runtime: Runtime): RowProgram => {
+    const fixed = (e: Expression): Expression => withConstants(e, own, (part) => compile(part, outside)([], runtime));
+    const aggregates = (isGrouping ? grouping.aggregates : []).map(({ aggregate, args, filter }) => ({
+      aggregate,
+      args: args.map(fixed),
+      filter: filter && fixed(filter),
+    }));
+    return {
+      version: PROGRAM_VERSION,
+      columns: read
+        .map(({ variable, stored: { id, type, missing } }) => ({
+          id,
+          variableId: variable.id,
+          missing: { type: "constant", value: missing, dataType: type, typmod: -1 } as const,
+        }))
+        .sort((a, b) => a.id - b.id),
+      keepsColumnsOnly,
+      condition: condition && fixed(condition),
+      grouping: isGrouping ? { keys: grouping.keys.map(fixed), aggregates } : undefined,
+    };
+  };
+  return {
+    isGrouping,
+    steps: [...(condition === undefined ? [] : ["filter"]), ...(isGrouping ? ["aggregate"] : [])],
+    encode: (runtime) => {
+      try {
+        const bytes = utf8(toText(programFor(runtime)));
+        return bytes.length <= PROGRAM_BYTES_MAX ? bytes : undefined;
+      } catch (error) {
+        if (!(error instanceof SqlError)) throw error;
+        return undefined; // `CASE WHEN n > 0 THEN 1 / $1 END` fails only if there is such a row
+      }
+    },
+  };
+}
+
+const isPartial = ({ aggregate, isDistinct, order }: AggregateCall): boolean =>
+  !isDistinct && order.length === 0 && hasPartialStates(aggregate) && isKnownEverywhere(aggregate);

@@ -1,0 +1,186 @@
+/**
+ * What a tablet does with the rows of a large scan before it sends them (ADR 31): it leaves out rows and columns, or adds rows up. This file runs such a
+ * program, in a reader thread. `plan-program.ts` makes it.
+ *
+ * W1. What comes out are stored rows again, so the gateway treats them as all others, and may get pages of both kinds in one scan.
+ * W2. A group comes out as its first row, with the states of its aggregates in one more column. Whoever aggregates merges that column, and does not add
+ *     the row.
+ *
+ *     SELECT city, sum(n) FROM t WHERE n > 0 GROUP BY city
+ *     in    (1, Oslo, 5) (2, Bern, 0) (3, Oslo, 2)
+ *     out   (Oslo, 5, states: 7)
+ */
+import { fromUtf8 } from "../../../base/bytes.ts";
+import type { Kernels } from "../../../ports/kernels.ts";
+import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";
+import type { SqlRow } from "../../session/sql-session.ts";
+import type { StoredRow } from "../../storage/statement-reads.ts";
+import { encodeRow, RowReader, type StoredColumn } from "../../values/row-codec.ts";
+import type { SqlEnvironment } from "../../values/sql-environment.ts";
+import type { SqlValue } from "../../values/sql-value.ts";
+import { byteaType } from "../../values/text-types.ts";
+import { builtinTypes } from "../../values/type-registry.ts";
+import type { AggregateCall, Expression } from "../bound/bound-tree.ts";
+import { compile } from "../run/compile-expression.ts";
+import type { Compute } from "../run/compute.ts";
+import { Place, Slots } from "../run/place.ts";
+import { keyMaker, type RowKey } from "../run/row-map.ts";
+import { Runtime } from "../run/runtime.ts";
+import { fromText } from "./expression-text.ts";
+import { encodeStates } from "./partial-states.ts";
+
+export interface RowProgram {
+  /** Changes whenever a node of another version would understand a program otherwise. */
+  readonly version: number;
+  /** Those that are read, by rising ids. `missing`: as in `StoredColumn`, and with the column's type. */
+  readonly columns: readonly {
+    readonly id: number;
+    readonly variableId: number;
+    readonly missing: Expression & { readonly type: "constant" };
+  }[];
+  /** Otherwise rows come out with all their columns. */
+  readonly keepsColumnsOnly: boolean;
+  readonly condition: Expression | undefined;
+  readonly grouping: Grouping | undefined;
+}
+
+export interface Grouping {
+  readonly keys: readonly Expression[];
+  readonly aggregates: readonly Pick<AggregateCall, "aggregate" | "args" | "filter">[];
+}
+
+export const PROGRAM_VERSION = 1;
+/** W2. No column of a table has this id, so it is null in their rows. */
+export const statesColumn: StoredColumn = { id: 0, type: byteaType, missing: null };
+
+/** Throws if this node cannot run the program. */
+export function openRowProgram(bytes: Uint8Array, kernels: Kernels): ProgramRun {
+  const program = fromText(fromUtf8(bytes)) as RowProgram; // of another member, by `plan-program.ts`
+  if (program.version !== PROGRAM_VERSION) throw new RangeError(`a row program of version ${program.version}`);
+  const columns = program.columns.map(({ id, missing }) => ({ id, type: missing.dataType, missing: missing.value }));
+  const positions = new Map(program.columns.map(({ variableId }, i) => [variableId, i]));
+  const place = new Place(positions, { slots: new Slots(), frame: undefined, planInner: unavailable });
+  const runtime = runtimeWith(kernels);
+  const reader = new RowReader(columns, builtinTypes);
+  const condition = program.condition && compile(program.condition, place);
+  const output =
+    program.grouping === undefined
+      ? new Rows(program.keepsColumnsOnly ? columns : undefined)
+      : new Groups(program.grouping, columns, place, runtime);
+  return {
+    add(key, stored) {
+      const row = reader.open(stored).values();
+      if (condition === undefined || condition(row, runtime) === true) output.add(key, stored, row);
+    },
+    get rows() {
+      return output.count;
+    },
+    get bytes() {
+      return output.bytes;
+    },
+    finish: () => output.finish(),
+  };
+}
+
+class Rows {
+  bytes = 0;
+  readonly #columns: readonly StoredColumn[] | undefined;
+  readonly #rows: StoredRow[] = [];
+
+  /** Without `columns` rows stay whole. */
+  constructor(columns: readonly StoredColumn[] | undefined) {
+    this.#columns = columns;
+  }
+
+  get count(): number {
+    return this.#rows.length;
+  }
+
+  add(key: Uint8Array, stored: Uint8Array, row: SqlRow): void {
+    const kept = this.#columns === undefined ? stored : encodeRow(row, this.#columns, builtinTypes);
+    this.#rows.push([key, kept]);
+    this.bytes += key.length + kept.length;
+  }
+
+  finish(): readonly StoredRow[] {
+    return this.#rows;
+  }
+}
+
+/** W2 */
+class Groups {
+  bytes = 0;
+  readonly #columns: readonly StoredColumn[];
+  readonly #runtime: Runtime;
+  readonly #keys: readonly Compute[];
+  readonly #keyOf: (values: readonly SqlValue[]) => RowKey;
+  readonly #calls: readonly (Pick<AggregateCall, "aggregate"> & {
+    readonly argument: Compute | undefined;
+    readonly filter: Compute | undefined;
+  })[];
+  readonly #groups = new Map<
+    RowKey,
+    { readonly key: Uint8Array; readonly first: SqlRow; readonly states: unknown[] }
+  >();
+
+  constructor({ keys, aggregates }: Grouping, columns: readonly StoredColumn[], place: Place, runtime: Runtime) {
+    this.#columns = columns;
+    this.#runtime = runtime;
+    this.#keys = keys.map((key) => compile(key, place));
+    this.#keyOf = keyMaker(keys.map(({ dataType }) => dataType));
+    this.#calls = aggregates.map(({ aggregate, args: [argument], filter }) => ({
+      aggregate,
+      argument: argument && compile(argument, place),
+      filter: filter && compile(filter, place),
+    }));
+  }
+
+  get count(): number {
+    return this.#groups.size;
+  }
+
+  add(key: Uint8Array, stored: Uint8Array, row: SqlRow): void {
+    const runtime = this.#runtime;
+    const name = this.#keyOf(this.#keys.map((compute) => compute(row, runtime)));
+    let group = this.#groups.get(name);
+    if (group === undefined) {
+      group = { key, first: row, states: this.#calls.map(({ aggregate }) => aggregate.start()) };
+      this.#groups.set(name, group);
+      this.bytes += key.length + stored.length * (1 + this.#calls.length); // min and max keep a value each
+    }
+    const { states } = group;
+    let i = -1;
+    for (const { aggregate, argument, filter } of this.#calls) {
+      i++;
+      if (filter !== undefined && filter(row, runtime) !== true) continue;
+      const value = argument === undefined ? null : argument(row, runtime);
+      if (value !== null || !aggregate.isStrict) states[i] = aggregate.add(states[i], runtime.environment, value);
+    }
+  }
+
+  finish(): readonly StoredRow[] {
+    const columns = [statesColumn, ...this.#columns];
+    const aggregates = this.#calls.map(({ aggregate }) => aggregate);
+    return Array.from(this.#groups.values(), ({ key, first, states }) => [
+      key,
+      encodeRow([encodeStates(aggregates, states), ...first], columns, builtinTypes),
+    ]);
+  }
+}
+
+function unavailable(): never {
+  throw new TypeError("a row program has no session");
+}
+
+/** PostgreSQL calls some functions immutable that do look at a setting. These throw here, and so the gateway computes them. */
+function runtimeWith(kernels: Kernels): Runtime {
+  const known: Partial<SqlEnvironment> = { kernels, types: builtinTypes };
+  const get = (_: object, name: keyof SqlEnvironment): unknown => known[name] ?? unavailable();
+  const environment = new Proxy(known, { get }) as SqlEnvironment; // it throws for what it lacks
+  return new Runtime({
+    environment,
+    parameters: [],
+    reads: { get: unavailable, scan: unavailable },
+    memoryBytesMax: 0,
+  });
+}

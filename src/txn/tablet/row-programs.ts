@@ -1,0 +1,106 @@
+/**
+ * Row programs: a large scan is filtered, narrowed or aggregated where its rows are, in a reader thread of the tablet's leader. What a program means is
+ * the business of `sql/`. Here it is bytes.
+ * Owns    one request for `compute`: its way to the thread and back, and how much it reads.
+ * Leaves  the proof of leadership, intents and the timestamp cache to `tablet-leader.ts`, which has settled the range before.
+ * Source  ADR 31.
+ *
+ * P1. Nobody depends on a program. Whatever goes wrong with one, the answer is `done`, and the gateway scans the rows themselves. So an error of the
+ *     query is raised there, for the right row.
+ * P2. One request reads a bounded number of rows, and its answer is bounded too.
+ */
+import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
+import { ROW_UNITS, type SliceMeter } from "../../base/slices.ts";
+import { type HandedRange, type HandOver, openHandedRange } from "../../keyspace/handed-range.ts";
+import { compareEnds } from "../../keyspace/key-range.ts";
+import type { Version } from "../../keyspace/tablet-state.ts";
+import type { Kernels } from "../../ports/kernels.ts";
+import type { ReaderJob, ReaderLane } from "../../storage/engine/reader-lane.ts";
+import type { ReaderWork, ReaderWorks } from "../../storage/engine/reader-work.ts";
+import type { ComputeRequest, TabletAnswer } from "../tablet-protocol.ts";
+import { decodeAnswer, encodeAnswer } from "../tablet-wire.ts";
+import type { Row } from "../transaction-service.ts";
+import { valueOf } from "./stored-value.ts";
+
+/** One run of a program. Its functions may throw anything (P1). */
+export interface ProgramRun {
+  /** The next row, in the order of keys. */
+  add(key: Uint8Array, value: Uint8Array): void;
+  /** How many rows `finish` would return now, and about how many bytes. */
+  readonly rows: number;
+  readonly bytes: number;
+  finish(): readonly Row[];
+}
+
+export type OpenProgram = (program: Uint8Array, kernels: Kernels) => ProgramRun;
+
+/** P2. A request reads so many rows for each one that it may return, and so many bytes for each byte. */
+const READ_FOR_EACH = 32;
+const ANSWER_BYTES_MAX = 1024 * 1024;
+const WORK = "row-program";
+const NOT_COMPUTED: TabletAnswer = { type: "done" };
+
+/** The node's side. `handOver` returns undefined if the tablet cannot serve the range any more. */
+export async function computeInThread(
+  readers: ReaderLane,
+  { range, at, limit, program }: ComputeRequest,
+  handOver: (what: HandOver) => HandedRange | undefined,
+  isWanted: () => boolean,
+): Promise<TabletAnswer> {
+  let handed: HandedRange | undefined;
+  const prepare = async (): Promise<ReaderJob | undefined> => {
+    handed = handOver({ range, at, unsavedKeysMax: limit });
+    if (handed === undefined) return undefined;
+    const head = new ByteWriter(program.length + 16).varint(limit).raw(program).finish();
+    return { work: WORK, input: [head, handed.bytes], opened: () => undefined };
+  };
+  try {
+    const outcome = await readers.read(prepare, isWanted);
+    if (outcome.type !== "done" || handed?.isStillValid() !== true) return NOT_COMPUTED;
+    const answer = decodeAnswer(concatBytes(outcome.answer));
+    const isCut = compareEnds(handed.range.to, range.to) < 0;
+    return answer.type === "computed" && isCut ? { ...answer, more: answer.more ?? handed.range.to } : answer;
+  } catch (error) {
+    if (!(error instanceof AlthingError)) throw error;
+    return NOT_COMPUTED; // P1
+  }
+}
+
+/** The thread's side. */
+export function rowProgramWorks(open: OpenProgram): ReaderWorks {
+  const work: ReaderWork = function* ([head = new Uint8Array(0), range = new Uint8Array(0)], context) {
+    const { kernels, meter } = context;
+    const input = new ByteReader(head);
+    const limit = input.varint();
+    const rows = openHandedRange(new ByteReader(range), context.rows, (bytes) => kernels.latin1(bytes));
+    const answer = yield* computeRows(() => open(input.raw(input.remaining), kernels), rows, limit, meter);
+    yield encodeAnswer(answer);
+  };
+  return { [WORK]: work };
+}
+
+/** P1, P2. `limit`: rows of the answer. */
+export function* computeRows(
+  open: () => ProgramRun,
+  rows: Iterable<readonly [key: Uint8Array, version: Version]>,
+  limit: number,
+  meter: SliceMeter,
+): Generator<undefined, TabletAnswer, void> {
+  try {
+    const run = open();
+    let rowsLeft = READ_FOR_EACH * limit;
+    let bytesLeft = READ_FOR_EACH * ANSWER_BYTES_MAX;
+    for (const [key, { value }] of rows) {
+      const isFull = run.rows >= limit || run.bytes > ANSWER_BYTES_MAX;
+      if (isFull || rowsLeft-- === 0 || bytesLeft < 0) return { type: "computed", rows: run.finish(), more: key };
+      if (value !== undefined) run.add(key, valueOf(value));
+      const bytes = value?.length ?? 0;
+      bytesLeft -= bytes;
+      if (meter.spend(ROW_UNITS + bytes)) yield;
+    }
+    return { type: "computed", rows: run.finish(), more: undefined };
+  } catch {
+    return NOT_COMPUTED;
+  }
+}
