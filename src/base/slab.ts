@@ -6,17 +6,23 @@
 const BLOCK_BYTES = 64 * 1024;
 
 export class Slab {
-  #block = new Uint8Array(BLOCK_BYTES);
+  #block: ArrayBuffer;
   #used = 0;
+  readonly #blockBytes: number;
+
+  constructor(blockBytes: number = BLOCK_BYTES) {
+    this.#blockBytes = blockBytes;
+    this.#block = new ArrayBuffer(blockBytes);
+  }
 
   /** `size` bytes that nobody else uses. They are zero, because a block is used once. */
   take(size: number): Uint8Array {
-    if (size > BLOCK_BYTES / 4) return new Uint8Array(size);
-    if (this.#used + size > BLOCK_BYTES) {
-      this.#block = new Uint8Array(BLOCK_BYTES);
+    if (size > this.#blockBytes / 4) return new Uint8Array(size);
+    if (this.#used + size > this.#blockBytes) {
+      this.#block = new ArrayBuffer(this.#blockBytes);
       this.#used = 0;
     }
-    const taken = this.#block.subarray(this.#used, this.#used + size);
+    const taken = new Uint8Array(this.#block, this.#used, size);
     this.#used += size;
     return taken;
   }

@@ -1,9 +1,9 @@
 /** The Kernels port with native code of Node.js. */
 import { createCipheriv, createDecipheriv, pbkdf2 } from "node:crypto";
 import { promisify } from "node:util";
-import { crc32 } from "node:zlib";
 import { CRC32C_POLYNOMIAL, crc32With, crc64nvme } from "../base/crc.ts";
 import type { Kernels } from "../ports/kernels.ts";
+import { crc32 } from "./crc32.ts";
 import { hmacSha256, NodeDigest } from "./node-digests.ts";
 
 const CIPHER = "chacha20-poly1305";
@@ -19,7 +19,7 @@ const { latin1Slice } = Buffer.prototype as unknown as {
 };
 
 export const nodeKernels: Kernels = {
-  crc32: (bytes, seed) => crc32(bytes, seed),
+  crc32,
   crc32c: crc32With(CRC32C_POLYNOMIAL),
   crc64nvme,
   latin1: (bytes) => latin1Slice.call(bytes, 0, bytes.length),

@@ -41,7 +41,6 @@ export interface TabletViewOptions {
 
 /** A key and its versions in the layers and in the engine. Valid until the next one is read. */
 interface Group {
-  name: string;
   key: Uint8Array;
   /** Of each layer the key's newest version, in the order of the layers. */
   readonly entries: (VersionEntry | undefined)[];
@@ -240,7 +239,8 @@ export class TabletView implements ContentView {
     const history = this.#engine.range(this.#keys.olderSpan(bounds.range))[Symbol.iterator]();
     try {
       let next = history.next();
-      for (const { name, key, entries, stored } of this.#walk(bounds.range, false, true)) {
+      for (const { key, entries, stored } of this.#walk(bounds.range, false, true)) {
+        const name = this.#latin1(key);
         const found = new Map<Timestamp, Uint8Array>();
         // Newer layers come last, because they replace what was found before (V2).
         while (next.done !== true) {
@@ -318,7 +318,7 @@ export class TabletView implements ContentView {
     if (bounds === undefined) return;
     const still = this.#stillness();
     const cursors = this.#layers.map(({ versions }) => versions.cursor(bounds.from, bounds.to, reverse));
-    const group: Group = { name: "", key: range.from, entries: cursors.map(() => undefined), stored: undefined };
+    const group: Group = { key: range.from, entries: cursors.map(() => undefined), stored: undefined };
     const engine =
       isStored && this.#newestStored > TIMESTAMP_ZERO
         ? this.#engine.range({ ...this.#keys.newestSpan(bounds.range), reverse })[Symbol.iterator]()
@@ -328,10 +328,19 @@ export class TabletView implements ContentView {
       for (;;) {
         const storedKey =
           next === undefined || next.done === true ? undefined : this.#keys.nameOf("newest", next.value[0]);
+        if (storedKey !== undefined && next?.done === false && isPast(cursors)) {
+          // Only the engine has more, so no names are needed to compare keys.
+          group.key = storedKey;
+          group.stored = next.value[1];
+          group.entries.fill(undefined);
+          next = engine?.next();
+          yield group;
+          still();
+          continue;
+        }
         const storedName = storedKey === undefined ? undefined : this.#latin1(storedKey);
         const name = reverse ? greatestName(cursors, storedName) : leastName(cursors, storedName);
         if (name === undefined) return;
-        group.name = name;
         group.stored = undefined;
         if (name === storedName && storedKey !== undefined && next !== undefined && next.done !== true) {
           group.key = storedKey;
@@ -385,6 +394,11 @@ export class TabletView implements ContentView {
 }
 
 type Cursors = readonly Cursor<{ readonly name: string }>[];
+
+function isPast(cursors: Cursors): boolean {
+  for (const { current } of cursors) if (current !== undefined) return false;
+  return true;
+}
 
 function leastName(cursors: Cursors, least: string | undefined): string | undefined {
   for (const { current } of cursors)

@@ -9,6 +9,7 @@
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { AlthingError } from "../../base/errors.ts";
+import { Slab } from "../../base/slab.ts";
 
 /**
  * Address space, not disk space or memory. It is far larger than any data, so the map never has to move while somebody
@@ -16,6 +17,7 @@ import { AlthingError } from "../../base/errors.ts";
  */
 const MAP_BYTES = 2 ** 40;
 const PAGE_BYTES = 65_536;
+const COPIED_BY_LOOP_MAX = 64;
 /** The number of read transactions that can be open. */
 export const READERS_MAX = 512;
 
@@ -50,8 +52,8 @@ export interface LmdbStore {
   readonly lastSize: number;
   /** The value, in memory that the next call overwrites or the next commit reuses: copy it at once. */
   getBinaryFast(key: Uint8Array, options?: { readonly transaction: LmdbTransaction }): Buffer | undefined;
-  getRange(range: LmdbRange): Iterable<{ readonly key: Buffer; readonly value: Buffer }>;
-  getKeys(range: LmdbRange): Iterable<Buffer>;
+  getRange(range: LmdbRange): Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>;
+  getKeys(range: LmdbRange): Iterable<Uint8Array>;
   putSync(key: Uint8Array, value: Uint8Array): unknown;
   removeSync(key: Uint8Array): unknown;
   /** Commits when `action` returns, aborts when it throws. `action` must not return a promise: it would not be awaited. */
@@ -83,8 +85,33 @@ export async function openLmdb(folder: string): Promise<LmdbStore> {
     mapSize: mapBytes(),
   };
   // The package's declarations lack `transaction` on reads, `lastSize` and `maxFreeSpaceToRetain`; `LmdbStore` says what is there.
-  return lmdb.open(options) as unknown as LmdbStore;
+  const store = lmdb.open(options) as unknown as LmdbStore;
+  return Object.assign(store, copying);
 }
+
+const rows = new Slab(8 * 1024);
+
+/**
+ * A copy of bytes that LMDB will overwrite. Short ones share a block. V8 would keep an array of their own inside its heap, and move it out at the first
+ * `subarray`: that took half of the time of a scan.
+ */
+export function copyOf(bytes: Uint8Array, from: number, to: number): Uint8Array {
+  const length = to - from;
+  const copy = rows.take(length);
+  if (length > COPIED_BY_LOOP_MAX) copy.set(new Uint8Array(bytes.buffer, bytes.byteOffset + from, length));
+  else for (let i = 0; i < length; i++) copy[i] = bytes[from + i] as number; // below `to`
+  return copy;
+}
+
+/** How the package makes the keys and values of a range. `isGlobal`: they are in its own buffer. */
+const copying = {
+  readKey: copyOf,
+  decoderCopies: true,
+  decoder: {
+    decode: (bytes: Uint8Array & { readonly isGlobal?: boolean }, size: number): Uint8Array =>
+      bytes.isGlobal === true ? copyOf(bytes, 0, size) : new Uint8Array(bytes.buffer, bytes.byteOffset, size),
+  },
+};
 
 /**
  * If the address space is limited (`ulimit -v`), the map takes an eighth of it, because other maps and the heap need

@@ -7,7 +7,7 @@ import { compareBytes } from "../../base/bytes.ts";
 import type { EngineRange, EngineSnapshot } from "../../storage/engine/engine.ts";
 import { KEY_BYTES_MAX } from "./lmdb-batch.ts";
 import { lmdbReadError } from "./lmdb-error.ts";
-import type { LmdbRange, LmdbStore, LmdbTransaction } from "./lmdb-native.ts";
+import { copyOf, type LmdbRange, type LmdbStore, type LmdbTransaction } from "./lmdb-native.ts";
 import { openStored } from "./lmdb-value.ts";
 
 /** Throws DATA_CORRUPT for a value that fails its checksum. The result is valid until the next call. */
@@ -36,7 +36,8 @@ export function readValue(
   key: Uint8Array,
   folder: string,
 ): Uint8Array | undefined {
-  return viewValue(store, transaction, key, folder)?.slice();
+  const value = viewValue(store, transaction, key, folder);
+  return value === undefined ? undefined : copyOf(value, 0, value.length);
 }
 
 /** Reads only while `usable` is true: an iterator that outlives its engine must not touch freed memory. */
@@ -63,7 +64,7 @@ export function* readRange(
       }
       if (next.done === true) return;
       const { key, value } = next.value;
-      yield [new Uint8Array(key.buffer, key.byteOffset, key.length), openStored(key, value, value.length, folder)];
+      yield [key, openStored(key, value, value.length, folder)];
       assertUsable();
     }
   } finally {

@@ -2,8 +2,8 @@
  * The format of a value in LMDB: CRC-32 of key and value (u32, little-endian), then the value. LMDB itself does not
  * notice a flipped bit.
  */
-import { crc32 } from "node:zlib";
 import { AlthingError } from "../../base/errors.ts";
+import { crc32 } from "../crc32.ts";
 
 export const VALUE_HEADER_BYTES = 4;
 

@@ -1,0 +1,10 @@
+/** CRC-32 as zlib has it. */
+import { crc32 as native } from "node:zlib";
+import { CRC32_POLYNOMIAL, crc32With } from "../base/crc.ts";
+
+/** Up to here the call into zlib costs more than the whole sum in JavaScript. */
+const SHORT_BYTES = 96;
+const plain = crc32With(CRC32_POLYNOMIAL);
+
+export const crc32 = (bytes: Uint8Array, seed = 0): number =>
+  bytes.length <= SHORT_BYTES ? plain(bytes, seed) : native(bytes, seed);
