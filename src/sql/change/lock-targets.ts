@@ -1,6 +1,6 @@
 /** The rows of UPDATE and DELETE, locked before anything happens to them. */
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
-import { type Execution, RowChanged, type TargetRows } from "../query/query-plan.ts";
+import { type Execution, rowChanged, type TargetRows } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
 
@@ -22,7 +22,7 @@ export async function* lockTargets(
       if (rows === undefined) return;
       const keys = rows.map(([key]) => key as Uint8Array); // the first column of target rows
       const states = await execution.session.lockRows(targets.table, keys, strength);
-      if (states.includes("changed")) throw new RowChanged(`a row of ${targets.table.name} has changed`);
+      if (states.includes("changed")) throw rowChanged;
       const isFirst = ([key]: SqlRow): boolean => !execution.writes.hasReplaced(key as Uint8Array);
       yield { rows: rows.every(isFirst) ? rows : rows.filter(isFirst), execution };
       execution.check?.();

@@ -107,6 +107,9 @@ export class RowChanged extends Error {
   override readonly name = "RowChanged";
 }
 
+/** One for all: on a hot row nearly each statement throws it, and making an error costs as much as reading the row. */
+export const rowChanged: RowChanged = new RowChanged("a row has changed since the statement has read it");
+
 /** The write side, as WITH sees it. */
 export interface ChangePlanner {
   /** `statement` is the node of INSERT, UPDATE, DELETE or MERGE. `binding` knows the CTEs before it and the types of parameters. */

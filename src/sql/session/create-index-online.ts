@@ -17,7 +17,7 @@ import { successor } from "../../keyspace/key-range.ts";
 import { duplicateInIndex, tableRange } from "../change/stored-rows.ts";
 import { type Entry, TableWriter } from "../change/table-writer.ts";
 import { type AnnouncedIndex, announceIndex, droppedMeanwhile, publishIndex, withdrawIndex } from "../ddl/indexes.ts";
-import { type PlanContext, RowChanged } from "../query/query-plan.ts";
+import { type PlanContext, rowChanged } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import type { StoredRow } from "../storage/statement-reads.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -88,7 +88,7 @@ async function fill(
     "share",
     "wait",
   );
-  if (states.includes("changed")) throw new RowChanged(`a row of ${table.name} has changed`);
+  if (states.includes("changed")) throw rowChanged;
   const writer = new TableWriter(context, table);
   const reader = writer.reader();
   const entries: Entry[] = [];

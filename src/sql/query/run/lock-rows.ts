@@ -2,7 +2,7 @@
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { RowLock } from "../bound/bound-tree.ts";
-import { RowChanged } from "../query-plan.ts";
+import { rowChanged } from "../query-plan.ts";
 import { type Batch, batchesOf, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
@@ -38,7 +38,7 @@ export function lockRows(
                 ? new SqlError("55P03", `could not obtain lock on row in relation "${table.name}"`, error.fields)
                 : error;
             });
-          if (states.includes("changed")) throw new RowChanged(`a row of ${table.name} has changed`);
+          if (states.includes("changed")) throw rowChanged;
           rows = rows.filter((_row: SqlRow, r) => states[r] === "locked");
         }
         left -= rows.length;
