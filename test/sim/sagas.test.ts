@@ -1,7 +1,7 @@
 /**
  * Sagas whose processes die at every write of the journal and at every call of a service, or stand still there for longer than their lease.
  * PostgreSQL is a real one, and time stands still while it works. `ALTHING_LONG=1` crashes every story at every point on every journal, and tries
- * 10,000 seeds on each.
+ * 10,000 seeds on each. `SAGA_SEEDS=from:count npx vitest run test/sim/sagas.test.ts -t "several deaths"` runs other seeds.
  */
 import { describe, expect, it } from "vitest";
 import { journalKinds } from "../../src/saga/testing/saga-rig.ts";
@@ -61,13 +61,14 @@ describe.each(journalKinds)("a queue on the %s journal", (journal) => {
 });
 
 const seeds = { memory: 110, database: 6, postgres: 6 };
+const [firstSeed = 1, chosenCount] = (process.env["SAGA_SEEDS"] ?? "").split(":").filter(Boolean).map(Number);
 
 describe.each(journalKinds)("sagas on the %s journal", (journal) => {
-  const count = isLong ? 10_000 : seeds[journal];
+  const count = chosenCount ?? (isLong ? 10_000 : seeds[journal]);
   it(
     `survive several deaths and pauses, from ${count} seeds`,
     async () => {
-      for (let seed = 1; seed <= count; seed++) await runSagaSeed(seed, journal);
+      for (let seed = firstSeed; seed < firstSeed + count; seed++) await runSagaSeed(seed, journal);
     },
     LONG_MS,
   );
