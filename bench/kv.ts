@@ -13,7 +13,7 @@ import { etcdSpec } from "../test/e2e/lib/etcd-spec.ts";
 import { freePorts } from "../test/e2e/lib/free-ports.ts";
 import { fill, measureSteadiness } from "../test/e2e/lib/steadiness.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
-import { runVariant, type Variant, variants } from "./lib/kv-load.ts";
+import { coldVariant, runVariant, type Variant, variants } from "./lib/kv-load.ts";
 import { type KvResult, renderReport, type SystemResult } from "./lib/kv-report.ts";
 import { killLeaders } from "./lib/leader-kills.ts";
 import { memoryWithKeys, residentBytes } from "./lib/memory.ts";
@@ -57,6 +57,7 @@ export async function benchKv(args: readonly string[]): Promise<void> {
       contestant.memoryWithKeys = await memoryWithKeys(contestant.cluster, options.keys);
     }
     await runRounds(contestants, options);
+    await runColdRounds(contestants, options, folder);
     const systems: SystemResult[] = [];
     for (const contestant of contestants) systems.push(await finish(contestant, options.kills));
     const date = new Date().toISOString().slice(0, 10);
@@ -93,6 +94,18 @@ async function runRounds(contestants: readonly Contestant[], options: Options): 
           `round ${round} ${contestant.spec.name}: ${variant.name}: ${rate}/s, ${result.sampled} sampled answers good`,
         );
       }
+    }
+  }
+}
+
+async function runColdRounds(contestants: readonly Contestant[], options: Options, folder: string): Promise<void> {
+  for (let round = 1; round <= options.rounds; round++) {
+    for (const { spec, rates, latenciesMs } of round % 2 === 0 ? contestants : contestants.toReversed()) {
+      await using cluster = (await enter(spec, mkdtempSync(join(folder, "cold-")))).cluster;
+      const result = await runVariant(cluster, options.quick ? smaller(coldVariant) : coldVariant, "bench/cold");
+      (rates[coldVariant.name] ??= []).push(result.requestsPerSecond);
+      (latenciesMs[coldVariant.name] ??= []).push(result.meanLatencyMs);
+      say(`round ${round} ${spec.name}: ${coldVariant.name}: ${Math.round(result.requestsPerSecond)}/s`);
     }
   }
 }

@@ -30,6 +30,15 @@ export const variants: readonly Variant[] = [
   { name: "linearizable reads, 8×32", kind: "read", clients: 8, streams: 32, requests: 60_000 },
 ];
 
+/** Each time on a new cluster, whose code is not compiled yet. */
+export const coldVariant: Variant = {
+  name: "puts, 8×32, the first 60,000 after the start",
+  kind: "put",
+  clients: 8,
+  streams: 32,
+  requests: 60_000,
+};
+
 export interface LoadResult extends H2loadReport {
   /** Calls of our own client during the load, all with `grpc-status: 0`. */
   readonly sampled: number;

@@ -2,6 +2,7 @@
 
 import type { Steadiness } from "../../test/e2e/lib/steadiness.ts";
 import type { Hardware } from "./hardware.ts";
+import { coldVariant } from "./kv-load.ts";
 import { median, percentile } from "./stats.ts";
 
 export interface SystemResult {
@@ -30,9 +31,10 @@ export interface KvResult {
 
 /** Althing's targets, as a ratio to etcd in the same run. */
 const aims: Readonly<Record<string, number>> = {
-  "puts, 8×32": 2.5,
-  "puts, one client": 1.1,
-  "linearizable reads, 8×32": 3,
+  "puts, 8×32": 3,
+  "puts, one client": 1.2,
+  "linearizable reads, 8×32": 7,
+  [coldVariant.name]: 2,
 };
 
 const mebibytes = (bytes: number): string => (bytes / 2 ** 20).toFixed(0);
@@ -73,7 +75,7 @@ export function renderReport(result: KvResult): string {
     (system) => system.memoryWithKeys.map(mebibytes).join(", "),
     "≤ 250 MB",
   );
-  row("resident memory per node after all load, MiB", (system) => system.memoryAfterLoad.map(mebibytes).join(", "), "");
+  row("resident memory per node after all load, MiB", (system) => system.memoryAfterLoad.map(mebibytes).join(", "), "≤ 300 MB");
   row(
     "worst small read on the leader beside large requests",
     ({ steadiness }) => {
