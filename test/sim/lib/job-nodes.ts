@@ -340,6 +340,12 @@ class MemoryProcesses implements JobProcesses {
       const { spread } = order;
       const isRight = spread?.type === "job" || (spread?.type === "ranges" && spread.bounds[0]?.join() === "7,200");
       if (!isRight) violations.push(`${attempt} does not know the bounds`);
+      // A node may stand still until others have finished the job and removed its stages. Then its task fails, as a real one does (seed 1139).
+      const isPublished = files.below(`out/${this.#job}`).length > 0;
+      if (isPublished && order.splits.some(({ file }) => !files.has(file.path))) {
+        this.#fail(name, attempt, "its input is gone", undefined);
+        return;
+      }
       for (const { file } of order.splits) {
         if (!files.has(file.path)) violations.push(`${attempt} has no input ${file.path}`);
       }
