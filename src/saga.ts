@@ -154,7 +154,7 @@ function warn(event: SagaEvent): void {
 
 const needsPerson: Readonly<Partial<Record<SagaEvent["type"], string>>> = {
   "run-parked": "is parked",
-  "run-stuck": "cannot be compensated at the moment",
+  "run-stuck": "is stuck",
   "run-unserved": "waits",
   "schedule-failed": "was not started by its schedule",
 };

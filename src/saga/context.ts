@@ -219,7 +219,7 @@ export interface SagaContext<I = unknown> extends CommonContext {
   scope<R>(name: string, work: (ctx: SagaContext<I>) => Promise<R>): Promise<R>;
   /**
    * The step after which there is no way back, for example the payment. If it succeeds, nothing before it is compensated any more: go on with the
-   * context that it returns, which has no compensations.
+   * context that it returns, which has no compensations. It belongs to the whole saga, not into a branch or a scope.
    */
   pivot<T>(
     name: string,

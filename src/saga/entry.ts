@@ -15,8 +15,14 @@ import type { Failure } from "./failure.ts";
 export type JsonValue = string | undefined;
 
 export type Entry =
-  /** The step may begin as soon as this is durable. `owes`: it has a compensation. */
-  | { readonly type: "step"; readonly path: string; readonly owes?: true; readonly isPivot?: true }
+  /** The step may begin as soon as this is durable. `owes`: it has a compensation. `isChild`: it is another run. */
+  | {
+      readonly type: "step";
+      readonly path: string;
+      readonly owes?: true;
+      readonly isPivot?: true;
+      readonly isChild?: true;
+    }
   | { readonly type: "sleep"; readonly path: string; readonly untilMs: number }
   /** `question`: what a person is asked. */
   | { readonly type: "signal"; readonly path: string; readonly untilMs?: number; readonly question?: string }

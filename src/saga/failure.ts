@@ -136,10 +136,20 @@ function plain(details: JsonCompatible): JsonCompatible {
 }
 
 function textsOf(error: unknown): Pick<Failure, "message" | "name"> {
-  if (!(error instanceof Error)) return { message: cut(String(error)) };
+  if (!(error instanceof Error)) return { message: cut(textOf(error)) };
   const cause = error.cause instanceof Error ? ` (${error.cause.message})` : ""; // fetch says why only there
   return { message: cut(`${error.message}${cause}`), name: error.name };
 }
 
-const cut = (text: string): string =>
+/** `String` fails for an object without a prototype. */
+function textOf(thrown: unknown): string {
+  try {
+    return String(thrown);
+  } catch {
+    return "an object that is no Error";
+  }
+}
+
+/** Short enough for the note of a run. */
+export const cut = (text: string): string =>
   text.length <= MESSAGE_MAX ? text : `${text.slice(0, MESSAGE_MAX)}…`.toWellFormed();

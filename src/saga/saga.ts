@@ -24,6 +24,8 @@ export interface SagaOptions<I> {
 export type AnySaga = Saga<any, unknown>;
 
 const NAME_MAX = 128;
+/** PostgreSQL's `integer`. */
+const VERSION_MAX = 2 ** 31 - 1;
 const options = ["version", "input", "deadlineMs"] as const satisfies readonly (keyof SagaOptions<unknown>)[];
 
 /**
@@ -57,7 +59,9 @@ export function saga<I>(
   if (typeof program !== "function") throw invalid(doing, "its last argument must be the function, or a list of steps");
   checkKnownOptions(doing, chosen, options);
   const { version = 1, input, deadlineMs } = chosen;
-  if (!Number.isSafeInteger(version) || version < 1) throw invalid(doing, "version must be a whole number from 1");
+  if (!Number.isInteger(version) || version < 1 || version > VERSION_MAX) {
+    throw invalid(doing, `version must be a whole number from 1 to ${VERSION_MAX}`);
+  }
   if (deadlineMs !== undefined && !(deadlineMs > 0)) throw invalid(doing, "deadlineMs must be a number above 0");
   return { name, version, deadlineMs, schema: input, run: program };
 }

@@ -271,7 +271,7 @@ export const sagaMutants: readonly Mutant[] = [
     test: "src/saga/engine/schedules.test.ts",
     edits: [
       {
-        file: "src/saga/engine/schedules.ts",
+        file: "src/saga/engine/children.ts",
         find: '["REQUEST_INVALID", "REQUEST_TOO_LARGE", "CONFLICT"]',
         replace: '["REQUEST_TOO_LARGE", "CONFLICT"]',
       },

@@ -2,10 +2,12 @@
 import { AlthingError } from "../../base/errors.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import { decodeEntries, type JsonValue, type RecordedEntry } from "../entry.ts";
-import { type Failure, Mistake } from "../failure.ts";
+import { cut, type Failure, Mistake } from "../failure.ts";
 import type { InboxMessage, Journal, RunView } from "../journal.ts";
 import { isResting, unknownRunError } from "../journals/journal-rules.ts";
+import { beginningOf } from "../run/beginning.ts";
 import type { StatusChange } from "../run/run-events.ts";
+import { RunRecord } from "../run/run-record.ts";
 import { checkName } from "../saga.ts";
 import { type TimelineRow, timelineOf } from "../timeline.ts";
 import { byPerson, resumeToUndo } from "./queue-places.ts";
@@ -19,7 +21,8 @@ export interface RunAccess {
   /** Something is in the inbox of the run, or it is free. */
   changed(run: string): void;
   newId(): string;
-  nowMs(): number;
+  /** Wall time, later with each call. */
+  sentMs(): number;
 }
 
 export interface ApprovalAnswer {
@@ -88,7 +91,7 @@ export class Run<O = unknown> {
    * `signal` does.
    */
   async cancel(reason = "it was cancelled"): Promise<void> {
-    await this.#send("cancel", reason, undefined, undefined);
+    await this.#send("cancel", cut(reason), undefined, undefined);
     const { status } = await this.look();
     if (!isResting(status)) return;
     await resumeToUndo(this.#access.journal, this.id);
@@ -99,7 +102,7 @@ export class Run<O = unknown> {
   async pause(reason = "somebody has paused it"): Promise<void> {
     const { status } = await this.look();
     if (status === "paused" || status === "parked") return; // else it would stop again when it is resumed
-    await this.#send("pause", reason, undefined, undefined);
+    await this.#send("pause", cut(reason), undefined, undefined);
   }
 
   /** Does not wait for the next attempt of a step or of a compensation that fails. A run that is parked goes on. Fails as `signal` does. */
@@ -109,8 +112,23 @@ export class Run<O = unknown> {
     else await this.#send("retry", "now", undefined, undefined);
   }
 
-  /** Says that the compensation of a step is not needed any more, because somebody made it by hand. Fails as `signal` does. */
+  /**
+   * Says that the compensation of a step is not needed any more, because somebody made it by hand. Fails as `signal` does, with NOT_FOUND if the
+   * run has no such step, and with CONFLICT if the step is not to be undone.
+   */
   async skip(path: string): Promise<void> {
+    const record = new RunRecord();
+    for (const entry of beginningOf(await this.entries(), undefined).entries) record.apply(entry);
+    const step = record.operations.get(path);
+    const details = { run: this.id };
+    if (step === undefined) {
+      await this.look();
+      throw new AlthingError("NOT_FOUND", `Cannot find the step ${path} in the run ${this.id}`, { details });
+    }
+    if (!step.owes || !record.isUndone(path)) {
+      const why = step.owes ? "it is not being undone; cancel the run first" : "it owes no compensation";
+      throw new AlthingError("CONFLICT", `Cannot skip the step ${path} of the run ${this.id}: ${why}`, { details });
+    }
     await this.#send("skip", path, undefined, undefined);
   }
 
@@ -146,7 +164,7 @@ export class Run<O = unknown> {
       const why = `its data have ${data.length} characters, and at most ${journal.payloadMax} are allowed`;
       throw new AlthingError("REQUEST_TOO_LARGE", `Cannot send the signal ${name}: ${why}`);
     }
-    const message = { id: id ?? this.#access.newId(), type, name, data, sentMs: this.#access.nowMs() };
+    const message = { id: id ?? this.#access.newId(), type, name, data, sentMs: this.#access.sentMs() };
     await journal.send(this.id, message);
     this.#access.changed(this.id);
   }

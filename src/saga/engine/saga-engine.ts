@@ -4,16 +4,16 @@
  * Leaves  ownership to `worker.ts`, waiting to `results.ts`.
  */
 
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Saga } from "../context.ts";
-import { Abort, Cancelled, Mistake } from "../failure.ts";
 import type { RunHeader, RunView } from "../journal.ts";
 import type { RunServices } from "../run/run-services.ts";
 import { type AnySaga, checkedInput, checkName } from "../saga.ts";
+import { Children } from "./children.ts";
 import {
   type EnginePorts,
   type EngineSettings,
@@ -29,10 +29,10 @@ import { Run, type RunAccess } from "./run-handle.ts";
 import { Schedules } from "./schedules.ts";
 import { Worker } from "./worker.ts";
 
-/** Of the id of a child. Keys of the keyspace have at most 1,024 bytes, and a write with a longer one would keep all runs of the process waiting. */
-const CHILD_ID_BYTES_MAX = 600;
 /** How long an engine that is opened waits for its journal. */
 const PATIENCE_MS = 60_000;
+/** Inboxes are in the order of time, and the wall clock has whole milliseconds. */
+const SENT_APART_MS = 2 ** -10;
 
 interface StartAs {
   readonly id: string;
@@ -49,10 +49,12 @@ export class SagaEngine {
   /** Runs that were started here and are not durable yet. */
   readonly #starting = new Map<string, Deferred<boolean>>();
   readonly #services: RunServices;
+  readonly #children: Children;
   readonly #locks: Locks | undefined;
   readonly #queues: Queues | undefined;
   #schedules: Schedules | undefined;
   #worker: Worker | undefined;
+  #sentMs = 0;
   #isClosed = false;
 
   constructor(ports: EnginePorts, settings: EngineSettings) {
@@ -71,8 +73,12 @@ export class SagaEngine {
       ended: (run) => this.#results.of(run),
       changed: () => this.#worker?.wake(), // if the run is here, it need not wait for the next survey
       newId: () => hexOf(ports.random.bytes(12)),
-      nowMs: () => ports.clock.wallMs(),
+      sentMs: () => {
+        this.#sentMs = Math.max(ports.clock.wallMs(), this.#sentMs + SENT_APART_MS);
+        return this.#sentMs;
+      },
     };
+    this.#children = new Children(ports, this.#access, (saga, input, id) => this.#start(saga, input, { id }), tell);
   }
 
   /**
@@ -220,30 +226,6 @@ export class SagaEngine {
     throw new AlthingError("REQUEST_INVALID", `Cannot start a run in the queue ${queue}: this journal has no queues`);
   }
 
-  async #child(id: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
-    const { length } = utf8(id);
-    if (length > CHILD_ID_BYTES_MAX) {
-      const why = `the names on the way to it have ${length} bytes, and at most ${CHILD_ID_BYTES_MAX} are allowed`;
-      throw new Mistake(`Cannot start the saga ${saga.name} as a child: ${why}`);
-    }
-    const run = await this.#start(saga, input, { id });
-    // The attempt goes on until the other saga has ended, which is compensated first.
-    const cancel = (): void => {
-      if (!(signal.reason instanceof Cancelled)) return; // another process goes on to wait for it
-      run.cancel("the saga that waits for it was cancelled").catch(() => undefined); // it has just ended
-    };
-    if (signal.aborted) cancel();
-    else signal.addEventListener("abort", cancel, { once: true });
-    try {
-      return await run.result();
-    } catch (error) {
-      if (!hasCode(error, "SAGA_ABORTED")) throw error; // parked: tried again, which waits again
-      throw new Abort(`${saga.name}: ${String(error.details["reason"])}`);
-    } finally {
-      signal.removeEventListener("abort", cancel);
-    }
-  }
-
   #started(run: string, isNew: boolean): void {
     this.#starting.get(run)?.resolve(isNew);
     this.#starting.delete(run);
@@ -274,7 +256,7 @@ export class SagaEngine {
         if (last === undefined) this.#started(run, false);
         else if (last.status !== "paused") this.#results.ended(run, last);
       },
-      child: (id, saga, input, signal) => this.#child(id, saga, input, signal),
+      children: this.#children,
       ended: () => void this.#rejoin(),
     });
     try {

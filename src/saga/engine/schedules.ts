@@ -7,10 +7,11 @@
  *     because nobody knows of a deleted run that it has been (D1).
  * D3. A run that cannot be started, whoever tries it, is reported and left out. Only failures that pass are tried again.
  */
-import { AlthingError, type ErrorCode, hasCode } from "../../base/errors.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { Calendar } from "../../ports/calendar.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { AnySaga } from "../saga.ts";
+import { isHopeless } from "./children.ts";
 import {
   type EnginePorts,
   FAILURE_PAUSE_MS,
@@ -22,9 +23,6 @@ import {
 const MISSED_MS = 60_000;
 /** Timers of hosts have a greatest length, and wall clocks are set. */
 const TIMER_MS_MAX = 3_600_000;
-
-/** The input is wrong or too large, or another saga's run has the id. */
-const hopeless = ["REQUEST_INVALID", "REQUEST_TOO_LARGE", "CONFLICT"] as const satisfies readonly ErrorCode[];
 
 type Start = (saga: AnySaga, input: unknown, options: StartRunOptions) => Promise<unknown>;
 
@@ -90,8 +88,8 @@ export class Schedules {
       this.#wait(schedule, dueMs);
     } catch (error) {
       if (this.#isClosed) return;
-      if (hopeless.some((code) => hasCode(error, code))) {
-        this.#tell({ type: "schedule-failed", run, saga: saga.name, why: (error as Error).message }); // D3
+      if (isHopeless(error)) {
+        this.#tell({ type: "schedule-failed", run, saga: saga.name, why: error.message }); // D3
         this.#wait(schedule, dueMs);
         return;
       }

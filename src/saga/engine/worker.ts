@@ -12,15 +12,17 @@
  *     B                     sees beat 2                    ends A, takes its runs
  */
 import { hexOf } from "../../base/bytes.ts";
-import { AlthingError, hasCode } from "../../base/errors.ts";
+import { hasCode } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import { decodeEntries } from "../entry.ts";
+import { Mistake } from "../failure.ts";
 import type { ClaimedRun, InboxMessage, RunHeader, WorkerView } from "../journal.ts";
 import { isResting } from "../journals/journal-rules.ts";
 import { LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
+import type { Outcome } from "../run/outcome.ts";
 import type { StatusChange } from "../run/run-events.ts";
 import type { RunServices } from "../run/run-services.ts";
 import type { AnySaga } from "../saga.ts";
@@ -38,8 +40,7 @@ import { resumeToUndo } from "./queue-places.ts";
 
 export interface WorkerHost {
   readonly services: RunServices;
-  /** Runs another saga under this id, or waits for it if it runs already. */
-  child(id: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
+  readonly children: Pick<RunHost, "child" | "withdraw">;
   /** The run has ended, is parked, or was refused (`undefined`). */
   finished(run: string, last: StatusChange | undefined): void;
   /** The first write of a new run is durable. */
@@ -183,14 +184,16 @@ export class Worker implements RunHost {
   async once(run: string, path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown> {
     const { journal } = this.#ports;
     if (journal.once !== undefined) return await journal.once(this.id, run, path, work);
-    throw new AlthingError(
-      "REQUEST_INVALID",
-      "Cannot begin the transaction: this journal is not in a database of programs",
-    );
+    const next = "name the database: ctx.tx(name, pool, work)";
+    throw new Mistake(`Cannot begin the transaction: this journal is not in a cluster of Althing; ${next}`);
   }
 
   async child(id: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
-    return await this.#host.child(id, saga, input, signal);
+    return await this.#host.children.child(id, saga, input, signal);
+  }
+
+  async withdraw(id: string, isWanted: () => boolean): Promise<Outcome | undefined> {
+    return await this.#host.children.withdraw(id, isWanted);
   }
 
   attempting(at: "begin" | "end"): void {
@@ -321,9 +324,9 @@ export class Worker implements RunHost {
   #goOnWith(claimed: ClaimedRun): void {
     const saga = this.#settings.sagas.find(({ name, version }) => name === claimed.saga && version === claimed.version);
     if (saga === undefined) return; // the survey asked for served sagas only
-    const { id, input, seed, createdMs, messages } = claimed;
+    const { id, input, seed, createdMs, status, messages } = claimed;
     const entries = claimed.entries.flatMap(decodeEntries);
-    const run = new LiveRun(this, { id, saga, input, seed, createdMs, entries });
+    const run = new LiveRun(this, { id, saga, input, seed, createdMs, entries, status });
     this.#runs.set(id, run);
     run.begin();
     deliverAll(run, messages);

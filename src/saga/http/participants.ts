@@ -69,7 +69,7 @@ export class Participants {
   async #send(branch: Branch, { key, signal }: Attempt, request: ServiceRequest): Promise<OutboundAnswer> {
     const { url, method, headers, body, timeoutMs } = request;
     const { origin, pathname, search, href } = parsed(url);
-    const text = body === undefined ? undefined : jsonText(body);
+    const text = body === undefined ? undefined : textOf(body, origin);
     const own = {
       accept: "application/json",
       ...(text === undefined ? {} : { "content-type": "application/json" }),
@@ -96,6 +96,16 @@ export class Participants {
       if (hasCode(error, "ACCESS_DENIED")) throw new Mistake(error.message); // only its settings can change that
       throw error;
     }
+  }
+}
+
+function textOf(body: JsonCompatible, origin: string): string {
+  try {
+    return jsonText(body);
+  } catch (error) {
+    throw new Mistake(
+      `Cannot call the service ${origin}: its body is no JSON: ${error instanceof Error ? error.message : ""}`,
+    );
   }
 }
 

@@ -78,6 +78,7 @@ class ReplayHost implements RunHost {
 
   mayBegin = (): Promise<never> => new Promise(() => undefined);
   once = (): Promise<never> => this.mayBegin();
+  withdraw = (): Promise<never> => this.mayBegin();
   child = (): Promise<never> => this.mayBegin();
 
   attempting(): void {

@@ -6,8 +6,16 @@ import type { Call } from "./run-events.ts";
 export function announcementOf(path: string, call: Call, nowMs: number): Entry {
   switch (call.type) {
     case "step": {
-      const { owes, isPivot } = call;
-      return { type: "step", path, ...(owes ? { owes } : {}), ...(isPivot ? { isPivot } : {}) };
+      const { owes, role } = call;
+      const isPivot = role === "pivot";
+      const isChild = role === "child";
+      return {
+        type: "step",
+        path,
+        ...(owes ? { owes } : {}),
+        ...(isPivot ? { isPivot } : {}),
+        ...(isChild ? { isChild } : {}),
+      };
     }
     case "sleep":
       return { type: "sleep", path, untilMs: nowMs + call.forMs };

@@ -23,7 +23,7 @@ import { type Beginning, beginningOf } from "./beginning.ts";
 import { quote } from "./divergence.ts";
 import type { Outcome } from "./outcome.ts";
 import { isLock, type ProgramHost, Scope, type StepWork } from "./program.ts";
-import type { Call, Message, RunEffect, RunEvent, StatusChange } from "./run-events.ts";
+import type { Call, Message, RunEffect, RunEvent, RunStatus, StatusChange } from "./run-events.ts";
 import { RunMachine } from "./run-machine.ts";
 import type { RunServices } from "./run-services.ts";
 
@@ -48,6 +48,8 @@ export interface RunHost {
   once(run: string, path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown>;
   /** Runs another saga under this id, or waits for it if it runs already. */
   child(id: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
+  /** Cancels that run, and resolves when it has ended; with undefined if there is none, or `isWanted` has become false. */
+  withdraw(id: string, isWanted: () => boolean): Promise<Outcome | undefined>;
   /** An attempt begins, or has ended and is not recorded yet. */
   attempting(at: "begin" | "end"): void;
   /** `run` has made a checkpoint, and `next` goes on from it. */
@@ -64,6 +66,7 @@ export interface RunStart {
   readonly createdMs: number;
   /** Of the journal, when another process began the run. */
   readonly entries?: readonly Entry[];
+  readonly status?: RunStatus;
 }
 
 interface PendingCall {
@@ -109,7 +112,16 @@ export class LiveRun implements ProgramHost {
     this.#beginning = beginningOf(start.entries ?? [], start.input);
     const { entries, before, received } = this.#beginning;
     this.#recorded = before + entries.length;
-    this.#machine = new RunMachine({ entries, before, received, random: () => host.random.unit() });
+    this.#machine = new RunMachine({
+      entries,
+      before,
+      received,
+      status: start.status,
+      random: () => host.random.unit(),
+    });
+    // It may end before the replay has come to its locks. Those of children are its own.
+    this.#hasLocks =
+      before > 0 || entries.some((entry) => entry.type === "step" && (entry.isChild ?? isLock(entry.path)));
     this.#last = { status: this.#machine.status, data: undefined, note: undefined };
   }
 
@@ -179,10 +191,10 @@ export class LiveRun implements ProgramHost {
       const why = "when the run goes on after a crash, nobody would ask for it again; call it after that step";
       return Promise.reject(new Mistake(`Cannot begin ${quote(path)} inside of another step: ${why}`));
     }
-    this.#hasLocks ||= isLock(path); // also in a replay, which takes no lock again
+    this.#hasLocks ||= isLock(path);
     return new Promise((resolve, reject) => {
       const settle = (outcome: Outcome): void => {
-        if (outcome.type === "done" && call.type === "step" && call.isPivot) this.hasPivoted = true;
+        if (outcome.type === "done" && call.type === "step" && call.role === "pivot") this.hasPivoted = true;
         if (outcome.type === "done") resolve(outcome.data);
         else reject(errorOf(outcome.failure));
       };
@@ -237,8 +249,16 @@ export class LiveRun implements ProgramHost {
     return this.#machine.record.chosen(path);
   }
 
+  unreplayed(path: string): ReadonlySet<string> {
+    return this.#machine.unreplayed(path);
+  }
+
   async once(path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown> {
-    return await this.#host.once(this.run, path, work);
+    return await this.#host.once(this.run, path, async (tx) => {
+      const result = await work(tx);
+      this.stored(result); // before the commit
+      return result;
+    });
   }
 
   stored(value: unknown): JsonValue {
@@ -305,11 +325,17 @@ export class LiveRun implements ProgramHost {
           .get(effect.path)
           ?.controller.abort(errorOf({ type: "cancelled", message: "Cannot go on: it was cancelled" }));
         return;
+      case "withdraw":
+        void this.#withdraw(effect.path);
+        return;
       case "timer": {
         const { path, timer, delayMs } = effect;
         this.#timer(delayMs, () => this.tell({ type: "due", path, timer }));
         return;
       }
+      case "turn":
+        this.#timer(0, () => this.tell({ type: "turn" }));
+        return;
       case "settle":
         this.#settle(effect.path, effect.outcome);
         return;
@@ -328,8 +354,7 @@ export class LiveRun implements ProgramHost {
   #begin({ checkpoint, messages, cancelled }: Extract<RunEffect, { readonly type: "again" }>): void {
     this.isReplaced = true;
     this.drop();
-    const next = new LiveRun(this.#host, { ...this.#start, entries: [checkpoint] });
-    next.#hasLocks = this.#hasLocks;
+    const next = new LiveRun(this.#host, { ...this.#start, entries: [checkpoint], status: "running" });
     this.#host.beginsAnew(this, next);
     next.begin(messages);
     if (cancelled !== undefined) next.tell({ type: "cancel", failure: cancelled });
@@ -347,6 +372,12 @@ export class LiveRun implements ProgramHost {
       const output: unknown = data === undefined ? undefined : JSON.parse(data);
       return compensate?.(attempt, { input: input === undefined ? undefined : JSON.parse(input), output, reason });
     });
+  }
+
+  async #withdraw(path: string): Promise<void> {
+    await this.#host.mayBegin();
+    const outcome = await this.#host.withdraw(`${this.run}/${path}`, () => !this.#isDropped);
+    this.tell({ type: "withdrawn", path, outcome });
   }
 
   /** Its end is always told, also if it did not begin: the machine waits for it. */

@@ -1,21 +1,64 @@
-/** Signals that came and that the program has not asked for yet. */
+/**
+ * Signals that have come and are not received yet, and the operations that wait for one.
+ *
+ * S8. One signal is received in a turn, the oldest one that the program waits for. Between two turns the program opens all branches of a race, or
+ *     closes its losers.
+ *
+ *     waiting here     remove, add
+ *     program          race of "add" and "remove", in a loop
+ *     without S8       both branches get their signal at once, "add" wins, and "remove" is lost with the loser
+ */
 import type { Message } from "./run-events.ts";
+import type { Operation } from "./run-record.ts";
 
 export class Mailbox {
   readonly #messages: Message[] = [];
+  /** By the name of the signal, in the order in which they began. Those with an outcome leave when they are first. */
+  readonly #listeners = new Map<string, Operation[]>();
+  #hasAsked = false;
 
   /** A message can be delivered several times, until its entry is durable. */
   add(message: Message): void {
     if (!this.#messages.some(({ id }) => id === message.id)) this.#messages.push(message);
   }
 
+  has(name: string): boolean {
+    return this.#messages.some((message) => message.name === name);
+  }
+
+  listen(operation: Operation, name: string): void {
+    const listeners = this.#listenersOf(name);
+    listeners.push(operation);
+    this.#listeners.set(name, listeners);
+  }
+
   takeAll(): readonly Message[] {
     return this.#messages.splice(0);
   }
 
-  /** The oldest one of this name. */
-  take(name: string): Message | undefined {
-    const at = this.#messages.findIndex((message) => message.name === name);
-    return at < 0 ? undefined : this.#messages.splice(at, 1)[0];
+  /** True once for each `take`, if a signal can be received. */
+  wantsTurn(): boolean {
+    if (this.#hasAsked) return false;
+    this.#hasAsked = this.#next() >= 0;
+    return this.#hasAsked;
+  }
+
+  take(): readonly [Operation, Message] | undefined {
+    this.#hasAsked = false;
+    const at = this.#next();
+    const [message] = at < 0 ? [] : this.#messages.splice(at, 1);
+    const operation = message && this.#listenersOf(message.name)[0];
+    return message && operation && [operation, message];
+  }
+
+  #next(): number {
+    return this.#listeners.size === 0 ? -1 : this.#messages.findIndex(({ name }) => this.#listenersOf(name).length > 0);
+  }
+
+  #listenersOf(name: string): Operation[] {
+    const listeners = this.#listeners.get(name) ?? [];
+    while (listeners[0]?.outcome !== undefined) listeners.shift();
+    if (listeners.length === 0) this.#listeners.delete(name);
+    return listeners;
   }
 }

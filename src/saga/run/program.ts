@@ -7,6 +7,8 @@
  *
  * P1. Two parallel branches never share a counter, so their paths are the same whichever is faster.
  * P2. Who wins a race is recorded, and a replay waits for the same branch.
+ * P3. A replay begins each branch that the journal knows. A failure that came late comes at once in a replay, perhaps before `map` has reached the
+ *     items that were done meanwhile, and only their branches know how to undo them.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -45,7 +47,7 @@ import { patchPath } from "./announcement.ts";
 import { approvalOf } from "./approval.ts";
 import { httpStep } from "./http-step.ts";
 import { retryOf } from "./retry-rule.ts";
-import type { Call } from "./run-events.ts";
+import type { Call, StepRole } from "./run-events.ts";
 import { doOnce, undoOnce } from "./sql-step.ts";
 
 /** What this process does in the attempts of a step. */
@@ -72,6 +74,8 @@ export interface ProgramHost {
   /** The result of another saga, which is started if it does not run yet. */
   child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
   chosen(path: string): string | undefined;
+  /** Names of branches whose recorded operations the replay has not asked for yet. */
+  unreplayed(path: string): ReadonlySet<string>;
   patched(path: string): boolean;
   /** Begins the function anew with another input. */
   again(input: unknown): Promise<never>;
@@ -183,7 +187,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
   ): Promise<O> {
     const wait = ({ signal }: Attempt, path: string): Promise<O> =>
       this.#host.child(path, saga, input, signal) as Promise<O>; // what that saga returned
-    return this.#step(name, wait, { ...options, timeoutMs: SLEEP_MS_MAX });
+    return this.#step(name, wait, { ...options, timeoutMs: SLEEP_MS_MAX }, "child");
   }
 
   pivot<T>(
@@ -192,7 +196,8 @@ export class Scope<I = unknown> implements SagaContext<I> {
     options: Omit<StepOptions<T, I>, "compensate"> = {},
   ): Promise<ForwardContext<T>> {
     const forward = async (): Promise<ForwardContext<T>> => {
-      const output = await this.#step(name, action, options, true);
+      this.#checkIsOutermost(`do the pivot ${name}`); // a branch can lose, and would be undone after it
+      const output = await this.#step(name, action, options, "pivot");
       const scope: unknown = new Scope<I>(this.#host, `${this.#path("forward")}/`, output);
       return scope as ForwardContext<T>; // it has more methods than this type shows
     };
@@ -212,7 +217,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       const doing = `lock ${name}`;
       checkName(doing, name);
       checkKnownOptions(doing, options, ["timeoutMs"]);
-      const { timeoutMs } = options;
+      const timeoutMs = timeoutOf(doing, options);
       const untilMs = timeoutMs === undefined ? undefined : this.now() + timeoutMs;
       const wait = (attempt: Attempt): Promise<void> => this.#host.lock(name, attempt, untilMs);
       await this.#step(`${LOCK}${name}`, wait, { timeoutMs: SLEEP_MS_MAX });
@@ -222,8 +227,8 @@ export class Scope<I = unknown> implements SagaContext<I> {
 
   checkpoint(input: I): Promise<never> {
     const checkpoint = async (): Promise<never> => {
-      if (this.#prefix === this.#host.prefix) return await this.#host.again(input);
-      throw invalid("make a checkpoint", "it belongs to the whole saga, not into a branch or a scope");
+      this.#checkIsOutermost("make a checkpoint");
+      return await this.#host.again(input);
     };
     return handled(checkpoint());
   }
@@ -235,8 +240,10 @@ export class Scope<I = unknown> implements SagaContext<I> {
 
   approve(name: string, options: ApprovalOptions = {}): Promise<Approval> {
     return this.#alone("wait for an approval", name, async (path) => {
-      checkKnownOptions(`wait for the approval ${name}`, options, ["timeoutMs", "question"]);
-      const { timeoutMs, question = "" } = options;
+      const doing = `wait for the approval ${name}`;
+      checkKnownOptions(doing, options, ["timeoutMs", "question"]);
+      const timeoutMs = timeoutOf(doing, options);
+      const { question = "" } = options;
       return approvalOf(valueOf(await this.#host.call(path, { type: "signal", name, timeoutMs, question })));
     });
   }
@@ -253,8 +260,9 @@ export class Scope<I = unknown> implements SagaContext<I> {
   signal<T>(name: string, options: SignalOptions): Promise<T | undefined>;
   signal<T>(name: string, options: SignalOptions = {}): Promise<T | undefined> {
     return this.#alone("wait for a signal", name, async (path) => {
-      checkKnownOptions(`wait for the signal ${name}`, options, ["timeoutMs"]);
-      const { timeoutMs } = options;
+      const doing = `wait for the signal ${name}`;
+      checkKnownOptions(doing, options, ["timeoutMs"]);
+      const timeoutMs = timeoutOf(doing, options);
       return valueOf<T>(await this.#host.call(path, { type: "signal", name, timeoutMs }));
     });
   }
@@ -316,7 +324,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
     const failures: Ended[] = [];
     const winner = await this.#first(path, branchesOf("any", branches), Number.POSITIVE_INFINITY, (ended) => {
       if (!ended.isOk) failures.push(ended);
-      return ended.isOk;
+      return ended.isOk || isBug(ended.error);
     });
     if (winner !== undefined) return await this.#won(path, winner);
     const reasons = failures
@@ -348,7 +356,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
     name: string,
     action: (attempt: Attempt, path: string) => T | Promise<T>,
     options: PathOptions<T, I> = {},
-    isPivot = false,
+    role: StepRole = "plain",
   ): Promise<T> {
     return this.#alone("do a step", name, async (path) => {
       const doing = `do the step ${name}`;
@@ -359,7 +367,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       if (compensate !== undefined && this.#host.hasPivoted) {
         throw invalid(doing, "after the pivot nothing is compensated; use the context that pivot() returned");
       }
-      const call: Call = { type: "step", owes: compensate !== undefined, isPivot, retry: retryOf(doing, options) };
+      const call: Call = { type: "step", owes: compensate !== undefined, role, retry: retryOf(doing, options) };
       // The journal gives back what the step returned, so the compensation's types are right.
       const work: StepWork = {
         action: (attempt) => action(attempt, path),
@@ -432,19 +440,27 @@ export class Scope<I = unknown> implements SagaContext<I> {
         open--;
         if (isDecided) return;
         isDecided = decides(ended) && (chosen === undefined || chosen === ended.branch);
-        if (isDecided) resolve(ended);
-        else begin();
+        if (!isDecided) return begin();
+        resolve(ended);
+        if (next === branches.length) return;
+        const known = this.#host.unreplayed(path); // P3
+        for (const branch of branches.slice(next)) if (known.has(branch[0])) start(branch);
+      };
+      const start = ([name, work]: BranchWork): void => {
+        open++;
+        void endOf(name, () => work(new Scope(this.#host, `${path}/${name}/`))).then(end);
       };
       const begin = (): void => {
-        while (open < concurrency && next < branches.length) {
-          const [name, work] = branches[next++] ?? ["", () => Promise.resolve()];
-          open++;
-          void endOf(name, () => work(new Scope(this.#host, `${path}/${name}/`))).then(end);
-        }
+        while (open < concurrency && next < branches.length) start(branches[next++] ?? ["", () => Promise.resolve()]);
         if (open === 0) resolve(undefined);
       };
       begin();
     });
+  }
+
+  #checkIsOutermost(doing: string): void {
+    if (this.#prefix !== this.#host.prefix)
+      throw invalid(doing, "it belongs to the whole saga, not into a branch or a scope");
   }
 
   #path(name: string): string {
@@ -482,6 +498,13 @@ function branchesOf(doing: string, branches: object): readonly BranchWork[] {
     if (typeof work !== "function") throw invalid(doing, `the branch ${name} must be a function`);
     return [name, work as BranchWork[1]]; // its type is checked by TypeScript
   });
+}
+
+/** A time that has passed is none. JSON has no infinity, so that is a thousand years. */
+function timeoutOf(doing: string, { timeoutMs }: SignalOptions): number | undefined {
+  if (timeoutMs === undefined) return undefined;
+  if (typeof timeoutMs !== "number" || Number.isNaN(timeoutMs)) throw invalid(doing, "timeoutMs must be a number");
+  return Math.max(0, Math.min(timeoutMs, SLEEP_MS_MAX));
 }
 
 const isBug = (error: unknown): boolean => failureOfProgram(error).type === "bug";

@@ -8,7 +8,7 @@ import type { RetryRule } from "./retry-rule.ts";
  * - `queued`: it waits for its turn in a queue.
  * - `running`: steps are done, or it waits.
  * - `compensating`: what was done is undone.
- * - `stuck`: a compensation fails again and again. It is still tried; somebody should look.
+ * - `stuck`: a step or a compensation fails again and again. It is still tried; somebody should look.
  * - `paused`: somebody has stopped it, and will resume it.
  * - `parked`: it cannot go on before somebody has changed something: the program, or the journal.
  * - `completed`: it has a result.
@@ -24,8 +24,10 @@ export interface StatusChange {
   readonly note: string | undefined;
 }
 
+export type StepRole = "plain" | "pivot" | "child";
+
 export type Call =
-  | { readonly type: "step"; readonly owes: boolean; readonly isPivot: boolean; readonly retry: RetryRule }
+  | { readonly type: "step"; readonly owes: boolean; readonly role: StepRole; readonly retry: RetryRule }
   | { readonly type: "sleep"; readonly forMs: number }
   | {
       readonly type: "signal";
@@ -48,9 +50,13 @@ export type RunEvent =
   /** An attempt of a step, or of its compensation, has ended. `isUntouched`: it was stopped before it began. */
   | { readonly type: "succeeded"; readonly path: string; readonly data: JsonValue }
   | { readonly type: "threw"; readonly path: string; readonly failure: Failure; readonly isUntouched?: boolean }
+  /** A child that nobody wants has ended. `outcome`: undefined if it had never begun. */
+  | { readonly type: "withdrawn"; readonly path: string; readonly outcome: Outcome | undefined }
   /** A timer, by its number. */
   | { readonly type: "due"; readonly path: string; readonly timer: number }
   | { readonly type: "message"; readonly message: Message }
+  /** The turn that the machine has asked for. */
+  | { readonly type: "turn" }
   /** Somebody wants the run undone. */
   | { readonly type: "cancel"; readonly failure: Failure }
   /** Somebody has decided that the compensation of this step is not needed. */
@@ -83,7 +89,11 @@ export type RunEffect =
     }
   /** Nobody wants the attempt's result any more. Its end must still be told. */
   | { readonly type: "stop"; readonly path: string }
+  /** Cancel the child of this step, and tell `withdrawn` when it has ended. */
+  | { readonly type: "withdraw"; readonly path: string }
   | { readonly type: "timer"; readonly path: string; readonly timer: number; readonly delayMs: number }
+  /** Tell `turn` when the program has done all that it can do without waiting. */
+  | { readonly type: "turn" }
   /** The program's call gets its answer. */
   | { readonly type: "settle"; readonly path: string; readonly outcome: Outcome }
   /** This message was received before: take it out of the inbox. */
@@ -104,6 +114,8 @@ export interface RunMachineOptions {
   /** How many entries the run had up to its last checkpoint, and ids of signals that it had received. */
   readonly before?: number;
   readonly received?: readonly string[];
+  /** What the journal says of the run. */
+  readonly status?: RunStatus | undefined;
   /** Uniform in [0, 1), for the pauses between attempts. */
   readonly random: () => number;
 }

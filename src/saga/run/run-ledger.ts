@@ -1,12 +1,16 @@
 /**
  * What the run machine has recorded, and what it wants done: entries and effects in one order.
- * Owns    the numbers of entries, and which of them are durable.
+ * Owns    the numbers of entries, which of them are durable, and whether the run is stuck.
  * Leaves  every decision to `run-machine.ts`.
  */
 import type { Entry } from "../entry.ts";
+import { quote } from "./divergence.ts";
 import type { Outcome } from "./outcome.ts";
 import type { RunEffect, RunStatus } from "./run-events.ts";
 import { type Operation, RunRecord } from "./run-record.ts";
+
+/** After this many failed attempts of one step, or of its compensation, somebody should look. */
+const STUCK_AFTER = 10;
 
 export class RunLedger {
   readonly record: RunRecord;
@@ -17,13 +21,17 @@ export class RunLedger {
   nowMs = 0;
   #timers = 0;
   #effects: RunEffect[] = [];
+  /** Paths of what has failed so often. */
+  readonly #stuck = new Set<string>();
 
-  constructor(entries: readonly Entry[], before: number, received: readonly string[]) {
+  /** `status`: what the journal says of a run that another process has left. */
+  constructor(entries: readonly Entry[], before: number, received: readonly string[], status: RunStatus | undefined) {
     this.record = new RunRecord(received);
-    for (const entry of entries) this.record.apply(entry);
+    for (const entry of entries) this.#apply(entry);
     this.recorded = before + entries.length;
     this.durable = this.recorded;
-    if (this.record.unwinding !== undefined) this.status = "compensating";
+    this.status = status ?? this.#phase;
+    if (this.status === "running" && this.#phase !== "running") this.#showPhase(); // it was resumed
   }
 
   takeEffects(): readonly RunEffect[] {
@@ -39,8 +47,17 @@ export class RunLedger {
   /** `message`: it leaves the inbox with this entry. */
   write(entry: Entry, message?: string): void {
     this.recorded++;
-    this.record.apply(entry);
+    this.#apply(entry);
     this.tell({ type: "write", entry, ...(message === undefined ? {} : { message }) });
+    if (this.status === "stuck") {
+      if (this.#stuck.size === 0) this.#showPhase();
+    } else if ("attempt" in entry && this.#stuck.has(entry.path)) {
+      const what = entry.type === "retry" ? "the step" : "the compensation of";
+      const next = entry.type === "retry" ? "cancel the run" : "undo the step by hand and skip it";
+      const why = `${what} ${quote(entry.path)} failed ${entry.attempt} times: ${entry.why}`;
+      const other = this.record.hasPivoted ? "" : `, or ${next}`;
+      this.setStatus("stuck", undefined, `${why}; it is still tried; repair the cause${other}`);
+    }
   }
 
   settle(operation: Operation, outcome: Outcome): void {
@@ -61,8 +78,18 @@ export class RunLedger {
     this.tell({ type: "status", status, data, note });
   }
 
-  /** A compensation that was stuck is done. */
-  unstick(): void {
-    if (this.status === "stuck") this.setStatus(this.record.unwinding === undefined ? "running" : "compensating");
+  #apply(entry: Entry): void {
+    this.record.apply(entry);
+    if (!("attempt" in entry)) {
+      if (this.#stuck.size > 0 && "path" in entry) this.#stuck.delete(entry.path); // it has ended
+    } else if (entry.attempt >= STUCK_AFTER) this.#stuck.add(entry.path);
+  }
+
+  get #phase(): RunStatus {
+    return this.record.unwinding === undefined ? "running" : "compensating";
+  }
+
+  #showPhase(): void {
+    this.setStatus(this.#phase, undefined, this.record.unwinding?.message);
   }
 }

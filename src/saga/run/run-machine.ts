@@ -9,10 +9,11 @@
  * S3. Compensation begins when no attempt is running any more, and its decision is durable. From then on no step begins.
  * S4. Compensations run in reverse order of the steps' starts, one after the other, for each step that may have begun and for no other.
  *     Each is recorded before the next one begins.
- * S5. After the pivot nothing is compensated, and steps are repeated until they succeed. While the pivot may be happening, a wish to cancel waits
- *     for its outcome.
+ * S5. After the pivot nothing is compensated, and steps are repeated until they succeed. While the pivot may be happening, a failure or a wish
+ *     to cancel waits for its outcome.
  * S6. New operations begin only when the replay has asked again for all recorded ones. If the program does not ask for them, it is another program:
  *     the run is parked, and nothing of it is done.
+ * S7. A child that nobody wants any more is cancelled, and its step ends only when the child has ended. It does not matter which process started it.
  *
  * An example of S1 and S6: `reserve` is done, `charge` was announced, and the process dies. Another process replays the program:
  *     program asks for reserve     the journal has its result: the program goes on at once
@@ -30,8 +31,10 @@ import type { Call, Message, RunEffect, RunEvent, RunMachineOptions, RunStatus }
 import { RunLedger } from "./run-ledger.ts";
 import type { Operation, RunRecord } from "./run-record.ts";
 
-/** After this many failed attempts of one compensation, somebody should look. */
-const STUCK_AFTER = 10;
+/** Calls in a row that are answered with "cancelled". A loop that catches this error and asks again would never let its process do anything else. */
+const REFUSALS_MAX = 1_000;
+/** A wait whose signal has come does not time out: it looks again after this time. */
+const SIGNAL_PAUSE_MS = 10;
 /** Ids of signals that a checkpoint remembers, so that they are not received again. */
 const RECEIVED_MAX = 1_000;
 
@@ -56,18 +59,21 @@ export class RunMachine {
   #ending: Ending | undefined;
   #isParked = false;
   #hasFinished = false;
+  /** Since the last write. */
+  #refusals = 0;
   /** S4: the next compensation waits for the entries up to here. */
   #undoAfter: number;
 
-  constructor({ entries = [], before = 0, received = [], random }: RunMachineOptions) {
+  constructor({ entries = [], before = 0, received = [], status, random }: RunMachineOptions) {
     this.#random = random;
-    this.#ledger = new RunLedger(entries, before, received);
+    this.#ledger = new RunLedger(entries, before, received, status);
     this.#record = this.#ledger.record;
     for (const operation of this.#record.operations.values()) {
       operation.mayHaveBegun = true;
       if (!isPatch(operation.path)) this.#uncalled.add(operation.path);
     }
     this.#undoAfter = this.#ledger.recorded;
+    for (const child of this.#record.open) if (child.isChild && this.#isClosed(child.path)) this.#abandon(child); // S7
   }
 
   get status(): RunStatus {
@@ -93,11 +99,19 @@ export class RunMachine {
     return this.#record;
   }
 
+  /** Names of the branches of `path` that have recorded operations which the replay has not asked for yet. */
+  unreplayed(path: string): ReadonlySet<string> {
+    const below = [...this.#uncalled].filter((other) => other.startsWith(`${path}/`));
+    return new Set(below.map((other) => other.slice(path.length + 1, other.indexOf("/", path.length + 1))));
+  }
+
   /** `nowMs`: wall time, because the times in the journal must mean something to other processes. */
   step(event: RunEvent, nowMs: number): readonly RunEffect[] {
     this.#ledger.nowMs = nowMs;
-    if (event.type === "written") this.#ledger.durable = event.entries;
-    else if (!this.#isOver) this.#take(event);
+    if (event.type === "written") {
+      this.#ledger.durable = event.entries;
+      this.#refusals = 0;
+    } else if (!this.#isOver) this.#take(event);
     else if (event.type === "pause") this.#ledger.tell({ type: "drop", message: event.message }); // it would stop the run again when it is resumed
     this.#progress();
     return this.#ledger.takeEffects();
@@ -115,10 +129,14 @@ export class RunMachine {
         return this.#attempted(event.path, { type: "done", data: event.data });
       case "threw":
         return this.#attempted(event.path, { type: "failed", failure: event.failure }, event.isUntouched);
+      case "withdrawn":
+        return this.#withdrawn(event.path, event.outcome);
       case "due":
         return this.#due(event.path, event.timer);
       case "message":
         return this.#receive(event.message);
+      case "turn":
+        return this.#match();
       case "cancel":
         this.#cancelled ??= event.failure;
         return;
@@ -145,10 +163,15 @@ export class RunMachine {
   #call(path: string, call: Call): void {
     const operation = this.#record.operations.get(path);
     if (operation !== undefined) this.#callAgain(operation, call);
-    else if (this.#isClosed(path)) this.#ledger.tell({ type: "settle", path, outcome: outcomeWhenClosed(path, call) });
+    else if (this.#isClosed(path)) this.#refuse(path, call);
     else if (this.#uncalled.size > 0 && call.type !== "value")
       this.#held.push({ path, call }); // S6
     else this.#begin(path, call);
+  }
+
+  #refuse(path: string, call: Call): void {
+    if (call.type !== "value" && ++this.#refusals > REFUSALS_MAX) return;
+    this.#ledger.tell({ type: "settle", path, outcome: outcomeWhenClosed(path, call) });
   }
 
   #callAgain(operation: Operation, call: Call): void {
@@ -192,8 +215,8 @@ export class RunMachine {
         this.#ledger.wait(operation, Math.min(leftMs ?? 0, call.forMs)); // a wall clock that was set back makes it no longer
         return;
       case "signal":
-        if (this.#match(operation, call.name) || call.timeoutMs === undefined) return;
-        this.#ledger.wait(operation, Math.min(leftMs ?? 0, call.timeoutMs));
+        this.#mailbox.listen(operation, call.name);
+        if (call.timeoutMs !== undefined) this.#ledger.wait(operation, Math.min(leftMs ?? 0, call.timeoutMs));
         return;
       case "value":
       case "choice":
@@ -219,9 +242,13 @@ export class RunMachine {
         this.#ready.push(operation);
         continue;
       }
+      operation.work = { type: "running" };
+      if (this.#running.has(operation)) {
+        this.#ledger.tell({ type: "withdraw", path }); // S7
+        continue;
+      }
       assert(this.#record.unwinding === undefined, "S3: no step begins after the decision to compensate", { path });
       assert(operation.outcome === undefined, "S2: what has an outcome is not done again", { path });
-      operation.work = { type: "running" };
       this.#running.add(operation);
       this.#ledger.tell({ type: "attempt", path, number: operation.failures + 1 });
     }
@@ -234,6 +261,7 @@ export class RunMachine {
     if (!isUntouched) operation.mayHaveBegun = true;
     if (operation.outcome === undefined) this.#actionEnded(operation, outcome);
     else this.#undoEnded(operation, outcome);
+    if (operation.isSkipped) this.#skip(path);
   }
 
   #actionEnded(operation: Operation, outcome: Outcome): void {
@@ -241,7 +269,7 @@ export class RunMachine {
     assert(call?.type === "step", "only steps have attempts", { path });
     const isClosed = this.#isClosed(path);
     if (outcome.type === "done") this.#ledger.write({ type: "done", path, data: outcome.data });
-    else if (isClosed) this.#writeCancelled(operation);
+    else if (isClosed) this.#abandon(operation);
     else this.#actionFailed(operation, outcome.failure, call.retry);
     if (isClosed) this.#undoAfter = this.#ledger.recorded;
     if (outcome.type === "done") this.#ledger.settle(operation, outcome);
@@ -280,6 +308,10 @@ export class RunMachine {
       this.#enqueue(operation);
       return;
     }
+    if (operation.call?.type === "signal" && this.#mailbox.has(operation.call.name)) {
+      this.#ledger.wait(operation, SIGNAL_PAUSE_MS);
+      return;
+    }
     this.#ledger.write({ type: "done", path });
     this.#ledger.settle(operation, { type: "done", data: undefined });
   }
@@ -301,33 +333,45 @@ export class RunMachine {
       return;
     }
     this.#mailbox.add(message);
-    for (const operation of this.#record.open) {
-      const { call } = operation;
-      if (call?.type === "signal" && call.name === message.name && this.#match(operation, call.name)) return;
-    }
   }
 
-  #match(operation: Operation, name: string): boolean {
-    const message = this.#mailbox.take(name);
-    if (message === undefined) return false;
-    const { id, data } = message;
+  #match(): void {
+    const match = this.#mailbox.take();
+    if (match === undefined) return;
+    const [operation, { id, data }] = match;
     this.#ledger.write({ type: "done", path: operation.path, message: id, data }, id);
     operation.work = { type: "none" };
     this.#ledger.settle(operation, { type: "done", data });
-    return true;
   }
 
   // Cancelling and compensating
 
   /** The program hears at once that the operation is cancelled. What an attempt under way has done is recorded when it ends. */
   #stop(operation: Operation): void {
-    const { path, work } = operation;
-    if (work.type === "running") this.#ledger.tell({ type: "stop", path });
-    else {
-      operation.work = { type: "none" };
-      this.#writeCancelled(operation);
-    }
+    const { path } = operation;
+    if (this.#running.has(operation)) this.#ledger.tell({ type: "stop", path });
+    else this.#abandon(operation);
     this.#ledger.settle(operation, cancelled(path));
+  }
+
+  /** No attempt is under way, and there will be none. A child counts as one until it has ended (S7). */
+  #abandon(operation: Operation): void {
+    operation.work = { type: "none" };
+    if (operation.isChild && operation.mayHaveBegun) {
+      this.#running.add(operation);
+      this.#enqueue(operation);
+    } else this.#writeCancelled(operation);
+  }
+
+  #withdrawn(path: string, outcome: Outcome | undefined): void {
+    const operation = this.#record.operations.get(path);
+    assert(operation !== undefined && this.#running.has(operation), "S7: a child is withdrawn once", { path });
+    this.#running.delete(operation);
+    operation.work = { type: "none" };
+    if (outcome?.type === "done") this.#ledger.write({ type: "done", path, data: outcome.data });
+    else this.#writeCancelled(operation);
+    this.#undoAfter = this.#ledger.recorded;
+    if (operation.isSkipped) this.#skip(path);
   }
 
   #writeCancelled({ path, mayHaveBegun }: Operation): void {
@@ -338,7 +382,10 @@ export class RunMachine {
     this.#ledger.write({ type: "unwinding", failure });
     this.#ledger.setStatus("compensating", undefined, failure.message);
     this.#undoAfter = this.#ledger.recorded;
-    for (const operation of this.#record.open) if (operation.call !== undefined) this.#stop(operation);
+    for (const operation of this.#record.open) {
+      if (operation.call !== undefined) this.#stop(operation);
+      else if (operation.isChild && !this.#running.has(operation)) this.#abandon(operation); // S7
+    }
     for (const choice of this.#choices) this.#ledger.settle(choice, cancelled(choice.path));
     this.#choices.clear();
     for (const { path } of this.#held) this.#ledger.tell({ type: "settle", path, outcome: cancelled(path) });
@@ -364,12 +411,13 @@ export class RunMachine {
     assert(call?.type === "choice", "a choice is called as one", { path });
     const isLoser = (operation: Operation): boolean =>
       operation.path.startsWith(`${path}/`) && !operation.path.startsWith(`${path}/${call.branch}/`);
-    for (const operation of this.#running) if (isLoser(operation)) return;
-    const next = call.undoes
-      ? this.#record.owed.findLast((operation) => operation.owes && isLoser(operation))
-      : undefined;
+    for (const operation of this.#running) if (isLoser(operation) && operation.outcome === undefined) return;
+    // Also what a race inside of a loser still has to undo. Else the saga would go on now, and a replay would have to wait for it.
+    const next = this.#record.owed.findLast(
+      (one) => one.owes && isLoser(one) && this.#record.isUndoneWithin(one.path, path),
+    );
     if (next !== undefined) {
-      this.#undo(next, "another branch was chosen");
+      if (![...this.#running].some(isLoser)) this.#undo(next, "another branch was chosen"); // S4: one after the other
       return;
     }
     this.#choices.delete(choice);
@@ -393,7 +441,6 @@ export class RunMachine {
     if (outcome.type === "done") {
       this.#ledger.write({ type: "undone", path });
       this.#undoAfter = this.#ledger.recorded;
-      this.#ledger.unstick();
       return;
     }
     const { message: why, afterMs } = outcome.failure;
@@ -401,20 +448,17 @@ export class RunMachine {
     const pauseMs = afterMs ?? pauseAfter(attempt, undoRetry, this.#random());
     this.#ledger.write({ type: "undo-retry", path, attempt, dueMs: this.#ledger.nowMs + pauseMs, why });
     this.#undoAfter = this.#ledger.recorded;
-    if (attempt >= STUCK_AFTER && this.#ledger.status !== "stuck") {
-      this.#ledger.setStatus("stuck", undefined, `the compensation of ${quote(path)} failed ${attempt} times: ${why}`);
-    }
     this.#ledger.wait(operation, pauseMs);
   }
 
   #skip(path: string): void {
     const operation = this.#record.operations.get(path);
-    if (operation?.owes !== true || this.#running.has(operation)) return;
-    if (this.#record.unwinding === undefined && !this.#record.isUndone(path)) return; // nobody wants it undone
+    if (operation?.owes !== true || !this.#record.isUndone(path)) return; // nobody wants it undone
+    operation.isSkipped = true;
+    if (this.#running.has(operation)) return this.#ledger.tell({ type: "stop", path }); // it is skipped when the attempt has ended
     operation.work = { type: "none" };
     this.#ledger.write({ type: "undone", path, isSkipped: true });
     this.#undoAfter = this.#ledger.recorded;
-    this.#ledger.unstick();
   }
 
   // Progress
@@ -437,6 +481,7 @@ export class RunMachine {
     if (this.#isParked) return;
     if (wish !== undefined) this.#unwind(wish);
     this.#startReady();
+    if (this.#uncalled.size === 0 && this.#mailbox.wantsTurn()) this.#ledger.tell({ type: "turn" }); // S8
     for (const choice of this.#choices) this.#unwindChoice(choice);
     if (this.#record.unwinding !== undefined) this.#unwindRun(this.#record.unwinding);
     else if (this.#ending !== undefined && this.#ending.type !== "failed" && this.#uncalled.size === 0) {
@@ -447,15 +492,15 @@ export class RunMachine {
   /** Why the run is to be undone now; undefined: it is not. */
   #wish(): Failure | undefined {
     const { hasPivoted, open } = this.#record;
-    if (this.#ending?.type === "failed" && this.#uncalled.size === 0) {
-      const { failure } = this.#ending;
+    const failure = this.#ending?.type === "failed" && this.#uncalled.size === 0 ? this.#ending.failure : undefined;
+    if (failure === undefined && (this.#cancelled === undefined || hasPivoted)) return undefined; // S5
+    for (const operation of open) if (operation.isPivot) return undefined; // S5
+    if (failure !== undefined) {
       const isMeant = failure.type === "abort" || failure.type === "step-failed";
       if (isMeant && !hasPivoted) return failure;
       this.#park(whatWasThrown(failure, isMeant));
       return undefined;
     }
-    if (this.#cancelled === undefined || hasPivoted) return undefined; // S5
-    for (const operation of open) if (operation.isPivot) return undefined; // S5
     return this.#cancelled;
   }
 

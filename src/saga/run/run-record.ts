@@ -20,6 +20,8 @@ export interface Operation {
   readonly path: string;
   readonly type: Call["type"];
   readonly isPivot: boolean;
+  /** The step is another run. */
+  readonly isChild: boolean;
   /** A compensation is owed if the run, or its branch, is undone. */
   owes: boolean;
   /** Attempts that have failed. */
@@ -35,6 +37,8 @@ export interface Operation {
   mayHaveBegun: boolean;
   /** The program knows the outcome. */
   isSettled: boolean;
+  /** A person has said that it needs no compensation. */
+  isSkipped: boolean;
 }
 
 export class RunRecord {
@@ -60,7 +64,7 @@ export class RunRecord {
   apply(entry: Entry): void {
     switch (entry.type) {
       case "step":
-        this.#begin(entry.path, entry.type, { owes: entry.owes === true, isPivot: entry.isPivot === true });
+        this.#begin(entry.path, entry.type, entry);
         return;
       case "sleep":
       case "signal":
@@ -98,9 +102,14 @@ export class RunRecord {
     return this.#isLoser(path, () => true);
   }
 
-  /** What was done there is compensated, although the run goes on. */
+  /** What was done there is compensated, with the whole run or with its branch. */
   isUndone(path: string): boolean {
-    return this.#isLoser(path, (choice) => this.#undoing.has(choice));
+    return this.unwinding !== undefined || this.#isLoser(path, (choice) => this.#undoing.has(choice));
+  }
+
+  /** The same because of the choice `outer`, which `path` is below, or of one between the two. */
+  isUndoneWithin(path: string, outer: string): boolean {
+    return this.#isLoser(path, (choice) => choice.length >= outer.length && this.#undoing.has(choice));
   }
 
   #isLoser(path: string, counts: (choice: string) => boolean): boolean {
@@ -152,13 +161,14 @@ export class RunRecord {
   #begin(
     path: string,
     type: Operation["type"],
-    given: { readonly owes?: boolean; readonly isPivot?: boolean; readonly dueMs?: number | undefined } = {},
+    given: Partial<Pick<Operation, "owes" | "isPivot" | "isChild" | "dueMs">> = {},
   ): Operation {
-    const { owes = false, isPivot = false, dueMs } = given;
+    const { owes = false, isPivot = false, isChild = false, dueMs } = given;
     const operation: Operation = {
       path,
       type,
       isPivot,
+      isChild,
       owes,
       failures: 0,
       dueMs,
@@ -168,6 +178,7 @@ export class RunRecord {
       work: { type: "none" },
       mayHaveBegun: false,
       isSettled: false,
+      isSkipped: false,
     };
     this.operations.set(path, operation);
     this.open.add(operation);

@@ -345,6 +345,6 @@ function check(
   }
 }
 
-function demand(isTrue: boolean, what: string, details: object): void {
+export function demand(isTrue: boolean, what: string, details: object): void {
   if (!isTrue) throw new Error(`${what}: ${JSON.stringify(details)}`);
 }

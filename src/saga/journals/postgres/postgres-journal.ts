@@ -287,8 +287,8 @@ function statesOf(worker: string, changes: readonly JournalChange[]): readonly S
     if (header === undefined && status === undefined) continue;
     const { status: now, data, note } = status ?? begun;
     const first = rows.get(id) ?? (header === undefined ? {} : startedOf(header));
-    // PostgreSQL's text cannot hold the character 0. Notes are for people, everything else is JSON, which escapes it.
-    const text = note?.replaceAll("\0", "\ufffd");
+    // PostgreSQL's text cannot hold the character 0, or half of a surrogate pair. Notes are for people, everything else is JSON, which escapes both.
+    const text = note?.replaceAll("\0", "\ufffd").toWellFormed();
     rows.set(id, { ...first, id, status: now, data, note: text, owner: releases ? "" : worker, ended_ms: endedMs });
   }
   return [...rows.values()];

@@ -1,0 +1,90 @@
+/**
+ * Runs that are steps of other runs. The id of a child is that of its parent and the path of its step, so any process finds it again.
+ * Leaves  when a child is cancelled to `run-machine.ts` (S7).
+ */
+import { utf8 } from "../../base/bytes.ts";
+import { Deferred } from "../../base/deferred.ts";
+import { type ErrorCode, hasCode } from "../../base/errors.ts";
+import { sleep } from "../../ports/clock.ts";
+import { Abort, Mistake } from "../failure.ts";
+import { cancelled, type Outcome } from "../run/outcome.ts";
+import type { AnySaga } from "../saga.ts";
+import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent } from "./engine-options.ts";
+import { Run, type RunAccess } from "./run-handle.ts";
+
+/** Of the id of a child. Keys of the keyspace have at most 1,024 bytes, and a write with a longer one would keep all runs of the process waiting. */
+const ID_BYTES_MAX = 600;
+/** Between two looks at a child that waits for a person. */
+const PARKED_PAUSE_MS = 5_000;
+
+/** The input is wrong or too large, or another saga's run has the id. */
+const hopeless = ["REQUEST_INVALID", "REQUEST_TOO_LARGE", "CONFLICT"] as const satisfies readonly ErrorCode[];
+
+/** Whether a start that has failed so would fail again, whoever tries it. */
+export const isHopeless = (error: unknown): error is Error => hopeless.some((code) => hasCode(error, code));
+
+type Start = (saga: AnySaga, input: unknown, id: string) => Promise<Run>;
+
+export class Children {
+  readonly #ports: EnginePorts;
+  readonly #access: RunAccess;
+  readonly #start: Start;
+  readonly #tell: (event: SagaEvent) => void;
+
+  constructor(ports: EnginePorts, access: RunAccess, start: Start, tell: (event: SagaEvent) => void) {
+    this.#ports = ports;
+    this.#access = access;
+    this.#start = start;
+    this.#tell = tell;
+  }
+
+  /** Starts the run unless it exists, and waits for its result. `signal` ends the wait, and not the run. */
+  async child(id: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
+    const { length } = utf8(id);
+    if (length > ID_BYTES_MAX) {
+      const why = `the names on the way to it have ${length} bytes, and at most ${ID_BYTES_MAX} are allowed`;
+      throw new Mistake(`Cannot start the saga ${saga.name} as a child: ${why}`);
+    }
+    const stopped = new Deferred<never>();
+    const stop = (): void => stopped.reject(new Error("nobody waits for it here any more"));
+    try {
+      const run = await this.#start(saga, input, id);
+      signal.throwIfAborted();
+      signal.addEventListener("abort", stop, { once: true });
+      return await Promise.race([run.result(), stopped.promise]);
+    } catch (error) {
+      if (isHopeless(error)) throw new Mistake(error.message);
+      if (!hasCode(error, "SAGA_ABORTED")) throw error; // parked: tried again, which waits again
+      throw new Abort(`${saga.name}: ${String(error.details["reason"])}`);
+    } finally {
+      signal.removeEventListener("abort", stop);
+    }
+  }
+
+  /** Cancels the run, and resolves when it has ended; with undefined if there is none, or `isWanted` has become false. It never fails. */
+  async withdraw(id: string, isWanted: () => boolean): Promise<Outcome | undefined> {
+    const { clock } = this.#ports;
+    for (let isTold = false; isWanted(); ) {
+      try {
+        if (!isTold) await this.#cancel(id);
+        isTold = true;
+        const { status, data } = await this.#access.ended(id);
+        if (status !== "parked") return status === "completed" ? { type: "done", data } : cancelled(id);
+        await sleep(clock, PARKED_PAUSE_MS);
+      } catch (error) {
+        if (hasCode(error, "NOT_FOUND") || !isWanted()) break;
+        this.#tell({ type: "journal-failed", doing: "cancel a child", error });
+        await sleep(clock, FAILURE_PAUSE_MS);
+      }
+    }
+    return undefined;
+  }
+
+  async #cancel(id: string): Promise<void> {
+    try {
+      await new Run(id, this.#access).cancel("the saga that waits for it was cancelled");
+    } catch (error) {
+      if (!hasCode(error, "CONFLICT")) throw error; // it has ended
+    }
+  }
+}

@@ -1,0 +1,20 @@
+/** Sagas that seeds make up, with deaths of their processes. `ALTHING_LONG=1` tries 10,000 in memory, and 100 on each other journal. */
+import { it } from "vitest";
+import { journalKinds } from "../../src/saga/testing/saga-rig.ts";
+import { runProgramSeed } from "./lib/saga-programs.ts";
+
+const isLong = process.env["ALTHING_LONG"] === "1";
+const LONG_MS = 4 * 3_600_000;
+const seeds = isLong ? { memory: 10_000, database: 100, postgres: 100 } : { memory: 100, database: 1, postgres: 1 };
+
+it.each(journalKinds)(
+  "sagas of any shape end as they should on the %s journal, whoever dies or cancels them",
+  async (journal) => {
+    for (let seed = 1; seed <= seeds[journal]; seed++) await runProgramSeed(seed, journal);
+  },
+  LONG_MS,
+);
+
+it("a race inside of a loser waits for no compensation that the outer race makes", async () => {
+  await runProgramSeed(3_426);
+});
