@@ -21,6 +21,11 @@ export interface SagaRunOptions extends SagaStartOptions {
   readonly allowPrivate?: boolean;
 }
 
+export interface SagaForkOptions extends ClientOptions, RunFilter {
+  readonly before?: string;
+  readonly id?: string;
+}
+
 /** Any process that has registered the saga executes it. */
 export async function start(
   context: CommandContext,
@@ -73,17 +78,25 @@ export async function run(
 
 export async function fork(
   context: CommandContext,
-  from: string,
-  options: ClientOptions & { readonly before?: string; readonly id?: string },
+  run: string | undefined,
+  options: SagaForkOptions,
 ): Promise<ExitName> {
-  const { before, id } = options;
+  const { before, id, all } = options;
+  if (all === true && id !== undefined) throw new CliFailure("usage", "Cannot give many runs one id: leave --id out");
+  const chosen = { ...(before === undefined ? {} : { before }), ...(id === undefined ? {} : { id }) };
   return await withSagas(context, options, async (engine) => {
-    const forked = await engine.fork(from, {
-      ...(before === undefined ? {} : { before }),
-      ...(id === undefined ? {} : { id }),
-    });
-    context.output.record({ run: forked.id, from });
-    context.output.line(forked.id);
+    const sources: string[] = []; // all of them first, or the new runs would be forked too
+    for await (const source of chosenRuns(engine, run, options)) sources.push(source.id);
+    for (const from of sources) {
+      try {
+        const forked = await engine.fork(from, chosen);
+        context.output.record({ run: forked.id, from });
+        context.output.line(run === undefined ? `${forked.id} from ${from}` : forked.id);
+      } catch (error) {
+        if (run !== undefined || !(hasCode(error, "CONFLICT") || hasCode(error, "NOT_FOUND"))) throw error;
+        context.output.note(`${from} is left out: ${error.message}`);
+      }
+    }
     return "success";
   });
 }

@@ -153,6 +153,29 @@ test("forks a run, and tries exported journals with other programs", async () =>
   await rm(dirname(journals), { recursive: true });
 });
 
+test("skips a compensation in all runs where it fails, and forks all runs that fit", async () => {
+  const ids = ["u1", "u2"];
+  for (const id of [...ids, "u3"]) await engine.start(trip, undefined, { id });
+  for (const id of ids) await engine.run(id).signal("approval", "no");
+  const undoOf = async (id: string): Promise<unknown> => (await engine.run(id).timeline())[0]?.undo;
+  await expect.poll(() => Promise.all(ids.map(undoOf)), { timeout: 20_000 }).toEqual(["failing", "failing"]);
+  expect(await json("skip", "--all", "flight")).toEqual(ids.map((id) => ({ run: id, skipped: "flight" })));
+  for (const id of ids) await expect(engine.run(id).result()).rejects.toMatchObject({ code: "SAGA_ABORTED" });
+  expect(await run("skip", "u3", "flight")).toMatchObject({
+    code: 5,
+    stderr: expect.stringContaining("cancel the run"),
+  });
+  const forks = await json("fork", "--all", "--saga", "trip", "--status", "aborted");
+  expect(forks).toMatchObject([{ from: "t2" }, { from: "u1" }, { from: "u2" }]);
+});
+
+test("the trip of the README is booked and given back", async () => {
+  const example = fileURLToPath(new URL("../../../examples/trip-saga.ts", import.meta.url));
+  const ended = await run("run", example, "holiday", "0", "--id", "rome");
+  expect(ended).toMatchObject({ code: 1, stderr: expect.stringContaining("there is no car left") });
+  expect((await run("show", "rome")).stdout).toMatch(/flight .*done +done\n.*\nhotel .*done +done\n/);
+});
+
 whenInstalled(
   postgresFolder !== undefined,
   "a journal in PostgreSQL has its URL for an endpoint (PostgreSQL, Debian: postgresql)",

@@ -175,34 +175,44 @@ const nameOfRow = ({ path }: TimelineRow): string => path.slice(path.lastIndexOf
 
 export async function skip(
   context: CommandContext,
-  id: string,
-  step: string,
-  options: ClientOptions,
+  first: string | undefined,
+  second: string | undefined,
+  options: ClientOptions & RunFilter,
 ): Promise<ExitName> {
-  const text = `the compensation of ${step} in ${id} is taken as done`;
-  return await change(context, id, options, { skipped: step }, text, async (engine) => {
-    const row = (await engine.run(id).timeline()).find(({ path }) => path === step);
-    if (row === undefined)
-      throw new CliFailure("notFound", `Cannot find the step ${step} in the run ${id}`, { code: "NOT_FOUND" });
-    await engine.run(id).skip(step);
+  const [id, step] = idAndText(first, second, options);
+  if (step === undefined) throw new CliFailure("usage", "Cannot tell which step: give it as `saga show` prints it");
+  const text = `takes the compensation of ${step} as done`;
+  return await changeAll(context, id, options, { skipped: step }, text, async (run) => {
+    // Of all runs, only those that have a reason: in the others it may yet succeed.
+    const isFailing = ({ path, undo }: TimelineRow): boolean => path === step && undo === "failing";
+    if (id === undefined && !(await run.timeline()).some(isFailing)) return "passed";
+    return await run.skip(step);
   });
 }
 
-/** One run, whose error is the command's; or all that fit, passing over those that have ended meanwhile. */
+/** With `--all` there is no id, and the first argument is the text. */
+const idAndText = (
+  first: string | undefined,
+  second: string | undefined,
+  { all }: RunFilter,
+): readonly [id: string | undefined, text: string | undefined] =>
+  all === true && second === undefined ? [undefined, first] : [first, second];
+
+/** One run, whose error is the command's; or all that fit, passing over those that have ended meanwhile, or for which `work` says "passed". */
 async function changeAll(
   context: CommandContext,
   id: string | undefined,
   options: ClientOptions & RunFilter,
   record: Readonly<Record<string, unknown>>,
   text: string,
-  work: (run: Run) => Promise<void>,
+  work: (run: Run) => Promise<unknown>,
 ): Promise<ExitName> {
   const { output } = context;
   return await withSagas(context, options, async (engine) => {
     let count = 0;
     for await (const view of chosenRuns(engine, id, options)) {
       try {
-        await work(engine.run(view.id));
+        if ((await work(engine.run(view.id))) === "passed") continue;
       } catch (error) {
         if (id !== undefined || !hasCode(error, "CONFLICT")) throw error;
         continue;

@@ -1,7 +1,7 @@
 /** The grammar of `saga`: the runs of sagas. */
 import { type Command, Option } from "commander";
 import type { SagaLsOptions } from "../commands/saga.ts";
-import type { SagaRunOptions, SagaStartOptions } from "../commands/saga-programs.ts";
+import type { SagaForkOptions, SagaRunOptions, SagaStartOptions } from "../commands/saga-programs.ts";
 import type { ClientOptions, GlobalOptions } from "../context.ts";
 import { wholeNumber } from "../parse.ts";
 import type { RunFilter } from "../sagas/chosen-runs.ts";
@@ -81,17 +81,17 @@ export function defineSaga(program: Command): void {
     .action((run: string | undefined, options: ClientOptions & RunFilter) =>
       oneShot(options, async (context) => (await import("../commands/saga.ts")).retry(context, run, options)),
     );
-  one("skip")
+  many("skip")
     .description("say that the compensation of a step is not needed, because you have made it by hand")
-    .argument("<step>", "the step, as `saga show` prints it")
-    .action((run: string, step: string, options: ClientOptions) =>
+    .argument("[step]", "the step, as `saga show` prints it; with --all: in the runs where its compensation fails")
+    .action((run: string | undefined, step: string | undefined, options: ClientOptions & RunFilter) =>
       oneShot(options, async (context) => (await import("../commands/saga.ts")).skip(context, run, step, options)),
     );
-  definePrograms(saga, many("export"));
+  definePrograms(saga, many);
 }
 
 /** Commands that begin runs, or try programs. */
-function definePrograms(saga: Command, exporting: Command): void {
+function definePrograms(saga: Command, many: (name: string) => Command): void {
   const starting = (command: Command): Command =>
     command
       .option("--id <id>", "starting twice under one id gives the same run")
@@ -117,15 +117,14 @@ function definePrograms(saga: Command, exporting: Command): void {
         (await import("../commands/saga-programs.ts")).run(context, file, name, input, options),
       ),
     );
-  calling(saga.command("fork"))
+  many("fork")
     .description("start a new run with the first part of another one's history")
-    .argument("<run>", "the other run")
     .option("--before <step>", "the first step that is done anew (default: the first that failed or was undone)")
     .option("--id <id>", "the id of the new run")
-    .action((run: string, options: ClientOptions & { readonly before?: string; readonly id?: string }) =>
+    .action((run: string | undefined, options: SagaForkOptions) =>
       oneShot(options, async (context) => (await import("../commands/saga-programs.ts")).fork(context, run, options)),
     );
-  exporting
+  many("export")
     .description("print journals, one run a line, for `saga replay`")
     .action((run: string | undefined, options: ClientOptions & RunFilter) =>
       oneShot(options, async (context) =>
