@@ -43,7 +43,7 @@ export const sagaJournalMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "saga J3",
     test: ofJournals,
-    edits: [{ file: postgres, find: "where run.id = c.id and run.owner = $1", replace: "where run.id = c.id" }],
+    edits: [{ file: postgres, find: "($3::jsonb))) and owner = $1", replace: "($3::jsonb)))" }],
     why: "a run that somebody has resumed is parked again by the process that had parked it",
   },
   {

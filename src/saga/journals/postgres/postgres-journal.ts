@@ -157,17 +157,21 @@ export class PostgresJournal implements Journal {
         entries: change.entries,
         is_new: started.includes(change.id),
       }));
-    const received = changes.flatMap(({ id: run, received: ids }) => ids.map((id) => ({ run, id })));
+    const received = new Map<string, readonly string[]>();
+    for (const { id, received: ids } of changes)
+      if (ids.length > 0) received.set(id, [...(received.get(id) ?? []), ...ids]);
     const changed = statesOf(worker, changes);
     const rows =
-      changed.length === 0 && received.length === 0
+      changed.length === 0 && received.size === 0
         ? await this.#link.query(sql.writeEntries, [worker, JSON.stringify(entries)])
         : await this.#link.query(sql.write, [
             worker,
             JSON.stringify(changed.filter(({ seed }) => seed !== undefined)),
-            JSON.stringify(changed.filter(({ seed }) => seed === undefined)),
+            JSON.stringify(
+              Object.fromEntries(changed.filter(({ seed }) => seed === undefined).map((row) => [row.id, row])),
+            ),
             JSON.stringify(entries),
-            JSON.stringify(received),
+            JSON.stringify(Object.fromEntries(received)),
             changed.filter(({ owner }) => owner === "").map(({ id }) => id),
           ]);
     const idsOf = (what: string): readonly string[] =>

@@ -7,6 +7,9 @@
  * - A signal holds the lock SHARE on its run, and whoever claims or ends the run updates that row. So a signal is there before the claim reads the
  *   inbox, or it is marked for the new owner.
  * - `fence` is read by everything that changes something, so it is evaluated first, and once.
+ *
+ * T2. No statement reads a whole table that grows. A plan is made once, often while the tables are empty, and then a join with a list begins with the
+ *     table. So rows are found by `= any(array(…))`, which uses the index also then.
  */
 import type { SqlStatement } from "../../../ports/postgres.ts";
 import { BRIEF_CHARS_MAX } from "../journal-rules.ts";
@@ -48,7 +51,7 @@ export const survey: SqlStatement = statement(
   "survey",
   `(select 'worker' as what, id, beat from althing_saga.worker)
 union all (select 'ended', id, 0 from althing_saga.ended_worker)
-union all (select distinct 'mail', run, 0 from althing_saga.inbox where unseen_by = $1 limit $4)
+union all (select distinct 'mail', run, 0 from althing_saga.inbox where unseen_by = $1 and unseen_by <> '' limit $4)
 union all (
   select 'free', found.id, 0
   from unnest($2::text[], $3::integer[]) as served (saga, version), lateral (
@@ -119,7 +122,7 @@ select 'fence' as what, '' as id from fence`,
 );
 
 /**
- * $2: new runs, $3: changed runs, $4: entries, $5: received messages, $6: runs that are let go.
+ * $2: new runs, $3: changed runs by id, $4: entries, $5: ids of received messages by run, $6: runs that are let go.
  * J3: what a repeated write finds of the first one, it leaves as it is. Another run under the same id has another seed.
  */
 export const write: SqlStatement = statement(
@@ -134,17 +137,18 @@ export const write: SqlStatement = statement(
   returning id
 ), changed as (
   update althing_saga.run
-  set status = c.status, data = c.data, note = c.note, owner = c.owner, ended_ms = c.ended_ms
-  from fence, json_to_recordset($3::json) as c (${stateColumns})
-  where run.id = c.id and run.owner = $1
+  set (status, data, note, owner, ended_ms) = (
+    select c.status, c.data, c.note, c.owner, c.ended_ms from jsonb_to_record($3::jsonb -> run.id) as c (${stateColumns})
+  )
+  where exists (select from fence) and id = any(array(select jsonb_object_keys($3::jsonb))) and owner = $1
 ), added as (
   insert into althing_saga.entry (run, number, entries)
   select run, number, entries from fence, json_to_recordset($4::json) as e (${entryColumns})
   where not is_new or run in (select id from started)
   on conflict do nothing
 ), received as (
-  delete from althing_saga.inbox using fence, json_to_recordset($5::json) as m (run text, id text)
-  where inbox.run = m.run and inbox.id = m.id
+  delete from althing_saga.inbox
+  where exists (select from fence) and run = any(array(select jsonb_object_keys($5::jsonb))) and $5::jsonb -> run ? id
 ), heard as (
   delete from althing_saga.awaited using fence where run = any($6::text[]) returning run
 )
@@ -199,15 +203,15 @@ export const forget: SqlStatement = statement(
   `with old as materialized (
   select id from althing_saga.run where ended_ms < $1 order by ended_ms limit $2 for update skip locked
 ), entries as (
-  delete from althing_saga.entry where run in (select id from old)
+  delete from althing_saga.entry where run = any(array(select id from old))
 ), messages as (
-  delete from althing_saga.inbox where run in (select id from old)
+  delete from althing_saga.inbox where run = any(array(select id from old))
 ), awaited as (
-  delete from althing_saga.awaited where run in (select id from old)
+  delete from althing_saga.awaited where run = any(array(select id from old))
 ), steps as (
-  delete from althing_saga.step where run in (select id from old)
+  delete from althing_saga.step where run = any(array(select id from old))
 ), runs as (
-  delete from althing_saga.run where id in (select id from old) returning 1
+  delete from althing_saga.run where id = any(array(select id from old)) returning 1
 )
 select count(*)::integer as count from runs`,
 );

@@ -82,6 +82,27 @@ end
 $sql$;
 `,
   },
+  {
+    number: 3,
+    oldestReader: 1,
+    // T2 of `statements.ts`: the delete read all shared rows.
+    text: `
+create or replace function althing_saga.share(reads json, writes json) returns boolean language plpgsql as $sql$
+declare
+  one record;
+begin
+  perform pg_advisory_xact_lock(${SHARED_LOCK});
+  for one in select * from json_to_recordset(reads) as read("from" text, "to" text, top integer, found text) loop
+    if althing_saga.shared_rows(one."from", one."to", one.top) <> one.found then return false; end if;
+  end loop;
+  delete from althing_saga.shared where key = any(array(select key from json_to_recordset(writes) as write(key text, value text) where value is null));
+  insert into althing_saga.shared select key, value from json_to_recordset(writes) as write(key text, value text) where value is not null
+  on conflict (key) do update set value = excluded.value;
+  return true;
+end
+$sql$;
+`,
+  },
 ];
 
 const KNOWN = migrations.length;
@@ -93,8 +114,20 @@ const look: SqlStatement = {
   text: `select number, oldest_reader from althing_saga.migration order by number desc limit 1`,
 };
 
-/** Fails with AlthingError DATA_NEWER, and as `PostgresLink` does. */
+const encoding: SqlStatement = { name: "althing-encoding", text: `select current_setting('server_encoding') as name` };
+/** In another encoding, one character of one run would fail the write of all runs of a process. */
+const encodings: ReadonlySet<unknown> = new Set(["UTF8", "SQL_ASCII"]);
+
+/** Fails with AlthingError DATA_NEWER, CONFIG_INVALID for a database that cannot hold all characters, and as `PostgresLink` does. */
 export async function prepareTables(link: PostgresLink): Promise<void> {
+  const [row] = await link.query(encoding, []);
+  if (!encodings.has(row?.["name"])) {
+    const next = "nothing was changed; use a database that was made with createdb -E UTF8 -T template0";
+    throw new AlthingError(
+      "CONFIG_INVALID",
+      `Cannot use the journal: its database has the encoding ${String(row?.["name"])}; ${next}`,
+    );
+  }
   const found = await newest(link);
   if (found.number < KNOWN) await link.script(scriptFrom());
   else if (found.oldestReader > KNOWN) {
