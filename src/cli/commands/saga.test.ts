@@ -12,7 +12,7 @@ import { openProtocolServer, type ProtocolServer } from "../../protocols/protoco
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
 import { Abort, openEngine, type SagaEngine, saga } from "../../saga.ts";
-import { type CliResult, jsonLines } from "../testing/run-cli.ts";
+import { type CliResult, jsonLines, startCli } from "../testing/run-cli.ts";
 import { runHere } from "../testing/run-here.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 
@@ -169,12 +169,18 @@ test("skips a compensation in all runs where it fails, and forks all runs that f
   expect(forks).toMatchObject([{ from: "t2" }, { from: "u1" }, { from: "u2" }]);
 });
 
-test("the trip of the README is booked and given back", async () => {
+test("the trip of the README stops at Ctrl-C, and the same command goes on where it was", async () => {
   const example = fileURLToPath(new URL("../../../examples/trip-saga.ts", import.meta.url));
-  const ended = await run("run", example, "holiday", "0", "--id", "rome");
-  expect(ended).toMatchObject({ code: 1, stderr: expect.stringContaining("there is no car left") });
-  expect((await run("show", "rome")).stdout).toMatch(/flight .*done +done\n.*\nhotel .*done +done\n/);
-});
+  const command = ["saga", "run", example, "holiday", "86400000", "--id", "rome", "--endpoints", server.address];
+  const first = startCli(command);
+  await first.waitFor("the flight is booked");
+  await expect.poll(async () => (await engine.run("rome").timeline()).length, { timeout: 60_000 }).toBe(2);
+  first.child.kill("SIGINT");
+  expect((await first.done).code).toBe(130);
+  expect(await engine.run("rome").look()).toMatchObject({ status: "running", owner: "" });
+  await engine.run("rome").cancel();
+  expect(await startCli(command).done).toMatchObject({ code: 1, stdout: "the flight is given back\n" });
+}, 180_000);
 
 whenInstalled(
   postgresFolder !== undefined,

@@ -1,4 +1,5 @@
 /** An engine of the command line: it sees and changes all runs of the cluster, and executes sagas only if it gets some. */
+import { Deferred } from "../../base/deferred.ts";
 import { attemptScope } from "../../host/attempt-scope.ts";
 import { NodeOutbound } from "../../host/outbound/node-outbound.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
@@ -6,7 +7,7 @@ import { openDatabase } from "../../database/database.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { PgLink } from "../../host/postgres/pg-link.ts";
 import type { Random } from "../../ports/random.ts";
-import { KEEP_MS } from "../../saga/engine/engine-options.ts";
+import { KEEP_MS, type SagaEvent } from "../../saga/engine/engine-options.ts";
 import { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import { Participants } from "../../saga/http/participants.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
@@ -36,14 +37,23 @@ export async function withSagas(
   const random = new NodeRandom();
   const { journal, close } = await openJournal(context, options, random);
   const participants = new Participants(new NodeOutbound({ allowPrivate }), clock);
+  const onEvent = (event: SagaEvent): void => {
+    if (event.type === "run-stuck") context.output.note(`${event.run} is stuck: ${event.why}`);
+  };
   const engine = new SagaEngine(
     { journal, clock, random, services: { participants, attempts: attemptScope } },
-    { sagas, runsMax: RUNS_MAX, keepMs: KEEP_MS, onEvent: () => undefined },
+    { sagas, runsMax: RUNS_MAX, keepMs: KEEP_MS, onEvent },
   );
+  // Ctrl-C ends the wait for a result. Closing the engine gives its runs free.
+  const stopped = new Deferred<never>();
+  const stop = (): void => stopped.reject(context.signal.reason);
+  context.signal.addEventListener("abort", stop, { once: true });
   try {
     await engine.open();
-    return await work(engine);
+    context.signal.throwIfAborted();
+    return await Promise.race([work(engine), stopped.promise]);
   } finally {
+    context.signal.removeEventListener("abort", stop);
     await engine.close();
     close();
   }
