@@ -3,11 +3,12 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Pool } from "pg";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { type EmbeddedNode, start } from "./althing.ts";
 import { type Client, connect } from "./client.ts";
 import { postgresFolder, sharedPostgres } from "./host/postgres/testing/postgres-server.ts";
 import { Abort, openEngine, saga } from "./saga.ts";
+import { MemoryJournal } from "./saga/journals/memory-journal.ts";
 import { whenInstalled } from "./host/postgres/testing/when-installed.ts";
 
 let dir: string;
@@ -47,6 +48,17 @@ test("a run that one program starts is executed by another, and both learn its e
   await expect((await worker.start(greet, "nobody")).result()).rejects.toMatchObject({ code: "SAGA_ABORTED" });
   expect(undone).toEqual(["Hello nobody"]);
   expect(await starter.list()).toHaveLength(2);
+});
+
+test("a journal that refuses writes is warned of once, and the runs go on when it takes them", async () => {
+  const journal = new MemoryJournal();
+  const refusal = new Error("permission denied for table entry");
+  vi.spyOn(journal, "write").mockRejectedValueOnce(refusal).mockRejectedValueOnce(refusal);
+  using warnings = vi.spyOn(process, "emitWarning").mockReturnValue();
+  const one = saga("one", (ctx) => ctx.step("one", () => 1));
+  await using engine = await openEngine(journal, { sagas: [one] });
+  expect(await (await engine.start(one, undefined)).result()).toBe(1);
+  expect(warnings.mock.calls).toEqual([[expect.stringContaining(refusal.message), "AlthingSaga"]]);
 });
 
 whenInstalled(

@@ -98,7 +98,7 @@ const RUNS_MAX = 10_000;
  */
 export async function openEngine(source: JournalSource, settings: EngineOptions = {}): Promise<SagaEngine> {
   checkKnownOptions("open the engine", settings, known);
-  const { sagas = [], runsMax = RUNS_MAX, keepMs = KEEP_MS, onEvent = warn } = settings;
+  const { sagas = [], runsMax = RUNS_MAX, keepMs = KEEP_MS, onEvent = warner() } = settings;
   const { queues = {}, schedules = [], http = {} } = settings;
   checkKnownOptions("open the engine: http", http, ["secrets", "allowPrivate"]);
   const names = sagas.map(({ name, version }) => `${name}, version ${version}`);
@@ -139,6 +139,21 @@ async function journalOf(source: JournalSource): Promise<Journal> {
     await link.close();
     throw error;
   }
+}
+
+/** A write that fails is repeated five times a second, and no run of the process goes on meanwhile. That is said once for each cause that does not pass by itself. */
+function warner(): (event: SagaEvent) => void {
+  let last = "";
+  return (event) => {
+    warn(event);
+    if (event.type !== "journal-failed" || event.doing !== "write") return;
+    const { error } = event;
+    if (error instanceof AlthingError && error.retry !== "never" && error.code !== "DISK_FULL") return;
+    const why = error instanceof Error ? error.message : String(error);
+    if (why !== last)
+      process.emitWarning(`The runs of this process wait until their journal can be written: ${why}`, "AlthingSaga");
+    last = why;
+  };
 }
 
 /** What needs a person must be seen, also in a program that did not ask for events. */
