@@ -32,7 +32,7 @@ export function placeToVerify(store: LmdbStore, folder: string, bytesMax: number
 export function verifyLmdb(store: LmdbStore, folder: string): void {
   try {
     const stats = store.getStats();
-    let previous: Buffer | undefined;
+    let previous: Uint8Array | undefined;
     let count = 0;
     const transaction = store.useReadTransaction();
     try {
