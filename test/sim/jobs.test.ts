@@ -232,6 +232,20 @@ it("a later stage gets another executor if its only one dies while it samples th
   expect((await world.ended("a")).state.status).toBe("done");
 });
 
+it("O4 a new worker removes what a late task has written, if its own worker has died", async () => {
+  const world = new JobNodes(1);
+  const first = world.start("1");
+  await world.submit("a", 1);
+  await world.ended("a");
+  first.kill();
+  await world.cluster.pass(500);
+  world.files.write("out/.althing-job-a/work-0/late/part", "");
+  world.start("1");
+  await world.cluster.pass(1_000);
+  expect(world.files.below("out/.althing-job-a")).toEqual([]);
+  expect(world.files.below("out/a")).not.toEqual([]);
+});
+
 it("O4 a folder that cannot be removed does not keep a worker from other jobs", async () => {
   const world = new JobNodes(1);
   world.start("1");

@@ -8,6 +8,7 @@
  *     with few when a task is over.
  * O3. A worker that was ended kills its executors and begins anew under another name.
  * O4. When a job has ended, each worker that had tasks of it removes the job's folder once more: a task may have written there after the master had removed it.
+ *     A worker may die before that, so a new one does it for the last jobs too.
  * O5. A job whose functions cannot be fetched does not keep this worker from other jobs. If its program is gone or was changed, it ends.
  * O6. What maps have left on this node's disk is removed when its stage or its job has ended, also by the next worker after a restart.
  * O7. Each line that a function prints is in the job's log once. A write that has failed is repeated with the same key.
@@ -68,6 +69,8 @@ const LINES_MAX = 1_000;
 /** Lines of a row. It must take them also if each character needs six, as control characters do in JSON. */
 const ROW_LINES = 100;
 const FORGET_MS = 60_000;
+/** O4 */
+const LAST_JOBS = 20;
 /** A program that takes longer to upload will not come. */
 const ABANDONED_MS = 3_600_000;
 /** Speaks for executors that could not be started. */
@@ -359,6 +362,11 @@ export class JobWorker {
     const { clock, book } = this.#ports;
     const nowMs = clock.monotonicMs();
     if (nowMs < this.#forgetMs) return;
+    if (this.#forgetMs === 0) {
+      for (const { header, state } of await book.list(LAST_JOBS)) {
+        if (state.status !== "running") this.#left.set(header.id, header); // O4
+      }
+    }
     this.#forgetMs = nowMs + FORGET_MS;
     const wallMs = Math.floor(clock.wallMs());
     while (await book.forget(wallMs - this.#settings.keepMs));
