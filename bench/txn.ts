@@ -40,6 +40,8 @@ const loads: readonly Load[] = [
   { name: "five tablets, 64 clients", job: { type: "write", tablets: 5, clients: 64 }, etcdPuts: 5 },
   { name: "snapshot of ten keys, 64 clients", job: { type: "snapshot", tablets: 5, clients: 64 }, etcdPuts: undefined },
   { name: "one counter, 64 clients", job: { type: "counter", tablets: 1, clients: 64 }, etcdPuts: undefined },
+  { name: "the same, with a lock", job: { type: "locked-counter", tablets: 1, clients: 64 }, etcdPuts: undefined },
+  { name: "the same, by `db.update`", job: { type: "updated-counter", tablets: 1, clients: 64 }, etcdPuts: undefined },
 ];
 
 /** Runs the benchmark with the arguments of the command line. Fails with a message if a run did not do its work. */
@@ -71,7 +73,7 @@ export async function benchTxn(args: readonly string[]): Promise<void> {
       for (const row of rows) {
         const { load } = row;
         const ours = (await nodes.call({ ...load.job, seconds, keys: KEYS })) as TxnMeasure; // from txn-node.ts
-        if (load.job.type === "counter") counted += ours.count;
+        if (load.job.type.endsWith("counter")) counted += ours.count;
         const theirs = load.etcdPuts === undefined ? undefined : await loadEtcd(etcd, load.etcdPuts, load.job.clients);
         if (round === 0) continue; // a warm-up, because code is still being compiled
         row.ours.push(ours);

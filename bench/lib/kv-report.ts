@@ -75,7 +75,11 @@ export function renderReport(result: KvResult): string {
     (system) => system.memoryWithKeys.map(mebibytes).join(", "),
     "≤ 250 MB",
   );
-  row("resident memory per node after all load, MiB", (system) => system.memoryAfterLoad.map(mebibytes).join(", "), "≤ 300 MB");
+  row(
+    "resident memory per node after all load, MiB",
+    (system) => system.memoryAfterLoad.map(mebibytes).join(", "),
+    "≤ 300 MB",
+  );
   row(
     "worst small read on the leader beside large requests",
     ({ steadiness }) => {

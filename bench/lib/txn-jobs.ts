@@ -4,9 +4,11 @@ export interface TxnJob {
   /**
    * - `write`: writes one key in each of `tablets` tablets in one transaction;
    * - `snapshot`: reads ten keys in different tablets from one snapshot;
-   * - `counter`: all clients read and increase the same number.
+   * - `counter`: all clients read and increase the same number;
+   * - `locked-counter`: they lock it first;
+   * - `updated-counter`: they call `db.update`.
    */
-  readonly type: "write" | "snapshot" | "counter";
+  readonly type: "write" | "snapshot" | "counter" | "locked-counter" | "updated-counter";
   readonly tablets: number;
   readonly clients: number;
   readonly seconds: number;

@@ -39,6 +39,13 @@ function transactionOf(job: TxnJob): (i: number) => Promise<unknown> {
         db.transaction(async (tx) => {
           tx.put("counter", ((await tx.get<number>("counter")) ?? 0) + 1);
         });
+    case "locked-counter":
+      return () =>
+        db.transaction(async (tx) => {
+          tx.put("counter", ((await tx.get<number>("counter", { lock: "update" })) ?? 0) + 1);
+        });
+    case "updated-counter":
+      return () => db.update<number>("counter", (count = 0) => count + 1);
   }
 }
 
@@ -87,6 +94,8 @@ async function handle(request: TxnRequest): Promise<unknown> {
     case "write":
     case "snapshot":
     case "counter":
+    case "locked-counter":
+    case "updated-counter":
       return await measure(request);
   }
 }

@@ -10,11 +10,12 @@ import type { CallerOptions } from "./caller-deadline.ts";
 import { kindOf } from "./database-errors.ts";
 import { encodeKey, type Key } from "./database-key.ts";
 import { type Guard, GuardedWrites } from "./guarded-writes.ts";
+import { KeyUpdates } from "./key-updates.ts";
 import { type KeyNews, KeyWatch } from "./key-watch.ts";
 import { DatabaseTransaction, type Entry, type Reader, type ScanOptions } from "./database-transaction.ts";
 import { checkSize, TransactionCalls } from "./transaction-calls.ts";
 import { type RunOptions, type RunPorts, TransactionRunner } from "./transaction-runner.ts";
-import { encodeValue, type JsonCompatible, jsonValues, type ValueCodec } from "./value-codec.ts";
+import { decodeValue, encodeValue, type JsonCompatible, jsonValues, type ValueCodec } from "./value-codec.ts";
 
 /**
  * Methods fail with AlthingError; the guide says what to do for each code. Wrong arguments fail before anything is
@@ -39,6 +40,12 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
   /** The key need not exist. */
   delete(key: Key): Promise<void>;
   /**
+   * Replaces the value of one key with what `change` makes of it, atomically, and resolves with the new value. undefined: the key does not exist, or is
+   * deleted. `change` must not be async, and may run several times. If it throws, you get its error and the value stays. Calls of one program for the
+   * same key share a commit, so this is the fast way for a counter: `await db.update<number>("visits", (n = 0) => n + 1)`.
+   */
+  update<T extends V = V>(key: Key, change: (value: T | undefined) => T | undefined): Promise<T | undefined>;
+  /**
    * Tells when keys change, for programs that would read them again and again: `await watch.add(keys)`, read them, and read again after news. Close
    * it when you need it no more.
    */
@@ -53,16 +60,19 @@ const SNAPSHOT = { isolation: "repeatable-read", isReadOnly: true } as const;
 const SINGLE_READ = { ...SNAPSHOT, isSingleRead: true } as const;
 
 export function openDatabase(service: TransactionService, ports: RunPorts): Database {
-  return new RunnerDatabase(new TransactionRunner(service, ports), jsonValues, ports);
+  const runner = new TransactionRunner(service, ports);
+  return new RunnerDatabase(runner, new KeyUpdates(runner), jsonValues, ports);
 }
 
 class RunnerDatabase<V> implements Database<V> {
   readonly #runner: TransactionRunner;
+  readonly #updates: KeyUpdates;
   readonly #codec: ValueCodec<V>;
   readonly #ports: RunPorts;
 
-  constructor(runner: TransactionRunner, codec: ValueCodec<V>, ports: RunPorts) {
+  constructor(runner: TransactionRunner, updates: KeyUpdates, codec: ValueCodec<V>, ports: RunPorts) {
     this.#runner = runner;
+    this.#updates = updates;
     this.#codec = codec;
     this.#ports = ports;
   }
@@ -76,7 +86,7 @@ class RunnerDatabase<V> implements Database<V> {
   }
 
   withValues<T>(codec: ValueCodec<T>): Database<T> {
-    return new RunnerDatabase(this.#runner, codec, this.#ports);
+    return new RunnerDatabase(this.#runner, this.#updates, codec, this.#ports);
   }
 
   async transaction<R>(
@@ -116,6 +126,23 @@ class RunnerDatabase<V> implements Database<V> {
     await this.#write("delete", key, undefined);
   }
 
+  async update<T extends V = V>(key: Key, change: (value: T | undefined) => T | undefined): Promise<T | undefined> {
+    if (typeof change !== "function") throw invalidChange(`a function, not ${kindOf(change)}`);
+    const { limits } = this.#runner.service;
+    // The types are the caller's claim.
+    const decoded = (bytes: Uint8Array | undefined): T | undefined =>
+      bytes === undefined ? undefined : (decodeValue("update", this.#codec, bytes) as T);
+    const stored = await this.#updates.update(encodeKey("update", key, limits.keyBytesMax), (before) => {
+      // A copy, because a codec may return its bytes, and `change` may write into them and throw.
+      const value = change(decoded(before === undefined ? undefined : new Uint8Array(before)));
+      if (value instanceof Promise) throw invalidChange("a function that is not async; use a transaction");
+      const after = value === undefined ? undefined : encodeValue("update", this.#codec, value);
+      checkSize("update", after, limits);
+      return after;
+    });
+    return decoded(stored);
+  }
+
   #write(doing: string, key: Key, value: Uint8Array | undefined): Promise<void> {
     const { limits } = this.#runner.service;
     const bytes = encodeKey(doing, key, limits.keyBytesMax);
@@ -123,6 +150,9 @@ class RunnerDatabase<V> implements Database<V> {
     return this.#runner.write(doing, { key: bytes, value });
   }
 }
+
+const invalidChange = (what: string): AlthingError =>
+  new AlthingError("REQUEST_INVALID", `Cannot update: the change must be ${what}`);
 
 /** All rows that the caller wants fit into the first page. */
 const isOnePage = ({ limit, pageRows }: ScanOptions = {}, pageRowsMax = Number.POSITIVE_INFINITY): boolean =>

@@ -1,0 +1,102 @@
+/**
+ * Changes of one key that many callers of this process want at the same time. They share one transaction, so a counter with 64 callers costs one commit
+ * and not 64 in a row.
+ * Source  flat combining: Hendler, Incze, Shavit & Tzafrir 2010. Why locks are not released early instead: ADR 30.
+ *
+ * B1. The changes of a key are applied in the order of their calls, each to the result of the one before.
+ * B2. A caller hears of its change only after the commit, also if the change has thrown. It may have thrown because of a value that is never committed.
+ *
+ * Example for B2: one ticket is left. A takes it, and B, in the same transaction, sees 0 and throws "sold out". Then the leader dies before the commit.
+ * The ticket is still there, so B must not have heard "sold out".
+ */
+import { assert } from "../base/assert.ts";
+import { keyName } from "../txn/key-name.ts";
+import type { TransactionCalls } from "./transaction-calls.ts";
+import type { TransactionRunner } from "./transaction-runner.ts";
+
+/** undefined: the key does not exist, or is deleted. */
+type Stored = Uint8Array | undefined;
+
+interface Update {
+  readonly change: (before: Stored) => Stored;
+  readonly resolve: (after: Stored) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** The changes of a transaction run in one turn of the event loop. */
+const SHARED_MAX = 256;
+/** The lock keeps others out, and its grant brings the value. */
+const LOCKING = { isolation: "read-committed" } as const;
+
+export class KeyUpdates {
+  readonly #runner: TransactionRunner;
+  /** By the names of the keys that a transaction is under way for. */
+  readonly #waiting = new Map<string, Update[]>();
+
+  constructor(runner: TransactionRunner) {
+    this.#runner = runner;
+  }
+
+  /** Resolves with what `change` has returned, when that is durable. Fails with the error of `change`, or as a transaction does. */
+  update(key: Uint8Array, change: Update["change"]): Promise<Stored> {
+    return new Promise((resolve, reject) => {
+      const update = { change, resolve, reject };
+      const waiting = this.#waiting.get(keyName(key));
+      if (waiting === undefined) void this.#commitAll(key, [update]);
+      else waiting.push(update);
+    });
+  }
+
+  async #commitAll(key: Uint8Array, waiting: Update[]): Promise<void> {
+    this.#waiting.set(keyName(key), waiting);
+    while (waiting.length > 0) await this.#commitSome(key, waiting);
+    this.#waiting.delete(keyName(key));
+  }
+
+  /** Those who come while the transaction waits for its lock are in it too. */
+  async #commitSome(key: Uint8Array, waiting: Update[]): Promise<void> {
+    let shared: readonly Update[] | undefined;
+    try {
+      const answers = await this.#runner.run(async (calls) => {
+        const before = await lockedValue(calls, key);
+        shared ??= waiting.splice(0, SHARED_MAX);
+        return applyAll(calls, key, before, shared);
+      }, LOCKING);
+      for (const answer of answers) answer(); // B2
+    } catch (error) {
+      for (const { reject } of shared ?? waiting.splice(0)) reject(error);
+    }
+  }
+}
+
+function lockedValue(calls: TransactionCalls, key: Uint8Array): Promise<Stored> {
+  return calls.call(
+    "update",
+    () => ({ type: "read", keys: [key], lock: "update" }),
+    (answer) => {
+      assert(answer.type === "values", "a read is answered with values", { got: answer.type });
+      return answer.values[0];
+    },
+  );
+}
+
+/** B1. Returns the functions that answer the callers. */
+function applyAll(
+  calls: TransactionCalls,
+  key: Uint8Array,
+  before: Stored,
+  updates: readonly Update[],
+): readonly (() => void)[] {
+  let value = before;
+  const answers = updates.map(({ change, resolve, reject }) => {
+    try {
+      const after = change(value);
+      value = after;
+      return () => resolve(after);
+    } catch (error) {
+      return () => reject(error);
+    }
+  });
+  if (value !== before) calls.write("update", key, value);
+  return answers;
+}
