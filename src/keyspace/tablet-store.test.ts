@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { fromUtf8, utf8 } from "../base/bytes.ts";
+import { ByteReader, fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { groupId } from "../base/ids.ts";
 import { Prng } from "../base/prng.ts";
@@ -16,6 +16,7 @@ import { MapEngine } from "../coordination/testing/map-engine.ts";
 import { LmdbEngine } from "../host/lmdb/lmdb-engine.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
+import { openHandedRange } from "./handed-range.ts";
 import { EVERY_KEY, singleKeyRange } from "./key-range.ts";
 import { SharedEngine } from "./shared-engine.ts";
 import type { TabletState, Version } from "./tablet-state.ts";
@@ -645,4 +646,23 @@ describe("a scan", () => {
       for (const _ of store.scan(all, { at: at(9) })) put(store, "c", 3, "c");
     }).toThrow("consumed before");
   });
+});
+
+test("D2: what a reader thread finds after GC has passed its timestamp does not count", async () => {
+  const { engine, open } = memory();
+  const store = open();
+  put(store, "a", 5, "old");
+  put(store, "a", 15, "new");
+  await store.durable.checkpoint(meta);
+  const handed = store.handOver({ range: all, at: at(10), unsavedKeysMax: 1 });
+  const found = (): (string | undefined)[] => {
+    const rows = openHandedRange(new ByteReader(handed?.bytes ?? meta), engine, (key) => nodeKernels.latin1(key));
+    return [...rows].map(([, version]) => text(version));
+  };
+  expect([found(), handed?.isStillValid()]).toEqual([["old@5"], true]);
+  store.raiseHorizon(at(20));
+  await store.durable.checkpoint(meta);
+  while (await store.gcStep());
+  expect(found()).not.toContain("old@5");
+  expect(handed?.isStillValid()).toBe(false);
 });

@@ -194,7 +194,9 @@ async function openStorage(
   }
   const ports = await openNodePorts({ folder: dir, observer });
   const readerModule = (folder: string): URL =>
-    siblingModule(import.meta.url, folder === TABLET_ENGINE_FOLDER ? "tablet-reader-thread" : "reader-thread");
+    folder === TABLET_ENGINE_FOLDER
+      ? siblingModule(import.meta.url, "tablet-reader-thread")
+      : siblingModule(import.meta.url, "reader-thread");
   const open = (folder: string): Promise<Engine> =>
     lmdbOpener(dir, { readerModule: readerModule(folder) }).open(folder);
   return { ports, engines: { ...lmdbOpener(dir), open } };

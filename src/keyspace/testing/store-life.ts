@@ -87,7 +87,7 @@ export class StoreLife {
     this.#handed = this.#handed.filter(({ handed }) => handed.isStillValid()).slice(-4);
     for (const { handed, rows } of this.#handed) {
       const found = openHandedRange(new ByteReader(handed.bytes), this.node.engine, (key) => nodeKernels.latin1(key));
-      assert(textOf(found) === rows, "D1: a reader thread sees what the tablet would return");
+      assert(textOf(found) === rows, "a reader thread sees what the tablet would return");
     }
     if (store === undefined || this.#now % 3 !== 0) return;
     const at = timestamp(Math.max(naive.horizon, this.#now - (this.#now % 4)));

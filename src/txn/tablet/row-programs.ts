@@ -3,7 +3,7 @@
  * the business of `sql/`. Here it is bytes.
  * Owns    one request for `compute`: its way to the thread and back, and how much it reads.
  * Leaves  the proof of leadership, intents and the timestamp cache to `tablet-leader.ts`, which has settled the range before.
- * Source  ADR 31.
+ * Source  sending the query to the data: Bacon et al. 2017, "Spanner: Becoming a SQL System", section 3; ADR 31.
  *
  * P1. Nobody depends on a program. Whatever goes wrong with one, the answer is `done`, and the gateway scans the rows themselves. So an error of the
  *     query is raised there, for the right row.

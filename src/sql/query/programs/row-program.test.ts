@@ -46,7 +46,7 @@ class Rig {
   }
 }
 
-describe("W1, W2: the same rows, and few of them travel", () => {
+describe("W1, W2, X2: the same rows, and few of them travel", () => {
   const rig = new Rig();
   let sessions: Awaited<ReturnType<Rig["open"]>>;
   beforeAll(async () => {
