@@ -172,9 +172,10 @@ export class DatabaseTransaction<V> implements Reader<V> {
       const found: Rows = await this.#calls.call("scan", () => step, rowsOf);
       const page = found.rows;
       snapshot = { at: found.at }; // all pages of a scan read one snapshot, also at READ COMMITTED
-      for (const [key, value] of page) {
+      for (const [stored, value] of page) {
+        const key = keys.next(stored);
         // All keys of a span have the form of its bounds.
-        yield [keys.next(key) as KeyForm<K>, decodeValue("scan", this.#codec, value) as T];
+        yield [key as KeyForm<K>, decodeValue("scan", this.#codec, value, key) as T];
       }
       const last = page.at(-1);
       if (last === undefined || page.length < wanted) return;

@@ -65,23 +65,26 @@ describe("transaction()", () => {
     }
   });
 
-  it("loses no update at read-committed when the read locks its key", async () => {
-    const cluster = new MemoryCluster();
-    const counters = numbersOf(cluster);
-    let runs = 0;
-    const all = Array.from({ length: 20 }, () =>
-      counters.transaction(
-        async (tx) => {
-          runs++;
-          tx.put("counter", ((await tx.get("counter", { lock: "update" })) ?? 0) + 1);
-        },
-        { isolation: "read-committed" },
-      ),
-    );
-    await cluster.until(Promise.all(all));
-    expect(await cluster.until(counters.get("counter"))).toBe(20);
-    expect(runs).toBe(20);
-  });
+  it.each(["serializable", "repeatable-read", "read-committed"] as const)(
+    "runs once at %s when the first read locks its key",
+    async (isolation) => {
+      const cluster = new MemoryCluster();
+      const counters = numbersOf(cluster);
+      let runs = 0;
+      const all = Array.from({ length: 20 }, () =>
+        counters.transaction(
+          async (tx) => {
+            runs++;
+            tx.put("counter", ((await tx.get("counter", { lock: "update" })) ?? 0) + 1);
+          },
+          { isolation },
+        ),
+      );
+      await cluster.until(Promise.all(all));
+      expect(await cluster.until(counters.get("counter"))).toBe(20);
+      expect(runs).toBe(20);
+    },
+  );
 
   it("keeps a rule over two keys at serializable, and not at repeatable-read", async () => {
     for (const isolation of ["serializable", "repeatable-read"] as const) {
@@ -623,6 +626,14 @@ describe("wrong arguments", () => {
 });
 
 describe("withValues()", () => {
+  it("names the key whose value a scan cannot read", async () => {
+    const cluster = new MemoryCluster();
+    const { db } = cluster;
+    await cluster.until(db.withValues(textValues).put(["page", 7], "no JSON"));
+    const failure = await cluster.failureOf(db.scan({})[Symbol.asyncIterator]().next());
+    expect(failure).toMatchObject({ message: expect.stringContaining('cannot read the value of ["page",7]') });
+  });
+
   it("changes the codec of values, also in a transaction", async () => {
     const cluster = new MemoryCluster();
     const { db } = cluster;

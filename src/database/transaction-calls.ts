@@ -10,6 +10,9 @@
  *     transaction does not commit, because the function could not react to the failure.
  * Q3. When the transaction as a whole has failed, nothing more is sent, and the commit fails too, even if the function
  *     caught the error.
+ *
+ * If the first call is a read with a lock, the lock is taken before the snapshot. Otherwise the snapshot would be older
+ * than the write of the holder for whom it has waited, and the function would always have to run again.
  */
 import { AlthingError } from "../base/errors.ts";
 import type { Timestamp } from "../base/timestamp.ts";
@@ -46,6 +49,7 @@ export class TransactionCalls {
   readonly #plain: PlainTransaction;
   readonly #isOptimistic: boolean;
   readonly #isReadOnly: boolean;
+  #isFirstCall = true;
   #phase: "open" | "returned" | "over" = "open";
   /** Buffered, not sent yet. */
   #writes: PlainWrite[] = [];
@@ -172,6 +176,7 @@ export class TransactionCalls {
 
   /** Before the function runs again: keeps other transactions from changing these keys. */
   async lockFirst(keys: readonly Uint8Array[]): Promise<void> {
+    this.#isFirstCall = false;
     const result = await this.#passed(this.#plain.run([], { type: "lock", keys, strength: "update" }));
     if (result.type === "locked") return;
     // To the caller this is a conflict as any other, and no lock timeout: the function has asked for no lock.
@@ -210,13 +215,26 @@ export class TransactionCalls {
   async #call(doing: string, checked: () => TransactionStep): Promise<Answer> {
     this.#checkOpen(doing);
     const step = checked();
-    const result = await this.#passed(this.#plain.run(this.#takeWrites(), step));
+    const result = await this.#passed(this.#send(step));
     if (result.type === "refused") throw new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${result.why}`);
     if (result.type !== "failed") return result;
     const error = errorOf(result.outcome as Failure); // a step that failed has not committed
     if (!result.isRecoverable) throw this.#failed(error);
     this.#lastFailure = error;
     throw error;
+  }
+
+  #send(step: TransactionStep): Promise<StepResult> {
+    const hasNoSnapshot = this.#isFirstCall && this.#isOptimistic;
+    this.#isFirstCall = false;
+    if (!hasNoSnapshot || step.type !== "read" || step.lock === undefined) {
+      return this.#plain.run(this.#takeWrites(), step);
+    }
+    const { keys, lock: strength, waitMs } = step;
+    // Both are sent now, so that no later call comes between them.
+    const locking = this.#plain.run([], { type: "lock", keys, strength, ...(waitMs === undefined ? {} : { waitMs }) });
+    const reading = this.#plain.run(this.#takeWrites(), step);
+    return Promise.all([locking, reading]).then(([locked, read]) => (locked.type === "locked" ? read : locked));
   }
 
   /** If the gateway throws, the transaction as a whole has failed. */

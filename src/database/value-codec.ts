@@ -8,6 +8,7 @@
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { kindOf } from "./database-errors.ts";
+import { type Key, textOfKey } from "./database-key.ts";
 
 export interface ValueCodec<V> {
   /** If it throws, the caller gets the message in an AlthingError REQUEST_INVALID. */
@@ -67,16 +68,13 @@ export function encodeValue<V>(doing: string, codec: ValueCodec<V>, value: V): U
   }
 }
 
-/** Fails with AlthingError REQUEST_INVALID. */
-export function decodeValue<V>(doing: string, codec: ValueCodec<V>, bytes: Uint8Array): V {
+/** Fails with AlthingError REQUEST_INVALID. A scan gives the `key`, because its caller does not know which one failed. */
+export function decodeValue<V>(doing: string, codec: ValueCodec<V>, bytes: Uint8Array, key?: Key): V {
   try {
     return codec.decode(bytes);
   } catch (error) {
-    throw invalid(
-      doing,
-      `this codec cannot read the stored value: ${messageOf(error)}; use the codec that wrote it`,
-      error,
-    );
+    const value = key === undefined ? "the stored value" : `the value of ${textOfKey(key)}`;
+    throw invalid(doing, `this codec cannot read ${value}: ${messageOf(error)}; use the codec that wrote it`, error);
   }
 }
 
