@@ -258,7 +258,10 @@ export class StoredUsers implements Users {
   #demand(name: string, doing: string): UserRecord {
     const record = this.#record(name);
     if (record !== undefined) return record;
-    throw new AlthingError("NOT_FOUND", `Cannot ${doing}: there is no user ${name.slice(0, 64)}`);
+    throw new AlthingError(
+      "NOT_FOUND",
+      `Cannot ${doing}: there is no user ${name.slice(0, 64)}; \`althing user list\` shows the users, and \`althing user create\` makes one`,
+    );
   }
 
   #verifier(name: string, password: string): Promise<string> {

@@ -4,11 +4,9 @@ import type { BackupSummary } from "./backup-file.ts";
 
 export function summaryText({ revision, keys, changes, leases, bytes, keyspace, blobs }: BackupSummary): string {
   const contents = blobs === undefined || blobs.blobs === 0 ? "" : `, with ${showBytes(blobs.bytes)} of files`;
-  const more =
-    keyspace === undefined || keyspace.keys === 0
-      ? ""
-      : ` and ${count(keyspace.keys, "key")} of the keyspace${contents}`;
-  return `revision ${revision} (${count(keys, "key")}, ${count(changes, "change")}, ${count(leases, "lease")}, ${showBytes(bytes)})${more}`;
+  const etcd = `${count(keys, "key")}, ${count(changes, "change")}, ${count(leases, "lease")}`;
+  if (keyspace === undefined || keyspace.keys === 0) return `revision ${revision} (${etcd}, ${showBytes(bytes)})`;
+  return `revision ${revision} (${etcd}) and ${count(keyspace.keys, "key")} of the keyspace${contents} (${showBytes(bytes)} in all)`;
 }
 
 export function summaryJson(summary: BackupSummary): Readonly<Record<string, unknown>> {

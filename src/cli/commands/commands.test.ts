@@ -211,6 +211,7 @@ describe("texts and numbers of flags", () => {
   });
 
   test("showDuration() and showBytes() read well", () => {
+    expect(showBytes(73.09)).toBe("73 B"); // a rate
     expect([0.123, 42.4, 4_200, 180_000].map(showDuration)).toEqual(["0.12 ms", "42 ms", "4.2 s", "3 min"]);
     expect([512, 2_048, 20 * 1024 * 1024].map(showBytes)).toEqual(["512 B", "2.0 KiB", "20 MiB"]);
   });

@@ -49,7 +49,10 @@ export async function drain(context: CommandContext, id: bigint, options: DrainO
   await client.post(`nodes/${id}/drain`, { drained }, anyAnswer, { repeatable: true });
   output.record({ id: showId(id), drained });
   output.line(drained ? `draining ${showId(id)}` : `${showId(id)} can hold tablets again`);
-  if (drained) output.note(`Its tablets move to other nodes; ${hint("ring ls")} shows how many are left`);
+  if (drained)
+    output.note(
+      `Its tablets and files move to other nodes; ${hint("ring ls")} and ${hint("fs doctor")} show what is left`,
+    );
   return "success";
 }
 

@@ -61,7 +61,9 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
       cause: error,
     });
   }
-  return new CliFailure(exitOfStatus(error), `Cannot do this at ${error.endpoint}: ${error.detail ?? error.message}`, {
+  const why = error.detail ?? error.message;
+  const message = why.startsWith("Cannot ") ? why : `Cannot do this at ${error.endpoint}: ${why}`;
+  return new CliFailure(exitOfStatus(error), message, {
     code,
     next: nextOf(error.message),
     cause: error,

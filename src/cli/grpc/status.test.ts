@@ -81,6 +81,12 @@ describe("callFailure()", () => {
     });
   });
 
+  test("a refusal that says what cannot be done is printed as it is", () => {
+    const text = "Cannot remove node 3: it has parts of files";
+    const error = new GrpcError(9, text, { progress: "answered", endpoint });
+    expect(callFailure(error, [endpoint]).message).toBe(text);
+  });
+
   test("the error of a failed read does not mention writes", () => {
     const late = new GrpcError(grpcCode.deadlineExceeded, "no answer within 5 ms", { progress: "lost", endpoint });
     const timedOut = new GrpcError(14, "etcdserver: request timed out", { progress: "answered", endpoint });

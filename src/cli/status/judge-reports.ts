@@ -49,13 +49,13 @@ export function judgeReports(reports: readonly MemberReport[], commands: Command
       next: `${command("status")}, again in a second; then look into the logs of the nodes`,
     });
   }
+  const canRemove = lacking === undefined && !leaderless;
   for (const { member, status, trouble } of members) {
     const name = nameOf(member);
     if (status === undefined)
       advice.push({
         problem: `${name} does not answer: ${trouble ?? ""}`,
-        // A removal needs a majority.
-        next: lacking === undefined ? `start it, or ${command(`member remove ${showId(member.id)}`)}` : "start it",
+        next: canRemove ? `start it, or ${command(`member remove ${showId(member.id)}`)}` : "start it",
       });
     for (const error of status?.errors ?? []) {
       const text = error.trim(); // etcd's alarm text ends in a space
@@ -122,7 +122,16 @@ function whatLacks(voters: readonly MemberReport[], known: StatusResponse | unde
   return system.isPhase2(mask) ? undefined : `and they are no phase-2 quorum of ${quorums}`;
 }
 
-type MemberErrorKind = "no-leader" | "no-majority" | "no-space" | "corrupt" | "engine" | "foreign" | "secret" | "other";
+type MemberErrorKind =
+  | "no-leader"
+  | "no-majority"
+  | "no-space"
+  | "corrupt"
+  | "engine"
+  | "foreign"
+  | "secret"
+  | "founding"
+  | "other";
 
 /** The kinds of text in `errors` of etcd's StatusResponse. A text is a sentence, or `memberID:N alarm:NAME`. */
 function memberErrorKind(text: string): MemberErrorKind {
@@ -133,6 +142,7 @@ function memberErrorKind(text: string): MemberErrorKind {
   if (/node \d+ runs \w+, and node \d+ runs/.test(text)) return "engine";
   if (/node \d+ (belongs to cluster \w+, and node \d+ to cluster|is of another cluster than)/.test(text))
     return "foreign";
+  if (text.includes("a new cluster begins")) return "founding";
   if (/secret/.test(text)) return "secret";
   return "other";
 }
@@ -153,6 +163,8 @@ function nextOfMemberError(kind: MemberErrorKind, remove: string): string {
       return "stop the node that is not of this cluster: its data folder is from another one";
     case "secret":
       return "start every node with the same --cluster-secret-file, or stop the node that does not belong here";
+    case "founding":
+      return "start every node of --initial-cluster, and check that they reach each other's peer ports";
     case "other":
       return "read the log of that node";
   }

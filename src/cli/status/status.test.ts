@@ -62,6 +62,7 @@ describe("judge() advises by what a member reports", () => {
     ["node 1 belongs to cluster 38ba460a, and node 3 to cluster d752b891", "stop the node that is not of this cluster"],
     ["no majority: nodes 1 and 3 do not answer", "peer ports of those nodes"],
     ["node 4 was told another secret", "same --cluster-secret-file"],
+    ["a new cluster begins when all its initial members have met, and node 3 did not answer yet", "start every node"],
     ["something new", "read the log"],
   ])("%s: %s", (error, next) => {
     const [advice, ...more] = judge(reporting(error), "a:1");
@@ -76,6 +77,10 @@ describe("judge() advises by what a member reports", () => {
     expect(problems).toHaveLength(3);
     expect(problems[0]).toContain("1 of 3 voters answer");
     expect(problems.filter((problem) => problem.includes("no majority"))).toEqual([]);
+  });
+
+  test("without a leader it does not advise a removal, which would fail", () => {
+    expect(judge([up(1n, { leader: 0n }), up(2n, { leader: 0n }), down(3n)]).at(-1)?.next).toBe("start it");
   });
 
   test("a missing leader is reported only once", () => {

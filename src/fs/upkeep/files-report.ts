@@ -42,7 +42,9 @@ export class FilesReporter {
       placement.owners(slot).includes(leaving),
     );
     if (isOwner) {
-      throw refuse(`it has parts of files; \`althing member drain ${leaving}\` moves them, which may take a while`);
+      throw refuse(
+        `it has parts of files; run \`althing member drain ${leaving}\` once, and try again until they have moved`,
+      );
     }
     for (const { node, state } of await this.#ask(placement.everybody.filter((id) => id !== leaving))) {
       if (state === undefined) throw refuse(`node ${node} does not say whether it has copies of all its files`);
