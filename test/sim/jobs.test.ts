@@ -189,6 +189,18 @@ it("a task that says nothing more is stopped, although what it said last is stil
   expect(state.reason).toContain("has not finished a record for 2 s");
 });
 
+it("J7 a small job is done although two of three nodes have a full disk", async () => {
+  for (const good of ["1", "2", "3"]) {
+    const world = new JobNodes(Number(good));
+    for (const node of ["1", "2", "3"]) {
+      if (node !== good) world.fullNodes.add(node);
+      world.start(node, 3);
+    }
+    await world.submit("a", 2, null, { attemptsMax: 4 });
+    expect((await world.ended("a")).state, good).toMatchObject({ status: "done" });
+  }
+});
+
 it("a task whose report fits into no row ends the job at once", async () => {
   const world = new JobNodes(1);
   world.start("1");

@@ -17,6 +17,8 @@ export class DiskRunStore implements RunStore {
   /** Files that are being written. */
   readonly #written = new Set<number>();
   #count = 0;
+  /** Says how far a reduce is. */
+  readBytes = 0;
 
   /** `onRead` is called for each block: a merge or a group that takes minutes shows by it that it goes on. */
   constructor(folder: string, disk: TaskDisk, onRead: () => void = () => undefined) {
@@ -60,6 +62,7 @@ export class DiskRunStore implements RunStore {
       if (length === 0) break;
       done += length;
     }
+    this.readBytes += done;
     return done;
   }
 

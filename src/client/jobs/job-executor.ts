@@ -215,7 +215,10 @@ class Executor {
     const job = this.#jobOf(order);
     const { attempt, partition } = order;
     let bytes = 0;
-    const progress = (): void => report({ type: "progress", attempt, fraction: 0.5, records: 0, bytes });
+    const progress = (): void => {
+      const fraction = bytes === 0 ? 0 : Math.min(1, attemptFiles.store.readBytes / bytes);
+      report({ type: "progress", attempt, fraction, records: 0, bytes });
+    };
     const pulse = new Pulse(progress);
     const attemptFiles = this.#engine(order, pulse);
     const { host, options, files } = attemptFiles;

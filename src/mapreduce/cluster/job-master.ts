@@ -187,7 +187,7 @@ export class JobMaster implements Executors {
 
   async #open(stage: number, planned: PlannedStage, output: Place, log: StageLog): Promise<StageRun> {
     const { header } = this.#claimed;
-    const { storages, clock, tell } = this.#ports;
+    const { storages, clock, tell, timings } = this.#ports;
     const { attemptsMax, silenceMs, params, staging } = header;
     const description = header.stages[stage];
     assert(description !== undefined, "a stage has a description", { stage });
@@ -202,7 +202,13 @@ export class JobMaster implements Executors {
       },
       {
         params,
-        rules: { ...defaultJobRules, attemptsMax, silenceMs, badRecordsMax: description.badRecordsMax },
+        rules: {
+          ...defaultJobRules,
+          attemptsMax,
+          silenceMs,
+          badRecordsMax: description.badRecordsMax,
+          elsewhereMs: timings.leaseMs,
+        },
         memoryBytes: MEMORY_BYTES,
         runsAt: "node",
         compress: header.compress,
@@ -406,13 +412,11 @@ export class JobMaster implements Executors {
     this.#last = summary;
   }
 
-  /** Tasks that could run. Sampling needs one executor, before there are tasks. */
+  /** Executors that the job could use. Sampling needs one executor, before there are tasks. */
   get #wanted(): number {
     const isSampling = this.#user !== undefined && this.#user !== this.#stage?.run;
     if (this.#stage === undefined || isSampling) return 1;
-    const { map, reduce } = this.#stage.run.progress;
-    const phase = map.done < map.total ? map : reduce;
-    return phase.total - phase.done;
+    return this.#stage.run.executorsWanted;
   }
 
   /** Repeats a call until it is done, or this is not the master any more. */

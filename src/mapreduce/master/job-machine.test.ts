@@ -385,3 +385,74 @@ test("too many bad records in all tasks together end the job", () => {
   const effects = machine.step({ type: "attempt-done", attempt, output: 1, counters: { "Bad records": 2 }, nowMs: 1 });
   expect(outcomeOf(effects)).toEqual({ type: "failed", reason: "2 records are bad, and the job allows 1" });
 });
+
+/** A machine whose events say less. Each returns the attempts that begin, as `task executor`. */
+function scheduler(specs: readonly TaskSpec[], rules: Partial<JobRules> = {}) {
+  const machine = new JobMachine(specs, { ...defaultJobRules, ...rules });
+  machine.open([]);
+  const attempts = new Map<string, string>();
+  const of = (executor: string): string => attempts.get(executor) ?? "";
+  const step = (event: JobEvent): readonly string[] =>
+    machine.step(event).flatMap((effect) => {
+      if (effect.type !== "start") return [];
+      attempts.set(effect.executor, effect.attempt);
+      return `${effect.task} ${effect.executor}`;
+    });
+  return {
+    machine,
+    /** The first letter of its name is its node. */
+    join: (executor: string, nowMs = 0) => step({ type: "executor-joined", executor, node: executor.charAt(0), nowMs }),
+    tick: (nowMs: number) => step({ type: "tick", nowMs }),
+    tell: (executor: string, fraction: number, nowMs: number) =>
+      step({ type: "progress", attempt: of(executor), fraction, nowMs }),
+    done: (executor: string, nowMs: number) =>
+      step({ type: "attempt-done", attempt: of(executor), output: 1, counters: {}, nowMs }),
+    fail: (executor: string, nowMs: number) =>
+      step({ type: "attempt-failed", attempt: of(executor), reason: "no space", isFinal: false, nowMs }),
+  };
+}
+
+const mapsOf = (count: number): readonly TaskSpec[] =>
+  Array.from({ length: count }, (_, i) => ({ key: `map-${i}`, phase: "map", nodes: [] }));
+
+test("J7 a task that has failed waits for another node, and the job asks for an executor there", () => {
+  const { machine, join, fail, tick } = scheduler(one, { elsewhereMs: 1_000 });
+  join("a1");
+  expect(machine.executorsWanted).toBe(1);
+  expect(fail("a1", 10)).toEqual([]);
+  expect(machine.executorsWanted).toBe(2);
+  expect(join("b1", 20)).toEqual(["map-0 b1"]);
+  expect(fail("b1", 30)).toEqual([]);
+  expect(tick(1_030), "no third node has come").toEqual(["map-0 a1"]);
+});
+
+test("a node on which three attempts have failed gets no more tasks, unless it is the only one", () => {
+  const { join, fail, done } = scheduler(mapsOf(9));
+  expect([...join("a1"), ...join("b1")]).toEqual(["map-0 a1", "map-1 b1"]);
+  expect([...fail("a1", 1), ...fail("a1", 2), ...fail("a1", 3)]).toEqual(["map-2 a1", "map-3 a1"]);
+  expect(done("b1", 4)).toEqual(["map-0 b1"]);
+  const alone = scheduler(one);
+  alone.join("a1");
+  expect([1, 2, 3].flatMap((nowMs) => alone.fail("a1", nowMs))).toHaveLength(3);
+});
+
+test("J7 the attempt with the longest time left gets a backup on another node, if that could overtake it", () => {
+  const { join, done, tell, tick } = scheduler(mapsOf(4));
+  for (const executor of ["a1", "a2", "b1", "b2"]) join(executor);
+  expect([...done("a2", 1_000), ...done("b2", 1_000)]).toEqual([]);
+  expect([...tell("a1", 0.6, 9_000), ...tell("b1", 0.7, 9_000)]).toEqual([]);
+  expect(tick(10_000), "one backup at a time").toEqual(["map-2 a2"]);
+  const even = scheduler(mapsOf(2));
+  for (const executor of ["a1", "b1"]) even.join(executor);
+  even.tell("a1", 0.8, 9_000);
+  expect(even.done("b1", 10_000), "it is not much slower than the other").toEqual([]);
+});
+
+test("an attempt that stands still gets a backup, however far it has come", () => {
+  const { machine, join, tell, tick } = scheduler(one);
+  join("a1");
+  tell("a1", 0.99, 1_000);
+  tick(11_000);
+  expect(machine.executorsWanted).toBe(2);
+  expect(join("a2", 11_000)).toEqual(["map-0 a2"]);
+});

@@ -10,6 +10,7 @@
  * J4. When a job ends, no attempt is running, and only what was published is left.
  * J5. A task that has failed, or whose output was lost, `attemptsMax` times ends the job.
  * J6. A new master goes on with the attempts of the one before, but with no reduce that began before winners were revoked: J2 would break.
+ * J7. A task does not go back to a node on which it has failed, nor does a backup go to the node of the slow attempt, while the job has executors elsewhere.
  *
  * Example for J2: map 1 emits random numbers, and reduce 1 has summed them. The disk with map 1's output dies, and reduce 2 has not read it. If only map 1 ran
  * again, the two halves of the output would come from different numbers.
@@ -24,6 +25,8 @@ export interface JobRules {
   readonly silenceMs: number;
   /** A node on which so many attempts have failed gets no more, if there are others. */
   readonly nodeFailuresMax: number;
+  /** J7: so long a task that has failed waits for an executor on another node. */
+  readonly elsewhereMs: number;
   /** A task that runs longer than this may get a second attempt when executors have nothing else to do. */
   readonly backupAfterMs: number;
   readonly badRecordsMax: number;
@@ -33,6 +36,7 @@ export const defaultJobRules: JobRules = {
   attemptsMax: 4,
   silenceMs: 120_000,
   nodeFailuresMax: 3,
+  elsewhereMs: 0,
   backupAfterMs: 10_000,
   badRecordsMax: 0,
 };
@@ -51,6 +55,9 @@ interface Task {
   readonly running: Set<RunningAttempt>;
   winner: Winner | undefined;
   failures: number;
+  /** J7: the nodes, and when it was the last time. */
+  readonly failedOn: Set<string>;
+  failedMs: number;
 }
 
 interface Executor {
@@ -68,6 +75,10 @@ export class JobMachine {
   readonly #executors = new Map<string, Executor>();
   readonly #attempts = new Map<string, RunningAttempt>();
   readonly #nodeFailures = new Map<string, number>();
+  /** How long the last winner of each phase has taken. */
+  readonly #usualMs = new Map<TaskSpec["phase"], number>();
+  /** Of the last event that had a time. */
+  #nowMs = 0;
   #phase: Phase = "running";
   #outcome: JobOutcome | undefined;
   #epoch = 0;
@@ -80,7 +91,7 @@ export class JobMachine {
   constructor(tasks: readonly TaskSpec[], rules: JobRules, stage = 0) {
     this.#rules = rules;
     this.#stage = stage;
-    this.#tasks = tasks.map((spec) => ({ spec, running: new Set(), winner: undefined, failures: 0 }));
+    this.#tasks = tasks.map((spec) => ({ spec, running: new Set(), winner: undefined, failures: 0, failedOn: new Set(), failedMs: 0 }));
     this.#byKey = new Map(this.#tasks.map((task) => [task.spec.key, task]));
     assert(this.#byKey.size === tasks.length, "the keys of tasks are unique");
   }
@@ -106,6 +117,7 @@ export class JobMachine {
       if (event.type === "attempt-done") this.#effects.push({ type: "discard", attempt: event.attempt });
       return this.#take();
     }
+    if ("nowMs" in event) this.#nowMs = event.nowMs;
     switch (event.type) {
       case "executor-joined":
         this.#executors.set(event.executor, { node: event.node, attempt: undefined });
@@ -183,6 +195,16 @@ export class JobMachine {
     return { map: of("map"), reduce: of("reduce") };
   }
 
+  /** One for each task that could run, one more for a backup, and one in place of each that is on the wrong node for a task (J7). */
+  get executorsWanted(): number {
+    const open = this.#openTasks();
+    if (open.length === 0) return 0;
+    const isWrong = ({ node }: Executor): boolean =>
+      this.#isExcluded(node) || open.some((task) => task.running.size === 0 && task.failedOn.has(node));
+    const backups = open.some((task) => task.running.size > 1) || this.#straggler(undefined) !== undefined ? 1 : 0;
+    return open.length + backups + [...this.#executors.values()].filter(isWrong).length;
+  }
+
   // ---------------------------------------------------------------- winners
 
   #attemptDone(event: JobEvent & { readonly type: "attempt-done" }): void {
@@ -196,9 +218,10 @@ export class JobMachine {
     const { task } = attempt;
     assert(task.winner === undefined, "J1: the attempts of a task with a winner are stopped", { task: task.spec.key });
     const { output, counters } = event;
-    const node = this.#executors.get(attempt.executor)?.node ?? "";
+    const node = this.#nodeOf(attempt);
     task.winner = { task: task.spec.key, attempt: event.attempt, node, output, counters };
     this.#record({ type: "winner", winner: task.winner });
+    this.#usualMs.set(task.spec.phase, event.nowMs - attempt.startedMs);
     for (const other of [...task.running]) this.#stop(other);
     const bad = this.#counters()[counterNames.badRecords] ?? 0;
     if (bad > this.#rules.badRecordsMax) {
@@ -262,8 +285,11 @@ export class JobMachine {
 
   #failed(attempt: RunningAttempt, reason: string, isFinal: boolean): void {
     const { task } = attempt;
+    const node = this.#nodeOf(attempt);
     task.failures++;
-    this.#blame(this.#executors.get(attempt.executor)?.node ?? "");
+    task.failedOn.add(node);
+    task.failedMs = this.#nowMs;
+    this.#blame(node);
     this.#effects.push({ type: "discard", attempt: attempt.name });
     if (isFinal) this.#end({ type: "failed", reason });
     else if (task.failures >= this.#rules.attemptsMax) {
@@ -341,33 +367,54 @@ export class JobMachine {
   #assign(nowMs: number): void {
     const idle = [...this.#executors].filter(([, executor]) => executor.attempt === undefined);
     if (idle.length === 0) return;
-    const mapsLeft = this.#tasks.some((task) => task.spec.phase === "map" && task.winner === undefined);
-    const waiting = this.#tasks.filter(
-      (task) => task.winner === undefined && task.running.size === 0 && (task.spec.phase === "map" || !mapsLeft),
-    );
-    for (const [name, executor] of idle) {
-      if (this.#isExcluded(executor.node)) continue;
-      const near = waiting.findIndex((task) => task.spec.nodes.includes(executor.node));
-      const [task] = waiting.splice(Math.max(0, near), 1);
-      const next = task ?? this.#straggler(nowMs);
-      if (next === undefined) return;
-      this.#start(name, next, nowMs);
+    const waiting = this.#openTasks().filter((task) => task.running.size === 0);
+    for (const [name, { node }] of idle) {
+      if (this.#isExcluded(node)) continue;
+      const allowed = waiting.filter((task) => task.running.size === 0 && !this.#avoids(task, node));
+      const next = allowed.find((task) => task.spec.nodes.includes(node)) ?? allowed[0] ?? this.#straggler(node);
+      if (next !== undefined) this.#start(name, next, nowMs);
     }
   }
 
-  /** The task with the longest time left, if it has run long enough to tell. At most one in ten executors does such work. */
-  #straggler(nowMs: number): Task | undefined {
+  /** Those without a winner that could run now. */
+  #openTasks(): readonly Task[] {
+    const open = this.#tasks.filter((task) => task.winner === undefined);
+    const maps = open.filter((task) => task.spec.phase === "map");
+    return maps.length > 0 ? maps : open;
+  }
+
+  /** J7 */
+  #avoids({ failedOn, failedMs, running }: Task, node: string): boolean {
+    if (failedOn.has(node) && this.#nowMs - failedMs < this.#rules.elsewhereMs) return true;
+    const isWrong = (one: string): boolean =>
+      failedOn.has(one) || [...running].some((attempt) => this.#nodeOf(attempt) === one);
+    if (!isWrong(node)) return false;
+    return [...this.#executors.values()].some((other) => !isWrong(other.node) && !this.#isExcluded(other.node));
+  }
+
+  /**
+   * The task with the longest time left, if it has run long enough to tell, and a second attempt on `node` could overtake the first. At most one in ten
+   * executors does such work.
+   */
+  #straggler(node: string | undefined): Task | undefined {
+    const { backupAfterMs } = this.#rules;
     const backups = this.#tasks.filter((task) => task.running.size > 1).length;
     if (backups >= Math.max(1, this.#executors.size / 10)) return undefined;
     let worst: { readonly task: Task; readonly leftMs: number } | undefined;
-    for (const attempt of this.#attempts.values()) {
-      const ranMs = nowMs - attempt.startedMs;
-      if (attempt.task.running.size > 1 || ranMs < this.#rules.backupAfterMs) continue;
-      const leftMs = (ranMs * (1 - attempt.fraction)) / Math.max(attempt.fraction, 0.001);
-      // With less than half of the work left, a second attempt would hardly overtake the first.
-      if (leftMs > ranMs && leftMs > (worst?.leftMs ?? 0)) worst = { task: attempt.task, leftMs };
+    for (const { task, startedMs, heardMs, fraction } of this.#attempts.values()) {
+      const ranMs = this.#nowMs - startedMs;
+      if (task.running.size > 1 || ranMs < backupAfterMs || (node !== undefined && this.#avoids(task, node))) continue;
+      // An attempt that stands still may never end, however far it has come.
+      const isStill = this.#nowMs - heardMs >= backupAfterMs;
+      const leftMs = isStill ? Number.POSITIVE_INFINITY : (ranMs * (1 - fraction)) / Math.max(fraction, 0.001);
+      const anewMs = Math.min(ranMs, this.#usualMs.get(task.spec.phase) ?? ranMs);
+      if (leftMs > anewMs && leftMs > (worst?.leftMs ?? 0)) worst = { task, leftMs };
     }
     return worst?.task;
+  }
+
+  #nodeOf({ executor }: RunningAttempt): string {
+    return this.#executors.get(executor)?.node ?? "";
   }
 
   #isExcluded(node: string): boolean {

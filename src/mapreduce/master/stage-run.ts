@@ -167,6 +167,10 @@ export class StageRun implements ExecutorUser {
     };
   }
 
+  get executorsWanted(): number {
+    return this.#machine.executorsWanted;
+  }
+
   /** Another one is the master, or this process ends: `run` fails with the reason, and nothing more happens. */
   abandon(reason: unknown): void {
     this.#isAbandoned = true;

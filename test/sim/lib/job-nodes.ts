@@ -75,6 +75,8 @@ export class JobNodes implements ProcessWorld {
   onOrder: (order: TaskOrder) => "hangs" | "floods" | number | undefined = () => undefined;
   /** For each node, what maps have left on its disk: `job/attempt`. */
   readonly disks = new Map<string, Set<string>>();
+  /** Nodes on which every map fails. */
+  readonly fullNodes = new Set<string>();
   /** Disks lose runs, nodes cannot be reached by others, and some are full. */
   hasBadDisks = false;
   /** What was lost so. A reduce may miss nothing else. */
@@ -352,7 +354,7 @@ class MemoryProcesses implements JobProcesses {
       const before = order.splits.map(({ file }) => file.path).filter((path) => path.includes("/stage-"));
       if (new Set(before.map((path) => files.text(path))).size > 1)
         violations.push(`J2: ${attempt} reads ${before.join()}, whose tasks have read different attempts`);
-      if (this.#world.hasBadDisks && this.#world.prng.below(10) === 0) {
+      if (this.#world.fullNodes.has(this.#node) || (this.#world.hasBadDisks && this.#world.prng.below(10) === 0)) {
         this.#world.seen.fullDisks++;
         this.#fail(name, attempt, "the disk is full", undefined);
         return;
