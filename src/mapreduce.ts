@@ -23,6 +23,7 @@ import type { Job } from "./mapreduce/job.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { JobResult, JobRunEvent, RunJobOptions } from "./client/jobs/run-job.ts";
+export type { S3Access } from "./client/jobs/s3-storage.ts";
 export {
   type Aggregate,
   collect,

@@ -21,15 +21,15 @@ export interface UnsignedRequest {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** Any region will do, because nodes do not compare it. */
-const REGION = "us-east-1";
-
 export class RequestSigner {
   readonly #key: AccessKey;
+  readonly #region: string;
   readonly #signer = new SignatureVerifier(nodeKernels);
 
-  constructor(key: AccessKey) {
+  /** For nodes any region will do, because they do not compare it. */
+  constructor(key: AccessKey, region = "us-east-1") {
     this.#key = key;
+    this.#region = region;
   }
 
   /** The headers with those of the signature. */
@@ -43,7 +43,7 @@ export class RequestSigner {
     const claim = {
       accessKeyId: this.#key.id,
       day: time.slice(0, 8),
-      region: REGION,
+      region: this.#region,
       time,
       signedHeaders: Object.keys(all).sort(),
       payload: UNSIGNED_PAYLOAD,

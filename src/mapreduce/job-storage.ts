@@ -1,5 +1,5 @@
 /**
- * Where jobs read and write files: this machine, or a cluster. Types, and the rule which path is where.
+ * Where jobs read and write files: this machine, a cluster, or any S3. Types, and the rule which path is where.
  *
  * S1. A published folder appears at once, and only if nothing was there.
  */
@@ -24,9 +24,10 @@ export interface BlockPlace {
 export interface JobStorage {
   /**
    * The files that a path means: one file, all files below a folder, or those that match a pattern with `*`. In the order of their names. Files and
-   * folders whose names begin with `_` or `.` belong to programs, and are left out unless the path names them.
+   * folders whose names begin with `_` or `.` belong to programs, and are left out unless the path names them. Rows come from the same snapshot as
+   * `like`, which this storage has listed before.
    */
-  list(path: string): Promise<readonly StoredFile[]>;
+  list(path: string, like?: StoredFile): Promise<readonly StoredFile[]>;
   /** The bytes from `from` on. A piece is valid until the next one. Fails with JOB_FAILED if the file has changed. */
   read(file: StoredFile, from: number): AsyncIterable<Uint8Array>;
   /** Some bytes of a file that a task has written, and nobody changes. Fails with NOT_FOUND. */
@@ -50,9 +51,12 @@ export interface JobStorage {
 
 /** A path with the storage that has it. */
 export interface Place {
-  readonly type: "local" | "cluster" | "keyspace";
+  readonly type: "local" | "cluster" | "keyspace" | "s3";
   readonly path: string;
 }
+
+/** In front of the name of an SQL table, which is a path of the keyspace. */
+export const TABLE = "table:";
 
 /** One task reads such a file, because it can only be unpacked from its beginning. */
 export const isCompressed = (path: string): boolean => /\.(gz|zst)$/.test(path);

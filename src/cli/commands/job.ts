@@ -1,6 +1,7 @@
 /** `althing job`: runs a MapReduce job, and shows how far it is. */
 import { type JobRunEvent, runJobFile } from "../../client/jobs/run-job.ts";
 import type { StreamingCommands } from "../../client/jobs/executor-messages.ts";
+import type { S3Access } from "../../client/jobs/s3-storage.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
@@ -44,6 +45,7 @@ export async function run(
     params: Object.fromEntries(param.map(paramOf)),
     endpoints: source === "the default" ? [] : urls,
     clusterMayBeDown: named === undefined,
+    s3: s3AccessOf(env),
     memoryMb: memory,
     signal,
     where: options.here === true ? "here" : "auto",
@@ -87,6 +89,19 @@ export async function exportTo({ output }: CommandContext, file: string, options
   output.record({ file: options.output });
   output.note(`Try it: node ${options.output} map < INPUT | LC_ALL=C sort | node ${options.output} reduce`);
   output.line(options.output);
+}
+
+/** The variables of Amazon's tools. */
+function s3AccessOf(env: CommandContext["env"]): S3Access {
+  const first = (...names: readonly string[]): string | undefined =>
+    names.map((name) => env[name]).find((value) => value !== undefined && value !== "");
+  const [id, secret] = [first("AWS_ACCESS_KEY_ID"), first("AWS_SECRET_ACCESS_KEY")];
+  return {
+    endpoint: first("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"),
+    region: first("AWS_REGION", "AWS_DEFAULT_REGION"),
+    accessKey: id === undefined || secret === undefined ? undefined : { id, secret },
+    sessionToken: first("AWS_SESSION_TOKEN"),
+  };
 }
 
 function programOf(file: string | undefined, options: JobRunOptions): string | StreamingCommands {

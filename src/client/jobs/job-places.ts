@@ -1,6 +1,6 @@
 /** Where a job reads and writes: what its file names, or else what the caller does. */
 import { AlthingError } from "../../base/errors.ts";
-import type { Place } from "../../mapreduce/job-storage.ts";
+import { type Place, TABLE } from "../../mapreduce/job-storage.ts";
 import type { StageDescription } from "../../mapreduce/master/task-messages.ts";
 import type { Storages } from "./storages.ts";
 
@@ -41,6 +41,8 @@ export async function outputPlace(
       "Cannot run the job: it has no output folder; name one with --output FOLDER, or `output` in the job or in run()",
     );
   const output = await storages.placeOf(path.replace(/(?<=.)\/+$/, ""));
+  if (output.path.startsWith(TABLE))
+    throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: tables are inputs only; write CSV, and COPY it`);
   if (output.type === "keyspace" && stages.some(({ outputs }) => Object.keys(outputs).length > 0))
     throw new AlthingError("REQUEST_INVALID", "Cannot write rows: the job has named outputs, which need a folder");
   if (output.type === "cluster" && !output.path.includes("/")) {

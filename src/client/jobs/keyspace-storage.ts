@@ -1,5 +1,5 @@
 /**
- * Rows of the transactional keyspace. As input each is a line of JSON, `{"key":…,"value":…}`. All come from one snapshot (`database/held-snapshot.ts`), which
+ * Rows of the transactional keyspace. As input each is a line of JSON, `{"key":…,"value":…}`, or the columns of an SQL table. All come from one snapshot (`database/held-snapshot.ts`), which
  * tasks read in as many ranges as there are tablets.
  */
 import * as v from "valibot";
@@ -12,10 +12,12 @@ import { type HeldSnapshot, type Holding, holdSnapshot, keepHolding, rowsAt } fr
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { decodeValue, jsonValues } from "../../database/value-codec.ts";
 import { NodeClock } from "../../host/node-clock.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
+import { nodeTimeZones } from "../../host/node-time-zones.ts";
 import { keyPrefix, type OutputRow } from "../../mapreduce/row-output.ts";
 import { intersectRanges, isEmptyRange, type KeyRange } from "../../keyspace/key-range.ts";
-import type { JobStorage, StoredFile } from "../../mapreduce/job-storage.ts";
+import { type JobStorage, type StoredFile, TABLE } from "../../mapreduce/job-storage.ts";
 import { boundary } from "../../protocols/api/fields.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
@@ -38,13 +40,12 @@ export class KeyspaceStorage implements JobStorage {
     this.#urls = urls;
   }
 
-  /** The path is the beginning of the keys, as JSON: `["user"]`. Each tablet is a file of its own, and all are one snapshot. */
-  async list(path: string): Promise<readonly StoredFile[]> {
-    const prefix = keyPrefix(path);
+  /** The path is the beginning of the keys, as JSON: `["user"]`, or `table:orders`. Each tablet is a file of its own, and all are one snapshot. */
+  async list(path: string, like?: StoredFile): Promise<readonly StoredFile[]> {
     const { db, service, random } = await this.#database();
-    const wanted = encodeSpan("scan", prefix.length === 0 ? {} : { prefix }, service.limits.keyBytesMax);
     const tablets = await this.#tablets();
-    const snapshot = await holdSnapshot(service, db, random);
+    const snapshot = like === undefined ? await holdSnapshot(service, db, random) : partIn(like.version).snapshot;
+    const wanted = (await this.#sourceOf(path, snapshot)).range;
     const files = tablets.flatMap(({ range, bytes }) => {
       const ours = intersectRanges(wanted, range);
       if (ours === undefined || isEmptyRange(ours)) return [];
@@ -102,14 +103,15 @@ export class KeyspaceStorage implements JobStorage {
     };
   }
 
-  async *read({ version }: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
+  async *read({ path, version }: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
     if (from > 0) throw new AlthingError("REQUEST_INVALID", "Cannot read rows from the middle of a range");
     const { service } = await this.#database();
     const { range, snapshot } = partIn(version);
+    const { lineOf } = await this.#sourceOf(path, snapshot);
     let text = "";
     for await (const rows of rowsAt(service, range, snapshot.at)) {
       for (const [key, value] of rows) {
-        text += `${JSON.stringify({ key: decodeKey(key), value: decodeValue("scan", jsonValues, value) }, plain)}\n`;
+        text += `${lineOf(value, key)}\n`;
         if (text.length < PAGE_CHARACTERS) continue;
         yield utf8(text);
         text = "";
@@ -162,6 +164,20 @@ export class KeyspaceStorage implements JobStorage {
     void this.#opened?.then((opened) => opened.close()).catch(() => undefined); // a failure was seen by whoever read
   }
 
+  async #sourceOf(path: string, { at }: HeldSnapshot): Promise<RowSource> {
+    const { service, random } = await this.#database();
+    if (path.startsWith(TABLE)) {
+      const { tableLines } = await import("../../sql/storage/table-lines.ts"); // with all types of SQL
+      const scan = (range: KeyRange) => rowsAt(service, range, at);
+      return await tableLines({ scan, random, kernels: nodeKernels, timeZones: nodeTimeZones }, path.slice(TABLE.length));
+    }
+    const prefix = keyPrefix(path);
+    return {
+      range: encodeSpan("scan", prefix.length === 0 ? {} : { prefix }, service.limits.keyBytesMax),
+      lineOf: (value, key) => JSON.stringify({ key: decodeKey(key), value: decodeValue("scan", jsonValues, value) }, plain),
+    };
+  }
+
   /** As any node knows them. Tablets that are split meanwhile are read through the same ranges. */
   async #tablets(): Promise<readonly { readonly range: KeyRange; readonly bytes: number }[]> {
     const exchange = new HttpExchange(SILENCE_MS);
@@ -203,6 +219,11 @@ export class KeyspaceStorage implements JobStorage {
     const ports = { clock: this.#clock, random: new NodeRandom() };
     return { ...ports, service, db: openDatabase(service, ports), close: () => service.close() };
   }
+}
+
+interface RowSource {
+  readonly range: KeyRange;
+  readonly lineOf: (value: Uint8Array, key: Uint8Array) => string;
 }
 
 interface Opened {

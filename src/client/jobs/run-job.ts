@@ -21,6 +21,7 @@ import { RunsFolder } from "./cluster/runs-folder.ts";
 import type { ReadyReport, StreamingCommands } from "./executor-messages.ts";
 import { ExecutorPool } from "./executor-pool.ts";
 import { lastAsRows, outputPlace, placesOf } from "./job-places.ts";
+import type { S3Access } from "./s3-storage.ts";
 import { withSideFiles } from "./side-files.ts";
 import { KEYSPACE, Storages } from "./storages.ts";
 
@@ -33,6 +34,8 @@ export interface RunJobOptions {
   readonly endpoints?: readonly string[];
   /** For the files of a cluster on other machines. */
   readonly accessKey?: AccessKey;
+  /** For input that begins with `s3://`. Such a job runs on this machine, so the key stays here. */
+  readonly s3?: S3Access;
   /** It is no error if the cluster does not run, as long as no path needs it. */
   readonly clusterMayBeDown?: boolean;
   readonly params?: Readonly<Record<string, string>>;
@@ -105,7 +108,7 @@ export async function runJobFile(program: string | StreamingCommands, options: R
     throw new AlthingError("REQUEST_INVALID", `Cannot run the job: \`splitMb\` is ${splitMb}, and must be above 0`);
   const folder = await mkdtemp(join(tmpdir(), TEMPORARY));
   await claimFolder(folder, TEMPORARY);
-  const access = { urls: endpoints, accessKey: options.accessKey };
+  const access = { urls: endpoints, accessKey: options.accessKey, s3: options.s3 };
   const storages = new Storages(access, options.clusterMayBeDown);
   const pool = new ExecutorPool({
     program: typeof program === "string" ? resolve(program) : program,
@@ -226,6 +229,9 @@ class JobRun {
     if ("refusal" in packed) return refuse(packed.refusal);
     if (local !== undefined && local !== null)
       return refuse(`${local.path} is on this machine, and not in the cluster`);
+    const sides = stages.flatMap(({ sideFiles }) => Object.values(sideFiles));
+    if ([...inputs.flat(2), ...sides].some((place) => place?.type === "s3"))
+      return refuse("it reads from s3://, and the key for that stays on this machine");
     const bucket = inputs
       .flat(2)
       .find((place) => place?.type === "cluster")

@@ -1,6 +1,6 @@
 /**
  * The storages of a job. A path whose first part is a bucket of the cluster is there; every other path is on this machine. `./`, `../` and `/` at its
- * beginning always mean this machine, and `keyspace:["user"]` means the rows whose keys begin so.
+ * beginning always mean this machine, `keyspace:["user"]` means the rows whose keys begin so, `table:orders` those of an SQL table, and `s3://` any S3.
  *
  * What talks to a cluster is loaded when it is needed: most tasks read local files, and their processes start twice as fast without it.
  */
@@ -9,14 +9,17 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Files } from "../../fs/files/files.ts";
 import { urlsOf } from "../endpoint-url.ts";
 import type { AccessKey } from "../request-signer.ts";
-import type { JobStorage, Place } from "../../mapreduce/job-storage.ts";
+import { type JobStorage, type Place, TABLE } from "../../mapreduce/job-storage.ts";
 import { LocalStorage } from "./local-storage.ts";
+import type { S3Access } from "./s3-storage.ts";
 
 /** How to reach the cluster. Without URLs there is only this machine. */
 export interface ClusterAccess {
   readonly urls: readonly string[];
   /** For nodes on other machines. */
   readonly accessKey?: AccessKey | undefined;
+  /** For paths that begin with `s3://`. */
+  readonly s3?: S3Access | undefined;
 }
 
 export const KEYSPACE = "keyspace:";
@@ -37,6 +40,8 @@ export class Storages {
   /** Paths of this machine become absolute, because executors have working folders of their own. */
   async placeOf(path: string): Promise<Place> {
     if (path.startsWith(KEYSPACE)) return { type: "keyspace", path: path.slice(KEYSPACE.length) };
+    if (path.startsWith(TABLE)) return { type: "keyspace", path };
+    if (path.startsWith("s3://")) return { type: "s3", path };
     const local: Place = { type: "local", path: resolve(path) };
     if (this.#access.urls.length === 0 || /^(\.{0,2}\/|\.{1,2}$)/.test(path)) return local;
     this.#buckets ??= this.#names();
@@ -65,8 +70,14 @@ export class Storages {
     for (const opened of this.#remote.values()) void opened.then((storage) => storage.close()).catch(() => undefined);
   }
 
-  async #open(type: "cluster" | "keyspace"): Promise<JobStorage> {
+  async #open(type: Exclude<Place["type"], "local">): Promise<JobStorage> {
+    if (type === "s3") {
+      const { S3Storage } = await import("./s3-storage.ts");
+      return new S3Storage(this.#access.s3 ?? {});
+    }
     if (type === "keyspace") {
+      if (this.#access.urls.length === 0)
+        throw new AlthingError("REQUEST_INVALID", "Cannot use rows or tables: no cluster is named; use --endpoints");
       const { KeyspaceStorage } = await import("./keyspace-storage.ts");
       return new KeyspaceStorage(urlsOf(this.#access.urls));
     }

@@ -108,8 +108,8 @@ async function inputFiles(
   const found: InputFile[] = [];
   for (const [input, named] of places.entries()) {
     for (const { type, path } of named) {
-      const files = await (await storages.at(type)).list(path);
-      const where = type === "cluster" ? "in the cluster" : "on this machine";
+      const files = await (await storages.at(type)).list(path, found.find((one) => one.type === type)?.file);
+      const where = type === "local" ? "on this machine" : type === "s3" ? "in that S3" : "in the cluster";
       if (files.length === 0)
         throw new AlthingError("NOT_FOUND", `Cannot read ${path}: there is no such file ${where}`);
       found.push(...files.map((file) => ({ input, type, file })));

@@ -14,7 +14,7 @@
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
-import type { TransactionService } from "../../txn/transaction-service.ts";
+import type { Row, TransactionService } from "../../txn/transaction-service.ts";
 import { SqlError } from "../sql-error.ts";
 import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -108,13 +108,7 @@ export class CatalogStore {
     const { version } = decodeHeader(bytes);
     const known = this.#newest.get(database);
     if (known?.version === version) return known;
-    const objects = new Map<Oid, CatalogObject>();
-    for await (const page of reads.scan(databaseRange(database))) {
-      for (const [key, value] of page) {
-        if (oidOfKey(key) !== HEADER) objects.set(oidOfKey(key), decodeCatalogValue<CatalogObject>(value));
-      }
-    }
-    const loaded = new CatalogVersion(version, objects);
+    const loaded = new CatalogVersion(version, await objectsIn(reads.scan(databaseRange(database))));
     this.keep(database, loaded);
     return loaded;
   }
@@ -217,9 +211,30 @@ export class CatalogStore {
   }
 }
 
-async function listDatabases(transaction: SqlTransaction): Promise<readonly SqlDatabase[]> {
+type Pages = AsyncIterable<readonly Row[]>;
+
+/** The catalog of a database, for a reader without a session. `scan` reads one snapshot. Undefined: there is no such database. */
+export async function catalogIn(scan: (range: KeyRange) => Pages, name: string): Promise<CatalogVersion | undefined> {
+  const database = (await databasesIn(scan(databaseRange(CLUSTER)))).find((one) => one.name === name);
+  return database && new CatalogVersion(0, await objectsIn(scan(databaseRange(database.oid))));
+}
+
+async function objectsIn(pages: Pages): Promise<ReadonlyMap<Oid, CatalogObject>> {
+  const objects = new Map<Oid, CatalogObject>();
+  for await (const page of pages) {
+    for (const [key, value] of page) {
+      if (oidOfKey(key) !== HEADER) objects.set(oidOfKey(key), decodeCatalogValue<CatalogObject>(value));
+    }
+  }
+  return objects;
+}
+
+const listDatabases = (transaction: SqlTransaction): Promise<readonly SqlDatabase[]> =>
+  databasesIn(transaction.statement().scan(databaseRange(CLUSTER)));
+
+async function databasesIn(pages: Pages): Promise<readonly SqlDatabase[]> {
   const found: SqlDatabase[] = [];
-  for await (const page of transaction.statement().scan(databaseRange(CLUSTER))) {
+  for await (const page of pages) {
     for (const [key, value] of page) if (oidOfKey(key) >= FIRST_OID) found.push(decodeCatalogValue<SqlDatabase>(value));
   }
   return found;

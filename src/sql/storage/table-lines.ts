@@ -1,0 +1,73 @@
+/**
+ * The rows of a table as lines of JSON, for readers without a session: the tasks of a job.
+ *
+ * T1. The definition of the table comes from the same snapshot as its rows. So ALTER, TRUNCATE and DROP change nothing for who has begun to read.
+ */
+import { AlthingError } from "../../base/errors.ts";
+import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
+import type { Row } from "../../txn/transaction-service.ts";
+import { catalogIn } from "../catalog/catalog-store.ts";
+import { toJsonText } from "../functions/to-json.ts";
+import { decodeConstant, RowReader } from "../values/row-codec.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import { defaultValueSettings } from "../values/value-environment.ts";
+import { storagePrefix } from "./row-keys.ts";
+
+export interface TableLines {
+  readonly range: KeyRange;
+  /** A stored row as `row_to_json` writes it in UTC, but numeric as text, and bigint beyond 2^53 too: JavaScript would round them. */
+  readonly lineOf: (stored: Uint8Array) => string;
+}
+
+export interface TablePorts extends Pick<SqlEnvironment, "timeZones" | "random" | "kernels"> {
+  /** All from one snapshot. */
+  readonly scan: (range: KeyRange) => AsyncIterable<readonly Row[]>;
+}
+
+/** `name`: `orders`, `shop.orders` or `database.shop.orders`, as the catalog spells them. Fails with NOT_FOUND or REQUEST_INVALID. */
+export async function tableLines({ scan, ...ports }: TablePorts, name: string): Promise<TableLines> {
+  const [own = "", schema = "public", database = "althing", ...more] = name.split(".").reverse();
+  const catalog = more.length > 0 ? undefined : await catalogIn(scan, database);
+  const table = catalog?.relation(own, [schema]);
+  if (catalog === undefined || table === undefined) {
+    const why = `the database ${database} has no table ${schema}.${own}`;
+    throw new AlthingError("NOT_FOUND", `Cannot read ${name}: ${why}; write TABLE, SCHEMA.TABLE or DATABASE.SCHEMA.TABLE`);
+  }
+  if (table.kind !== "table")
+    throw new AlthingError("REQUEST_INVALID", `Cannot read ${name}: it is a ${table.kind}; CREATE TABLE … AS makes a table of it`);
+  const { types } = catalog;
+  const columns = table.columns.map((column) => {
+    const type = types.byOid(column.type) as SqlType; // a type cannot be dropped before its columns
+    const missing = column.missing === undefined ? null : decodeConstant(column.missing, type, types);
+    return { id: column.number, type, missing, front: `${JSON.stringify(column.name)}:` };
+  });
+  const reader = new RowReader(columns, types);
+  const environment: SqlEnvironment = {
+    ...ports,
+    types,
+    settings: defaultValueSettings,
+    names: { textOf: () => undefined, oidOf: () => undefined },
+    // The text of a value does not depend on the time.
+    transactionTimestamp: 0n,
+    statementTimestamp: 0n,
+    clock: () => 0n,
+  };
+  const prefix = storagePrefix(table.rows.storage);
+  return {
+    range: { from: successor(prefix), to: prefixRange(prefix).to }, // the prefix alone is a lock, and no row
+    lineOf(stored) {
+      reader.open(stored);
+      const members = columns.map(({ front, type }, i) => front + exact(toJsonText(reader.value(i), type, environment), type));
+      return `{${members.join(",").replaceAll(/[\n\r]/g, " ")}}`; // a value of json keeps the line ends of its author
+    },
+  };
+}
+
+function exact(json: string, type: SqlType): string {
+  const { name } = type.element ?? type;
+  if (name !== "numeric" && name !== "int8") return json;
+  return json.replaceAll(/-?\d[\d.]*/g, (digits) =>
+    name === "int8" && Number.isSafeInteger(Number(digits)) ? digits : `"${digits}"`,
+  );
+}
