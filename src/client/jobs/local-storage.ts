@@ -25,14 +25,14 @@ export class LocalStorage implements JobStorage {
     const fd = opened(file);
     try {
       const page = new Uint8Array(PAGE_BYTES);
-      if (versionOf(fstatSync(fd)) !== file.version) throw changed(file);
       for (let at = from; ; ) {
         const length = readSync(fd, page, 0, page.length, at);
+        // Behind each read, because most splits end before their file does.
+        if (versionOf(fstatSync(fd)) !== file.version) throw changed(file);
         if (length === 0) break;
         at += length;
         yield page.subarray(0, length);
       }
-      if (versionOf(fstatSync(fd)) !== file.version) throw changed(file);
     } finally {
       closeSync(fd);
     }

@@ -1,0 +1,61 @@
+/** Input that is packed, damaged, or changes while a task reads it. */
+import { appendFile, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { constants, gzipSync, zstdCompressSync } from "node:zlib";
+import { expect, test } from "vitest";
+import { pagesOf } from "./input-pages.ts";
+import { LocalStorage } from "./local-storage.ts";
+
+async function textOf(path: string, parts: readonly Uint8Array[], pageBytes: number): Promise<string> {
+  const bytes = Buffer.concat(parts);
+  const storage = {
+    async *read(): AsyncGenerator<Uint8Array> {
+      for (let at = 0; at < bytes.length; at += pageBytes) yield bytes.subarray(at, at + pageBytes);
+    },
+  };
+  let text = "";
+  for await (const page of pagesOf(storage, { path, size: bytes.length, version: "" }, 0))
+    text += Buffer.from(page).toString();
+  return text;
+}
+
+const texts = ["a\n", "", "b".repeat(300_000), Array.from({ length: 500 }, (_, i) => i * i).join("\n")];
+const skippable = Uint8Array.of(0x53, 0x2a, 0x4d, 0x18, 2, 0, 0, 0, 7, 7);
+
+test.each([1, 11, 100_000])("all frames of zstd and all members of gzip are read, in pages of %i", async (size) => {
+  for (const flag of [0, 1]) {
+    const params = { [constants.ZSTD_c_checksumFlag]: flag, [constants.ZSTD_c_contentSizeFlag]: flag };
+    const frames = texts.flatMap((text) => [skippable, zstdCompressSync(text, { params })]);
+    expect(await textOf("a.zst", frames, size)).toBe(texts.join(""));
+  }
+  expect(
+    await textOf(
+      "a.gz",
+      texts.map((text) => gzipSync(text)),
+      size,
+    ),
+  ).toBe(texts.join(""));
+});
+
+test("a file of zstd that is cut off anywhere in a frame, or has other bytes behind one, fails", async () => {
+  const frame = zstdCompressSync("some text\n");
+  for (let length = 1; length < frame.length; length++)
+    await expect(textOf("a.zst", [frame, frame.subarray(0, length)], 100)).rejects.toThrow("unexpected end of file");
+  await expect(textOf("a.zst", [frame, Buffer.from("junk")], 100)).rejects.toThrow(
+    `Cannot unpack a.zst: no frame begins at ${frame.length}`,
+  );
+});
+
+test("a local file that changes gives no further page, also before its end", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-pages-"));
+  const path = join(folder, "input");
+  await writeFile(path, new Uint8Array(3 * 2 ** 20));
+  const storage = new LocalStorage();
+  const [file = expect.unreachable("it was written")] = await storage.list(path);
+  const pages = storage.read(file, 0);
+  await pages.next();
+  await appendFile(path, "more");
+  await expect(pages.next()).rejects.toThrow("it has changed");
+  await rm(folder, { recursive: true });
+});

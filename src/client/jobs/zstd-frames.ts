@@ -1,0 +1,76 @@
+/**
+ * Cuts a file of zstd into its frames. Node.js unpacks the first frame and drops the rest without a word, and `pzstd`, `cat a.zst b.zst` and most writers of
+ * logs make many.
+ * Source  RFC 8878, section 3.1.
+ */
+const MAGIC = 0xfd2f_b528;
+/** With any last four bits. */
+const SKIPPABLE = 0x184d_2a50;
+const SKIP_BYTES = 1024 * 1024;
+const RLE_BLOCK = 1;
+
+/** Each frame must be read to its end before the next one. Fails if the file is cut off, or has something else between frames. */
+export async function* zstdFrames(
+  pages: AsyncIterable<Uint8Array>,
+): AsyncGenerator<AsyncIterable<Uint8Array>, void, undefined> {
+  const iterator = pages[Symbol.asyncIterator]();
+  const input = new Input(iterator);
+  try {
+    do {
+      const front = await input.take(4);
+      const magic = front.readUInt32LE();
+      if (magic === MAGIC) yield frameOf(input, front);
+      else if ((magic & ~0xf) === SKIPPABLE) {
+        for (let left = (await input.take(4)).readUInt32LE(); left > 0; left -= SKIP_BYTES)
+          await input.take(Math.min(left, SKIP_BYTES));
+      } else throw new Error(`no frame begins at ${input.offset - 4}`);
+    } while (await input.has(1));
+  } finally {
+    await iterator.return?.();
+  }
+}
+
+/** A block a piece. */
+async function* frameOf(input: Input, magic: Buffer): AsyncGenerator<Uint8Array, void, undefined> {
+  const descriptor = await input.take(1);
+  const flags = descriptor.readUInt8();
+  const hasWindow = (flags & 0x20) === 0;
+  const dictionaryBytes = (1 << (flags & 3)) >> 1;
+  const sizeBytes = flags >> 6 === 0 ? Number(!hasWindow) : 1 << (flags >> 6);
+  yield Buffer.concat([magic, descriptor, await input.take(Number(hasWindow) + dictionaryBytes + sizeBytes)]);
+  for (let isLast = false; !isLast; ) {
+    const front = await input.take(3);
+    const header = front.readUIntLE(0, 3);
+    isLast = (header & 1) === 1;
+    const contentBytes = ((header >> 1) & 3) === RLE_BLOCK ? 1 : header >> 3;
+    const checksumBytes = isLast && (flags & 4) !== 0 ? 4 : 0;
+    yield Buffer.concat([front, await input.take(contentBytes + checksumBytes)]);
+  }
+}
+
+class Input {
+  readonly #pages: AsyncIterator<Uint8Array>;
+  #rest: Buffer = Buffer.alloc(0);
+  offset = 0;
+
+  constructor(pages: AsyncIterator<Uint8Array>) {
+    this.#pages = pages;
+  }
+
+  async has(count: number): Promise<boolean> {
+    while (this.#rest.length < count) {
+      const page = await this.#pages.next();
+      if (page.done === true) return false;
+      this.#rest = Buffer.concat([this.#rest, page.value]);
+    }
+    return true;
+  }
+
+  async take(count: number): Promise<Buffer> {
+    if (!(await this.has(count))) throw new Error("unexpected end of file");
+    const taken = this.#rest.subarray(0, count);
+    this.#rest = this.#rest.subarray(count);
+    this.offset += count;
+    return taken;
+  }
+}
