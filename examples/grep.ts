@@ -2,13 +2,14 @@
 // Run it:  npx althing job run examples/grep.ts --input docs --output /tmp/found --param pattern=quorum
 import { job, lines } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
 
-let pattern: RegExp | undefined;
+let pattern = { text: "", compiled: /(?:)/ };
 
 export default job({
   name: "grep",
   input: lines(),
   map(line, emit, { params, path, offset }) {
-    pattern ??= new RegExp(params["pattern"] ?? "");
-    if (pattern.test(line)) emit(`${path}:${offset}:${line}`, 1);
+    const text = params["pattern"] ?? "";
+    if (text !== pattern.text) pattern = { text, compiled: new RegExp(text) };
+    if (pattern.compiled.test(line)) emit(`${path}:${offset}:${line}`, 1);
   },
 });

@@ -1,6 +1,6 @@
 /** The jobs of this folder do what their first lines say, also as a program of its own. */
 import { execFileSync } from "node:child_process";
-import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -14,6 +14,8 @@ import pageRank from "./page-rank.ts";
 import sessions from "./sessions.ts";
 import sortRecords from "./sort-records.ts";
 import wordCount from "./word-count.ts";
+
+const pathOf = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 
 async function textOf<R, K, V>(job: Job<R, K, V>, input: string | readonly R[], params = {}): Promise<string> {
   return (await run(job, { inline: true, input, params })).text;
@@ -61,14 +63,48 @@ test("records are sorted by their first ten bytes", async () => {
   expect(await textOf(sortRecords, records.join(""))).toBe([...records].sort().join(""));
 });
 
-test("an exported job gives the same between `sort` and a shell", async () => {
+test("each example, exported, gives the same between `sort` and a shell", async () => {
   const folder = await mkdtemp(join(tmpdir(), "althing-export-test-"));
-  const file = join(folder, "job.mjs");
-  const input = fileURLToPath(new URL("../LICENSE", import.meta.url));
-  await exportJob(fileURLToPath(new URL("./word-count.ts", import.meta.url)), file);
-  const program = `"${process.execPath}" "${file}"`;
-  const command = `${program} map < "${input}" | LC_ALL=C sort | ${program} combine | ${program} reduce`;
-  const output = execFileSync("sh", ["-c", command], { encoding: "utf8", stdio: ["ignore", "pipe", "ignore"] });
-  expect(output).toBe(await textOf(wordCount, await readFile(input, "utf8")));
+  const names = ["word-count", "inverted-index", "grep", "sessions", "sort-records", "join", "page-rank"];
+  const imports = names.map((name, i) => `import j${i} from ${JSON.stringify(pathOf(`./${name}.ts`))};`);
+  // One file for all: each example is a stage, and PageRank has the last ones.
+  await writeFile(
+    join(folder, "all.ts"),
+    `${imports.join("")} export default [${names.map((_, i) => `j${i}`).join()}].flat();`,
+  );
+  await exportJob(join(folder, "all.ts"), join(folder, "job.mjs"));
+  const shell = (command: string, input: string, variables = {}): string =>
+    execFileSync("sh", ["-c", command.replaceAll("JOB", `"${process.execPath}" job.mjs`)], {
+      cwd: folder,
+      input,
+      env: { PATH: process.env["PATH"], LC_ALL: "C", mapreduce_map_input_file: "input", ...variables },
+      encoding: "utf8",
+      stdio: "pipe",
+    });
+  const piped = (stage: number, input: string): string => shell(`JOB map ${stage} | sort | JOB reduce ${stage}`, input);
+
+  const prose = await readFile(pathOf("../LICENSE"), "utf8");
+  expect(shell("JOB map | sort | JOB combine | JOB reduce", prose)).toBe(await textOf(wordCount, prose));
+  expect(piped(1, prose)).toBe(await textOf(invertedIndex, prose));
+  expect(shell("JOB map 2", prose, { pattern: "Work" })).toBe(await textOf(grep, prose, { pattern: "Work" }));
+  const log = "ann 9000 /c\nbob 5 /\nanna 7 /\nann 10 /a\nann 20 /b\n";
+  expect(piped(3, log)).toBe(await textOf(sessions, log));
+  expect(() => shell("JOB map 3 | sort -s -k1,1 | JOB reduce 3", log)).toThrow("KeyFieldBasedPartitioner");
+  const records = ["b", "\t", "a"].map((letter) => letter.repeat(100)).join("");
+  expect(piped(4, records)).toBe(await textOf(sortRecords, records));
+
+  const [users, visits] = ["id,name\n7,Ann\n", '{"user":"7","page":"/a"}\n'];
+  const lines =
+    shell("JOB map 5", visits, { mapreduce_map_input_file: "hdfs://h/a/visits.jsonl" }) + shell("JOB map 5 0", users);
+  expect(shell("sort | JOB reduce 5", lines)).toBe("Ann\t/a\n");
+  expect(() => shell("JOB map 5", "")).toThrow("Cannot tell which input");
+  expect(() => shell("JOB map 5 0", "", { mapreduce_map_input_start: "9" })).toThrow("from its middle");
+
+  let ranks = "a c\nb a\nb c\nc a\n";
+  for (const i of [0, 1, pageRank.length - 1]) {
+    const expected = await textOf(pageRank[i] as Job<unknown, unknown, unknown>, ranks);
+    expect(piped(6 + i, ranks)).toBe(expected);
+    ranks = expected;
+  }
   await rm(folder, { recursive: true });
-});
+}, 180_000);

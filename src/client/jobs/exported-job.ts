@@ -3,16 +3,15 @@
  *
  *     node job.mjs map < input | LC_ALL=C sort | node job.mjs reduce
  *
- * `combine` may stand between them. Lines are key, TAB, value. The key has only characters that sort as the job's keys do and need no escapes: plain
- * text stays as it is, and everything else is written in hexadecimal digits behind a `~`. Which of the two a job has depends on its codec, so that keys
- * can be compared.
+ * `combine` may stand between them. Lines are key, TAB, value. Keys of text and values that are numbers stay as they are. All others are written in hexadecimal
+ * digits, which sort as their bytes do. With `groupBy` the key has two fields, the group and the rest, so that Hadoop can partition by the first and sort by both.
  */
 import { existsSync, readSync, writeSync } from "node:fs";
 import { runToEnd } from "../../base/slices.ts";
 import { crc32 } from "node:zlib";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { f64, str } from "../../mapreduce/codecs.ts";
+import { f64, prefixEnd, str } from "../../mapreduce/codecs.ts";
 import { Arena, Cursor } from "../../mapreduce/engine/arena.ts";
 import { defaultEngineOptions } from "../../mapreduce/engine/map-output.ts";
 import { GroupReader } from "../../mapreduce/engine/groups.ts";
@@ -23,14 +22,15 @@ import { type ShufflePlan, shufflePlan } from "../../mapreduce/engine/shuffle-pl
 import type { SortedRecords } from "../../mapreduce/engine/sorted-records.ts";
 import { type Counters, reasonOf, type TaskIdentity } from "../../mapreduce/engine/task.ts";
 import type { AnyJob } from "../../mapreduce/job.ts";
+import { patternOf } from "../../mapreduce/job-storage.ts";
 
 const PAGE_BYTES = 256 * 1024;
 const commands = ["map", "combine", "reduce", "describe"] as const;
 
-/** `argv`: the command, and the number of the stage if the file exports several. Sets the exit code. */
+/** `argv`: the command, the number of the stage if the file exports several, and for `map` that of the input if it has several. Sets the exit code. */
 export function runExported(exported: AnyJob | readonly AnyJob[], argv: readonly string[]): void {
   try {
-    const [command, stage = "0"] = argv;
+    const [command, stage = "0", input] = argv;
     const jobs = [exported].flat() as readonly AnyJob[];
     const job = jobs[Number(stage)];
     if (job === undefined || !commands.some((known) => known === command)) {
@@ -39,14 +39,10 @@ export function runExported(exported: AnyJob | readonly AnyJob[], argv: readonly
         `Cannot run the job: write one of ${commands.join(", ")}, and a stage below ${jobs.length}`,
       );
     }
-    if (command === "map") report(map(job));
+    if (command === "map") report(map(job, input));
     else if (command === "combine") combine(job);
     else if (command === "reduce") report(reduce(job));
-    else
-      writeAll(
-        1,
-        utf8(`${JSON.stringify(jobs.map(({ name, reduce: last }) => ({ name, hasReduce: last !== undefined })))}\n`),
-      );
+    else writeAll(1, utf8(`${JSON.stringify(jobs.map(descriptionOf))}\n`));
   } catch (error) {
     if (error instanceof Error && "code" in error && error.code === "EPIPE") return; // nobody reads on
     writeAll(2, utf8(`${error instanceof AlthingError ? error.message : reasonOf(error)}\n`));
@@ -66,8 +62,42 @@ const identityOf = ({ sideFiles }: AnyJob): TaskIdentity => ({
   ),
 });
 
-function map(job: AnyJob): Counters {
+/** For a job with `groupBy`. */
+const GROUP_OPTIONS =
+  "-D stream.num.map.output.key.fields=2 -D mapreduce.partition.keypartitioner.options=-k1,1 " +
+  "-partitioner org.apache.hadoop.mapred.lib.KeyFieldBasedPartitioner";
+
+const descriptionOf = ({ name, reduce: last, groupBy }: AnyJob): object => ({
+  name,
+  hasReduce: last !== undefined,
+  hadoopOptions: groupBy === undefined ? "" : GROUP_OPTIONS,
+});
+
+/** The one that the command line names, or the one whose path ends as that of the file which Hadoop reads. */
+function inputOf({ input: inputs }: AnyJob, given: string | undefined, file: string): number {
+  if (given !== undefined) return Number(given); // the task refuses one that is not there
+  if (inputs.length === 1) return 0;
+  const isIn = (path: string): boolean =>
+    [path, `${path}/**`].some((one) =>
+      patternOf(`**/${one.replace(/^\.?\//, "").replace(/\/+/g, "/")}`).test(`/${file}`),
+    );
+  const [only, ...more] = inputs.flatMap(({ paths }, i) => (paths.some(isIn) ? i : []));
+  if (only !== undefined && more.length === 0) return only;
+  const next = `write \`map STAGE INPUT\`, with an input from 0 to ${inputs.length - 1}`;
+  throw new AlthingError("REQUEST_INVALID", `Cannot tell which input of the job ${file} is; ${next}`);
+}
+
+function map(job: AnyJob, given: string | undefined): Counters {
   const identity = identityOf(job);
+  const path = identity.params["mapreduce_map_input_file"] ?? "stdin";
+  const input = inputOf(job, given, path);
+  if (Number(identity.params["mapreduce_map_input_start"] ?? 0) > 0 && (job.input[input]?.format.headBytes ?? 0) > 0) {
+    const next = "keep files whole with -D mapreduce.input.fileinputformat.split.minsize=SIZE";
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot read ${path} from its middle: its first row has the names; ${next}`,
+    );
+  }
   const plan = job.reduce === undefined ? undefined : shufflePlan(job);
   const out = new LineWriter();
   const destination =
@@ -77,8 +107,7 @@ function map(job: AnyJob): Counters {
   const host = { runs: new MemoryRunStore(), crc32: (bytes: Uint8Array, seed?: number) => crc32(bytes, seed) };
   const bad = { append: (line: Uint8Array) => writeAll(2, line) };
   const task = new MapTask(job, host, destination, bad, identity, defaultEngineOptions);
-  const path = identity.params["mapreduce_map_input_file"] ?? "stdin";
-  const reader = task.open({ input: 0, path, start: 0, end: Number.POSITIVE_INFINITY }, new Uint8Array(0));
+  const reader = task.open({ input, path, start: 0, end: Number.POSITIVE_INFINITY }, new Uint8Array(0));
   const page = new Uint8Array(PAGE_BYTES);
   for (let length = readSome(page); length > 0; length = readSome(page)) reader.push(page.subarray(0, length));
   reader.end();
@@ -112,7 +141,6 @@ function report(counters: Counters): void {
     writeAll(2, utf8(`reporter:counter:althing,${name.replaceAll(",", " ")},${amount}\n`));
 }
 
-/** Text without line ends, TABs and backslashes is its own key. Others begin with a character that no such text may begin with. */
 const isPlain = (text: string): boolean => !/[\t\n\r]/.test(text);
 
 class LineWriter {
@@ -131,7 +159,14 @@ class LineWriter {
           `Cannot print the key ${JSON.stringify(key)}: lines have no place for TABs and line ends`,
         );
       this.#text += `${key as string}\t`; // `str` has text
-    } else this.#text += `${this.#hex((arena) => plan.key.write(arena, key, true))}\t`;
+    } else {
+      const digits = this.#hex((arena) => plan.key.write(arena, key, true));
+      if (plan.groupBy === undefined) this.#text += `${digits}\t`;
+      else {
+        const at = 2 * prefixEnd(plan.key, plan.groupBy, new Cursor(this.#arena.bytes, 0, this.#arena.length));
+        this.#text += `${digits.slice(0, at)}\t${digits.slice(at)}\t`;
+      }
+    }
     this.#text +=
       plan.value === f64 ? `${String(state)}\n` : `${this.#hex((arena) => plan.value.write(arena, state, true))}\n`;
     if (this.#text.length > PAGE_BYTES) this.flush();
@@ -160,6 +195,7 @@ class LineRecords implements SortedRecords {
   readonly #plan: ShufflePlan;
   readonly #lines: Iterator<string, undefined>;
   readonly #arena = new Arena();
+  #last = { group: "", key: "" };
 
   constructor(plan: ShufflePlan) {
     this.#plan = plan;
@@ -169,8 +205,16 @@ class LineRecords implements SortedRecords {
   next(): boolean {
     const line = this.#lines.next().value;
     if (line === undefined) return false;
-    const tab = line.indexOf("\t");
-    const [key, value] = tab === -1 ? [line, ""] : [line.slice(0, tab), line.slice(tab + 1)];
+    const [group = "", second = "", third = ""] = line.split("\t");
+    const [key, value] = this.#plan.groupBy === undefined ? [group, second] : [group + second, third];
+    if (group === this.#last.group && key < this.#last.key) {
+      const next = `under Hadoop, add ${GROUP_OPTIONS}`;
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        `Cannot read a group: its lines are not sorted by their second field; ${next}`,
+      );
+    }
+    this.#last = { group, key };
     const arena = this.#arena;
     arena.length = 0;
     if (this.#plan.key === str) str.write(arena, key, true);
