@@ -306,7 +306,7 @@ test("T1 a map that throws ends the job, or leaves nothing of its record but a b
       reduce: sum(),
     });
   expect(() => runInline(parse(0), { input: "1\nx\n2\n" })).toThrow(
-    /^Cannot map the record at 2 of input: no number \(.*inline\.test\.ts:\d+:\d+\)\. With `badRecords/,
+    /^Cannot map the record at 2 of input: no number \(.*inline\.test\.ts:\d+:\d+\)\. The record is "x"\. With `badRecords/,
   );
   const { text, badRecords, counters } = runInline(parse(1), { input: "1\nx\n2\n" });
   expect(text).toBe("seen\t2\nsum\t3\n");
@@ -368,4 +368,19 @@ test("T1 named outputs have what functions write to them, but nothing of a recor
   expect(() => job({ input: lines(), outputs: { _bad: text() }, map: () => undefined })).toThrow(/name of a folder/);
   const named = job({ input: lines(), map: (line, _, context) => context.count(line) });
   expect(() => runInline(named, { input: "a".repeat(201) })).toThrow(/has at most 200 characters/);
+});
+
+test("job() refuses functions that nobody would wait for", () => {
+  const map = (): void => undefined;
+  const waiting = (async () => await Promise.resolve()) as () => void;
+  expect(() => job({ input: lines(), map: waiting })).toThrow("`map` must be a plain function");
+  expect(() =>
+    job({
+      input: lines(),
+      map,
+      reduce: function* () {
+        yield 1;
+      },
+    }),
+  ).toThrow("`reduce` must be a plain function");
 });

@@ -145,6 +145,11 @@ export function job<R, K = string, V = number>(options: JobOptions<R, K, V>): Jo
   const unknown = Object.keys(options).find((option) => !known.has(option));
   if (unknown !== undefined) throw invalid(`there is no option "${unknown}"`);
   if (typeof options.map !== "function") throw invalid("`map` must be a function");
+  for (const option of ["map", "combine", "reduce"] as const) {
+    // Nobody would wait for it, so what it emits later would be lost.
+    if (/Async|Generator/.test(Object.prototype.toString.call(Reflect.get(options, option))))
+      throw invalid(`\`${option}\` must be a plain function, without \`async\` and \`*\`: it is done when it returns`);
+  }
   const inputs = Array.isArray(input) ? (input as readonly Input<R>[]) : [input as Input<R>]; // isArray does not narrow readonly arrays
   if (inputs.length === 0) throw invalid("it has no input");
   if (groupBy !== undefined) {

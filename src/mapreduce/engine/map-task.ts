@@ -148,10 +148,17 @@ export class MapTask {
       const { max } = this.#job.badRecords;
       if (this.#counters.get(counterNames.badRecords) > max) {
         const hint = max === 0 ? ". With `badRecords: { max: 100 }` the job goes on, and keeps bad records apart" : "";
-        throw new AlthingError("JOB_FAILED", `Cannot map the record at ${offset()} of ${path}: ${reason}${hint}`, {
-          details: { path, offset: offset(), record: raw.slice(0, 200) },
-          cause,
-        });
+        const record = raw.slice(0, 200);
+        const what =
+          raw === "" ? "" : `. The record ${raw === record ? "is" : "begins with"} ${JSON.stringify(record)}`;
+        throw new AlthingError(
+          "JOB_FAILED",
+          `Cannot map the record at ${offset()} of ${path}: ${reason}${what}${hint}`,
+          {
+            details: { path, offset: offset(), record },
+            cause,
+          },
+        );
       }
       this.#bad.append(utf8(`${JSON.stringify({ path, offset: offset(), reason, record: raw.slice(0, 1_000) })}\n`));
     };

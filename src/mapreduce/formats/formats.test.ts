@@ -284,3 +284,17 @@ test("words() and eachWord() find what \\w+ finds, and other letters", () => {
   );
   expect(words("Über 3 Ärzte, naïve!")).toEqual(["Über", "3", "Ärzte", "naïve"]);
 });
+
+test("L1 a split within a long line is read no further than its end", () => {
+  const nobody = {
+    record: () => expect.unreachable("no line begins here"),
+    bad: () => expect.unreachable("nor a bad one"),
+  };
+  const reader = lines().format.open({ start: 10, end: 30 }, nobody, {
+    path: "a",
+    recordBytesMax: 5,
+    head: new Uint8Array(0),
+  });
+  expect([reader.push(new Uint8Array(20)), reader.push(new Uint8Array(1))]).toEqual([true, false]);
+  reader.end();
+});

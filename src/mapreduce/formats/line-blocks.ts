@@ -45,7 +45,9 @@ export class LineBlocks {
     let at = 0;
     if (this.#isSkipping) {
       const newline = bytes.indexOf(NEWLINE);
-      if (newline === -1) return this.#consume(bytes.length);
+      // Otherwise each split within a line of a gigabyte would read all the rest of it.
+      if (newline === -1)
+        return this.#position + bytes.length >= this.#end ? this.#finish() : this.#consume(bytes.length);
       this.#isSkipping = false;
       at = newline + 1;
     }
