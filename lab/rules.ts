@@ -189,7 +189,7 @@ export const rules = {
   straggler: {
     says: "If nothing else is left to do, the task that will take longest is begun once more elsewhere. The first attempt that ends counts.",
     file: "src/mapreduce/master/job-machine.ts",
-    find: "  #straggler(nowMs: number): Task | undefined {",
+    find: "  #straggler(node: string | undefined): Task | undefined {",
     lines: 17,
   },
   "lost-task": {

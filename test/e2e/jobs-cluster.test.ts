@@ -53,7 +53,7 @@ function textOf(lines: number): string {
   return text;
 }
 
-it("V1 counts words as `tr | sort | uniq -c` does, although a node is killed meanwhile", async () => {
+it("V1 counts words as `tr | sort | uniq -c` does, although the only node that it was told of is killed meanwhile", async () => {
   const text = textOf(100_000);
   const input = join(folder, "book.txt");
   await writeFile(input, text);
@@ -68,7 +68,8 @@ it("V1 counts words as `tr | sort | uniq -c` does, although a node is killed mea
     "books/counts",
     "--json",
     "--quiet",
-    ...endpoints(),
+    "--endpoint",
+    cluster.node(2).endpoint,
   ];
   const running = startCli(job, { input: "" });
   await running.waitFor('"event":"progress"');

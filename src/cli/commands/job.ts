@@ -119,6 +119,8 @@ function paramOf(text: string): readonly [string, string] {
   throw new CliFailure("usage", `Cannot use the parameter ${text}: write it as name=value`);
 }
 
+const BAR_WIDTH = 10;
+
 /** One line for people: what is done, how fast, and how long it will take. */
 class ProgressLine {
   #name = "";
@@ -159,7 +161,12 @@ class ProgressLine {
               left,
             ]
           : [];
-        return [this.#name, ...tasks, ...speed].filter((part) => part !== "").join(" · ");
+        const filled = Math.floor(
+          BAR_WIDTH * (reduce.total === 0 ? map.fraction : (map.fraction + reduce.fraction) / 2),
+        );
+        return [`${this.#name} [${"#".repeat(filled).padEnd(BAR_WIDTH, ".")}]`, ...tasks, ...speed]
+          .filter((part) => part !== "")
+          .join(" · ");
       }
     }
   }

@@ -13,7 +13,11 @@ export function defineJob(program: Command): void {
   common(job.command("run"))
     .description("run the job that a TypeScript or JavaScript file exports")
     .argument("[file]", "the file; its default export is `job({ … })`, or a list of jobs that follow each other")
-    .option("--input <path>", "a file, a folder, a pattern like logs/*.gz, s3://… or table:NAME; may be repeated", collect)
+    .option(
+      "--input <path>",
+      "a file, a folder, a pattern like logs/*.gz, s3://… or table:NAME; may be repeated",
+      collect,
+    )
     .option("--output <folder>", "the folder for the result; it must not exist")
     .option("--mapper <command>", "instead of a file: a program that gets lines and prints key, TAB, value")
     .option("--reducer <command>", "with --mapper: a program that gets those lines, sorted")

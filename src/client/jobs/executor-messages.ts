@@ -32,6 +32,8 @@ export type ExecutorOrder = LoadOrder | TaskOrder;
 export interface ReadyReport {
   readonly type: "ready";
   readonly stages: readonly StageDescription[];
+  /** Of the job's file, if it is one of this machine: somebody may edit it while the job runs. */
+  readonly fileHash: string | undefined;
   /** The text of `ImportRecorder.pack`, or why there is none. Undefined: nobody has asked for it. */
   readonly packed: { readonly text: string } | { readonly refusal: string } | undefined;
 }

@@ -12,6 +12,8 @@ export interface PoolOptions extends Pick<LoadOrder, "program" | "folder" | "acc
   /** The processes give way to everything else on the machine. */
   readonly isNice?: boolean;
   readonly onLine: (line: string) => void;
+  /** The job was loaded once, but now no process is left and no new one can load it. Absent: the user of the pool counts those that fail. */
+  readonly onStuck?: (reason: string) => void;
 }
 
 /** If so many end before one is ready, no more are started. */
@@ -30,6 +32,7 @@ export class ExecutorPool implements Executors {
   #earlyEnds = 0;
   #isClosed = false;
   #stages: readonly StageDescription[] = [];
+  #fileHash: string | undefined;
   #packed: ReadyReport["packed"];
 
   constructor(options: PoolOptions) {
@@ -97,7 +100,12 @@ export class ExecutorPool implements Executors {
 
   #onReport(name: string, report: ExecutorReport): void {
     if (!this.#executors.has(name)) return; // it was stopped
-    if (report.type === "ready") {
+    const isSuccessor = this.#options.onStuck !== undefined && this.#stages.length > 0 && !this.#ready.has(name);
+    if (isSuccessor && (report.type !== "ready" || report.fileHash !== this.#fileHash)) {
+      // Its tasks would have other functions than those before.
+      this.#executors.get(name)?.kill(report.type === "failed" ? report.reason : "its file has changed since it began");
+    } else if (report.type === "ready") {
+      this.#fileHash = report.fileHash;
       this.#stages = report.stages;
       this.#packed = report.packed;
       this.#ready.add(name);
@@ -113,5 +121,6 @@ export class ExecutorPool implements Executors {
     this.#user?.onLost(name, reason);
     if (!wasReady) this.#earlyEnds++;
     if (this.#earlyEnds < EARLY_ENDS_MAX) this.resize(this.#size);
+    else if (this.#executors.size === 0) this.#options.onStuck?.(reason);
   }
 }

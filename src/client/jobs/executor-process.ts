@@ -8,7 +8,6 @@ import { type ChildProcess, fork } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { setPriority } from "node:os";
-import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { siblingModule } from "../../host/sibling-module.ts";
@@ -32,6 +31,10 @@ export interface ExecutorOptions {
 
 /** So many lines of an executor are shown. A map that prints each record would drown everything else. */
 const LINES_MAX = 200;
+/** Of a longer line the rest is dropped: a node keeps lines for all jobs in one process. */
+const LINE_CHARACTERS = 10_000;
+/** After the end of a process, for what is still in its pipes. */
+const LAST_LINES_MS = 1_000;
 const PAGE_BYTES = 4096;
 /** A third of the share of others while they need the processor. */
 const NICENESS = 5;
@@ -66,7 +69,7 @@ export class ExecutorProcess {
     if (isNice) giveWay(this.#child.pid);
     const lines = (stream: Readable | null): void => {
       if (stream === null) return;
-      createInterface({ input: stream }).on("line", (line) => {
+      eachLine(stream, (line) => {
         if (line.includes("heap out of memory")) this.#reason ??= `It needs more than ${heapMb} MiB of memory`;
         if (line.trim() !== "") this.#lastLine = line.trim();
         if (++this.#lines <= LINES_MAX) onLine(line);
@@ -84,10 +87,17 @@ export class ExecutorProcess {
     const end = (code: number | null, signal: string | null): void => {
       if (hasEnded) return;
       hasEnded = true;
-      this.#killGroup(); // X2: what a function has started and left behind
       onExit(this.#reason ?? this.#describe(code, signal));
     };
     this.#child.on("close", end);
+    this.#child.on("exit", () => {
+      this.#killGroup(); // X2: what a function has started and left behind
+      // A program that has left the group may keep the pipes open, and `close` would wait for it.
+      const closePipes = (): void => {
+        for (const stream of [this.#child.stdout, this.#child.stderr]) stream?.destroy();
+      };
+      setTimeout(closePipes, LAST_LINES_MS).unref();
+    });
     if (this.#child.pid === undefined) queueMicrotask(() => end(null, null));
   }
 
@@ -128,6 +138,18 @@ export class ExecutorProcess {
     const how = signal === null ? `with exit code ${code}` : `by ${signal}`;
     return `Its process was ended ${how}${this.#lastLine === "" ? "" : `: ${this.#lastLine}`}`;
   }
+}
+
+function eachLine(stream: Readable, onLine: (line: string) => void): void {
+  let rest = "";
+  stream.setEncoding("utf8").on("data", (text: string) => {
+    const lines = (rest + text).split(/\r?\n/).map((line) => line.slice(0, LINE_CHARACTERS));
+    rest = lines.pop() ?? "";
+    for (const line of lines) onLine(line);
+  });
+  stream.on("end", () => {
+    if (rest !== "") onLine(rest);
+  });
 }
 
 function giveWay(pid: number | undefined): void {

@@ -5,7 +5,7 @@
  * E2. Beside a node, an attempt leaves nothing on the disk but the runs that the node keeps, however it ends. Elsewhere its folder has the runs, and the
  *     master removes it.
  */
-import { mkdirSync, rmSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { flushCompileCache, registerHooks } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -43,7 +43,7 @@ import { pagesOf } from "./input-pages.ts";
 import { Pulse } from "./pulse.ts";
 import { recordStarts } from "./record-starts.ts";
 import { gatherRuns, keepRuns, type RunKeeping } from "./kept-runs.ts";
-import { ImportRecorder, useShipped } from "./shipped-program.ts";
+import { hashOf, ImportRecorder, useShipped } from "./shipped-program.ts";
 import { SideFolder } from "./side-files.ts";
 import { Storages } from "./storages.ts";
 import { zstdCodec } from "./zstd-codec.ts";
@@ -113,9 +113,11 @@ class Executor {
     this.#storages = new Storages(access);
     this.#sides = new SideFolder(this.#storages, join(folder, "side"));
     let packed: ReadyReport["packed"];
+    let fileHash: string | undefined;
     if (typeof program === "string") {
       const imports = packs ? new ImportRecorder(ownModule) : undefined;
       this.#stages = await loadStages(program);
+      fileHash = hashOf(readFileSync(program, "utf8"));
       packed = imports && packedBy(imports, program);
       flushCompileCache(); // Node.js does it when a process exits, but executors are killed
     } else if ("unpackedIn" in program) {
@@ -128,7 +130,7 @@ class Executor {
       flushCompileCache();
     }
     for (const stage of this.#stages) if (stage.reduce !== undefined) shufflePlan(stage); // fails now, and not in each task
-    report({ type: "ready", stages: this.#stages.map(descriptionOf), packed });
+    report({ type: "ready", stages: this.#stages.map(descriptionOf), fileHash, packed });
   }
 
   async #align({ stage, splits }: Order<"align">): Promise<void> {

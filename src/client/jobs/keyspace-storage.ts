@@ -169,12 +169,16 @@ export class KeyspaceStorage implements JobStorage {
     if (path.startsWith(TABLE)) {
       const { tableLines } = await import("../../sql/storage/table-lines.ts"); // with all types of SQL
       const scan = (range: KeyRange) => rowsAt(service, range, at);
-      return await tableLines({ scan, random, kernels: nodeKernels, timeZones: nodeTimeZones }, path.slice(TABLE.length));
+      return await tableLines(
+        { scan, random, kernels: nodeKernels, timeZones: nodeTimeZones },
+        path.slice(TABLE.length),
+      );
     }
     const prefix = keyPrefix(path);
     return {
       range: encodeSpan("scan", prefix.length === 0 ? {} : { prefix }, service.limits.keyBytesMax),
-      lineOf: (value, key) => JSON.stringify({ key: decodeKey(key), value: decodeValue("scan", jsonValues, value) }, plain),
+      lineOf: (value, key) =>
+        JSON.stringify({ key: decodeKey(key), value: decodeValue("scan", jsonValues, value) }, plain),
     };
   }
 

@@ -137,8 +137,20 @@ test(
     await writeFile(syntax, "export default job({");
     const noJob = join(folder, "no-job.ts");
     await writeFile(noJob, "export default 1;");
+    const edited = join(folder, "edited.ts");
+    await writeFile(edited, `export { default } from ${JSON.stringify(oddJob)};`);
     const cases: readonly (readonly [name: string, why: RegExp, options?: RunJobOptions, file?: string])[] = [
-      ["THROW", /^Cannot map the record at 5 of .*THROW\.txt: a word that I do not like \(.*odd-job\.ts:\d+:\d+\)/],
+      [
+        "THROW",
+        /^Cannot map the record at 5 of .*THROW\.txt: a word that I do not like \(.*odd-job\.ts:\d+:\d+\)\. The record is "THROW"/,
+      ],
+      ["LEAVE", /was ended with exit code 8/, { attempts: 1, params: { late: "1", mark: syntax } }],
+      [
+        "EDIT",
+        /^Cannot start another process for the job: its file has changed/,
+        { executors: 1, params: { late: "1", mark: edited } },
+        edited,
+      ],
       [
         "EXIT",
         /^Cannot finish a task: Its process was ended with exit code 7 \(map-00000, 2 times\)/,
@@ -179,6 +191,13 @@ test(
   },
   SLOW_MS,
 );
+
+test("of a line without an end that a function prints, only the beginning is kept", async () => {
+  const lengths: number[] = [];
+  const onEvent = (event: JobRunEvent): void => void (event.type === "line" && lengths.push(event.text.length));
+  await outputOf("loud", "SHOUT", { executors: 1, params: { late: "1" }, onEvent });
+  await expect.poll(() => lengths).toEqual([10_000]);
+});
 
 test("programs get and print lines as under Hadoop Streaming", async () => {
   const input = join(folder, "streamed.txt");

@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtemp, rm } from "node:fs/promises";
 import { availableParallelism, tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import type { Counters } from "../../mapreduce/engine/task.ts";
 import type { Place } from "../../mapreduce/job-storage.ts";
@@ -103,13 +103,16 @@ const MEMORY_BYTES = 64 * 1024 * 1024;
 
 /** Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, KEY_EXISTS for the output, or ABORTED. Then there is no output. */
 export async function runJobFile(program: string | StreamingCommands, options: RunJobOptions = {}): Promise<JobResult> {
-  const { endpoints = [], memoryMb = 512, splitMb = 1, onEvent = () => undefined } = options;
+  const { endpoints: named = [], memoryMb = 512, splitMb = 1, onEvent = () => undefined } = options;
   if (!(splitMb > 0))
     throw new AlthingError("REQUEST_INVALID", `Cannot run the job: \`splitMb\` is ${splitMb}, and must be above 0`);
+  const endpoints = named.length === 1 ? await (await import("./other-nodes.ts")).withOtherNodes(named) : named;
   const folder = await mkdtemp(join(tmpdir(), TEMPORARY));
   await claimFolder(folder, TEMPORARY);
   const access = { urls: endpoints, accessKey: options.accessKey, s3: options.s3 };
   const storages = new Storages(access, options.clusterMayBeDown);
+  const stuck = new AbortController();
+  const signal = AbortSignal.any([stuck.signal, ...(options.signal === undefined ? [] : [options.signal])]);
   const pool = new ExecutorPool({
     program: typeof program === "string" ? resolve(program) : program,
     folder,
@@ -117,9 +120,12 @@ export async function runJobFile(program: string | StreamingCommands, options: R
     packs: typeof program === "string" && endpoints.length > 0 && options.where !== "here",
     heapMb: memoryMb,
     onLine: (text) => onEvent({ type: "line", text }),
+    onStuck: (why) => stuck.abort(new AlthingError("JOB_FAILED", `Cannot start another process for the job: ${why}`)),
   });
   try {
-    return await new JobRun(pool, storages, folder, options).run();
+    return await new JobRun(pool, storages, folder, { ...options, endpoints, signal }).run();
+  } catch (error) {
+    throw stuck.signal.aborted && hasCode(error, "ABORTED") ? stuck.signal.reason : error;
   } finally {
     pool.close();
     storages.close();

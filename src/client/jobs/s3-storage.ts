@@ -74,7 +74,9 @@ export class S3Storage implements JobStorage {
       const isAsked = answer.statusCode === 206 || at === 0;
       if (!isAsked || (answer.headers.etag ?? version) !== version) {
         answer.destroy();
-        throw isAsked ? changed(path) : new AlthingError("JOB_FAILED", `Cannot read ${path}: the server knows no ranges`);
+        throw isAsked
+          ? changed(path)
+          : new AlthingError("JOB_FAILED", `Cannot read ${path}: the server knows no ranges`);
       }
       let cause: unknown;
       try {
@@ -166,7 +168,8 @@ export class S3Storage implements JobStorage {
         const said = ["Code", "Message"].flatMap((name) => new RegExp(`<${name}>([^<]{1,300})`).exec(text)?.[1] ?? []);
         why = `${url} answers ${[statusCode, ...said].join(", ")}`;
         if ("if-match" in headers && [404, 412, 416].includes(statusCode)) throw changed(path);
-        if (statusCode < 500 && statusCode !== 429) throw new AlthingError("JOB_FAILED", `Cannot read ${path}: ${why}. ${NEXT}`);
+        if (statusCode < 500 && statusCode !== 429)
+          throw new AlthingError("JOB_FAILED", `Cannot read ${path}: ${why}. ${NEXT}`);
       } catch (error) {
         if (hasCode(error, "JOB_FAILED")) throw error;
         why = error instanceof Error ? error.message.replace(/^Cannot .*? (?=https?:)/, "") : String(error);
@@ -200,7 +203,10 @@ export function addressOf(
     return { url: `https://${bucket}.s3.${region}.amazonaws.com`, front: "" };
   const url = URL.parse(endpoint ?? `https://s3.${region}.amazonaws.com`);
   if (url === null || !/^https?:$/.test(url.protocol))
-    throw new AlthingError("REQUEST_INVALID", `Cannot use the S3 at ${endpoint}: write it as http://HOST:PORT or https://HOST`);
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot use the S3 at ${endpoint}: write it as http://HOST:PORT or https://HOST`,
+    );
   return { url: url.origin, front: `${url.pathname.replace(/\/$/, "")}/${bucket}` };
 }
 

@@ -91,7 +91,14 @@ export class JobMachine {
   constructor(tasks: readonly TaskSpec[], rules: JobRules, stage = 0) {
     this.#rules = rules;
     this.#stage = stage;
-    this.#tasks = tasks.map((spec) => ({ spec, running: new Set(), winner: undefined, failures: 0, failedOn: new Set(), failedMs: 0 }));
+    this.#tasks = tasks.map((spec) => ({
+      spec,
+      running: new Set(),
+      winner: undefined,
+      failures: 0,
+      failedOn: new Set(),
+      failedMs: 0,
+    }));
     this.#byKey = new Map(this.#tasks.map((task) => [task.spec.key, task]));
     assert(this.#byKey.size === tasks.length, "the keys of tasks are unique");
   }

@@ -32,10 +32,16 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
   const table = catalog?.relation(own, [schema]);
   if (catalog === undefined || table === undefined) {
     const why = `the database ${database} has no table ${schema}.${own}`;
-    throw new AlthingError("NOT_FOUND", `Cannot read ${name}: ${why}; write TABLE, SCHEMA.TABLE or DATABASE.SCHEMA.TABLE`);
+    throw new AlthingError(
+      "NOT_FOUND",
+      `Cannot read ${name}: ${why}; write TABLE, SCHEMA.TABLE or DATABASE.SCHEMA.TABLE`,
+    );
   }
   if (table.kind !== "table")
-    throw new AlthingError("REQUEST_INVALID", `Cannot read ${name}: it is a ${table.kind}; CREATE TABLE … AS makes a table of it`);
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot read ${name}: it is a ${table.kind}; CREATE TABLE … AS makes a table of it`,
+    );
   const { types } = catalog;
   const columns = table.columns.map((column) => {
     const type = types.byOid(column.type) as SqlType; // a type cannot be dropped before its columns
@@ -58,7 +64,9 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
     range: { from: successor(prefix), to: prefixRange(prefix).to }, // the prefix alone is a lock, and no row
     lineOf(stored) {
       reader.open(stored);
-      const members = columns.map(({ front, type }, i) => front + exact(toJsonText(reader.value(i), type, environment), type));
+      const members = columns.map(
+        ({ front, type }, i) => front + exact(toJsonText(reader.value(i), type, environment), type),
+      );
       return `{${members.join(",").replaceAll(/[\n\r]/g, " ")}}`; // a value of json keeps the line ends of its author
     },
   };

@@ -23,6 +23,18 @@ const deeds: Readonly<Record<string, (mark: string) => void>> = {
   },
   CHANGE: (mark) => appendFileSync(mark, "more\n"),
   VANISH: (mark) => rmSync(mark),
+  /** Two programs keep its pipes open, and one of them has left its group. That one ends with the file `mark`. */
+  LEAVE(mark) {
+    spawn("sleep", ["600"], { stdio: "inherit" });
+    spawn("sh", ["-c", 'while [ -e "$0" ]; do sleep 0.2; done', mark], { stdio: "inherit", detached: true });
+    process.exit(8);
+  },
+  /** The job's file is `mark`. */
+  EDIT(mark) {
+    appendFileSync(mark, "\n");
+    process.exit(9);
+  },
+  SHOUT: () => process.stdout.write("x".repeat(30_000)),
   FORK: (mark) => writeFileSync(mark, String(spawn("sleep", ["60"]).pid)),
 };
 
