@@ -122,6 +122,16 @@ it("O2 of two jobs that need all slots, one with priority 3 gets three of four",
   expect([await executors("low"), await executors("high")]).toEqual([1, 3]);
 });
 
+it("the progress of a job has all bytes of the maps that are done", async () => {
+  const world = new JobNodes(1);
+  world.start("1");
+  world.onOrder = ({ type }) => (type === "reduce" ? "hangs" : undefined);
+  await world.submit("a", 1);
+  await world.cluster.pass(1_800);
+  const { summary } = (await world.cluster.until(world.book.look("a"))) ?? {};
+  expect(summary).toMatchObject({ map: { done: 3 }, bytes: summary?.inputBytes });
+});
+
 it("a reduce with most of the data is told of", async () => {
   const world = new JobNodes(3);
   world.start("1", 3);

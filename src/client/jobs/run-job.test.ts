@@ -73,6 +73,7 @@ test(
       countsOf(text),
     );
     expect(existsSync(mark)).toBe(true);
+    expect(retries).toEqual([expect.stringContaining("SIGKILL")]);
     expect(await readdir(join(folder, "large")), "nothing is left beside the output").toEqual(["result"]);
   },
   SLOW_MS,
@@ -161,7 +162,7 @@ test(
         /^Cannot finish a task: Its process was ended with exit code 7 \(sampling the keys, 2 times\)/,
         { attempts: 2 },
       ],
-      ["LOOP", /^It has not finished a record for 2 s/, { taskTimeoutMs: 2_000, attempts: 1, params: { late: "1" } }],
+      ["LOOP", /^Cannot finish a task: It has not finished a record for 2 s/, { taskTimeoutMs: 2_000, attempts: 1, params: { late: "1" } }],
       [
         "GROW",
         /^Cannot finish a task: It needs more than 64 MiB of memory/,

@@ -134,7 +134,6 @@ class Program {
     const drained = new Deferred<void>();
     stdin.once("drain", drained.resolve).once("close", drained.resolve);
     await Promise.race([drained.promise, this.#ended.promise]);
-    stdin.off("close", drained.resolve);
   }
 
   async end(): Promise<void> {

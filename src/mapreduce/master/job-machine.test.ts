@@ -367,7 +367,7 @@ test("an attempt that says nothing is stopped", () => {
   expect(effects).toContainEqual({ type: "stop", executor: "a" });
   expect(outcomeOf(effects)).toMatchObject({
     type: "failed",
-    reason: expect.stringMatching(/^It has not finished a record for 1 s/),
+    reason: expect.stringMatching(/^Cannot finish a task: It has not finished a record for 1 s/),
   });
 });
 

@@ -202,6 +202,11 @@ export class JobMachine {
     return { map: of("map"), reduce: of("reduce") };
   }
 
+  /** The key of the task that an executor has. */
+  taskOn(executor: string): string | undefined {
+    return this.#executors.get(executor)?.attempt?.task.spec.key;
+  }
+
   /** One for each task that could run, one more for a backup, and one in place of each that is on the wrong node for a task (J7). */
   get executorsWanted(): number {
     const open = this.#openTasks();
@@ -314,7 +319,7 @@ export class JobMachine {
     for (const attempt of [...this.#attempts.values()]) {
       if (nowMs - attempt.heardMs < silenceMs || this.#phase !== "running") continue;
       this.#effects.push({ type: "stop", executor: attempt.executor });
-      this.#executorLost(attempt.executor, `It has not finished a record for ${Math.round(silenceMs / 1000)} s`);
+      this.#executorLost(attempt.executor, `Cannot finish a task: It has not finished a record for ${Math.round(silenceMs / 1000)} s`);
     }
   }
 

@@ -11,6 +11,7 @@
 import { Deferred } from "../../base/deferred.ts";
 import { hasCode } from "../../base/errors.ts";
 import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
+import { counterNames } from "../engine/task.ts";
 import type { JobStorage, Place } from "../job-storage.ts";
 import type { JobEffect, JobEntry, JobEvent, JobOutcome, RunningTask, TaskSpec, Winner } from "./job-events.ts";
 import { JobMachine, type JobRules } from "./job-machine.ts";
@@ -190,6 +191,8 @@ export class StageRun implements ExecutorUser {
 
   onLost(executor: string, reason: string | undefined): void {
     const nowMs = this.#clock.monotonicMs();
+    const task = this.#machine.taskOn(executor);
+    if (task !== undefined) this.#settings.onRetry(task, reason ?? "its node does not answer, or needs the slot");
     if (reason === undefined) this.#step({ type: "executor-left", executor, nowMs });
     else this.#step({ type: "executor-lost", executor, reason: `Cannot finish a task: ${reason}`, nowMs });
   }
@@ -205,6 +208,7 @@ export class StageRun implements ExecutorUser {
         break;
       }
       case "done":
+        this.#countWhole(report);
         this.#step({ ...report, type: "attempt-done", nowMs });
         break;
       case "failed": {
@@ -224,6 +228,15 @@ export class StageRun implements ExecutorUser {
       case "sampled":
         break;
     }
+  }
+
+  /** A map reports its progress a few times a second at most, and a short one never. */
+  #countWhole({ attempt, counters }: TaskReport & { readonly type: "done" }): void {
+    const task = taskOf(attempt);
+    if (!task.startsWith("map")) return;
+    const splits = this.#plan.splits[indexOf(task)] ?? [];
+    const bytes = splits.reduce((sum, { file, start, end = file.size }) => sum + end - start, 0);
+    this.#read.set(task, { bytes, records: counters[counterNames.recordsIn] ?? 0 });
   }
 
   /** Few keys with most of the records keep one task busy when all others are done. */
@@ -315,7 +328,7 @@ export class StageRun implements ExecutorUser {
       asRows: description.asRows === true,
       sideFiles: description.sideFiles,
     };
-    const index = Number(task.slice(task.indexOf("-") + 1));
+    const index = indexOf(task);
     if (task.startsWith("map")) return { type: "map", ...common, splits: splits[index] ?? [], spread, compress };
     // Of each run only what this reduce reads: an order for a thousand partitions would be a thousand times too long.
     const runs = maps.flatMap((map) =>
@@ -365,7 +378,8 @@ export class StageRun implements ExecutorUser {
       );
       this.#step({ type: "published" });
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
+      const said = error instanceof Error ? error.message : String(error);
+      const why = hasCode(error, "KEY_EXISTS") ? "it exists by now, and a job replaces nothing" : said;
       this.#step({
         type: "publish-failed",
         reason: why.startsWith("Cannot") ? why : `Cannot write ${output.path}: ${why}`,
@@ -399,5 +413,7 @@ function partName({ suffix, outputs }: StageDescription, file: string, count: nu
 
 /** The machine passes on what an executor has sent. */
 const outputOf = (winner: Winner): TaskOutput => winner.output as TaskOutput;
+
+const indexOf = (task: string): number => Number(task.slice(task.indexOf("-") + 1));
 
 const taskOf = (attempt: string): string => attempt.split(".")[0] ?? attempt;
