@@ -89,7 +89,7 @@ export class S3Storage implements JobStorage {
       }
       breaks = at === before ? breaks + 1 : 0;
       if (breaks > PAUSES_MS.length)
-        throw new AlthingError("UNREACHABLE", `Cannot read ${path}: the server breaks off at ${at}`, { cause });
+        throw new AlthingError("TIMEOUT", `Cannot read ${path}: the server breaks off at ${at}`, { cause });
     }
   }
 
@@ -153,7 +153,7 @@ export class S3Storage implements JobStorage {
     }
   }
 
-  /** Resolves with an answer that is no error. Fails with JOB_FAILED, or with UNREACHABLE if it may pass. */
+  /** Resolves with an answer that is no error. Fails with JOB_FAILED, or with TIMEOUT if it may pass. */
   async #get({ path, bucket, target, headers = {} }: S3Request): Promise<IncomingMessage> {
     const { sessionToken } = this.#access;
     const { url, front } = addressOf(this.#access, bucket);
@@ -165,7 +165,7 @@ export class S3Storage implements JobStorage {
         const { statusCode = 0 } = answer;
         if (statusCode === 200 || statusCode === 206) return answer;
         const text = await this.#textOf(answer);
-        const said = ["Code", "Message"].flatMap((name) => new RegExp(`<${name}>([^<]{1,300})`).exec(text)?.[1] ?? []);
+        const said = ["Code", "Message"].flatMap((name) => new RegExp(`<${name}>([^<]{0,300}[^<.])`).exec(text)?.[1] ?? []);
         why = `${url} answers ${[statusCode, ...said].join(", ")}`;
         if ("if-match" in headers && [404, 412, 416].includes(statusCode)) throw changed(path);
         if (statusCode < 500 && statusCode !== 429)
@@ -175,7 +175,7 @@ export class S3Storage implements JobStorage {
         why = error instanceof Error ? error.message.replace(/^Cannot .*? (?=https?:)/, "") : String(error);
       }
       const pauseMs = PAUSES_MS[tries];
-      if (pauseMs === undefined) throw new AlthingError("UNREACHABLE", `Cannot read ${path}: ${why}`);
+      if (pauseMs === undefined) throw new AlthingError("TIMEOUT", `Cannot read ${path}: ${why}, ${tries + 1} times`);
       await pause(pauseMs);
     }
   }
