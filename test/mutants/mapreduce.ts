@@ -389,4 +389,12 @@ export const mapreduceMutants: readonly Mutant[] = [
     ],
     why: "a job that takes longer than ten minutes loses the rows that it has not read yet",
   },
+  {
+    name: "task-tried-again-where-it-has-failed",
+    engine: "unit",
+    invariant: "mapreduce J7",
+    test: master,
+    edits: [{ file: "src/mapreduce/master/job-machine.ts", find: "    task.failedOn.add(node);\n", replace: "" }],
+    why: "one node with a full disk uses up all attempts of a task",
+  },
 ];
