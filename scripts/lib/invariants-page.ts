@@ -133,6 +133,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/change": ["src/sql/session/concurrency.test.ts", "src/sql/session/statements.test.ts"],
   "sql/session": ["src/sql/session/concurrency.test.ts"],
   fs: ["src/fs/name-tree.test.ts"],
+  "sql/storage/table-lines.ts": ["src/client/jobs/cluster-jobs.test.ts"],
   "sql/values": ["src/sql/values/codecs.test.ts"],
   mapreduce: ["src/mapreduce/inline.test.ts"],
   "mapreduce/master": ["src/mapreduce/master/job-machine.test.ts"],

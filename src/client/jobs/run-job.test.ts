@@ -162,7 +162,11 @@ test(
         /^Cannot finish a task: Its process was ended with exit code 7 \(sampling the keys, 2 times\)/,
         { attempts: 2 },
       ],
-      ["LOOP", /^Cannot finish a task: It has not finished a record for 2 s/, { taskTimeoutMs: 2_000, attempts: 1, params: { late: "1" } }],
+      [
+        "LOOP",
+        /^Cannot finish a task: It has not finished a record for 2 s/,
+        { taskTimeoutMs: 2_000, attempts: 1, params: { late: "1" } },
+      ],
       [
         "GROW",
         /^Cannot finish a task: It needs more than 64 MiB of memory/,

@@ -165,7 +165,9 @@ export class S3Storage implements JobStorage {
         const { statusCode = 0 } = answer;
         if (statusCode === 200 || statusCode === 206) return answer;
         const text = await this.#textOf(answer);
-        const said = ["Code", "Message"].flatMap((name) => new RegExp(`<${name}>([^<]{0,300}[^<.])`).exec(text)?.[1] ?? []);
+        const said = ["Code", "Message"].flatMap(
+          (name) => new RegExp(`<${name}>([^<]{0,300}[^<.])`).exec(text)?.[1] ?? [],
+        );
         why = `${url} answers ${[statusCode, ...said].join(", ")}`;
         if ("if-match" in headers && [404, 412, 416].includes(statusCode)) throw changed(path);
         if (statusCode < 500 && statusCode !== 429)

@@ -319,7 +319,10 @@ export class JobMachine {
     for (const attempt of [...this.#attempts.values()]) {
       if (nowMs - attempt.heardMs < silenceMs || this.#phase !== "running") continue;
       this.#effects.push({ type: "stop", executor: attempt.executor });
-      this.#executorLost(attempt.executor, `Cannot finish a task: It has not finished a record for ${Math.round(silenceMs / 1000)} s`);
+      this.#executorLost(
+        attempt.executor,
+        `Cannot finish a task: It has not finished a record for ${Math.round(silenceMs / 1000)} s`,
+      );
     }
   }
 
