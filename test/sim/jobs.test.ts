@@ -122,6 +122,16 @@ it("O2 of two jobs that need all slots, one with priority 3 gets three of four",
   expect([await executors("low"), await executors("high")]).toEqual([1, 3]);
 });
 
+it("the progress of a job has all bytes of the maps that are done", async () => {
+  const world = new JobNodes(1);
+  world.start("1");
+  world.onOrder = ({ type }) => (type === "reduce" ? "hangs" : undefined);
+  await world.submit("a", 1);
+  await world.cluster.pass(1_800);
+  const { summary } = (await world.cluster.until(world.book.look("a"))) ?? {};
+  expect(summary).toMatchObject({ map: { done: 3 }, bytes: summary?.inputBytes });
+});
+
 it("a reduce with most of the data is told of", async () => {
   const world = new JobNodes(3);
   world.start("1", 3);
@@ -187,6 +197,18 @@ it("a task that says nothing more is stopped, although what it said last is stil
   const { state } = await world.ended("a");
   expect(state).toMatchObject({ status: "failed" });
   expect(state.reason).toContain("has not finished a record for 2 s");
+});
+
+it("J7 a small job is done although two of three nodes have a full disk", async () => {
+  for (const good of ["1", "2", "3"]) {
+    const world = new JobNodes(Number(good));
+    for (const node of ["1", "2", "3"]) {
+      if (node !== good) world.fullNodes.add(node);
+      world.start(node, 3);
+    }
+    await world.submit("a", 2, null, { attemptsMax: 4 });
+    expect((await world.ended("a")).state, good).toMatchObject({ status: "done" });
+  }
 });
 
 it("a task whose report fits into no row ends the job at once", async () => {

@@ -1,6 +1,7 @@
 /** `althing job`: runs a MapReduce job, and shows how far it is. */
 import { type JobRunEvent, runJobFile } from "../../client/jobs/run-job.ts";
 import type { StreamingCommands } from "../../client/jobs/executor-messages.ts";
+import type { S3Access } from "../../client/jobs/s3-storage.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
@@ -44,6 +45,7 @@ export async function run(
     params: Object.fromEntries(param.map(paramOf)),
     endpoints: source === "the default" ? [] : urls,
     clusterMayBeDown: named === undefined,
+    s3: s3AccessOf(env),
     memoryMb: memory,
     signal,
     where: options.here === true ? "here" : "auto",
@@ -89,6 +91,19 @@ export async function exportTo({ output }: CommandContext, file: string, options
   output.line(options.output);
 }
 
+/** The variables of Amazon's tools. */
+function s3AccessOf(env: CommandContext["env"]): S3Access {
+  const first = (...names: readonly string[]): string | undefined =>
+    names.map((name) => env[name]).find((value) => value !== undefined && value !== "");
+  const [id, secret] = [first("AWS_ACCESS_KEY_ID"), first("AWS_SECRET_ACCESS_KEY")];
+  return {
+    endpoint: first("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"),
+    region: first("AWS_REGION", "AWS_DEFAULT_REGION"),
+    accessKey: id === undefined || secret === undefined ? undefined : { id, secret },
+    sessionToken: first("AWS_SESSION_TOKEN"),
+  };
+}
+
 function programOf(file: string | undefined, options: JobRunOptions): string | StreamingCommands {
   const { mapper, reducer, combiner } = options;
   if (file !== undefined && (mapper ?? reducer ?? combiner) === undefined) return file;
@@ -103,6 +118,8 @@ function paramOf(text: string): readonly [string, string] {
   if (at > 0) return [text.slice(0, at), text.slice(at + 1)];
   throw new CliFailure("usage", `Cannot use the parameter ${text}: write it as name=value`);
 }
+
+const BAR_WIDTH = 10;
 
 /** One line for people: what is done, how fast, and how long it will take. */
 class ProgressLine {
@@ -144,7 +161,12 @@ class ProgressLine {
               left,
             ]
           : [];
-        return [this.#name, ...tasks, ...speed].filter((part) => part !== "").join(" · ");
+        const filled = Math.floor(
+          BAR_WIDTH * (reduce.total === 0 ? map.fraction : (map.fraction + reduce.fraction) / 2),
+        );
+        return [`${this.#name} [${"#".repeat(filled).padEnd(BAR_WIDTH, ".")}]`, ...tasks, ...speed]
+          .filter((part) => part !== "")
+          .join(" · ");
       }
     }
   }

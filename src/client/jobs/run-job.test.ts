@@ -73,6 +73,7 @@ test(
       countsOf(text),
     );
     expect(existsSync(mark)).toBe(true);
+    expect(retries).toEqual([expect.stringContaining("SIGKILL")]);
     expect(await readdir(join(folder, "large")), "nothing is left beside the output").toEqual(["result"]);
   },
   SLOW_MS,
@@ -137,8 +138,20 @@ test(
     await writeFile(syntax, "export default job({");
     const noJob = join(folder, "no-job.ts");
     await writeFile(noJob, "export default 1;");
+    const edited = join(folder, "edited.ts");
+    await writeFile(edited, `export { default } from ${JSON.stringify(oddJob)};`);
     const cases: readonly (readonly [name: string, why: RegExp, options?: RunJobOptions, file?: string])[] = [
-      ["THROW", /^Cannot map the record at 5 of .*THROW\.txt: a word that I do not like \(.*odd-job\.ts:\d+:\d+\)/],
+      [
+        "THROW",
+        /^Cannot map the record at 5 of .*THROW\.txt: a word that I do not like \(.*odd-job\.ts:\d+:\d+\)\. The record is "THROW"/,
+      ],
+      ["LEAVE", /was ended with exit code 8/, { attempts: 1, params: { late: "1", mark: syntax } }],
+      [
+        "EDIT",
+        /^Cannot start another process for the job: its file has changed/,
+        { executors: 1, params: { late: "1", mark: edited } },
+        edited,
+      ],
       [
         "EXIT",
         /^Cannot finish a task: Its process was ended with exit code 7 \(map-00000, 2 times\)/,
@@ -149,7 +162,11 @@ test(
         /^Cannot finish a task: Its process was ended with exit code 7 \(sampling the keys, 2 times\)/,
         { attempts: 2 },
       ],
-      ["LOOP", /^It has not finished a record for 2 s/, { taskTimeoutMs: 2_000, attempts: 1, params: { late: "1" } }],
+      [
+        "LOOP",
+        /^Cannot finish a task: It has not finished a record for 2 s/,
+        { taskTimeoutMs: 2_000, attempts: 1, params: { late: "1" } },
+      ],
       [
         "GROW",
         /^Cannot finish a task: It needs more than 64 MiB of memory/,
@@ -179,6 +196,13 @@ test(
   },
   SLOW_MS,
 );
+
+test("of a line without an end that a function prints, only the beginning is kept", async () => {
+  const lengths: number[] = [];
+  const onEvent = (event: JobRunEvent): void => void (event.type === "line" && lengths.push(event.text.length));
+  await outputOf("loud", "SHOUT", { executors: 1, params: { late: "1" }, onEvent });
+  await expect.poll(() => lengths).toEqual([10_000]);
+});
 
 test("programs get and print lines as under Hadoop Streaming", async () => {
   const input = join(folder, "streamed.txt");

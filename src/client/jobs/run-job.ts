@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtemp, rm } from "node:fs/promises";
 import { availableParallelism, tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import type { Counters } from "../../mapreduce/engine/task.ts";
 import type { Place } from "../../mapreduce/job-storage.ts";
@@ -21,6 +21,7 @@ import { RunsFolder } from "./cluster/runs-folder.ts";
 import type { ReadyReport, StreamingCommands } from "./executor-messages.ts";
 import { ExecutorPool } from "./executor-pool.ts";
 import { lastAsRows, outputPlace, placesOf } from "./job-places.ts";
+import type { S3Access } from "./s3-storage.ts";
 import { withSideFiles } from "./side-files.ts";
 import { KEYSPACE, Storages } from "./storages.ts";
 
@@ -33,6 +34,8 @@ export interface RunJobOptions {
   readonly endpoints?: readonly string[];
   /** For the files of a cluster on other machines. */
   readonly accessKey?: AccessKey;
+  /** For input that begins with `s3://`. Such a job runs on this machine, so the key stays here. */
+  readonly s3?: S3Access;
   /** It is no error if the cluster does not run, as long as no path needs it. */
   readonly clusterMayBeDown?: boolean;
   readonly params?: Readonly<Record<string, string>>;
@@ -100,13 +103,16 @@ const MEMORY_BYTES = 64 * 1024 * 1024;
 
 /** Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, KEY_EXISTS for the output, or ABORTED. Then there is no output. */
 export async function runJobFile(program: string | StreamingCommands, options: RunJobOptions = {}): Promise<JobResult> {
-  const { endpoints = [], memoryMb = 512, splitMb = 1, onEvent = () => undefined } = options;
+  const { endpoints: named = [], memoryMb = 512, splitMb = 1, onEvent = () => undefined } = options;
   if (!(splitMb > 0))
     throw new AlthingError("REQUEST_INVALID", `Cannot run the job: \`splitMb\` is ${splitMb}, and must be above 0`);
+  const endpoints = named.length === 1 ? await (await import("./other-nodes.ts")).withOtherNodes(named) : named;
   const folder = await mkdtemp(join(tmpdir(), TEMPORARY));
   await claimFolder(folder, TEMPORARY);
-  const access = { urls: endpoints, accessKey: options.accessKey };
+  const access = { urls: endpoints, accessKey: options.accessKey, s3: options.s3 };
   const storages = new Storages(access, options.clusterMayBeDown);
+  const stuck = new AbortController();
+  const signal = AbortSignal.any([stuck.signal, ...(options.signal === undefined ? [] : [options.signal])]);
   const pool = new ExecutorPool({
     program: typeof program === "string" ? resolve(program) : program,
     folder,
@@ -114,9 +120,12 @@ export async function runJobFile(program: string | StreamingCommands, options: R
     packs: typeof program === "string" && endpoints.length > 0 && options.where !== "here",
     heapMb: memoryMb,
     onLine: (text) => onEvent({ type: "line", text }),
+    onStuck: (why) => stuck.abort(new AlthingError("JOB_FAILED", `Cannot start another process for the job: ${why}`)),
   });
   try {
-    return await new JobRun(pool, storages, folder, options).run();
+    return await new JobRun(pool, storages, folder, { ...options, endpoints, signal }).run();
+  } catch (error) {
+    throw stuck.signal.aborted && hasCode(error, "ABORTED") ? stuck.signal.reason : error;
   } finally {
     pool.close();
     storages.close();
@@ -226,6 +235,9 @@ class JobRun {
     if ("refusal" in packed) return refuse(packed.refusal);
     if (local !== undefined && local !== null)
       return refuse(`${local.path} is on this machine, and not in the cluster`);
+    const sides = stages.flatMap(({ sideFiles }) => Object.values(sideFiles));
+    if ([...inputs.flat(2), ...sides].some((place) => place?.type === "s3"))
+      return refuse("it reads from s3://, and the key for that stays on this machine");
     const bucket = inputs
       .flat(2)
       .find((place) => place?.type === "cluster")
