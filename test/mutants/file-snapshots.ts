@@ -145,8 +145,8 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/objects/object-versions.ts",
-        find: "const row = { ...newest, isShared: await this.#share(work, newest) };",
-        replace: "const row = newest;",
+        find: "const row = { ...newest, lineage, isShared: await this.#share(work, newest) };",
+        replace: "const row = { ...newest, lineage };",
       },
     ],
     why: "deleting a file that was appended to takes the bytes that a snapshot has of it",
@@ -159,8 +159,8 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/objects/object-versions.ts",
-        find: 'heir === "object" || (heir === "none" && !isKept)',
-        replace: 'heir !== "trash"',
+        find: 'else if (heir === "none" && !isKept) await this.#countGone',
+        replace: 'else if (heir === "none") await this.#countGone',
       },
     ],
     why: "with a snapshot, a bucket fills the disks far beyond its quota, and ends with less than nothing",
@@ -187,7 +187,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/objects/trash.ts",
-        find: "          await this.#uncount(work, target.bucket, row);\n",
+        find: "          await this.#uncount(work, target.bucket, row, left);\n",
         replace: "",
       },
     ],

@@ -123,8 +123,8 @@ export async function rename(
       }
       if (old.bucket.settings.versioning === "never") {
         const found = (await versions.find(work.rows, old)) as FoundObject; // `get` has found it
-        const isShared = await versions.removeNewest(work, old, found, "object");
-        await versions.add(work, place, () => ({ ...newVersionOf(row), isShared }));
+        const sharing = await versions.removeNewest(work, old, found, "object");
+        await versions.add(work, place, () => ({ ...newVersionOf(row), ...sharing }));
         return;
       }
       const isShared = await share(versions, work, old, undefined, row);

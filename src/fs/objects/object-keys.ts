@@ -3,6 +3,7 @@
  *
  *     ["fs", "b", name]                        a bucket
  *     ["fs", "c", bucket, node]                what a node has counted in a bucket, or in a folder with a quota
+ *     ["fs", "d", lineage]                     what snapshots share with a file (`lineages.ts`)
  *     ["fs", "k", bucket, path]                the quota of a folder (`folder-quotas.ts`)
  *     ["fs", "n", folder, name]                the newest version of an object, or a folder (`name-tree.ts`)
  *     ["fs", "n", folder, name, 1, n]          an older version, the newest of them first
@@ -47,6 +48,8 @@ export const countsOf = (bucket: string): RowSpan => ({
   from: [SPACE, "c", bucket],
   to: [SPACE, "c", bucket, LAST],
 });
+
+export const lineageKey = (lineage: string): Tuple => [SPACE, "d", lineage];
 
 const QUOTAS: Tuple = [SPACE, "k"];
 export const quotaKey = (bucket: string, folder: string): Tuple => [...QUOTAS, bucket, folder];

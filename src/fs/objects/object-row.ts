@@ -30,6 +30,8 @@ export interface ObjectRow {
   readonly untilMs?: number;
   /** Only in rows that are kept for snapshots: the bucket counts it (H2 of `snapshots.ts`). */
   readonly isCounted?: boolean;
+  /** Rows that are kept for snapshots may have the same bytes, and then this id too (`lineages.ts`). */
+  readonly lineage?: string | undefined;
   /** Only in the newest version: how many appends with a token the object has had. */
   readonly tokenCount?: number;
 }
@@ -55,6 +57,7 @@ interface Head {
   readonly w?: number;
   readonly b?: 1;
   readonly r?: number;
+  readonly i?: string;
 }
 
 export function encodeObject(row: ObjectRow): Uint8Array {
@@ -82,6 +85,7 @@ export function encodeObject(row: ObjectRow): Uint8Array {
     ...(row.tokenCount !== undefined && { w: row.tokenCount }),
     ...(row.isCounted === true && { b: 1 as const }),
     ...(row.untilMs !== undefined && { r: row.untilMs }),
+    ...(row.lineage !== undefined && { i: row.lineage }),
   };
   const text = utf8(JSON.stringify(head));
   const bytes = content.type === "inline" ? content.bytes : EMPTY_BYTES;
@@ -119,6 +123,7 @@ export function decodeObjectValue(value: Uint8Array): ObjectRow {
   if (head.w !== undefined) row.tokenCount = head.w;
   if (head.b === 1) row.isCounted = true;
   if (head.r !== undefined) row.untilMs = head.r;
+  if (head.i !== undefined) row.lineage = head.i;
   return row;
 }
 

@@ -17,11 +17,12 @@ import { assert } from "../../base/assert.ts";
 import type { NameTree, Place } from "../name-tree.ts";
 import type { RowReader } from "../transaction-rows.ts";
 import { keepRow, SnapshotRows, snapshotsWith } from "../tree-snapshots.ts";
-import { type Amount, type Counted, countChange } from "./bucket-counts.ts";
+import { type Amount, type Counted, countChange, difference } from "./bucket-counts.ts";
 import { type BucketRow, bucketIn } from "./bucket-table.ts";
 import type { Work } from "./change-queue.ts";
 import { checkWrite } from "./conditions.ts";
 import type { FolderQuotas } from "./folder-quotas.ts";
+import { joinLineage, leaveToSnapshots } from "./lineages.ts";
 import { KEPT, NAMES, tokensOf, versionKey, versionsOf } from "./object-keys.ts";
 import { decodeObject, encodeObject, type ObjectRow } from "./object-row.ts";
 import {
@@ -41,7 +42,7 @@ const NO_CONTENT: StoredContent = { type: "inline", bytes: new Uint8Array(0) };
 export interface NewVersion
   extends Pick<
     ObjectRow,
-    "etag" | "checksum" | "attributes" | "content" | "partSizes" | "isShared" | "modifiedMs" | "uploadId" | "untilMs"
+    "etag" | "checksum" | "attributes" | "content" | "partSizes" | "isShared" | "modifiedMs" | "uploadId" | "untilMs" | "lineage"
   > {
   /** It has the same blobs as the newest version. If it replaces that one, they stay. */
   readonly isHeir?: boolean;
@@ -49,6 +50,9 @@ export interface NewVersion
 
 /** Who gets the content of an object that goes. What is in the trash still counts in the bucket. */
 export type Heir = "none" | "object" | "trash";
+
+/** What the row of an heir has to say about other rows with the same content. */
+export type Sharing = Pick<ObjectRow, "isShared" | "lineage">;
 
 export interface Target {
   readonly bucket: BucketRow;
@@ -177,8 +181,8 @@ export class ObjectVersions {
 
   /** The newest version gets other contents. Returns whether other rows may name the old ones. */
   async grow(work: Work, target: Target, found: FoundObject, row: ObjectRow): Promise<boolean> {
-    const { isShared, since } = await this.#renewed(work, target, found);
-    const grown = { ...row, isShared: isShared || row.isShared, ...(since !== undefined && { since }) };
+    const { isShared, since, lineage } = await this.#renewed(work, target, found);
+    const grown = { ...row, isShared: isShared || row.isShared, lineage, ...(since !== undefined && { since }) };
     const stored = await this.layouts.store(work.rows, grown, grown.isShared);
     await this.#names.put(work.rows, found.place, encodeObject({ ...grown, ...stored }));
     const bytes = byteCountOf(row.content) - byteCountOf(found.newest.content);
@@ -208,23 +212,22 @@ export class ObjectVersions {
     return place === undefined || stored === undefined ? undefined : { place, newest: decodeObject(stored) };
   }
 
-  /** Returns whether the heir shares the content with others. */
   async removeNewest(
     work: Work,
     target: Target,
     { place, newest }: FoundObject,
     heir: Heir = "none",
-  ): Promise<boolean> {
+  ): Promise<Sharing> {
     const { rows } = work;
     const { snapshotNumber: since } = target.bucket;
-    const isShared = await this.#replaced(work, target, { place, newest }, heir);
+    const sharing = await this.#replaced(work, target, { place, newest }, heir);
     if (newest.number > 1) {
       for await (const [key, stored] of rows.scan({ ...versionsOf(place.key), limit: 1 })) {
         const next = decodeObject(stored);
         const nullNumber = next.versionId === null ? undefined : newest.nullNumber;
         await this.#names.put(rows, place, encodeObject(asNewest(next, { ...newest, nullNumber, since })));
         rows.delete(key);
-        return isShared;
+        return sharing;
       }
     }
     rows.delete(place.key);
@@ -232,7 +235,7 @@ export class ObjectVersions {
       for await (const [key] of rows.scan(tokensOf(place.key))) rows.delete(key);
     }
     work.emptied.push({ ...place, snapshots: snapshotsOf(target.bucket) });
-    return isShared;
+    return sharing;
   }
 
   async #add(
@@ -246,15 +249,15 @@ export class ObjectVersions {
     const number = (newest?.number ?? 0) + 1;
     const isVersioned = settings.versioning === "enabled";
     const versionId = isVersioned ? `${number.toString(36)}-${this.#newId()}` : null;
-    let { isShared } = version;
+    let { isShared, lineage } = version;
     let nullNumber = newest?.versionId === null ? newest.number : newest?.nullNumber;
     if (newest !== undefined && (isVersioned || newest.versionId !== null)) {
       const key = versionKey(place.key, newest.number);
       rows.noteAbsent(key);
       rows.put(key, encodeObject(asOlder(await this.#renewed(work, target, { place, newest }))));
     } else if (newest !== undefined) {
-      const isStillShared = await this.#replaced(work, target, { place, newest }, isHeir ? "object" : "none");
-      if (isHeir) isShared = isStillShared;
+      const sharing = await this.#replaced(work, target, { place, newest }, isHeir ? "object" : "none");
+      if (isHeir) ({ isShared, lineage } = sharing);
       nullNumber = undefined;
     }
     if (!isVersioned && nullNumber !== undefined) {
@@ -266,7 +269,7 @@ export class ObjectVersions {
     const stored = await this.layouts.store(rows, version, isShared);
     const { partSizes: _, ...rest } = version;
     const tokenCount = newest?.tokenCount;
-    const row = asNewest({ ...rest, ...stored, isShared, number, versionId }, { nullNumber, tokenCount, since });
+    const row = asNewest({ ...rest, ...stored, isShared, lineage, number, versionId }, { nullNumber, tokenCount, since });
     await this.#names.put(rows, place, encodeObject(row));
     await this.#countVersion(work, target, row, 1);
     return row;
@@ -275,26 +278,31 @@ export class ObjectVersions {
   async #removeOlder(work: Work, target: Target, place: Place, row: ObjectRow): Promise<void> {
     work.rows.delete(versionKey(place.key, row.number));
     work.released.push(...(await this.layouts.drop(work.rows, row.content, row.isShared)));
-    await this.#countVersion(work, target, row, -1);
+    await this.#countGone(work, target, row);
   }
 
-  /** O2, O3: the newest version goes. Returns whether an heir shares the content with others. */
-  async #replaced(work: Work, target: Target, { place, newest }: FoundObject, heir: Heir): Promise<boolean> {
+  /** O2, O3: the newest version goes. */
+  async #replaced(work: Work, target: Target, { place, newest }: FoundObject, heir: Heir): Promise<Sharing> {
     const snapshots = this.#snapshotsWith(target, place, newest);
     const isKept = snapshots.length > 0;
     const isShared = isKept && heir !== "none" ? await this.#share(work, newest) : newest.isShared;
-    if (isKept) this.#keep(work, target, place, { ...newest, isShared, isCounted: heir === "none" }, snapshots);
+    const isCounted = heir === "none";
+    const isAlone = isCounted && newest.lineage === undefined;
+    const lineage = isKept && !isAlone ? await joinLineage(work.rows, newest, { newId: this.#newId, isCounted }) : newest.lineage;
+    if (isKept) this.#keep(work, target, place, { ...newest, isShared, lineage, isCounted: isAlone }, snapshots);
     else if (heir === "none") work.released.push(...(await this.layouts.drop(work.rows, newest.content, isShared)));
-    if (heir === "object" || (heir === "none" && !isKept)) await this.#countVersion(work, target, newest, -1);
+    if (heir === "object") await this.#countVersion(work, target, newest, -1);
+    else if (heir === "none" && !isKept) await this.#countGone(work, target, newest);
     else await this.#quotas.count(work.rows, target, { bytes: -byteCountOf(newest.content), objects: -1 });
-    return isShared;
+    return { isShared, lineage };
   }
 
   /** O3: the newest version lives on in a row that replaces this one, or behind it. It is returned as it has to be stored there. */
   async #renewed(work: Work, target: Target, { place, newest }: FoundObject): Promise<ObjectRow> {
     const snapshots = this.#snapshotsWith(target, place, newest);
     if (snapshots.length === 0) return newest;
-    const row = { ...newest, isShared: await this.#share(work, newest) };
+    const lineage = await joinLineage(work.rows, newest, { newId: this.#newId, isCounted: false });
+    const row = { ...newest, lineage, isShared: await this.#share(work, newest) };
     this.#keep(work, target, place, row, snapshots);
     const { snapshotNumber: since } = target.bucket;
     return { ...row, ...(since !== undefined && { since }) };
@@ -321,6 +329,15 @@ export class ObjectVersions {
   async #countVersion(work: Work, target: Target, row: ObjectRow, sign: 1 | -1): Promise<void> {
     if (row.isDeleteMarker) return;
     await this.#count(work, target, { bytes: sign * byteCountOf(row.content), objects: sign });
+  }
+
+  /** A version is gone for good. Its bucket goes on counting what snapshots have of it, and its folders do not. */
+  async #countGone(work: Work, target: Target, row: ObjectRow): Promise<void> {
+    if (row.lineage === undefined) return await this.#countVersion(work, target, row, -1);
+    const own = { bytes: byteCountOf(row.content), objects: 1 };
+    const left = await leaveToSnapshots(work.rows, row);
+    await countChange(work.rows, countedBucket(target.bucket), this.#node, difference(left, own));
+    await this.#quotas.count(work.rows, target, { bytes: -own.bytes, objects: -1 });
   }
 
   async #count({ rows }: Work, target: Target, change: Amount): Promise<void> {

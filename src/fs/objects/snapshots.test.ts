@@ -6,6 +6,7 @@ import { sleep } from "../../ports/clock.ts";
 import { comparePaths } from "../name-order.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import { DAY_MS } from "./lifecycle-rules.ts";
+import type { BucketSettings } from "./object-store.ts";
 
 const SEEDS = Number(process.env["ALTHING_LONG"] === "1" ? 300 : 3);
 
@@ -211,6 +212,61 @@ test("H1, H2, S2: contents stay as long as a snapshot has them, count in their b
   expect(await world.until(world.store.usage("photos"))).toEqual({ bytes: 5, objects: 1 });
   await world.until(world.store.delete(world.nameOf("in/a")));
   expect(blobs.size).toBe(0);
+});
+
+describe("D1: a bucket counts what a snapshot shares with a file, also when the file is gone", () => {
+  type Step = (world: ObjectWorld) => Promise<unknown>;
+  const a = { bucket: "photos", key: "a" };
+  const set = (world: ObjectWorld, more: Partial<BucketSettings>): Promise<void> =>
+    world.store.changeBucket("photos", (old) => ({ ...old, ...more }));
+  const remove: Step = ({ store }) => store.delete(a);
+  const tag: Step = ({ store }) => store.setAttributes(a, { tags: { colour: "red" } });
+  const append: Step = ({ store, contents }) => store.append(a, contents.store(new Uint8Array(7)));
+  const trash: Step = (world) => set(world, { trashDays: 1 });
+  const empty: Step = ({ store }) => store.trash.removeSome("photos", {});
+  const usage = (world: ObjectWorld): Promise<unknown> => world.until(world.store.usage("photos"));
+
+  test.each<readonly [string, readonly Step[]]>([
+    ["tagged", [tag, remove]],
+    ["appended to", [append, remove]],
+    ["copied onto itself", [({ store }) => store.copy(a, a, {}), remove]],
+    ["renamed", [({ store }) => store.rename("photos", "a", "b"), ({ store }) => store.delete({ ...a, key: "b" })]],
+    ["put into the trash", [trash, remove, empty]],
+    ["brought back from the trash", [trash, remove, ({ store }) => store.trash.restore(a), remove, empty]],
+    [
+      "made an older version",
+      [
+        (world) => set(world, { versioning: "enabled" }),
+        remove,
+        ({ store }) => store.delete(a, { versionId: null }),
+      ],
+    ],
+  ])("after it was %s", async (_, steps) => {
+    const world = await withBucket();
+    await world.until(world.put("a", "first text"));
+    await snapshot(world, "", "s");
+    for (const step of steps) await world.until(step(world));
+    expect(await usage(world)).toEqual({ bytes: 10, objects: 1 });
+    await drop(world, "", "s");
+    expect(await usage(world)).toEqual({ bytes: 0, objects: 0 });
+  });
+
+  test.each([["one two three"], ["three two one"], ["two three one"]])("once, while snapshots go: %s", async (order) => {
+    const world = await withBucket();
+    await world.until(world.put("a", "first text"));
+    for (const [name, step] of Object.entries({ one: append, two: tag, three: remove })) {
+      await snapshot(world, "", name);
+      await world.until(step(world));
+    }
+    for (const name of order.split(" ")) {
+      expect(await usage(world)).toEqual({ bytes: 17, objects: 1 });
+      await drop(world, "", name);
+    }
+    expect(await usage(world)).toEqual({ bytes: 0, objects: 0 });
+    await world.until(world.store.deleteBucket("photos"));
+    await world.cluster.pass(1_000);
+    expect(await world.cluster.collect(world.cluster.db.scan({ prefix: ["fs"] }))).toEqual([]);
+  });
 });
 
 test("B1, B2: the trash gives back what was deleted, counts, and is emptied when the time is over", async () => {

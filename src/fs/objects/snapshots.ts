@@ -8,8 +8,8 @@
  *
  * H1. The blobs of a file stay as long as a snapshot has it, and are released when the last one is gone. If a present row names some of them too, both
  *     rows say that they are shared, and the audit releases them.
- * H2. A bucket counts what only its snapshots have until it is released. Folders count only what is in them. If a file was changed in its place, copied or put into the
- *     trash after the snapshot, it shares its blobs with the row that was kept. They count for the file, and no more once it is gone.
+ * H2. A bucket counts what only its snapshots have until it is released. Folders count only what is in them. What a snapshot shares with a file that was changed in its place
+ *     counts once, also when this file is gone (`lineages.ts`).
  */
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -20,13 +20,14 @@ import { LAST, type NameTree } from "../name-tree.ts";
 import type { RowReader, TransactionRows } from "../transaction-rows.ts";
 import { isFolderRow } from "../tree-rows.ts";
 import { decodeKept, type TreeSnapshot, type TreeSnapshots } from "../tree-snapshots.ts";
-import type { Amount } from "./bucket-counts.ts";
+import { type Amount, difference, NOTHING } from "./bucket-counts.ts";
 import { type BucketRow, type BucketSnapshot, bucketIn, encodeBucket } from "./bucket-table.ts";
 import type { Work } from "./change-queue.ts";
+import { dropKept } from "./lineages.ts";
 import { bucketKey, KEPT } from "./object-keys.ts";
 import { decodeObject } from "./object-row.ts";
 import { type ObjectName, Refusal, type SnapshotInfo } from "./object-store.ts";
-import { byteCountOf, type Layouts } from "./stored-content.ts";
+import type { Layouts } from "./stored-content.ts";
 
 /** An object of a bucket, or of one of its snapshots. */
 export interface Source {
@@ -181,7 +182,8 @@ export async function removeKept(
   const living = new Set(all.map(({ number }) => number));
   const space = [...KEPT, bucket];
   let last: Tuple | undefined;
-  let [count, bytes, objects] = [0, 0, 0];
+  let count = 0;
+  let counted = NOTHING;
   for await (const [key, value] of rows.scan({ from: after ?? space, to: [...space, LAST], limit })) {
     count++;
     last = key;
@@ -189,12 +191,10 @@ export async function removeKept(
     if (snapshots.some((number) => living.has(number))) continue;
     rows.delete(key);
     if (isFolderRow(row)) continue;
-    const { content, isShared, isCounted } = decodeObject(row);
-    released.push(...(await layouts.drop(rows, content, isShared)));
-    if (isCounted !== true) continue;
-    bytes -= byteCountOf(content);
-    objects--;
+    const object = decodeObject(row);
+    released.push(...(await layouts.drop(rows, object.content, object.isShared)));
+    counted = difference(counted, await dropKept(rows, object));
   }
   const next = count < limit || last === undefined ? undefined : [...last, null];
-  return { next, counted: { bytes, objects } };
+  return { next, counted };
 }

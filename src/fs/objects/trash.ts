@@ -14,11 +14,12 @@ import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { NameTree } from "../name-tree.ts";
 import { listTree } from "../tree-list.ts";
-import { countChange } from "./bucket-counts.ts";
+import { type Amount, countChange, difference, NOTHING } from "./bucket-counts.ts";
 import { type BucketRow, bucketIn, firstSettings, trashOf } from "./bucket-table.ts";
 import type { ChangeQueue, Work } from "./change-queue.ts";
 import { newVersionOf } from "./copies.ts";
 import { DAY_MS } from "./lifecycle-rules.ts";
+import { leaveToSnapshots } from "./lineages.ts";
 import { VERSION } from "./object-keys.ts";
 import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
 import { type ObjectName, Refusal, type TrashedObject, type TrashStore } from "./object-store.ts";
@@ -64,8 +65,8 @@ export class DatabaseTrash implements TrashStore {
   async take(work: Work, target: Target, found: FoundObject): Promise<void> {
     const { versions, clock } = this.#options;
     const untilMs = clock.wallMs() + (target.bucket.settings.trashDays ?? 0) * DAY_MS;
-    const isShared = await versions.removeNewest(work, target, found, "trash");
-    await versions.add(work, inTrash(target), () => ({ ...newVersionOf(found.newest), isShared, untilMs }));
+    const sharing = await versions.removeNewest(work, target, found, "trash");
+    await versions.add(work, inTrash(target), () => ({ ...newVersionOf(found.newest), ...sharing, untilMs }));
   }
 
   async restore(name: ObjectName, { replace = false }: { readonly replace?: boolean } = {}): Promise<void> {
@@ -84,10 +85,10 @@ export class DatabaseTrash implements TrashStore {
           const why = "there is a new object with this name";
           throw new Refusal("precondition-failed", `Cannot restore ${name.key}: ${why}`);
         }
-        const isShared = await versions.removeNewest(work, trashed, found, "object");
+        const sharing = await versions.removeNewest(work, trashed, found, "object");
         await this.#uncount(work, target.bucket, found.newest);
         if (there !== undefined && hasTrash(target.bucket)) await this.take(work, target, there);
-        await versions.add(work, target, () => ({ ...newVersionOf(found.newest), isShared }));
+        await versions.add(work, target, () => ({ ...newVersionOf(found.newest), ...sharing }));
       },
     });
   }
@@ -132,8 +133,9 @@ export class DatabaseTrash implements TrashStore {
           const target = await targetIn(work.rows, { bucket, key });
           const row = await versions.peek(work.rows, inTrash(target), versionId);
           if (row === undefined) continue; // somebody was faster
+          const left = await leaveToSnapshots(work.rows, row); // first, or the trash would count it and not the bucket
           await versions.deleteVersion(work, inTrash(target), versionId);
-          await this.#uncount(work, target.bucket, row);
+          await this.#uncount(work, target.bucket, row, left);
           count++;
         }
         return count;
@@ -144,9 +146,10 @@ export class DatabaseTrash implements TrashStore {
     return { removed, next: isAll ? page.next?.replace(/^\d* /, " ") : page.next };
   }
 
-  /** B2 */
-  async #uncount({ rows }: Work, bucket: BucketRow, { content }: ObjectRow): Promise<void> {
-    await countChange(rows, countedBucket(bucket), this.#options.node, { bytes: -byteCountOf(content), objects: -1 });
+  /** B2. `left`: what snapshots still have of it. */
+  async #uncount({ rows }: Work, bucket: BucketRow, { content }: ObjectRow, left: Amount = NOTHING): Promise<void> {
+    const change = difference(left, { bytes: byteCountOf(content), objects: 1 });
+    await countChange(rows, countedBucket(bucket), this.#options.node, change);
   }
 }
 

@@ -1,0 +1,71 @@
+/**
+ * Counts the bytes that snapshots share with a file, so that its bucket counts them once, and for as long as anybody has them.
+ *
+ * A file that is tagged, appended to, renamed, put into the trash or made an older version after a snapshot lives on in a new row, and the old row is kept
+ * (`tree-snapshots.ts`). All these rows are one *lineage*. They have its id, and the lineage has a row of its own while a snapshot has one of them:
+ *
+ *     put a, 100 bytes; snapshot 1                                                       the bucket counts 100
+ *     append 20 bytes         lineage: 1 kept row, 100 bytes                             120, for the file
+ *     delete a                lineage: 1 kept row, 100 bytes, counted                    100, for the lineage
+ *     remove snapshot 1       the kept row goes, and with it the lineage                 0
+ *
+ * D1. A bucket counts either the file or its lineage. A file only grows, so its last kept row has all that the earlier ones have. The lineage has the size
+ *     of that row until all of them are gone.
+ */
+import { assert } from "../../base/assert.ts";
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import type { TransactionRows } from "../transaction-rows.ts";
+import { type Amount, NOTHING } from "./bucket-counts.ts";
+import { lineageKey } from "./object-keys.ts";
+import type { ObjectRow } from "./object-row.ts";
+import { byteCountOf } from "./stored-content.ts";
+
+interface LineageRow {
+  readonly keptRows: number;
+  readonly bytes: number;
+  /** D1: the file is gone. */
+  readonly isCounted: boolean;
+}
+
+async function read(rows: TransactionRows, id: string): Promise<LineageRow | undefined> {
+  const stored = await rows.get(lineageKey(id));
+  return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored)) as LineageRow); // written below
+}
+
+function write(rows: TransactionRows, id: string, row: LineageRow): void {
+  rows.put(lineageKey(id), utf8(JSON.stringify(row)));
+}
+
+/** One more row is kept. `isCounted`: it is the last one, and the file is gone. Returns the id of the lineage. */
+export async function joinLineage(
+  rows: TransactionRows,
+  { lineage, content }: ObjectRow,
+  { newId, isCounted }: { readonly newId: () => string; readonly isCounted: boolean },
+): Promise<string> {
+  const id = lineage ?? newId();
+  if (lineage === undefined) rows.noteAbsent(lineageKey(id));
+  const keptRows = ((await read(rows, id))?.keptRows ?? 0) + 1;
+  write(rows, id, { keptRows, bytes: byteCountOf(content), isCounted });
+  return id;
+}
+
+/** A file goes for good. Returns what its bucket counts from now on in its place. A second call returns nothing. */
+export async function leaveToSnapshots(rows: TransactionRows, { lineage }: ObjectRow): Promise<Amount> {
+  const found = lineage === undefined ? undefined : await read(rows, lineage);
+  if (lineage === undefined || found === undefined || found.isCounted) return NOTHING;
+  write(rows, lineage, { ...found, isCounted: true });
+  return { bytes: found.bytes, objects: 1 };
+}
+
+/** A kept row goes. Returns what its bucket no longer counts. */
+export async function dropKept(rows: TransactionRows, { lineage, isCounted, content }: ObjectRow): Promise<Amount> {
+  if (lineage === undefined) return isCounted === true ? { bytes: byteCountOf(content), objects: 1 } : NOTHING;
+  const found = await read(rows, lineage);
+  assert(found !== undefined, "D1: a lineage has a row as long as one of its rows is kept", { lineage });
+  if (found.keptRows > 1) {
+    write(rows, lineage, { ...found, keptRows: found.keptRows - 1 });
+    return NOTHING;
+  }
+  rows.delete(lineageKey(lineage));
+  return found.isCounted ? { bytes: found.bytes, objects: 1 } : NOTHING;
+}
