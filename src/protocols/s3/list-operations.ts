@@ -2,7 +2,7 @@
  * Listings: objects (both versions of the operation), object versions, and multipart uploads.
  * Source  "ListObjectsV2", "ListObjects", "ListObjectVersions" and "ListMultipartUploads" of the Amazon S3 API reference.
  */
-import type { Checksum, ObjectInfo, ObjectPage, ObjectVersion } from "../../fs/objects/object-store.ts";
+import type { Checksum, ObjectInfo, ObjectPage, ObjectStore, ObjectVersion } from "../../fs/objects/object-store.ts";
 import { ownerXml } from "./acl.ts";
 import { checksumNames, typeText } from "./checksums.ts";
 import { S3Error } from "./s3-error.ts";
@@ -189,6 +189,12 @@ function versionXml(version: ObjectVersion, encode: Paging["encode"], owner: str
   );
 }
 
+/** Where the next page of uploads goes on: behind an upload, or behind a group. */
+function lastOf({ uploads, prefixes }: Pick<Awaited<ReturnType<ObjectStore["listUploads"]>>, "uploads" | "prefixes">): { readonly key: string; readonly uploadId?: string } | undefined {
+  const [upload, key] = [uploads.at(-1), prefixes.at(-1)];
+  return key !== undefined && compareUtf8(key, upload?.key ?? "") > 0 ? { key } : upload;
+}
+
 export async function listMultipartUploads({ store }: S3Parts, request: S3Request): Promise<S3Answer> {
   const { bucket, query } = request;
   const { limit, prefix, delimiter, encode, fields } = pagingOf(request, "max-uploads");
@@ -202,7 +208,7 @@ export async function listMultipartUploads({ store }: S3Parts, request: S3Reques
     limit === 0
       ? { uploads: [], prefixes: [], isWhole: true }
       : await store.listUploads({ bucket, prefix, limit, ...optional("delimiter", delimiter), ...after });
-  const last = page.isWhole ? undefined : page.uploads.at(-1);
+  const last = page.isWhole ? undefined : lastOf(page);
   return xmlAnswer(
     xmlDocument(
       "ListMultipartUploadsResult",

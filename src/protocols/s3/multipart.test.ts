@@ -96,6 +96,24 @@ describe("an upload in parts", () => {
     expect((await client.send(new s3.ListMultipartUploadsCommand({ Bucket }))).Uploads).toBeUndefined();
   });
 
+  test("is listed once, also on pages that end in a folder", async () => {
+    const keys = ["a/1", "a/2", "b", "b", "c/1", "d/1", "e"];
+    const uploads = await Promise.all(keys.map((key) => start(`paged/${key}`)));
+    for (const MaxUploads of [1, 2, 3, 4]) {
+      const found: (string | undefined)[] = [];
+      let page: Partial<s3.ListMultipartUploadsOutput> = { IsTruncated: true };
+      while (page.IsTruncated === true && found.length < 20) {
+        const after = { KeyMarker: page.NextKeyMarker, UploadIdMarker: page.NextUploadIdMarker };
+        const asked = { Bucket, Prefix: "paged/", Delimiter: "/", MaxUploads, ...after };
+        page = await client.send(new s3.ListMultipartUploadsCommand(asked));
+        const { Uploads = [], CommonPrefixes = [] } = page;
+        found.push(...Uploads.map(({ Key }) => Key), ...CommonPrefixes.map(({ Prefix }) => Prefix));
+      }
+      expect(found.sort()).toEqual(["a/", "b", "b", "c/", "d/", "e"].map((name) => `paged/${name}`));
+    }
+    for (const upload of uploads) await client.send(new s3.AbortMultipartUploadCommand(upload));
+  });
+
   test("that is aborted is gone", async () => {
     const upload = await start("aborted");
     await client.send(new s3.UploadPartCommand({ ...upload, PartNumber: 1, Body: "x" }));
