@@ -64,6 +64,13 @@ describe("a signature", () => {
     expect(await put({ spoil: ({ headers }) => (headers["x-amz-acl"] = "public-read") })).toBe("AccessDenied");
   });
 
+  test("tells a plus from a space in the query", async () => {
+    const sentAs = (signed: string, sent: string): Promise<string | number> =>
+      put({ path: `/photos/signed?a=${signed}`, spoil: (request) => (request.path = `/photos/signed?a=${sent}`) });
+    expect(await sentAs("x%20y", "x+y")).toBe(200);
+    expect(await sentAs("x%2By", "x+y")).toBe("SignatureDoesNotMatch");
+  });
+
   test("covers the body, however its digest is written", async () => {
     const digest = hash("sha256", "hello").toUpperCase();
     const headers = { "x-amz-content-sha256": digest };
@@ -166,6 +173,13 @@ describe("a URL or form signed with version 2, as boto3 makes them", () => {
     expect(await codeOf({ method: "DELETE", path: url })).toBe("SignatureDoesNotMatch");
     expect(await codeOf({ path: url, headers: { "x-amz-acl": "private" } })).toBe("SignatureDoesNotMatch");
     expect(await codeOf({ path: urlOf("GET", "/photos/b", {}, -1) })).toBe("AccessDenied");
+  });
+
+  test("takes no further header in its query, however that is spelled", async () => {
+    const url = urlOf("PUT", "/photos/stolen", { "x-amz-acl": "private" });
+    for (const more of ["x-amz-copy-source=photos/b", "X-Amz-Copy-Source=photos/b", "X-AMZ-ACL=public-read"]) {
+      expect(await codeOf({ method: "PUT", path: `${url}&${more}`, body: "" }), more).toBe("SignatureDoesNotMatch");
+    }
   });
 
   test("uploads a file", async () => {

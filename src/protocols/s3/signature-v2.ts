@@ -66,7 +66,8 @@ export function verifyOldUrl(
   query: ReadonlyMap<string, string>,
   { signature, secret }: { readonly signature: string; readonly secret: string },
 ): void {
-  const carried = [...query].filter(([name]) => name.startsWith("x-amz-"));
+  // In any case of letters, as they are obeyed: `&X-Amz-Copy-Source=…` would turn a signed upload into a copy of any object.
+  const carried = [...query].map(([name, value]) => [name.toLowerCase(), value] as const).filter(([name]) => name.startsWith("x-amz-"));
   const headers: SignedRequest["headers"] = { ...Object.fromEntries(carried), ...sent };
   const amz = Object.keys(headers)
     .filter((name) => name.startsWith("x-amz-"))

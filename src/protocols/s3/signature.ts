@@ -295,7 +295,8 @@ const NO_PARAMETERS: ReadonlyMap<string, readonly string[]> = new Map();
 function splitQuery(query: string): ReadonlyMap<string, readonly string[]> {
   if (query === "") return NO_PARAMETERS;
   const found = new Map<string, string[]>();
-  for (const part of query.split("&")) {
+  // `+` is a space for whoever reads the query. If it were signed as `%2B`, one could be changed into the other.
+  for (const part of query.replaceAll("+", " ").split("&")) {
     const at = part.indexOf("=");
     const name = decode(at < 0 ? part : part.slice(0, at));
     const value = at < 0 ? "" : decode(part.slice(at + 1));
