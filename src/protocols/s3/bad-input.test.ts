@@ -127,6 +127,19 @@ test.each([
   expect(await codeOf({ path })).toBe(code);
 });
 
+test.each([
+  ["PUT", "/photos/a?uploadId=1", "InvalidArgument"],
+  ["PUT", "/photos/a?partNumber=1", "InvalidArgument"],
+  ["PUT", "/photos/a?uploads", "MethodNotAllowed"],
+  ["DELETE", "/photos/a?acl", "MethodNotAllowed"],
+  ["DELETE", "/photos/a?partNumber=1", "InvalidArgument"],
+  ["DELETE", "/photos?versioning", "MethodNotAllowed"],
+])("%s %s is %s, and is not taken for a change of the object or bucket", async (method, path, code) => {
+  await put("a", {}, "x");
+  expect(await codeOf({ method, path, body: "" })).toBe(code);
+  expect((await rawCall(rig.endpoint, { path: "/photos/a" })).text).toBe("x");
+});
+
 test("paths that belong to the port stay its own", async () => {
   const get = (path: string, headers = {}): Promise<RawAnswer> => rawCall(rig.endpoint, { path, headers });
   expect((await get("/livez")).text).toBe("live\n");

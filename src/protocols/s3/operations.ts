@@ -439,7 +439,7 @@ const operationsByKind: ReadonlyMap<string, readonly Operation[]> = Map.groupBy(
   ({ method, on }) => `${method} ${on}`,
 );
 
-/** Fails with NotImplemented, MethodNotAllowed. */
+/** Fails with NotImplemented, MethodNotAllowed, InvalidArgument. */
 export function operationOf({ method, bucket, key, query, headers }: S3Request): Operation {
   const later = query.size === 0 ? undefined : Object.keys(laterFeatures).find((name) => query.has(name));
   if (later !== undefined) throw new S3Error("NotImplemented", `Althing has no ${laterFeatures[later] ?? later} yet`);
@@ -453,5 +453,17 @@ export function operationOf({ method, bucket, key, query, headers }: S3Request):
       }),
   );
   if (found === undefined) throw new S3Error("MethodNotAllowed");
+  if (query.size > 0 && (method === "PUT" || method === "DELETE")) refuseOtherSubject(found, query);
   return found;
+}
+
+/** Parameters that say what a request is about, if that is not the bucket or object itself. */
+const subjects: ReadonlySet<string> = new Set(operations.flatMap(({ query = [] }) => query));
+
+/** `DELETE /photos/a?acl` must not delete the object, and a part without its number must not replace it. */
+function refuseOtherSubject({ query: own = [] }: Operation, query: S3Request["query"]): void {
+  const other = [...query.keys()].find((name) => subjects.has(name) && !own.includes(name));
+  if (other === undefined) return;
+  if (other !== "partNumber" && other !== "uploadId") throw new S3Error("MethodNotAllowed");
+  throw new S3Error("InvalidArgument", "A part is sent with PUT, and needs both partNumber and uploadId");
 }
