@@ -92,6 +92,10 @@ describe("a signature", () => {
   });
 });
 
+test("S1: a stranger's list of keys to delete is not read if the bucket is closed", async () => {
+  expect(await codeOf({ method: "POST", path: "/photos?delete", body: "no XML" })).toBe("AccessDenied");
+});
+
 describe("a presigned URL", () => {
   const command = new s3.GetObjectCommand({ Bucket, Key: "b", ResponseContentType: "text/x" });
 

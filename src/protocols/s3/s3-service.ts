@@ -22,6 +22,7 @@ import type { Action, Users } from "../../access/users.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { judgeOrigin } from "../http/origin-guard.ts";
+import { aclGrants } from "./acl.ts";
 import { Authentication } from "./authentication.ts";
 import { listBuckets } from "./bucket-operations.ts";
 import { copySourceOf } from "./copy-operations.ts";
@@ -228,6 +229,9 @@ export class S3Service {
 
   #deleteObjects(request: S3Request, settings: BucketSettings | undefined): Promise<S3Answer> {
     const { caller, bucket } = request;
+    // S1 as far as possible: the keys, which decide, are in the body.
+    const mayBeOpen = settings?.documents["policy"] !== undefined || aclGrants(settings?.documents["acl"], "WRITE", true);
+    if (caller.type === "anonymous" && !mayBeOpen) throw denied(caller, "delete");
     const facts = (): PolicyFacts => factsOf(request);
     return deleteObjects(this.#options, request, {
       authorize: async (key, versionId) => {

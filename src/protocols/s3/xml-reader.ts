@@ -5,6 +5,8 @@
  * X1. Document types are refused, and there are only the five entities that XML defines itself. So no entity can grow or name a file.
  * X2. After every 500 tags other work of the node has its turn. The list of an upload with 10,000 parts has 60,000 tags; libraries that read
  *     it in one piece took 150 to 350 ms, and after 500 ms without heartbeats the others elect a new leader.
+ * X3. A document has at most `TAGS_MAX` tags, and a text with references `REFERRING_MAX` characters; long texts count for X2 as many tags. Otherwise 6 MB of
+ *     `<a/>` would become 1.5 million objects, and as much of `&amp;` would be decoded in one turn.
  */
 import { S3Error } from "./s3-error.ts";
 
@@ -18,6 +20,11 @@ export interface XmlElement {
 
 const DEPTH_MAX = 12;
 const TAGS_AT_ONCE = 500;
+const CHARACTERS_AT_ONCE: number = 64 * 1024;
+/** 10,000 parts, each with a number, an ETag and a checksum, have 80,000. */
+const TAGS_MAX = 200_000;
+/** A key of 1,024 bytes, each of them a reference, has up to 6,144. */
+const REFERRING_MAX: number = 16 * 1024;
 
 const entities: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
 
@@ -31,8 +38,13 @@ interface OpenElement {
 export async function readXml(text: string, name: string): Promise<XmlElement> {
   const open: OpenElement[] = [{ qualified: "", text: "", children: [] }];
   let at = text.startsWith("\ufeff") ? 1 : 0;
+  let pausedAt = 0;
   for (let tags = 1; at < text.length; tags++) {
-    if (tags % TAGS_AT_ONCE === 0) await new Promise((resolve) => setImmediate(resolve));
+    if (tags > TAGS_MAX) throw malformed(); // X3
+    if (tags % TAGS_AT_ONCE === 0 || at - pausedAt > CHARACTERS_AT_ONCE) {
+      pausedAt = at;
+      await new Promise((resolve) => setImmediate(resolve));
+    }
     const start = text.indexOf("<", at);
     const current = open.at(-1);
     if (current === undefined) throw malformed();
@@ -87,6 +99,7 @@ function endOf(text: string, mark: string, from: number): number {
 
 function decoded(text: string): string {
   if (!text.includes("&")) return text;
+  if (text.length > REFERRING_MAX) throw malformed(); // X3
   return text.replaceAll(/&([^;&]{0,10});?/g, (reference: string, name: string) => {
     const [, hex, decimal] = /^#(?:x([0-9a-fA-F]+)|(\d+))$/.exec(name) ?? [];
     const point = hex !== undefined ? Number.parseInt(hex, 16) : Number(decimal);

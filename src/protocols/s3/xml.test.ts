@@ -36,6 +36,8 @@ describe("readXml()", () => {
     ["a wrong end", "<A></B>"],
     ["an end without a beginning", "</A>"],
     ["a depth without an end", "<A>".repeat(100_000)],
+    ["more tags than any request has", `<A>${"<B/>".repeat(200_000)}</A>`],
+    ["more references than any key has", `<A>${"&amp;".repeat(4_000)}</A>`],
     ["nothing", ""],
     ["JSON", '{"a":1}'],
   ])("refuses %s", async (_, text) => {
