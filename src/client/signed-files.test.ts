@@ -1,5 +1,6 @@
 /** Rights over the file API: who signs with an access key may do what its user may, and strangers nothing. */
 import type { IncomingMessage } from "node:http";
+import { PutBucketPolicyCommand } from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { AccessKey } from "../access/users.ts";
 import { ObjectWorld } from "../fs/testing/object-world.ts";
@@ -52,6 +53,45 @@ test("a user may do what the rights say, with each path of a call", async () => 
   ];
   for (const call of denied) await expect(call()).rejects.toMatchObject({ code: "ACCESS_DENIED" });
   expect(await files.text("open/a/1 ü.txt")).toBe("one");
+});
+
+test("a right for a prefix lets its user list there, and nowhere else", async () => {
+  const rights = [{ actions: ["list"], bucket: "open", prefix: "a/" }] as const;
+  const files = filesOf(await rig.addUser({ name: "cleo", isAdmin: false, rights }));
+  expect(await Array.fromAsync(files.list("open/a/"))).toHaveLength(1);
+  await expect(Array.fromAsync(files.list("open/"))).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+});
+
+test("a policy also holds for calls about a whole folder or bucket", async () => {
+  const admin = filesOf(rig.admin);
+  await admin.createBucket("ruled");
+  for (const key of ["docs/secret/plan", "notes/a", "only/a"]) await admin.write(`ruled/${key}`, "text");
+  const rule = (Effect: string, user: string, Action: string, path: string): object => ({
+    Effect,
+    Principal: { AWS: user },
+    Action,
+    Resource: `arn:aws:s3:::ruled${path}`,
+  });
+  const Statement = [
+    rule("Deny", "dan", "s3:*", "/docs/secret/*"),
+    rule("Deny", "dan", "s3:DeleteBucket", ""),
+    { ...rule("Deny", "dan", "s3:ListBucket", ""), Condition: { StringLike: { "s3:prefix": "docs/*" } } },
+    rule("Allow", "eva", "s3:*", "/only/"),
+    rule("Allow", "eva", "s3:*", "/eva/*"),
+  ];
+  await rig.client().send(new PutBucketPolicyCommand({ Bucket: "ruled", Policy: JSON.stringify({ Statement }) }));
+  const rights = [{ actions: ["read", "write", "delete", "list", "manage"], bucket: "ruled", prefix: "" }] as const;
+  const dan = filesOf(await rig.addUser({ name: "dan", isAdmin: false, rights }));
+  const eva = filesOf(await rig.addUser({ name: "eva", isAdmin: false, rights: [] }));
+  const denied = [
+    () => dan.rename("ruled/docs/", "ruled/mine/"),
+    () => dan.removeBucket("ruled"),
+    () => Array.fromAsync(dan.list("ruled/docs/")),
+    () => eva.rename("ruled/only/", "ruled/eva/only/"),
+  ];
+  for (const call of denied) await expect(call()).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+  await dan.rename("ruled/notes/", "ruled/eva/notes/");
+  await eva.rename("ruled/eva/notes/", "ruled/eva/old/");
 });
 
 test("a signature with another secret, for another body or from an unknown key is refused", async () => {

@@ -25,8 +25,8 @@ import { S3Error } from "../s3/s3-error.ts";
 import type { Caller } from "../s3/s3-request.ts";
 import { readClaim, SignatureVerifier } from "../s3/signature.ts";
 
-/** What somebody wants to do with a path. */
-export type FileWish = readonly [right: Action, path: string];
+/** What somebody wants to do with a path. `action`: what a policy calls it, if that is not the usual one. `isPrefix`: with all files that begin so. */
+export type FileWish = readonly [right: Action, path: string, how?: { readonly action?: string; readonly isPrefix?: boolean }];
 
 /** What S3 calls these actions, for the policies of buckets. */
 const s3Actions: Readonly<Record<Action, string>> = {
@@ -34,27 +34,32 @@ const s3Actions: Readonly<Record<Action, string>> = {
   write: "s3:PutObject",
   delete: "s3:DeleteObject",
   list: "s3:ListBucket",
-  manage: "s3:CreateBucket",
+  manage: "s3:ManageBucket", // quotas, snapshots and the trash, which S3 does not have
 };
+
+const CREATE = "s3:CreateBucket";
 
 type Wishes = { readonly [Name in FileCallName]: (request: FileCalls[Name]["request"]) => readonly FileWish[] };
 
 /** G1. Complete for every call: a new one does not compile without its wishes. */
 export const wishesOf: Wishes = {
   buckets: () => [], // `FileGuard.mayKnow` leaves out the others
-  "create-bucket": ({ bucket }) => [["manage", bucket]],
-  "remove-bucket": ({ bucket }) => [["manage", bucket]],
+  "create-bucket": ({ bucket }) => [["manage", bucket, { action: CREATE }]],
+  "remove-bucket": ({ bucket }) => [["manage", bucket, { action: "s3:DeleteBucket" }]],
   stat: ({ path }) => [["read", path]],
   list: ({ path }) => [["list", path]],
   copy: ({ from, to }) => [
     ["read", from],
     ["write", to],
   ],
-  rename: ({ from, to }) => [
-    ["read", from],
-    ["delete", from],
-    ["write", to],
-  ],
+  rename: ({ from, to }) => {
+    const how = { isPrefix: from.endsWith("/") || to.endsWith("/") };
+    return [
+      ["read", from, how],
+      ["delete", from, how],
+      ["write", to, how],
+    ];
+  },
   remove: ({ paths }) => paths.map((path): FileWish => ["delete", path]),
   usage: ({ path }) => [["list", path]],
   quota: ({ path, bytes, files }) => [[bytes === undefined && files === undefined ? "list" : "manage", path]],
@@ -68,7 +73,7 @@ export const wishesOf: Wishes = {
     ["read", path],
     ["write", path],
   ],
-  "empty-trash": ({ path }) => [["delete", path]],
+  "empty-trash": ({ path }) => [["delete", path, { isPrefix: true }]],
   locate: ({ path }) => [["read", path]],
   health: () => [], // it names no files
   uploads: ({ path }) => [["list", path]],
@@ -97,14 +102,16 @@ export class FileGuard {
   async check(request: IncomingMessage, wishes: readonly FileWish[]): Promise<void> {
     const caller = this.#callerOf(request);
     if (caller.type === "everybody") return;
-    for (const [right, path] of wishes) {
+    for (const [right, path, { action = s3Actions[right], isPrefix = false } = {}] of wishes) {
       const { bucket, key } = bucketAndPrefix("use", path);
       const isAboutBucket = right === "manage" || right === "list";
-      const settings = right === "manage" ? undefined : (await this.#options.objects.bucket(bucket)).settings;
-      const wish = { caller, action: s3Actions[right], right, bucket, key: isAboutBucket ? "" : key, settings };
+      const settings = action === CREATE ? undefined : (await this.#options.objects.bucket(bucket)).settings;
+      const listed = right === "list" ? { prefix: key } : {};
+      const wish = { caller, action, right, bucket, key: isAboutBucket ? "" : key, isPrefix, ...listed, settings };
       const facts = (): PolicyFacts =>
         factsOf({
           ...S3_REQUEST,
+          query: new Map(Object.entries(listed)),
           caller,
           headers: joined(request),
           address: addressOf(request),
@@ -159,7 +166,6 @@ const S3_REQUEST = {
   method: "",
   bucket: "",
   key: "",
-  query: new Map<string, string>(),
   signer: undefined,
   body: { next: () => Promise.resolve(undefined) },
 } as const;

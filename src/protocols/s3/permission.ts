@@ -20,6 +20,8 @@ export interface Wish {
   readonly right: Action;
   readonly bucket: string;
   readonly key: string;
+  /** The wish is about all keys that begin with `key`. */
+  readonly isPrefix?: boolean;
   /** What a listing is limited to: the user needs the right for these names only. */
   readonly prefix?: string;
   /** Only asked if there is a policy. */
@@ -31,15 +33,15 @@ export interface Wish {
 }
 
 export async function isAllowed(wish: Wish): Promise<boolean> {
-  const { caller, action, right, bucket, key, settings } = wish;
+  const { caller, action, right, bucket, key, settings, isPrefix = false } = wish;
   if (caller.type === "everybody") return true;
   const user = caller.type === "user" ? caller.user : undefined;
   if (user?.isAdmin === true) return true;
   const policy = settings?.documents["policy"];
   const judge = (path: string): "allow" | "deny" | undefined => {
     if (policy === undefined) return undefined;
-    const resource = path === "" ? bucket : `${bucket}/${path}`;
-    return policyOf(policy, bucket).judge({ user: user?.name, action, resource, facts: wish.facts() });
+    const resource = path === "" && !isPrefix ? bucket : `${bucket}/${path}`;
+    return policyOf(policy, bucket).judge({ user: user?.name, action, resource, isPrefix, facts: wish.facts() });
   };
   const judgement = judge(key);
   if (judgement === "deny") return false; // R2

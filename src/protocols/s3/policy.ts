@@ -5,6 +5,8 @@
  * Y1. A statement with an element, condition or key that this file does not know is refused when the policy is stored. Otherwise a condition
  *     that somebody relies on would be ignored.
  * Y2. A `Deny` that matches is stronger than everything else.
+ * Y3. For all keys with a prefix, an `Allow` counts if it has all of them, and a `Deny` if it may have one. So who may not read `docs/secret/*` cannot rename
+ *     `docs/`, and read the files under their new names.
  */
 import * as v from "valibot";
 import { S3Error } from "./s3-error.ts";
@@ -21,6 +23,8 @@ export interface PolicyQuestion {
   readonly action: string;
   /** `bucket`, or `bucket/key`. */
   readonly resource: string;
+  /** Y3: the question is about all keys that begin so. */
+  readonly isPrefix?: boolean;
   readonly facts: PolicyFacts;
 }
 
@@ -139,7 +143,7 @@ function checkStatement(statement: Statement, bucket: string): void {
   }
 }
 
-function isAbout(statement: Statement, { user, action, resource, facts }: PolicyQuestion): boolean {
+function isAbout(statement: Statement, { user, action, resource, isPrefix, facts }: PolicyQuestion): boolean {
   const { Principal, NotPrincipal, Action, NotAction, Resource, NotResource, Condition = {} } = statement;
   const names = Principal ?? NotPrincipal ?? [];
   if (names.some((name) => isPrincipal(name, user)) !== (Principal !== undefined)) return false;
@@ -147,13 +151,24 @@ function isAbout(statement: Statement, { user, action, resource, facts }: Policy
   if ((Action ?? NotAction ?? []).some((one) => isLike(one.toLowerCase(), asked)) !== (Action !== undefined))
     return false;
   const path = `${RESOURCE_PREFIX}${resource}`;
-  if ((Resource ?? NotResource ?? []).some((one) => isLike(one, path)) !== (Resource !== undefined)) return false;
+  const needsAll = (statement.Effect === "Allow") === (Resource !== undefined);
+  const has = isPrefix !== true ? isLike : needsAll ? hasAll : mayHaveOne;
+  if ((Resource ?? NotResource ?? []).some((one) => has(one, path)) !== (Resource !== undefined)) return false;
   return Object.entries(Condition).every(([operator, keys]) =>
     Object.entries(keys).every(([key, values]) => {
       const expected = (Array.isArray(values) ? values : [values]).map(String);
       return comparisonOf(operator)?.(facts.get(key.toLowerCase()), expected) === true;
     }),
   );
+}
+
+/** Y3: the pattern has every text that begins with `prefix`. */
+const hasAll = (pattern: string, prefix: string): boolean => pattern.endsWith("*") && isLike(pattern, prefix);
+
+/** Y3. Looks only at what stands before the first wildcard. */
+function mayHaveOne(pattern: string, prefix: string): boolean {
+  const [fixed = ""] = pattern.split(/[*?]/, 1);
+  return fixed.startsWith(prefix) || (fixed !== pattern && prefix.startsWith(fixed));
 }
 
 /** `*`, the name of a user, or `arn:aws:iam::…:user/NAME`. */
