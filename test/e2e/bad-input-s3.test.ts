@@ -90,7 +90,7 @@ it("an aborted upload gives back its parts", async () => {
 });
 
 whenLong(() => {
-  it("what a node has stored of an upload when it is killed is deleted after its next write", async () => {
+  it("what a node has stored of an upload when it is killed is deleted when it is back", async () => {
     const url = await getSignedUrl(client, new s3.PutObjectCommand({ Bucket, Key: "whole" }));
     const broken = stopAfter(body.length - 1, url);
     await until("the first blobs", 60_000, async () =>
@@ -99,8 +99,7 @@ whenLong(() => {
     const revive = await site.kill(1);
     await broken;
     await revive();
-    // The node's next write begins a new session, and so ends the one of the killed process. Then an audit deletes what it left.
-    await client.send(new s3.PutObjectCommand({ Bucket, Key: "kept", Body: body.subarray(0, MIB) }));
+    // The node begins a new session, and so ends the one of the killed process. Then an audit deletes what it left.
     await until("the next audit", 300_000, async () =>
       Math.max(...(await storedBytes())) < 2 * MIB ? true : undefined,
     );

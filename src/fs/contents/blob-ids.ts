@@ -1,5 +1,5 @@
 /**
- * Gives out the ids of this node's new blobs. The first one makes the node's session.
+ * Gives out the ids of this node's new blobs. The first one makes the node's session, unless `renew` has.
  *
  * I1. An id is given out once. After a restart the node has another session.
  * I2. Once a day new contents get a new session, and the one before the last ends. So the audit can delete what was written there and never
@@ -47,8 +47,7 @@ export class BlobIds {
   /** `large`: the first of `RUN_BLOBS` ids in a row. Fails as transactions do. */
   async newId(size: "single" | "large"): Promise<BlobId> {
     const nowMs = this.#options.clock.monotonicMs();
-    const isOld = nowMs - this.#beganMs > SESSION_MS;
-    const pending = this.#session === undefined || isOld ? this.#begin(nowMs) : this.#session;
+    const pending = this.#current(nowMs);
     const session = await pending;
     if (nowMs - this.#checkedMs > CHECK_MS) {
       this.#checkedMs = nowMs;
@@ -58,6 +57,16 @@ export class BlobIds {
     const counter = session.nextRun;
     session.nextRun += RUN_BLOBS;
     return { session: session.id, counter };
+  }
+
+  /** I2 for a node that does not write, and the end of the sessions of its earlier processes. Fails as transactions do. */
+  async renew(): Promise<void> {
+    await this.#current(this.#options.clock.monotonicMs());
+  }
+
+  #current(nowMs: number): Promise<Session> {
+    const isOld = nowMs - this.#beganMs > SESSION_MS;
+    return this.#session === undefined || isOld ? this.#begin(nowMs) : this.#session;
   }
 
   #begin(nowMs: number): Promise<Session> {

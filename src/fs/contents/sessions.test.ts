@@ -77,6 +77,20 @@ describe("BlobIds", () => {
     expect(await live()).toEqual(new Set(sessions.slice(1)));
   });
 
+  it("I2: ends old sessions without a write", async () => {
+    await begin(1); // of an earlier process
+    const ids = idsOf(1);
+    await cluster.until(ids.renew());
+    const { session } = await cluster.until(ids.newId("single"));
+    for (let day = 0; day < 2; day++) {
+      await cluster.until(ids.renew());
+      expect([...(await live())].sort((a, b) => a - b)[0]).toBe(session);
+      nowMs += SESSION_MS + 1;
+    }
+    await cluster.until(ids.renew());
+    expect(await live()).not.toContain(session);
+  });
+
   it("I3: makes a new session when somebody else has ended it", async () => {
     const ids = idsOf(1);
     const { session } = await cluster.until(ids.newId("single"));

@@ -111,6 +111,7 @@ function start(self: NodeId, one: Site): void {
     },
     liveSessions: async () => new Set(live),
     sessionCount: async () => sessions,
+    renewSession: async () => undefined,
     isHeld: async () => isHeld,
     blobBytes: 8_000,
     tuning: { checkMs: 1_000, absentMs: 60_000, restShare: 0, listMax: 10 },

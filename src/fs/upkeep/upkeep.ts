@@ -13,6 +13,8 @@
  *     it does no harm if two nodes disagree about who is absent.
  *
  * K4. No garbage is deleted while a backup holds the blobs (`holds.ts`). Another audit follows then.
+ * K5. A node ends its old sessions also if nobody writes through it any more. Otherwise what its last process left, and the blobs of deleted copies,
+ *     would stay for ever. An audit does not wait for that, because a full disk refuses the new session.
  *
  * Example for K2: blob b moves from A, B, C to B, C, D. A finds that it need not have b, and asks B, C and D.
  *     D has no copy yet: A tells D to fetch it, and keeps its own
@@ -45,6 +47,8 @@ export interface UpkeepOptions {
   readonly liveSessions: () => Promise<ReadonlySet<number>>;
   /** The number of sessions that were ever made. 0: there are no files with blobs. */
   readonly sessionCount: () => Promise<number>;
+  /** K5. */
+  readonly renewSession: () => Promise<void>;
   /** K4. To be asked after the audit. */
   readonly isHeld: () => Promise<boolean>;
   readonly blobBytes: number;
@@ -169,6 +173,7 @@ export class Upkeep {
     await this.#fetchMissing(version);
     await this.#deleteSurplus();
     ports.observer.observe({ type: "files-checked", ...(await this.state()) });
+    await this.#options.renewSession(); // K5
   }
 
   /** K1. */

@@ -142,6 +142,7 @@ export class NodeFiles implements BlobExport {
       references: () => references(database, ports.clock),
       liveSessions: () => liveSessions(database, (node) => placement.everybody.some((id) => id === node)),
       sessionCount: countSessions,
+      renewSession: () => ids.renew(),
       isHeld,
       blobBytes,
       ...(tuning.upkeep === undefined ? {} : { tuning: tuning.upkeep }),
