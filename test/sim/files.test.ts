@@ -72,7 +72,7 @@ describe("files under faults", () => {
   );
 
   test("a power cut of all nodes, at whichever write, loses nothing that was acknowledged", async () => {
-    let stored = 0;
+    let [stored, names] = [0, 0];
     for (let write = 1; write <= (isLong ? 400 : 60); write += isLong ? 1 : 12) {
       const cuts = [1, 2, 3].map(
         (node): Fault => ({
@@ -88,7 +88,9 @@ describe("files under faults", () => {
       const scenario = filesScenario(write, { consensus: "raft", durationMs: 1_200, clients: 2, faults: cuts });
       await runSimulation(scenario);
       stored += scenario.tally.stored;
+      names += scenario.tally.names;
     }
     expect(stored).toBeGreaterThan(20);
+    expect(names).toBeGreaterThan(20);
   });
 });

@@ -4,6 +4,7 @@
  * - Every object that was acknowledged can be read whole, through every node, when the faults have ended.
  * - Nobody ever reads anything else than what was written.
  * - A snapshot has the files of one moment between its call and its answer, whatever else happens then. They can be read whole until it is removed.
+ * - Puts, renames of folders and appends that meet at the same names are atomic and linearizable (`file-names.ts`).
  * - Some time later every node has an intact copy of each blob that it should have, and none of what nobody names any more. Only blobs of
  *   sessions that can still commit may be left.
  */
@@ -29,6 +30,7 @@ import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
 import { type BlobId, blobIdText } from "../../../src/storage/blobs/blob-id.ts";
 import { INDEX_PARTS } from "../../../src/storage/blobs/blob-index.ts";
 import { memoryEngineOpener } from "../../../src/storage/engine/memory-engine.ts";
+import { FileNames } from "./file-names.ts";
 
 export interface FilesNode {
   readonly node: AlthingNode;
@@ -57,6 +59,8 @@ export interface FilesTally {
   read: number;
   deleted: number;
   snapshots: number;
+  /** Answered calls of `file-names.ts`. */
+  names: number;
 }
 
 type Client = SimClient<FilesNode>;
@@ -88,9 +92,10 @@ export function filesScenario(
   options: FilesRunOptions,
 ): Scenario<FilesNode> & { readonly tally: FilesTally } {
   const { nodes = 3, durationMs = 8_000, clients = 4, bytesMax = 350_000, busyMs = durationMs } = options;
-  const tally: FilesTally = { stored: 0, refused: 0, read: 0, deleted: 0, snapshots: 0 };
+  const tally: FilesTally = { stored: 0, refused: 0, read: 0, deleted: 0, snapshots: 0, names: 0 };
   const stored: Stored[] = [];
   const snapshots: Snapshot[] = [];
+  const names = new FileNames();
   let written = 0;
   let left = clients;
 
@@ -171,6 +176,11 @@ export function filesScenario(
       hasBucket = call.type === "answer" || (call.type === "error" && hasCode(call.error, "KEY_EXISTS"));
     }
     const busyUntilMs = c.nowMs + busyMs;
+    await Promise.all([work(c, busyUntilMs), names.run(c, busyUntilMs)]);
+    left--;
+    if (c.number === 1) await checkAll(c);
+  };
+  const work = async (c: Client, busyUntilMs: number): Promise<void> => {
     while (!c.stopping) {
       await c.sleep(1 + c.random.below(100));
       if (c.nowMs > busyUntilMs && stored.length > 0) {
@@ -188,8 +198,8 @@ export function filesScenario(
         if (dropped !== undefined) await dropSnapshot(c, dropped.name);
       }
     }
-    left--;
-    if (c.number !== 1) return;
+  };
+  const checkAll = async (c: Client): Promise<void> => {
     const beganMs = c.nowMs;
     while (left > 0) await c.sleep(100);
     for (let node = 1; node <= nodes; node++) {
@@ -205,6 +215,11 @@ export function filesScenario(
         }
       }
     }
+    for (let why = await names.check(c); why !== undefined; why = await names.check(c)) {
+      assert(c.nowMs - beganMs < TIDY_WITHIN_MS, "every name can be read soon after the faults", { why });
+      await c.sleep(200);
+    }
+    tally.names = names.answered;
     for (const one of snapshots) {
       for (let isDone = false; !isDone; ) {
         const why = await checkSnapshot(c, one);
