@@ -22,6 +22,11 @@ const filesOf = (accessKey: Pick<AccessKey, "id" | "secret">): Files => {
   return files;
 };
 
+async function firstIn(files: Files, folder: string): Promise<string | undefined> {
+  for await (const { path } of files.list(folder)) return path;
+  return undefined;
+}
+
 beforeAll(async () => {
   keyspace = memoryKeyspace();
   rig = await S3Rig.open({ keyspace });
@@ -58,8 +63,8 @@ test("a user may do what the rights say, with each path of a call", async () => 
 test("a right for a prefix lets its user list there, and nowhere else", async () => {
   const rights = [{ actions: ["list"], bucket: "open", prefix: "a/" }] as const;
   const files = filesOf(await rig.addUser({ name: "cleo", isAdmin: false, rights }));
-  expect(await Array.fromAsync(files.list("open/a/"))).toHaveLength(1);
-  await expect(Array.fromAsync(files.list("open/"))).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+  expect(await firstIn(files, "open/a/")).toBe("open/a/1 ü.txt");
+  await expect(firstIn(files, "open/")).rejects.toMatchObject({ code: "ACCESS_DENIED" });
 });
 
 test("a policy also holds for calls about a whole folder or bucket", async () => {
@@ -86,7 +91,7 @@ test("a policy also holds for calls about a whole folder or bucket", async () =>
   const denied = [
     () => dan.rename("ruled/docs/", "ruled/mine/"),
     () => dan.removeBucket("ruled"),
-    () => Array.fromAsync(dan.list("ruled/docs/")),
+    () => firstIn(dan, "ruled/docs/"),
     () => eva.rename("ruled/only/", "ruled/eva/only/"),
   ];
   for (const call of denied) await expect(call()).rejects.toMatchObject({ code: "ACCESS_DENIED" });

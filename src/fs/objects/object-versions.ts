@@ -42,7 +42,16 @@ const NO_CONTENT: StoredContent = { type: "inline", bytes: new Uint8Array(0) };
 export interface NewVersion
   extends Pick<
     ObjectRow,
-    "etag" | "checksum" | "attributes" | "content" | "partSizes" | "isShared" | "modifiedMs" | "uploadId" | "untilMs" | "lineage"
+    | "etag"
+    | "checksum"
+    | "attributes"
+    | "content"
+    | "partSizes"
+    | "isShared"
+    | "modifiedMs"
+    | "uploadId"
+    | "untilMs"
+    | "lineage"
   > {
   /** It has the same blobs as the newest version. If it replaces that one, they stay. */
   readonly isHeir?: boolean;
@@ -269,7 +278,10 @@ export class ObjectVersions {
     const stored = await this.layouts.store(rows, version, isShared);
     const { partSizes: _, ...rest } = version;
     const tokenCount = newest?.tokenCount;
-    const row = asNewest({ ...rest, ...stored, isShared, lineage, number, versionId }, { nullNumber, tokenCount, since });
+    const row = asNewest(
+      { ...rest, ...stored, isShared, lineage, number, versionId },
+      { nullNumber, tokenCount, since },
+    );
     await this.#names.put(rows, place, encodeObject(row));
     await this.#countVersion(work, target, row, 1);
     return row;
@@ -288,7 +300,8 @@ export class ObjectVersions {
     const isShared = isKept && heir !== "none" ? await this.#share(work, newest) : newest.isShared;
     const isCounted = heir === "none";
     const isAlone = isCounted && newest.lineage === undefined;
-    const lineage = isKept && !isAlone ? await joinLineage(work.rows, newest, { newId: this.#newId, isCounted }) : newest.lineage;
+    const lineage =
+      isKept && !isAlone ? await joinLineage(work.rows, newest, { newId: this.#newId, isCounted }) : newest.lineage;
     if (isKept) this.#keep(work, target, place, { ...newest, isShared, lineage, isCounted: isAlone }, snapshots);
     else if (heir === "none") work.released.push(...(await this.layouts.drop(work.rows, newest.content, isShared)));
     if (heir === "object") await this.#countVersion(work, target, newest, -1);

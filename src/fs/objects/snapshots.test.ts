@@ -235,11 +235,7 @@ describe("D1: a bucket counts what a snapshot shares with a file, also when the 
     ["brought back from the trash", [trash, remove, ({ store }) => store.trash.restore(a), remove, empty]],
     [
       "made an older version",
-      [
-        (world) => set(world, { versioning: "enabled" }),
-        remove,
-        ({ store }) => store.delete(a, { versionId: null }),
-      ],
+      [(world) => set(world, { versioning: "enabled" }), remove, ({ store }) => store.delete(a, { versionId: null })],
     ],
   ])("after it was %s", async (_, steps) => {
     const world = await withBucket();
@@ -251,22 +247,25 @@ describe("D1: a bucket counts what a snapshot shares with a file, also when the 
     expect(await usage(world)).toEqual({ bytes: 0, objects: 0 });
   });
 
-  test.each([["one two three"], ["three two one"], ["two three one"]])("once, while snapshots go: %s", async (order) => {
-    const world = await withBucket();
-    await world.until(world.put("a", "first text"));
-    for (const [name, step] of Object.entries({ one: append, two: tag, three: remove })) {
-      await snapshot(world, "", name);
-      await world.until(step(world));
-    }
-    for (const name of order.split(" ")) {
-      expect(await usage(world)).toEqual({ bytes: 17, objects: 1 });
-      await drop(world, "", name);
-    }
-    expect(await usage(world)).toEqual({ bytes: 0, objects: 0 });
-    await world.until(world.store.deleteBucket("photos"));
-    await world.cluster.pass(1_000);
-    expect(await world.cluster.collect(world.cluster.db.scan({ prefix: ["fs"] }))).toEqual([]);
-  });
+  test.each([["one two three"], ["three two one"], ["two three one"]])(
+    "once, while snapshots go: %s",
+    async (order) => {
+      const world = await withBucket();
+      await world.until(world.put("a", "first text"));
+      for (const [name, step] of Object.entries({ one: append, two: tag, three: remove })) {
+        await snapshot(world, "", name);
+        await world.until(step(world));
+      }
+      for (const name of order.split(" ")) {
+        expect(await usage(world)).toEqual({ bytes: 17, objects: 1 });
+        await drop(world, "", name);
+      }
+      expect(await usage(world)).toEqual({ bytes: 0, objects: 0 });
+      await world.until(world.store.deleteBucket("photos"));
+      await world.cluster.pass(1_000);
+      expect(await world.cluster.collect(world.cluster.db.scan({ prefix: ["fs"] }))).toEqual([]);
+    },
+  );
 });
 
 test("B1, B2: the trash gives back what was deleted, counts, and is emptied when the time is over", async () => {

@@ -26,7 +26,11 @@ import type { Caller } from "../s3/s3-request.ts";
 import { readClaim, SignatureVerifier } from "../s3/signature.ts";
 
 /** What somebody wants to do with a path. `action`: what a policy calls it, if that is not the usual one. `isPrefix`: with all files that begin so. */
-export type FileWish = readonly [right: Action, path: string, how?: { readonly action?: string; readonly isPrefix?: boolean }];
+export type FileWish = readonly [
+  right: Action,
+  path: string,
+  how?: { readonly action?: string; readonly isPrefix?: boolean },
+];
 
 /** What S3 calls these actions, for the policies of buckets. */
 const s3Actions: Readonly<Record<Action, string>> = {

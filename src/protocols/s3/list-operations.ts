@@ -190,7 +190,12 @@ function versionXml(version: ObjectVersion, encode: Paging["encode"], owner: str
 }
 
 /** Where the next page of uploads goes on: behind an upload, or behind a group. */
-function lastOf({ uploads, prefixes }: Pick<Awaited<ReturnType<ObjectStore["listUploads"]>>, "uploads" | "prefixes">): { readonly key: string; readonly uploadId?: string } | undefined {
+function lastOf({
+  uploads,
+  prefixes,
+}: Pick<Awaited<ReturnType<ObjectStore["listUploads"]>>, "uploads" | "prefixes">):
+  | { readonly key: string; readonly uploadId?: string }
+  | undefined {
   const [upload, key] = [uploads.at(-1), prefixes.at(-1)];
   return key !== undefined && compareUtf8(key, upload?.key ?? "") > 0 ? { key } : upload;
 }

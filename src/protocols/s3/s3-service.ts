@@ -230,7 +230,8 @@ export class S3Service {
   #deleteObjects(request: S3Request, settings: BucketSettings | undefined): Promise<S3Answer> {
     const { caller, bucket } = request;
     // S1 as far as possible: the keys, which decide, are in the body.
-    const mayBeOpen = settings?.documents["policy"] !== undefined || aclGrants(settings?.documents["acl"], "WRITE", true);
+    const mayBeOpen =
+      settings?.documents["policy"] !== undefined || aclGrants(settings?.documents["acl"], "WRITE", true);
     if (caller.type === "anonymous" && !mayBeOpen) throw denied(caller, "delete");
     const facts = (): PolicyFacts => factsOf(request);
     return deleteObjects(this.#options, request, {

@@ -67,7 +67,9 @@ export function verifyOldUrl(
   { signature, secret }: { readonly signature: string; readonly secret: string },
 ): void {
   // In any case of letters, as they are obeyed: `&X-Amz-Copy-Source=…` would turn a signed upload into a copy of any object.
-  const carried = [...query].map(([name, value]) => [name.toLowerCase(), value] as const).filter(([name]) => name.startsWith("x-amz-"));
+  const carried = [...query]
+    .map(([name, value]) => [name.toLowerCase(), value] as const)
+    .filter(([name]) => name.startsWith("x-amz-"));
   const headers: SignedRequest["headers"] = { ...Object.fromEntries(carried), ...sent };
   const amz = Object.keys(headers)
     .filter((name) => name.startsWith("x-amz-"))
