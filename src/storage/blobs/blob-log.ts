@@ -63,6 +63,8 @@ export class BlobLog {
   readonly #waiting: Request[] = [];
   #highest: number;
   #active: ActiveSegment | undefined;
+  /** No further batch goes into this segment. */
+  #retired: number | undefined;
   #writer: Promise<void> | undefined;
   #lists: Promise<void> = Promise.resolve();
   #failure: AlthingError | undefined;
@@ -97,6 +99,13 @@ export class BlobLog {
     this.pendingBytes += bytes;
     this.#start();
     return request.done.promise;
+  }
+
+  /** Goes on in a new segment, so that this one can be compacted. Fails as `append` does. */
+  async retire(segment: number): Promise<void> {
+    this.#retired = segment;
+    await this.append([], () => undefined);
+    await this.#lists;
   }
 
   /** Finishes what was appended. */
@@ -207,9 +216,9 @@ export class BlobLog {
   async #activeFor(bytes: number): Promise<ActiveSegment> {
     const active = this.#active;
     if (active !== undefined) {
-      if (active.endBytes === 0 || alignUp(active.endBytes, SECTOR_BYTES) + bytes <= this.#options.segmentBytes) {
-        return active;
-      }
+      const fits =
+        active.endBytes === 0 || alignUp(active.endBytes, SECTOR_BYTES) + bytes <= this.#options.segmentBytes;
+      if (fits && active.list.segment !== this.#retired) return active;
       this.#active = undefined;
       this.#seal(active);
     }

@@ -262,6 +262,24 @@ describe("B5: a full disk", () => {
   });
 });
 
+test("B5: deletions also make room on a disk that is full before its first segment is", async () => {
+  world.segmentBytes = 1_000_000;
+  await restart();
+  world.disk.capacityBytes = 80_000;
+  world.reserveBytes = 20_000;
+  let count = 0;
+  for (let round = 0; round < 3; round++) {
+    const stored: number[] = [];
+    while ((await codeOf(world.put(blob(++count), 2_000))) === undefined) stored.push(count);
+    expect(stored.length).toBeGreaterThan(15);
+    await world.store.delete(stored.slice(1).map((counter) => blob(counter)));
+    await world.store.compacted();
+  }
+  await restart();
+  expect(world.store.stats.blobs).toBe(3);
+  expect(await world.store.read(blob(1))).toEqual(contentOf(blob(1), 2_000));
+});
+
 test("garbage is at most a third of what the files take", async () => {
   for (let round = 0; round < 40; round++) {
     for (let i = 0; i < 8; i++) await world.put(blob(round * 8 + i), 1_000 + 100 * i);

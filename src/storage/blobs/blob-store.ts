@@ -206,6 +206,7 @@ export class BlobStore {
       throw new AlthingError("REQUEST_INVALID", `Cannot store blob ${text}: another content has this id`);
     }
     if (!this.#options.hasRoomFor(recordBytes(bodyBytes))) {
+      this.#compactor.noteRefusal();
       throw new AlthingError("DISK_FULL", `Cannot store blob ${text}: the disk has less free space than the reserve`);
     }
     const pendingMax = this.#options.pendingBytesMax ?? PENDING_BYTES_MAX;

@@ -8,6 +8,8 @@
  *     7 is removed   `#others` is empty
  *
  * If the node ends in between, the next start takes the newest record and marks the other one.
+ *
+ * The segment that is written to is left alone as long as there is room. On a full disk it never becomes full, so then it is retired and compacted too.
  */
 import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -53,6 +55,8 @@ export class Compactor {
   #work: Promise<void> | undefined;
   /** Set after a full disk. Until it fires, only segments are removed that have nothing to copy. */
   #retry: Timer | undefined;
+  /** A put was refused for want of room, since the last segment was retired. */
+  #isShort = false;
   #closed = false;
 
   constructor(ports: Pick<Ports, "kernels" | "clock" | "observer">, parts: CompactorParts) {
@@ -66,6 +70,12 @@ export class Compactor {
     this.#work = this.#run().finally(() => {
       this.#work = undefined;
     });
+  }
+
+  /** A put was refused, because the disk is full. */
+  noteRefusal(): void {
+    this.#isShort = true;
+    this.start();
   }
 
   async idle(): Promise<void> {
@@ -94,12 +104,15 @@ export class Compactor {
   #next(): number | undefined {
     const { segments, log, copyBytes, hasRoom, withGaps } = this.#parts;
     const active = log.activeSegment;
+    const isRoomy = hasRoom();
+    const mayRetire = (segment: number): boolean =>
+      (this.#isShort || !isRoomy) && segments.garbageBytes(segment) >= copyBytes;
     const mayGo = (segment: number): boolean =>
-      segment !== active &&
+      (segment !== active || mayRetire(segment)) &&
       !withGaps.has(segment) &&
       !this.#stuck.has(segment) &&
       (this.#retry === undefined || segments.neededBytes(segment) === 0);
-    return segments.worst(mayGo, { hasRoom: hasRoom(), copyBytes });
+    return segments.worst(mayGo, { hasRoom: isRoomy, copyBytes });
   }
 
   async #run(): Promise<void> {
@@ -120,8 +133,12 @@ export class Compactor {
   }
 
   async #compact(segment: number): Promise<void> {
-    const { files, segments } = this.#parts;
+    const { files, log, segments } = this.#parts;
     const startMs = this.#ports.clock.monotonicMs();
+    if (segment === log.activeSegment) {
+      await log.retire(segment);
+      this.#isShort = false;
+    }
     const neededBytes = segments.neededBytes(segment);
     if (neededBytes > 0 && !(await this.#copyAll(segment))) {
       this.#dropCopies();

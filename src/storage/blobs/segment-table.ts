@@ -80,6 +80,10 @@ export class SegmentTable {
     return bytes;
   }
 
+  garbageBytes(segment: number): number {
+    return (this.#segments.get(segment)?.endBytes ?? 0) - this.neededBytes(segment);
+  }
+
   /**
    * The segment that is most worth copying: the one with the largest share of garbage, or without `hasRoom` the one with
    * the least to copy, because it makes room for the next. Undefined: there is too little garbage.
