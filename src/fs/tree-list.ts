@@ -54,6 +54,9 @@ type Item = TreeListEntry | { readonly path: string; readonly isFolder: true };
 /** Items that follow one another. The walk hands on whole runs, because each step of an asynchronous generator costs more than an item. */
 type Run = readonly Item[];
 
+/** The runs of a folder, and in their places the steps of the folders in it. */
+type Steps = AsyncGenerator<Run | Steps, void, undefined>;
+
 interface Walk {
   readonly tree: NameTree;
   readonly reader: RowReader;
@@ -150,29 +153,33 @@ interface At {
 }
 
 /** What is in a folder from the path `lower` on. */
-async function* walkFrom(
+function walkFrom(
   walk: Walk,
   folder: At,
   { lower, behind }: { readonly lower: string; readonly behind: readonly TupleElement[] },
   shallow: boolean,
-): AsyncGenerator<Run, void, undefined> {
+): AsyncIterable<Run> {
   if (lower.startsWith(folder.path)) {
     const { folders, name } = splitPath(lower.slice(folder.path.length));
-    yield* inside(walk, folder, { names: [...folders, name], behind }, shallow);
-  } else if (comparePaths(lower, folder.path) < 0) {
-    yield* inside(walk, folder, BEGINNING, shallow);
+    return runsOf([inside(walk, folder, { names: [...folders, name], behind }, shallow)]);
+  }
+  return runsOf(comparePaths(lower, folder.path) < 0 ? [inside(walk, folder, BEGINNING, shallow)] : []);
+}
+
+/** `open` has the folders that the walk is in. With `yield*` they would be on the call stack, which a key of 1,024 slashes overflows. */
+async function* runsOf(open: Steps[]): AsyncGenerator<Run, void, undefined> {
+  for (let inner = open.at(-1); inner !== undefined; inner = open.at(-1)) {
+    const step = await inner.next();
+    if (step.done === true) open.pop();
+    else if ("next" in step.value) open.push(step.value);
+    else yield step.value;
   }
 }
 
 /**
  * The entries of a folder and of those below it. `shallow`: folders come as one item, if they have anything to show.
  */
-async function* inside(
-  walk: Walk,
-  { id, path, fetched }: At,
-  from: Start,
-  shallow: boolean,
-): AsyncGenerator<Run, void, undefined> {
+async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shallow: boolean): Steps {
   const { tree, isEverything } = walk;
   const key = (...rest: readonly TupleElement[]): Tuple => [...tree.space, id, ...rest];
   const [first = "", ...deeper] = from.names;
@@ -180,7 +187,7 @@ async function* inside(
   if (deeper.length > 0) {
     const folder = await tree.folderIn(walk.reader, id, first);
     const rest = { names: deeper, behind: from.behind };
-    if (folder !== undefined) yield* entered(walk, { id: folder.id, path: path + first }, rest, shallow);
+    if (folder !== undefined) yield entered(walk, { id: folder.id, path: path + first }, rest, shallow);
     start = key(first, LAST);
   }
   const own = tree.space.length + 2; // the elements of a file's key
@@ -200,7 +207,7 @@ async function* inside(
         if (isEntered(folder, name)) {
           if (run.length > 0) yield run;
           run = [];
-          yield* entered(walk, ahead.take(folder, path + name), BEGINNING, shallow);
+          yield entered(walk, ahead.take(folder, path + name), BEGINNING, shallow);
         } else run.push({ path: path + name, isFolder: true });
       } else if (at.length > own) {
         if (isEverything && at[own] === LISTED) {
@@ -273,13 +280,12 @@ class FoldersAhead {
 }
 
 /** A folder below: as one item, or with all that is in it. */
-async function* entered(walk: Walk, folder: At, from: Start, shallow: boolean): AsyncGenerator<Run, void, undefined> {
-  const isGroup = shallow && folder.path.endsWith("/");
-  if (!isGroup) {
-    yield* inside(walk, folder, from, shallow);
-    return;
-  }
-  for await (const _ of inside(walk, folder, from, false)) {
+function entered(walk: Walk, folder: At, from: Start, shallow: boolean): Steps {
+  return shallow && folder.path.endsWith("/") ? asGroup(walk, folder, from) : inside(walk, folder, from, shallow);
+}
+
+async function* asGroup(walk: Walk, folder: At, from: Start): Steps {
+  for await (const _ of runsOf([inside(walk, folder, from, false)])) {
     yield [{ path: folder.path, isFolder: true }]; // it has something to show
     return;
   }

@@ -126,6 +126,7 @@ it("names that look like paths are names, and no download leaves its folder", as
     "a\u0001\n<&>",
     "ü".repeat(512),
     "~",
+    "/".repeat(1_024),
     "%2e%2e/x",
   ];
   for (const Key of odd) await client.send(new s3.PutObjectCommand({ Bucket, Key, Body: Key }));
