@@ -140,6 +140,19 @@ test.each([
   expect((await rawCall(rig.endpoint, { path: "/photos/a" })).text).toBe("x");
 });
 
+test("a key of 1,024 slashes is listed like any other", async () => {
+  const key = "/".repeat(1_024);
+  expect(await put(key, {}, "x")).toBe(200);
+  for (const query of ["list-type=2", "versions", `marker=${key.slice(1)}`]) {
+    expect((await rawCall(rig.endpoint, { path: `/photos?${query}` })).text).toContain(`<Key>${key}</Key>`);
+  }
+  expect(await codeOf({ method: "DELETE", path: `/photos/${key}` })).toBe(204);
+});
+
+test("the id of an upload that is too long for the database is that of no upload", async () => {
+  expect(await codeOf({ path: `/photos/a?uploadId=${"u".repeat(2_000)}` })).toBe("NoSuchUpload");
+});
+
 test("paths that belong to the port stay its own", async () => {
   const get = (path: string, headers = {}): Promise<RawAnswer> => rawCall(rig.endpoint, { path, headers });
   expect((await get("/livez")).text).toBe("live\n");
@@ -149,4 +162,6 @@ test("paths that belong to the port stay its own", async () => {
   expect((await get("/livez", { host: "photos.localhost" })).text).toBe("live\n");
   const signed = { host: "photos.localhost", authorization: "AWS4-HMAC-SHA256 any" };
   expect((await get("/livez", signed)).text).toContain("<Code>NoSuchKey</Code>");
+  const headers = { authorization: signed.authorization };
+  expect(await codeOf({ method: "PUT", path: "/metrics", headers, body: "" })).toBe("InvalidBucketName");
 });

@@ -42,8 +42,13 @@ import { element, field, quoted, xmlDocument, xmlTime } from "./xml-writer.ts";
 /** Enough for 10,000 parts, each with an ETag, a checksum and line breaks. */
 const COMPLETION_BYTES_MAX = 4 * 1024 * 1024;
 
+/** Ours are shorter. A very long one would not fit into a key of the database. */
+const UPLOAD_ID_MAX = 128;
+
 export function uploadOf({ bucket, key, query }: S3Request): UploadName {
-  return { bucket, key, uploadId: query.get("uploadId") ?? "" };
+  const uploadId = query.get("uploadId") ?? "";
+  if (uploadId.length > UPLOAD_ID_MAX) throw new S3Error("NoSuchUpload");
+  return { bucket, key, uploadId };
 }
 
 export function partNumberOf({ query }: S3Request): number {

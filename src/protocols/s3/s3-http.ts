@@ -60,8 +60,11 @@ export class S3Http {
     const [, segment = ""] = path.split("/", 2);
     const isSigned = headers.authorization !== undefined || /[?&](X-Amz-Signature|Signature)=/.test(url);
     const hasBucketInHost = bucketOfHost(headers.host ?? "") !== undefined;
-    // A health check by such a host name is still a health check, but no tool signs it.
-    if (!path.startsWith("/") || (isOwnPath(segment) && !(hasBucketInHost && isSigned))) return false;
+    // A health check by such a host name is still a health check, but no tool signs it. And `aws s3 mb s3://metrics` hears why it fails.
+    const isFromS3Client = hasBucketInHost
+      ? isSigned
+      : !segment.startsWith("_") && headers.authorization?.startsWith("AWS4-") === true;
+    if (!path.startsWith("/") || (isOwnPath(segment) && !isFromS3Client)) return false;
     if (segment === "" && !hasBucketInHost && !isSigned && headers.accept?.includes("text/html") === true) return false;
     return true;
   }
