@@ -21,8 +21,15 @@ export class S3Site {
   readonly #forget: () => void;
   readonly #clients: S3Client[] = [];
 
-  static async open(): Promise<S3Site> {
-    const cluster = await Cluster.start(althingSpec(), { ports: await freePorts(6) });
+  /** `folder`: as in `ClusterOptions`. `flags` are added for every node. */
+  static async open({
+    flags = [],
+    ...where
+  }: {
+    readonly folder?: string;
+    readonly flags?: readonly string[];
+  } = {}): Promise<S3Site> {
+    const cluster = await Cluster.start(althingSpec({ flags }), { ports: await freePorts(6), ...where });
     try {
       const { signal } = new AbortController();
       const endpoints = cluster.endpoints.map((one) => `http://${one}`);
