@@ -15,7 +15,7 @@ import type { BodyBuffers } from "./body-buffers.ts";
 import { BodyMemory } from "./body-memory.ts";
 import { slotRanges } from "./content-blobs.ts";
 import { ContentReader } from "./content-reader.ts";
-import type { Content, ContentStore, ContentWriter, Extent, LocatedRange } from "./content-store.ts";
+import type { Content, ContentStore, ContentWriter, LocatedRange } from "./content-store.ts";
 import { BlobContentWriter, inlineLimit } from "./content-writer.ts";
 import { CopyFetcher } from "./copy-fetcher.ts";
 import { CopyWriter } from "./copy-writer.ts";
@@ -118,9 +118,7 @@ export class ReplicatedContents implements ContentStore {
   }
 
   release(contents: readonly Content[]): void {
-    const extents: Extent[] = [];
-    for (const content of contents) if (content.type === "blobs") extents.push(...content.extents);
-    this.#releases.add(extents);
+    this.#releases.add(contents.flatMap((content) => (content.type === "blobs" ? content.extents : [])));
   }
 
   close(): void {
