@@ -202,6 +202,12 @@ export function filesScenario(
   const checkAll = async (c: Client): Promise<void> => {
     const beganMs = c.nowMs;
     while (left > 0) await c.sleep(100);
+    while (stored.length === 0) {
+      // The faults have taken the whole run.
+      assert(c.nowMs - beganMs < TIDY_WITHIN_MS, "a content can be stored soon after the faults");
+      await write(c);
+      await c.sleep(200);
+    }
     for (let node = 1; node <= nodes; node++) {
       for (const one of stored) {
         if (one.isDeleting) continue;
