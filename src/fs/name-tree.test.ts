@@ -147,7 +147,7 @@ const step = fc.oneof(
   },
 );
 
-test("T1, T2, T4: lists, after any puts, removals and renames, what a flat list of paths would", async () => {
+test("T1, T2, T4: lists, after any puts, removals and renames, what a flat list of paths would (SeaweedFS 8346)", async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 60, size: "max" }), async (steps) => {
       begin();
@@ -196,7 +196,7 @@ async function renameBoth(model: Model, chosen: string, to: string): Promise<voi
 }
 
 describe("T3: a folder", () => {
-  test("moves with all that is in it, by one key", async () => {
+  test("moves with all that is in it, by one key (SeaweedFS 7225)", async () => {
     for (let i = 0; i < 50; i++) await put(`photos/2026/${i}`);
     const before = await cluster.collect(db.scan());
     await rename("photos/", "old/pictures/");

@@ -190,7 +190,7 @@ describe("Upkeep", () => {
     expect((await site(4).upkeep.state()).auditedVersion).toBe(2);
   });
 
-  it("replaces damaged copies by good ones", async () => {
+  it("replaces damaged copies by good ones (SeaweedFS 9530)", async () => {
     for (const node of [1, 2, 3]) await put(node, blob(1));
     name(blob(1));
     await untilAudited();
@@ -203,7 +203,7 @@ describe("Upkeep", () => {
     expect(await store.read(blob(1))).toEqual(contentOf(blob(1), BYTES));
   });
 
-  it("U1: deletes what nothing names, if its session has ended", async () => {
+  it("U1: deletes what nothing names, if its session has ended, and never by a clock (SeaweedFS 3879)", async () => {
     for (const id of [blob(1), blob(2), blob(3, 8)]) await put(1, id);
     name(blob(1));
     live.add(8);
@@ -221,7 +221,7 @@ describe("Upkeep", () => {
     expect(counters.filter((counter) => placesOf(blob(counter, 8)).length !== 3)).toEqual([]);
   });
 
-  it("U2: deletes nothing if the scan fails, or if the table changes meanwhile", async () => {
+  it("U2: deletes nothing if the scan fails, or if the table changes meanwhile (JuiceFS 6479, SeaweedFS 8004)", async () => {
     await put(1, blob(2));
     duringScan = () => Promise.reject(new AlthingError("GROUP_NO_LEADER", "Cannot read on"));
     await untilAudited();
@@ -267,7 +267,7 @@ describe("Upkeep", () => {
     expect(placesOf(blob(2))).toEqual([]);
   });
 
-  it("K2: gives a copy up only when every owner has one", async () => {
+  it("K2: gives a copy up only when every owner has one (Garage 39)", async () => {
     for (const node of [1, 2, 4]) await put(node, blob(1));
     name(blob(1));
     silent.add(3);
