@@ -256,11 +256,18 @@ export function filesScenario(
     kernels: { ...simKernels, crc32: (bytes, start) => crc32(bytes, start) },
     factory: { start: (ports, number) => startNode(ports, number, nodes, options) },
     isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
+    currentVoters: () => anyThree(nodes),
     faults: isKinds(options.faults)
       ? { kinds: options.faults, meanGapMs: 1_200, electionMs: 1_000, folders: [], rotPrefix: "blobs/" }
       : (options.faults ?? "none"),
     healWithinMs: 40_000,
   };
+}
+
+/** Tablets and blobs have three copies, on any three nodes. So also of five nodes only one may lose its disk. */
+function anyThree(nodes: number): readonly (readonly number[])[] {
+  const behind = (node: number): readonly number[] => Array.from({ length: nodes - node }, (_, i) => node + 1 + i);
+  return behind(0).flatMap((a) => behind(a).flatMap((b) => behind(b).map((c) => [a, b, c])));
 }
 
 /** What one of the nodes still has to do for its copies. */
