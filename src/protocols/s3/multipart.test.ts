@@ -100,14 +100,14 @@ describe("an upload in parts", () => {
     const keys = ["a/1", "a/2", "b", "b", "c/1", "d/1", "e"];
     const uploads = await Promise.all(keys.map((key) => start(`paged/${key}`)));
     for (const MaxUploads of [1, 2, 3, 4]) {
-      const found: (string | undefined)[] = [];
+      const found: string[] = [];
       let page: Partial<s3.ListMultipartUploadsOutput> = { IsTruncated: true };
       while (page.IsTruncated === true && found.length < 20) {
         const after = { KeyMarker: page.NextKeyMarker, UploadIdMarker: page.NextUploadIdMarker };
         const asked = { Bucket, Prefix: "paged/", Delimiter: "/", MaxUploads, ...after };
         page = await client.send(new s3.ListMultipartUploadsCommand(asked));
         const { Uploads = [], CommonPrefixes = [] } = page;
-        found.push(...Uploads.map(({ Key }) => Key), ...CommonPrefixes.map(({ Prefix }) => Prefix));
+        found.push(...Uploads.map(({ Key = "" }) => Key), ...CommonPrefixes.map(({ Prefix = "" }) => Prefix));
       }
       expect(found.sort()).toEqual(["a/", "b", "b", "c/", "d/", "e"].map((name) => `paged/${name}`));
     }

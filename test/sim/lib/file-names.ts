@@ -45,9 +45,10 @@ export class FileNames {
       if (!this.#isReady) continue;
       const key = client.random.pick(["object", "folder", "log"]);
       const value = `v${++this.#values}`;
+      const choice = client.random.unit();
       if (key === "log") await this.#append(client, `<${value}${".".repeat(client.random.below(6_000))}>`);
-      else if (client.random.chance(0.5)) await this.#call(client, { type: "read", key });
-      else if (key === "object" && client.random.chance(0.5)) await this.#call(client, { type: "write", key, value });
+      else if (choice < 0.5) await this.#call(client, { type: "read", key });
+      else if (key === "object" && choice < 0.75) await this.#call(client, { type: "write", key, value });
       else await this.#call(client, { type: "cas", key, from: this.#seen.get(key), to: value });
     }
   }
