@@ -59,7 +59,7 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
           }
           files = await Partitions.create(temporaryFiles, rowFormat(right, runtime), level);
         }
-        await addAll(files, rows, (row) => keyOf(keys.right, row, runtime));
+        await files.addAll(rows, (row) => keyOf(keys.right, row, runtime));
         rows = [];
         runtime.release(held);
         held = 0;
@@ -68,7 +68,7 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
       else if (temporaryFiles !== undefined) {
         const others = await Partitions.create(temporaryFiles, rowFormat(left, runtime), level);
         try {
-          for await (const batch of lefts) await addAll(others, batch, (row) => keyOf(keys.left, row, runtime));
+          for await (const batch of lefts) await others.addAll(batch, (row) => keyOf(keys.left, row, runtime));
           for (const [i, file] of files.files.entries()) {
             const other = others.files[i] as (typeof others.files)[number]; // both have as many
             yield* join(other.rows(), file.rows(), level + 1, runtime);
@@ -144,11 +144,4 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
     shown,
     open: (runtime) => fromGenerator(join(batchesOf(left, runtime), batchesOf(right, runtime), 0, runtime)),
   };
-}
-
-async function addAll(files: Partitions, rows: Batch, keyOf: (row: SqlRow) => RowKey | undefined): Promise<void> {
-  for (const row of rows) {
-    const written = files.add(keyOf(row), row);
-    if (written !== undefined) await written;
-  }
 }

@@ -145,6 +145,13 @@ export class Partitions {
     return (this.#files[number] as RowFile).add(row); // one for each number
   }
 
+  async addAll(rows: Batch, keyOf: (row: SqlRow) => RowKey | undefined): Promise<void> {
+    for (const row of rows) {
+      const written = this.add(keyOf(row), row);
+      if (written !== undefined) await written;
+    }
+  }
+
   get files(): readonly RowFile[] {
     return this.#files;
   }

@@ -2,7 +2,8 @@
  * What one run of a plan has beside the rows: values of outer queries, results that are kept, and how much work and memory it has used.
  *
  * R1. Plans keep nothing of a run, so sessions run one plan at the same time.
- * R2. What a run holds in memory stays below `memoryBytesMax`, or the statement fails with 53200.
+ * R2. What a run holds in memory stays below `memoryBytesMax`, or the statement fails with 53200. Operators that write files use all of it
+ *     first, so the others may go a quarter above it.
  * R3. After `workUnitsMax` rows the run gives way to the rest of the node.
  */
 import { SqlError } from "../../sql-error.ts";
@@ -12,7 +13,7 @@ import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import type { Execution, Measure } from "../query-plan.ts";
 
 /** R3. A row costs about a microsecond in most operators. */
-const workUnitsMax = 2000;
+export const workUnitsMax = 2000;
 
 /** Operators with less in memory do not write files. */
 const spilledBytesMin = 256 * 1024;
@@ -66,9 +67,10 @@ export class Runtime {
   /** R2. */
   hold(bytes: number): void {
     this.#heldBytes += bytes;
-    if (this.#heldBytes <= this.execution.memoryBytesMax + this.#extraBytes) return;
+    const { memoryBytesMax, temporaryFiles } = this.execution;
+    if (this.#heldBytes <= memoryBytesMax * (temporaryFiles === undefined ? 1 : 1.25) + this.#extraBytes) return;
     throw new SqlError("53200", "out of memory", {
-      detail: `The query needs more than ${this.execution.memoryBytesMax} bytes for sorting, joining or grouping.`,
+      detail: `The query needs more than ${memoryBytesMax} bytes for sorting, joining or grouping.`,
       hint: "Read fewer rows or columns, or raise work_mem.",
     });
   }

@@ -181,49 +181,59 @@ export function sort(
   limit: ((runtime: Runtime) => number) | undefined,
   shown: ShownOperator,
 ): Operator {
-  const compare = compareKeys(keys);
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    const most = limit?.(runtime) ?? Number.POSITIVE_INFINITY;
-    const { temporaryFiles } = runtime.execution;
-    const runs = new SortedRuns(keys, compare, runtime);
-    let format: RowFormat | undefined;
-    let items: Sortable<SqlRow>[] = [];
-    let held = 0;
-    try {
-      for await (const batch of batchesOf(input, runtime)) {
-        let bytes = 0;
-        for (const row of batch) {
-          items.push({ item: row, values: keys.map(({ compute }) => compute(row, runtime)) });
-          bytes += bytesOf(row) + 32 + 8 * keys.length;
-        }
-        if (runtime.holdIfRoom(bytes, held)) held += bytes;
-        else if (temporaryFiles !== undefined) {
-          format ??= rowFormat(input, runtime);
-          await runs.add(await sortItems(items, compare, runtime), format, temporaryFiles);
-          items = [];
-          runtime.release(held);
-          held = 0;
-        }
-        if (items.length < 2 * most + runRows) continue;
-        const before = items.length;
-        items = (await sortItems(items, compare, runtime)).slice(0, most);
-        const freed = Math.floor(held * (1 - items.length / before));
-        held -= freed;
-        runtime.release(freed);
-      }
-      const sorted = await sortItems(items, compare, runtime);
-      if (!runs.isEmpty) {
-        yield* runs.merged(sorted); // LIMIT takes what it wants
-        return;
-      }
-      const end = Math.min(sorted.length, most);
-      for (let at = 0; at < end; at += batchRows) {
-        yield sorted.slice(at, Math.min(at + batchRows, end)).map(({ item }) => item);
-      }
-    } finally {
-      runtime.release(held);
-      await runs.remove();
-    }
+    yield* sortedRows(batchesOf(input, runtime), () => rowFormat(input, runtime), keys, runtime, limit?.(runtime));
   }
   return { variables: input.variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
+}
+
+/** `most`: the caller takes no more rows. */
+export async function* sortedRows(
+  source: AsyncIterable<Batch>,
+  formatOf: () => RowFormat,
+  keys: readonly CompiledSortKey[],
+  runtime: Runtime,
+  most: number = Number.POSITIVE_INFINITY,
+): AsyncGenerator<Batch, void> {
+  const compare = compareKeys(keys);
+  const { temporaryFiles } = runtime.execution;
+  const runs = new SortedRuns(keys, compare, runtime);
+  let format: RowFormat | undefined;
+  let items: Sortable<SqlRow>[] = [];
+  let held = 0;
+  try {
+    for await (const batch of source) {
+      let bytes = 0;
+      for (const row of batch) {
+        items.push({ item: row, values: keys.map(({ compute }) => compute(row, runtime)) });
+        bytes += bytesOf(row) + 32 + 8 * keys.length;
+      }
+      if (runtime.holdIfRoom(bytes, held)) held += bytes;
+      else if (temporaryFiles !== undefined) {
+        format ??= formatOf();
+        await runs.add(await sortItems(items, compare, runtime), format, temporaryFiles);
+        items = [];
+        runtime.release(held);
+        held = 0;
+      }
+      if (items.length < 2 * most + runRows) continue;
+      const before = items.length;
+      items = (await sortItems(items, compare, runtime)).slice(0, most);
+      const freed = Math.floor(held * (1 - items.length / before));
+      held -= freed;
+      runtime.release(freed);
+    }
+    const sorted = await sortItems(items, compare, runtime);
+    if (!runs.isEmpty) {
+      yield* runs.merged(sorted); // LIMIT takes what it wants
+      return;
+    }
+    const end = Math.min(sorted.length, most);
+    for (let at = 0; at < end; at += batchRows) {
+      yield sorted.slice(at, Math.min(at + batchRows, end)).map(({ item }) => item);
+    }
+  } finally {
+    runtime.release(held);
+    await runs.remove();
+  }
 }

@@ -36,6 +36,9 @@ const tables = new MemoryTables([
   },
 ]);
 
+/** 12,000 rows, in which most values of n come twice. */
+const many = "(SELECT *, a + g * 1500 AS n FROM t, generate_series(1, 4) g) many";
+
 const queries: readonly string[] = [
   "SELECT * FROM t ORDER BY c DESC, a",
   "SELECT b, a FROM t ORDER BY b NULLS FIRST, a LIMIT 5 OFFSET 2500",
@@ -46,13 +49,19 @@ const queries: readonly string[] = [
   ),
   "SELECT a FROM t x WHERE EXISTS (SELECT 1 FROM t y WHERE y.c = x.c AND y.a <> x.a)",
   "SELECT a FROM t x WHERE NOT EXISTS (SELECT 1 FROM t y WHERE y.a = x.b)",
+  `SELECT DISTINCT n, c FROM ${many} ORDER BY c DESC, n`,
+  `SELECT DISTINCT ON (n) n, a, g FROM ${many} ORDER BY n DESC, g, a`,
+  ...["UNION", "INTERSECT", "INTERSECT ALL", "EXCEPT", "EXCEPT ALL"].map(
+    (operation) => `SELECT n, d FROM ${many} ${operation} SELECT n + 500, d FROM ${many} WHERE g <> 2`,
+  ),
+  `SELECT a, g, sum(n) OVER (PARTITION BY b), rank() OVER (PARTITION BY c ORDER BY n) FROM ${many}`,
 ];
 
 describe("with 300 kB of memory", () => {
   it.each(queries)("%s", async (sql) => {
     const lines = ({ rows }: QueryResult): readonly string[] => {
       const all = rows.map((row) => row.join("|"));
-      return sql.includes("ORDER BY") ? all : all.sort();
+      return /ORDER BY [^)]*$/.test(sql) ? all : all.sort();
     };
     const wanted = lines(await runQuery(tables, sql));
     const got = lines(await runQuery(tables, sql, undefined, { memoryBytesMax: 300_000, temporaryFiles: files }));

@@ -9,6 +9,7 @@ import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable, WindowCall, WindowFrame } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
 import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
+import { canDivide, Partitions, rowFormat } from "./row-file.ts";
 import { keyMaker, type RowKey } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 import { type CompiledSortKey, compareKey, compareKeys, type Sortable, sortItems } from "./sort.ts";
@@ -207,12 +208,22 @@ export function window(parts: WindowParts): Operator {
     yield batch;
   }
 
-  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
+  /** If the rows do not fit into memory, they go to files by their partitions, and each file is done by itself. One partition has to fit. */
+  async function* run(source: AsyncIterable<Batch>, level: number, runtime: Runtime): AsyncGenerator<Batch, void> {
+    const { temporaryFiles } = runtime.execution;
+    const keyOf = (row: SqlRow): RowKey => partitionKey(partition.map((read) => read(row, runtime)));
     const partitions = new Map<RowKey, Sortable<SqlRow>[]>();
-    const firsts: Sortable<RowKey>[] = [];
+    let firsts: Sortable<RowKey>[] = [];
+    let files: Partitions | undefined;
     let held = 0;
     try {
-      for await (const batch of batchesOf(input, runtime)) {
+      for await (const batch of source) {
+        const pause = runtime.spend(batch.length);
+        if (pause !== undefined) await pause;
+        if (files !== undefined) {
+          await files.addAll(batch, keyOf);
+          continue;
+        }
         let bytes = 0;
         for (const row of batch) {
           const values = partition.map((read) => read(row, runtime));
@@ -225,9 +236,25 @@ export function window(parts: WindowParts): Operator {
           rows.push({ item: row, values: order.map((sortKey) => sortKey.compute(row, runtime)) });
           bytes += bytesOf(row) + 48;
         }
-        held += bytes;
-        runtime.hold(bytes);
+        const canSpill = temporaryFiles !== undefined && partitions.size > 1 && canDivide(level);
+        if (!canSpill) runtime.hold(bytes);
+        if (!canSpill || runtime.holdIfRoom(bytes, held)) {
+          held += bytes;
+          continue;
+        }
+        files = await Partitions.create(temporaryFiles, rowFormat(input, runtime), level);
+        for (const [key, rows] of partitions) {
+          await files.addAll(
+            rows.map(({ item }) => item),
+            () => key,
+          );
+        }
+        partitions.clear();
+        firsts = [];
+        runtime.release(held);
+        held = 0;
       }
+      for (const file of files?.files ?? []) yield* run(file.rows(), level + 1, runtime);
       // PostgreSQL sorts by the partition's columns, so rows come out in their order
       const byPartition = compareKeys(partitionTypes.map((type) => ({ type, isDescending: false, nullsFirst: false })));
       for (const { item } of await sortItems(firsts, byPartition, runtime)) {
@@ -236,9 +263,10 @@ export function window(parts: WindowParts): Operator {
       }
     } finally {
       runtime.release(held);
+      await files?.remove();
     }
   }
-  return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
+  return { variables, shown, open: (runtime) => fromGenerator(run(batchesOf(input, runtime), 0, runtime)) };
 }
 
 function isNegative(value: SqlValue): boolean {
