@@ -1,13 +1,14 @@
 /** Chooses how two inputs are joined, and in which order several are. */
-import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
-import { conjunction, conjunctsOf, variableOf, variablesIn } from "../bound/expression.ts";
+import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
+import { conjunction, conjunctsOf, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import { hashJoin } from "../run/hash-join.ts";
 import { type JoinParts, nestedLoop } from "../run/join.ts";
+import { mergeJoin } from "../run/merge-join.ts";
 import type { Operator } from "../run/operator.ts";
 import { Frame } from "../run/place.ts";
-import type { Planned, Planning, Wish } from "./planning.ts";
+import { isOrderOf, type Planned, type Planning, type Wish } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
 
 const keyedRowCost = 0.01;
@@ -56,7 +57,25 @@ export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
   }
   const right = planner.plan(node.right, { needed, frame: wish.frame }).operator;
   const rest = conjunction(conditions.filter((e) => !pairs.some((pair) => pair.condition === e)));
-  return { operator: joined(planner, node, left.operator, right, pairs, rest, wish, isOrdered), isOrdered };
+  if (keepsOrder && pairs.length > 0 && isTable(node.left) && isTable(node.right)) {
+    const order = orderOf(pairs, "left");
+    const isAsWished = isOrderOf(order, wish.order, keyOf);
+    const lefts = inOrder(planner, node.left, left.operator, { needed, frame: wish.frame, order });
+    const rights = inOrder(planner, node.right, right, { needed, frame: wish.frame, order: orderOf(pairs, "right") });
+    if (lefts !== undefined && rights !== undefined && (isAsWished || !isOrdered))
+      return { operator: joined(planner, node, lefts, rights, pairs, rest, wish, "merge"), isOrdered: isAsWished };
+  }
+  const way = isOrdered ? "ordered-hash" : "hash";
+  return { operator: joined(planner, node, left.operator, right, pairs, rest, wish, way), isOrdered };
+}
+
+const orderOf = (pairs: readonly Pair[], side: "left" | "right"): readonly SortKey[] =>
+  pairs.map((pair) => ({ expression: pair[side], isDescending: false, nullsFirst: false }));
+
+/** The rows of a table in the order of the wish, if that costs no more than `other`, which reads them in any order. */
+function inOrder(planner: Planning, table: QueryNode, other: Operator, wish: Wish): Operator | undefined {
+  const { operator, isOrdered } = planner.plan(table, wish);
+  return isOrdered && operator.shown.cost <= other.shown.cost ? operator : undefined;
 }
 
 const isTable = (node: QueryNode): boolean =>
@@ -83,7 +102,7 @@ function joined(
   pairs: readonly Pair[],
   rest: Expression | undefined,
   { frame }: Wish,
-  isOrderNeeded: boolean,
+  way: "merge" | "hash" | "ordered-hash",
 ): Operator {
   const all = planner.placeOver({ variables: [...left.variables, ...right.variables] }, frame);
   const condition = rest && compileSoon(rest, all);
@@ -116,18 +135,18 @@ function joined(
   }
   const leftPlace = planner.placeOver(left, frame);
   const rightPlace = planner.placeOver(right, frame);
-  const details = [["Hash Cond", pairs.map((pair) => pair.condition)] as const, ...filterLine];
+  const name = way === "merge" ? "Merge" : "Hash";
+  const details = [[`${name} Cond`, pairs.map((pair) => pair.condition)] as const, ...filterLine];
   const cost = (left.shown.rows + right.shown.rows) * 0.001;
-  const shown = planner.shown(`Hash${titles[kind]} Join`, [left, right], rows, cost, details);
-  return hashJoin(
-    { ...base, shown },
-    {
-      left: pairs.map((pair) => compile(pair.left, leftPlace)),
-      right: pairs.map((pair) => compile(pair.right, rightPlace)),
-      types: pairs.map((pair) => pair.left.dataType),
-      isOrderNeeded,
-    },
-  );
+  const shown = planner.shown(`${name}${titles[kind]} Join`, [left, right], rows, cost, details);
+  const keys = {
+    left: pairs.map((pair) => compile(pair.left, leftPlace)),
+    right: pairs.map((pair) => compile(pair.right, rightPlace)),
+    types: pairs.map((pair) => pair.left.dataType),
+  };
+  return way === "merge"
+    ? mergeJoin({ ...base, shown }, keys)
+    : hashJoin({ ...base, shown }, { ...keys, isOrderNeeded: way === "ordered-hash" });
 }
 
 /** The right side runs anew for each row of the left one. */

@@ -1,0 +1,86 @@
+/**
+ * Joins by equality of two inputs that both come in the order of their keys, as two tables do that are read by their primary keys. Only the right rows of
+ * one key are in memory, and the order of the left side stays.
+ * Source  Blasgen & Eswaran 1977, "Storage and Access in Relational Data Bases", method 1
+ */
+import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlValue } from "../../values/sql-value.ts";
+import type { Compute } from "./compute.ts";
+import type { HashKeys } from "./hash-join.ts";
+import { type JoinParts, nulls, Output } from "./join.ts";
+import { type Batch, batchesOf, batchRows, fromGenerator, type Operator } from "./operator.ts";
+import { bytesOf, type Runtime } from "./runtime.ts";
+import { compareKeys } from "./sort.ts";
+
+/** Both inputs ascend, with nulls last. Not for RIGHT and FULL joins. */
+export function mergeJoin(parts: JoinParts, keys: Pick<HashKeys, "left" | "right" | "types">): Operator {
+  const { kind, left, right, variables, condition, shown } = parts;
+  const compare = compareKeys(keys.types.map((type) => ({ type, isDescending: false, nullsFirst: false })));
+  const emptyRight = nulls(right.variables.length);
+  const isTest = kind === "semi" || kind === "anti";
+
+  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
+    const keyOf = (computes: readonly Compute[], row: SqlRow): readonly SqlValue[] =>
+      computes.map((compute) => compute(row, runtime));
+    const output = new Output(runtime);
+    const rights = batchesOf(right, runtime);
+    /** The right rows that come next are those from `at` on. undefined: there are no more. */
+    let ahead: Batch | undefined = [];
+    let at = 0;
+    let lastKey: readonly SqlValue[] | undefined;
+    let partners: SqlRow[] = [];
+    let held = 0;
+    try {
+      for await (const batch of batchesOf(left, runtime)) {
+        for (const row of batch) {
+          const key = keyOf(keys.left, row);
+          if (lastKey === undefined || compare(key, lastKey) !== 0) {
+            lastKey = key;
+            partners = [];
+            runtime.release(held);
+            held = 0;
+            // a null equals nothing
+            while (ahead !== undefined && !key.includes(null)) {
+              const other: SqlRow | undefined = ahead[at];
+              if (other === undefined) {
+                await output.pause(ahead.length);
+                const next = await rights.next();
+                [ahead, at] = [next.done === true ? undefined : next.value, 0];
+                continue;
+              }
+              const order = compare(keyOf(keys.right, other), key);
+              if (order > 0) break;
+              at++;
+              if (order < 0) continue;
+              partners.push(other);
+              const bytes = bytesOf(other);
+              held += bytes;
+              runtime.hold(bytes);
+            }
+          }
+          let hasMatch = false;
+          for (const other of partners) {
+            const joined = [...row, ...other];
+            const value = condition === undefined ? true : condition(joined, runtime);
+            if ((value instanceof Promise ? await value : value) !== true) continue;
+            hasMatch = true;
+            if (isTest) break;
+            output.push(joined);
+            if (!output.isFull) continue;
+            yield output.take();
+            await output.pause(batchRows);
+          }
+          if (isTest && hasMatch === (kind === "semi")) output.push(row);
+          if (!hasMatch && kind === "left") output.push([...row, ...emptyRight]);
+          const pause = output.pause(1 + partners.length);
+          if (pause !== undefined) await pause;
+        }
+        yield output.take();
+      }
+    } finally {
+      runtime.release(held);
+      await rights.return();
+    }
+  }
+  return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
+}
