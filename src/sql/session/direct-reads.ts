@@ -17,6 +17,11 @@ import type { SqlRow } from "./sql-session.ts";
 /** Thrown again and again, so it has no trace of its own. */
 const notHere = new Error("The rows have to be asked for");
 
+/** A run checks when it has worked for a whole turn, and here it could not pause. */
+function leave(): never {
+  throw notHere;
+}
+
 export class DirectReads implements StatementReads {
   readonly #service: TransactionService;
   readonly #header: CatalogHeaderRow;
@@ -36,7 +41,7 @@ export class DirectReads implements StatementReads {
   ): readonly SqlRow[] | undefined {
     this.#version = catalog.version;
     try {
-      const rows = plan.run({ environment, parameters, reads: this, memoryBytesMax: 0 }).next();
+      const rows = plan.run({ environment, parameters, reads: this, memoryBytesMax: 0, check: leave }).next();
       return rows instanceof Promise ? undefined : (rows ?? []);
     } catch (error) {
       if (error === notHere) return undefined;

@@ -8,6 +8,7 @@ import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, nameOf } from "../../syntax/node-tag.ts";
 import type { SqlType } from "../../values/sql-type.ts";
+import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { constantOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
@@ -243,7 +244,10 @@ function isIn(
       type === undefined || type.element !== undefined ? undefined : binding.catalog.types.byOid(type.arrayOid);
     const args = type === undefined || array === undefined ? [] : items.map((item) => coerce(binding, item, type));
     if (array !== undefined && args.every((arg) => arg !== undefined)) {
-      const list: Expression = { type: "array", args, isNested: false, dataType: array, typmod: -1, location };
+      // as one constant, a list of thousands is one node for everything that walks through the tree
+      const list: Expression = args.every((arg) => arg.type === "constant")
+        ? constantOf(new SqlArray(args.map(({ value }) => value)), array)
+        : { type: "array", args, isNested: false, dataType: array, typmod: -1, location };
       return quantified(binding, name, left, list, isNegated, location);
     }
   }

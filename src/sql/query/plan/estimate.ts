@@ -1,5 +1,6 @@
 /** How many rows a condition leaves. Statistics say it, and rules of thumb where there are none: those of PostgreSQL's selfuncs.h. */
 import type { ColumnStatistics, Table } from "../../catalog/relation.ts";
+import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 
 /** A table that was never analyzed. */
@@ -46,7 +47,9 @@ export function shareOf(condition: Expression, tableOf: (oid: number) => Table |
     case "constant":
       return condition.value === true ? 1 : 0;
     case "quantified": {
-      const count = condition.array.type === "array" ? condition.array.args.length : 10;
+      const { array } = condition;
+      const list = array.type === "constant" && array.value instanceof SqlArray ? array.value.items : undefined;
+      const count = array.type === "array" ? array.args.length : (list?.length ?? 10);
       return Math.min(1, count * equalityShare);
     }
     case "call": {

@@ -17,9 +17,10 @@ import type { Expression } from "../bound/bound-tree.ts";
 import { constantOf, isVolatile, keyOf, variablesIn } from "../bound/expression.ts";
 import { compileSoon } from "../run/compile-expression.ts";
 import type { ComputeSoon } from "../run/compute.ts";
-import { allOf, follow, type Soon } from "../run/operator.ts";
+import { allOf, batchRows, follow, type Soon } from "../run/operator.ts";
 import type { Place } from "../run/place.ts";
-import type { Runtime } from "../run/runtime.ts";
+import { type Runtime, workUnitsMax } from "../run/runtime.ts";
+import { type Sortable, sortItems } from "../run/sort.ts";
 
 /** `column op value`, with the column on the left. */
 interface Comparison {
@@ -180,26 +181,23 @@ export function prefixesOf(
   const [column] = columns;
   if (only !== undefined && column !== undefined && values.length === 1) {
     const typed = [typedAs(column, equal[0]?.values[0])];
-    const encode = (found: readonly SqlValue[]): readonly Uint8Array[] =>
-      found.length === 1
-        ? [concatBytes([storage, encodeKey(found, typed, types)])]
-        : sorted(found.map((value) => concatBytes([storage, encodeKey([value], typed, types)])));
+    const keyFor = (value: SqlValue): Uint8Array => concatBytes([storage, encodeKey([value], typed, types)]);
     return (runtime) => {
       const found = only(runtime);
-      return found instanceof Promise ? found.then(encode) : encode(found);
+      if (found instanceof Promise) return found.then((known) => sortedKeys(known, keyFor, runtime));
+      return sortedKeys(found, keyFor, runtime);
     };
   }
   const typed = columns.map((key, i) => typedAs(key, equal[i]?.values[0]));
-  const combine = (lists: readonly (readonly SqlValue[])[]): readonly Uint8Array[] => {
-    const rows = lists.reduce<readonly (readonly SqlValue[])[]>(
+  const combine = (lists: readonly (readonly SqlValue[])[]): readonly (readonly SqlValue[])[] =>
+    lists.reduce<readonly (readonly SqlValue[])[]>(
       (all, list) => all.flatMap((row) => list.map((value) => [...row, value])),
       [[]],
     );
-    return sorted(rows.map((row) => concatBytes([storage, encodeKey(row, typed, types)])));
-  };
+  const keyFor = (row: readonly SqlValue[]): Uint8Array => concatBytes([storage, encodeKey(row, typed, types)]);
   return (runtime) => {
     const lists = values.map((list) => list(runtime));
-    return allOf(lists, combine);
+    return follow(allOf(lists, combine), (rows) => sortedKeys(rows, keyFor, runtime));
   };
 }
 
@@ -209,12 +207,29 @@ function typedAs(column: KeyColumn, value: Expression | undefined): KeyColumn {
   return type === undefined ? column : { ...column, type };
 }
 
-/** In the order of the index, each once. */
-function sorted(keys: readonly Uint8Array[]): readonly Uint8Array[] {
-  if (keys.length < 2) return keys;
-  const ordered = keys.toSorted(compareBytes);
-  return ordered.filter((key, i) => i === 0 || compareBytes(ordered[i - 1] as Uint8Array, key) !== 0);
+/** In the order of the index, each once. Many keys are made over several turns (R3 of `run/runtime.ts`). */
+function sortedKeys<T>(
+  items: readonly T[],
+  keyFor: (item: T) => Uint8Array,
+  runtime: Runtime,
+): Soon<readonly Uint8Array[]> {
+  if (items.length < 2) return items.map(keyFor);
+  if (items.length < workUnitsMax) return withoutRepeats(items.map(keyFor).sort(compareBytes));
+  const pause = runtime.spend(items.length); // a direct read ends here, before there is a promise
+  return (async () => {
+    await pause;
+    const keys: Sortable<Uint8Array>[] = [];
+    for (const item of items) {
+      const key = keyFor(item);
+      if (keys.push({ item: key, values: [key] }) % batchRows === 0) await runtime.spend(batchRows);
+    }
+    const ordered = await sortItems(keys, (a, b) => compareBytes(a[0] as Uint8Array, b[0] as Uint8Array), runtime);
+    return withoutRepeats(ordered.map(({ item }) => item));
+  })();
 }
+
+const withoutRepeats = (ordered: readonly Uint8Array[]): readonly Uint8Array[] =>
+  ordered.filter((key, i) => i === 0 || compareBytes(ordered[i - 1] as Uint8Array, key) !== 0);
 
 /** All entries of an index. Its prefix alone is the key that protects the table's shape (`catalog/`), and no entry. */
 export function entriesOf(prefix: Uint8Array): KeyRange {

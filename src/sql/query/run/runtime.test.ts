@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from "vitest";
 import { loadParser } from "../../syntax/parse-statement.ts";
-import type { SqlValue } from "../../values/sql-value.ts";
+import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import type { Execution, QueryPlan } from "../query-plan.ts";
 import { MemoryTables } from "../testing/memory-tables.ts";
@@ -74,5 +74,16 @@ describe("a run of a plan", () => {
       throw new Error("cancelled");
     };
     await expect(rowsOf(plan, { check })).rejects.toThrow("cancelled");
+  });
+
+  it("R3: gives way between the parts of a long list of keys", async () => {
+    const reads = tables();
+    const ids = Array.from({ length: 10_000 }, (_, i) => (i * 7919) % 9000);
+    const gets = [0];
+    const pause = async (): Promise<void> => void gets.push(reads.counts.gets);
+    const plan = planText(reads, "SELECT a FROM t WHERE a = any($1)", []);
+    const rows = await rowsOf(plan, { reads, pause, parameters: [new SqlArray(ids)] });
+    expect(rows).toEqual(Array.from({ length: 3000 }, (_, a) => [a]));
+    expect(Math.max(...[...gets, 9000].map((count, i) => count - (gets[i - 1] ?? 0)))).toBeLessThanOrEqual(500);
   });
 });

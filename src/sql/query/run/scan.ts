@@ -11,6 +11,7 @@ import type { Variable } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
 import {
   type Batch,
+  batchRows,
   emptyCursor,
   follow,
   fromGenerator,
@@ -18,7 +19,10 @@ import {
   type ShownOperator,
   type Soon,
 } from "./operator.ts";
-import type { Runtime } from "./runtime.ts";
+import { type Runtime, workUnitsMax } from "./runtime.ts";
+
+/** Beginning a range costs as much as so many rows. */
+const rangeWork = 20;
 
 /** What of a row is needed. */
 export interface RowParts {
@@ -103,6 +107,7 @@ export function scan({
     const limited = most === undefined || condition !== undefined ? {} : { limit: most };
     const options = { isReversed, ...limited, program: program && (() => program(runtime)) };
     for (const range of isReversed ? all.toReversed() : all) {
+      if (all.length > 1) await runtime.spend(rangeWork); // also if it has no rows
       for await (const page of runtime.execution.reads.scan(range, options)) {
         const pause = runtime.spend(page.length);
         if (pause !== undefined) await pause;
@@ -144,6 +149,14 @@ export function lookup({ parts, variables, keys, condition, isDirect, shown }: L
     }
     return rows.length === 0 ? undefined : rows;
   };
+  /** `id = any($1)` with thousands of values. Keys that had to be waited for may be so many. */
+  async function* inParts(wanted: Promise<readonly Uint8Array[]>, runtime: Runtime): AsyncGenerator<Batch, void> {
+    const all = await wanted;
+    for (let at = 0; at < all.length; at += batchRows) {
+      if (at > 0) await runtime.spend(workUnitsMax);
+      yield (await read(all.slice(at, at + batchRows), runtime)) ?? [];
+    }
+  }
   return {
     variables,
     shown,
@@ -151,13 +164,14 @@ export function lookup({ parts, variables, keys, condition, isDirect, shown }: L
     isDirect,
     open: (runtime) => {
       const wanted = keys(runtime);
-      if (!(wanted instanceof Promise) && wanted.length === 0) return emptyCursor;
+      if (wanted instanceof Promise) return fromGenerator(inParts(wanted, runtime));
+      if (wanted.length === 0) return emptyCursor;
       let isRead = false;
       return {
         next: () => {
           if (isRead) return undefined;
           isRead = true;
-          return wanted instanceof Promise ? wanted.then((known) => read(known, runtime)) : read(wanted, runtime);
+          return read(wanted, runtime);
         },
         close: () => undefined,
       };
