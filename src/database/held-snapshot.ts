@@ -42,14 +42,19 @@ const BEAT_MS = 30_000;
 export const SILENT_MS: number = 4 * 60_000;
 const PAGE_ROWS_MAX = 1_000;
 
+/** No transaction that begins afterwards has an older snapshot. Fails as reads do. */
+export async function newSnapshot(service: TransactionService): Promise<Timestamp> {
+  const nothing: KeyRange = { from: Uint8Array.of(0), to: Uint8Array.of(0, 0) };
+  return (await pageAt(service, { range: nothing, limit: 1 }, undefined)).at;
+}
+
 /** Chooses a snapshot, and holds it for the first minutes. The caller renews it with `keepHolding`. Fails as transactions do. */
 export async function holdSnapshot(
   service: TransactionService,
   db: Database,
   random: Pick<Random, "bytes">,
 ): Promise<HeldSnapshot> {
-  const nothing: KeyRange = { from: Uint8Array.of(0), to: Uint8Array.of(0, 0) };
-  const { at } = await pageAt(service, { range: nothing, limit: 1 }, undefined);
+  const at = await newSnapshot(service);
   const id = hexOf(random.bytes(8));
   await db.withValues(rows).put([SPACE, id], { at, beat: 0 });
   return { id, at };

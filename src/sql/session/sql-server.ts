@@ -3,12 +3,16 @@
  * Owns    numbers of sessions, their cancel keys, plans, sequences, the catalogs in memory.
  * Leaves  one session to `session.ts`.
  */
+import { AlthingError } from "../../base/errors.ts";
+import { newSnapshot } from "../../database/held-snapshot.ts";
 import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { StorageCleaner } from "../catalog/dropped-storages.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
 import { SqlError } from "../sql-error.ts";
+import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { AdvisoryLocks } from "./advisory-locks.ts";
+import { LongTransactions } from "./long-transactions.ts";
 import { outlineOf, type RelationOutline } from "./outline.ts";
 import { Notifications } from "./notifications.ts";
 import { PlanCache } from "./plan-cache.ts";
@@ -24,6 +28,7 @@ export class LocalSqlServer implements SqlServer {
   readonly #parts: SharedParts;
   readonly #sessions = new Map<number, Session>();
   readonly #cleaner: StorageCleaner;
+  readonly #longTransactions: LongTransactions;
   #temporaryFiles: TemporaryFiles | undefined;
   #counter = 0;
   #ready: Promise<void> | undefined;
@@ -32,6 +37,9 @@ export class LocalSqlServer implements SqlServer {
     const { transactions, clock, random } = options;
     const sessions = (): Iterable<Session> => this.#sessions.values();
     this.#cleaner = new StorageCleaner(transactions, clock);
+    this.#longTransactions = new LongTransactions(options, () =>
+      [...this.#sessions.values()].flatMap(({ block }) => block ?? []),
+    );
     this.#parts = {
       ...options,
       store: new CatalogStore(transactions),
@@ -92,17 +100,22 @@ export class LocalSqlServer implements SqlServer {
   /** Ends all sessions. */
   async close(): Promise<void> {
     this.#cleaner.close();
+    this.#longTransactions.close();
     this.#parts.notifications.close();
     await this.#parts.mirror?.close();
     await Promise.all([...this.#sessions.values()].map((session) => session.close()));
   }
 
   async #start(): Promise<void> {
-    const { store, firstDatabase, disk } = this.#parts;
+    const { store, firstDatabase, disk, transactions } = this.#parts;
     await loadParser();
     await store.ensureDatabase(firstDatabase.name, firstDatabase.owner);
+    const first = await newSnapshot(transactions).catch((error: unknown) => {
+      throw error instanceof AlthingError ? storageError(error) : error;
+    });
     if (disk !== undefined) this.#temporaryFiles = await TemporaryFiles.open(disk, "sql-temporary");
     void this.#cleaner.run();
+    void this.#longTransactions.run(first);
   }
 
   #newId(): number {
