@@ -6,6 +6,12 @@
  * A session may take one lock several times and has to give it back as often. It never waits for itself: both modes of a key are held by one transaction.
  * Locks for a transaction are taken in that transaction's name and go with it. If its session has the key already, the session takes it once more and
  * gives it back with the transaction, because the transaction would wait for its own session.
+ *
+ * The other way round, the session cannot lock a key that its own transaction has. So each lock has a second key, its gate. Sessions lock both. Transactions
+ * lock the first key and then only wait until the gate is free. A session whose transaction has the first key locks the gate alone:
+ *
+ *     A: BEGIN; pg_advisory_xact_lock(7) locks the key       B: pg_advisory_xact_lock(7) waits for the key
+ *     A: pg_advisory_lock(7) locks the gate; COMMIT          B has the key, and waits at the gate until A unlocks
  */
 import { utf8 } from "../../base/bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -14,6 +20,7 @@ import type { Oid } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
 import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
+import type { TransactionBlock } from "./transaction-block.ts";
 
 /** One number, or two as in `pg_advisory_lock(1, 2)`: they never meet. */
 export type AdvisoryKey = string;
@@ -41,6 +48,18 @@ export const advisoryKey = (database: Oid, key: AdvisoryKey): Uint8Array => {
   return bytes;
 };
 
+const gateOf = (key: AdvisoryKey): AdvisoryKey => `${key} gate`;
+
+export interface AdvisoryMode {
+  readonly isShared: boolean;
+  readonly waits: boolean;
+  readonly lockTimeoutMs: () => number;
+  /** Of the session, which is open while a statement runs. */
+  readonly block: TransactionBlock;
+  /** Told about each other transaction that the statement waits for. */
+  readonly running: (transaction: SqlTransaction) => void;
+}
+
 export class AdvisoryLocks {
   readonly #service: TransactionService;
 
@@ -49,16 +68,7 @@ export class AdvisoryLocks {
   }
 
   /** For the session. False: somebody else has it, and `waits` was false. */
-  async take(
-    locks: HeldAdvisoryLocks,
-    database: Oid,
-    key: AdvisoryKey,
-    mode: {
-      readonly isShared: boolean;
-      readonly waits: boolean;
-      readonly running: (transaction: SqlTransaction) => void;
-    },
-  ): Promise<boolean> {
+  async take(locks: HeldAdvisoryLocks, database: Oid, key: AdvisoryKey, mode: AdvisoryMode): Promise<boolean> {
     const name = nameOf(key, mode.isShared);
     const before = locks.held.get(name);
     if (before !== undefined) {
@@ -70,14 +80,15 @@ export class AdvisoryLocks {
       locks.held.set(name, { transaction: other.transaction, count: 1, pinned: 0 }); // the exclusive lock is one already
       return true;
     }
-    const transaction =
-      other?.transaction ?? new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 0 });
+    const transaction = other?.transaction ?? this.#newTransaction(mode);
     mode.running(transaction);
     // A cancel must not cost the shared lock that the session has.
     const savepoint = other === undefined ? undefined : await transaction.savepoint();
     let isTaken = false;
     try {
-      isTaken = await takeAdvisoryLock(transaction, database, key, mode);
+      const first = hasKey(mode.block, key) ? mode.block.transaction : transaction;
+      isTaken =
+        (await lockKey(first, database, key, mode)) && (await lockKey(transaction, database, gateOf(key), mode));
     } finally {
       if (!isTaken && savepoint === undefined) transaction.rollBack();
       else if (!isTaken && savepoint !== undefined) await transaction.rollBackTo(savepoint);
@@ -86,17 +97,39 @@ export class AdvisoryLocks {
     return isTaken;
   }
 
-  holds(locks: HeldAdvisoryLocks, key: AdvisoryKey): boolean {
-    return locks.held.has(nameOf(key, true)) || locks.held.has(nameOf(key, false));
-  }
-
   /** As `take`, until the session's transaction ends. */
-  async takeForTransaction(...taking: Parameters<AdvisoryLocks["take"]>): Promise<boolean> {
-    const [locks, , key, { isShared }] = taking;
-    const isTaken = await this.take(...taking);
-    const held = locks.held.get(nameOf(key, isShared));
+  async takeForTransaction(
+    locks: HeldAdvisoryLocks,
+    database: Oid,
+    key: AdvisoryKey,
+    mode: AdvisoryMode,
+  ): Promise<boolean> {
+    if (!locks.held.has(nameOf(key, true)) && !locks.held.has(nameOf(key, false)))
+      return await this.#takeInBlock(database, key, mode);
+    const isTaken = await this.take(locks, database, key, mode);
+    const held = locks.held.get(nameOf(key, mode.isShared));
     if (isTaken && held !== undefined) held.pinned++;
     return isTaken;
+  }
+
+  async #takeInBlock(database: Oid, key: AdvisoryKey, mode: AdvisoryMode): Promise<boolean> {
+    const { block } = mode;
+    const passing = this.#newTransaction(mode);
+    mode.running(passing);
+    const takeKey = (): Promise<boolean> => lockKey(block.transaction, database, key, mode);
+    const passGate = (): Promise<boolean> => lockKey(passing, database, gateOf(key), mode);
+    try {
+      // The block cannot give the key back. So who does not wait looks at the gate first.
+      const isTaken = mode.waits ? (await takeKey()) && (await passGate()) : (await passGate()) && (await takeKey());
+      if (isTaken) block.state = { ...block.state, advisoryKeys: { key, before: block.state.advisoryKeys } };
+      return isTaken;
+    } finally {
+      passing.rollBack();
+    }
+  }
+
+  #newTransaction({ lockTimeoutMs }: AdvisoryMode): SqlTransaction {
+    return new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs });
   }
 
   /** The session's transaction has ended. */
@@ -131,8 +164,13 @@ export class AdvisoryLocks {
 
 const nameOf = (key: AdvisoryKey, isShared: boolean): string => `${isShared ? "s" : "x"}${key}`;
 
+function hasKey({ state }: TransactionBlock, key: AdvisoryKey): boolean {
+  for (let taken = state.advisoryKeys; taken !== undefined; taken = taken.before) if (taken.key === key) return true;
+  return false;
+}
+
 /** In the name of a transaction, with which it ends. */
-export async function takeAdvisoryLock(
+async function lockKey(
   transaction: SqlTransaction,
   database: Oid,
   key: AdvisoryKey,

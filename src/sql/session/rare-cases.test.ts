@@ -178,6 +178,15 @@ test("a session that waits for nothing keeps its locks when the majority is away
   expect(await c.run("commit")).toEqual(["COMMIT"]);
 });
 
+test("a sequence read as a table is not behind what another node has given out", async () => {
+  const { server, a } = await setUp("create sequence s");
+  const other = await server.connect(server.newServer(3));
+  const last = "select last_value, is_called from s";
+  expect(await a.run(`${last}; select nextval('s'); ${last}`)).toEqual(["1|f", "1", "1|t"]);
+  expect(await other.run("select nextval('s')")).toEqual(["33"]);
+  expect(await a.run(last)).toEqual(["64|t"]);
+});
+
 describe("a statement that waits", () => {
   test("ends with its timeout, also one that the transaction has set, and with a cancel", async () => {
     const { server, a, b, starts } = await setUp("create table t (id int primary key)", "insert into t values (1)");
@@ -232,6 +241,29 @@ describe("a statement that waits", () => {
     await a.run("commit");
     await server.cluster.pass(100);
     expect(await b.run("select pg_try_advisory_lock(1)")).toEqual(["t"]);
+  });
+
+  test.each(["pg_advisory_lock", "pg_advisory_xact_lock"])(
+    "in %s stays behind a session that has taken over the lock of its transaction",
+    async (take) => {
+      const { server, a, b, starts } = await setUp();
+      await a.run("begin; select pg_advisory_xact_lock(1)");
+      const { state, result } = await starts(b, `select ${take}(1)`);
+      expect(await a.run("select pg_advisory_lock(1); commit")).toEqual(["", "COMMIT"]);
+      await server.cluster.pass(1_000);
+      expect(state.isDone).toBe(false);
+      expect(await a.run("select pg_advisory_unlock(1)")).toEqual(["t"]);
+      expect(await server.until(result)).toEqual([""]);
+    },
+  );
+
+  test("for an advisory lock ends with lock_timeout", async () => {
+    const { a, b } = await setUp();
+    await a.run("begin; select pg_advisory_xact_lock(1), pg_try_advisory_lock(1); commit");
+    expect(await b.run("select pg_try_advisory_xact_lock(1), pg_try_advisory_lock_shared(1)")).toEqual(["f|f"]);
+    await b.run("set lock_timeout = 50");
+    for (const take of ["pg_advisory_lock", "pg_advisory_xact_lock"])
+      expect(await b.run(`select ${take}(1)`)).toEqual(["55P03 canceling statement due to lock timeout"]);
   });
 
   test("prepared statements of one session have a limit", async () => {

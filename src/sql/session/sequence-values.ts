@@ -108,15 +108,17 @@ export class SequenceValues {
     this.#taken.delete(sequence.storage);
   }
 
-  /** `select last_value, is_called from s`. */
+  /** `select last_value, is_called from s`. No node has given out a later value, so a dump may go on from there. */
   async state(sequence: Sequence): Promise<{ readonly last: bigint; readonly isCalled: boolean }> {
-    const taken = this.#taken.get(sequence.storage);
-    if (taken !== undefined) return { last: taken.next - BigInt(sequence.increment), isCalled: true };
     const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 0 });
     const [bytes] = await transaction.statement().get([keyOf(sequence)]);
     transaction.rollBack();
     const { last, isCalled } = read(bytes, sequence);
-    return { last: BigInt(last), isCalled };
+    // If this node has taken the last values, it knows how many of them are used.
+    const taken = this.#taken.get(sequence.storage);
+    const increment = BigInt(sequence.increment);
+    const isOurs = isCalled && taken !== undefined && taken.next + (taken.left - 1n) * increment === BigInt(last);
+    return { last: isOurs ? taken.next - increment : BigInt(last), isCalled };
   }
 
   async #change(sequence: Sequence, change: (stored: StoredValue) => StoredValue): Promise<void> {

@@ -9,10 +9,9 @@ import { SqlError } from "../sql-error.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
-import { takeAdvisoryLock } from "./advisory-locks.ts";
+import type { SequenceValues } from "./sequence-values.ts";
 import { serverVersion } from "./settings.ts";
-import type { SqlTransaction } from "../storage/sql-transaction.ts";
-import type { SessionContext, SessionExecution } from "./session-context.ts";
+import type { SessionExecution } from "./session-context.ts";
 import { noteNotification } from "./tell.ts";
 
 /** The session has made every execution. */
@@ -76,6 +75,12 @@ async function setValue(
   return value;
 }
 
+async function stateOf(execution: SessionExecution, oid: SqlValue): ReturnType<SequenceValues["state"]> {
+  const sequence = sequenceOf(execution, oid);
+  await execution.checked.check();
+  return await execution.owner.parts.sequences.state(sequence);
+}
+
 function currentValue(execution: SessionExecution, oid: SqlValue): SqlValue {
   const sequence = sequenceOf(execution, oid);
   const value = execution.owner.sequenceValues.get(sequence.oid);
@@ -116,32 +121,34 @@ function schemas({ owner, catalog }: SessionExecution, hasSystem: boolean): read
 function advisoryFunctions(): readonly SessionFunction[] {
   const found: SessionFunction[] = [];
   const keyOf = (args: readonly SqlValue[]): string => args.map(String).join(",");
-  const running = (owner: SessionContext) => (transaction: SqlTransaction) => owner.alsoCancel(transaction);
   for (const list of ["int8", "int4,int4"]) {
     for (const isShared of [false, true]) {
       const end = isShared ? "_shared" : "";
       for (const waits of [true, false]) {
         const start = waits ? "pg_" : "pg_try_";
         const result = waits ? "void" : "bool";
-        found.push(
-          define(`${start}advisory_lock${end}(${list})`, result, async ({ owner }, ...args) => {
-            const { parts, advisoryLocks, database } = owner;
-            const mode = { isShared, waits, running: running(owner) };
-            const isTaken = await parts.advisoryLocks.take(advisoryLocks, database.oid, keyOf(args), mode);
-            return waits ? "" : isTaken;
-          }),
-          define(`${start}advisory_xact_lock${end}(${list})`, result, async ({ owner, block }, ...args) => {
-            const { parts, advisoryLocks: held, database } = owner;
-            const [key, mode] = [keyOf(args), { isShared, waits }];
-            const isTaken = parts.advisoryLocks.holds(held, key)
-              ? await parts.advisoryLocks.takeForTransaction(held, database.oid, key, {
-                  ...mode,
-                  running: running(owner),
-                })
-              : await takeAdvisoryLock(block.transaction, database.oid, key, mode);
-            return waits ? "" : isTaken;
-          }),
-        );
+        for (const [kind, take] of [
+          ["", "take"],
+          ["_xact", "takeForTransaction"],
+        ] as const) {
+          found.push(
+            define(`${start}advisory${kind}_lock${end}(${list})`, result, async ({ owner, block }, ...args) => {
+              const isTaken = await owner.parts.advisoryLocks[take](
+                owner.advisoryLocks,
+                owner.database.oid,
+                keyOf(args),
+                {
+                  isShared,
+                  waits,
+                  block,
+                  lockTimeoutMs: () => owner.settings.number("lock_timeout"),
+                  running: (transaction) => owner.alsoCancel(transaction),
+                },
+              );
+              return waits ? "" : isTaken;
+            }),
+          );
+        }
       }
       found.push(
         define(`pg_advisory_unlock${end}(${list})`, "bool", ({ owner }, ...args) => {
@@ -163,6 +170,8 @@ function advisoryFunctions(): readonly SessionFunction[] {
 const all: readonly SessionFunction[] = [
   define("nextval(regclass)", "int8", nextValue),
   define("currval(regclass)", "int8", currentValue),
+  define("althing_sequence_value(oid)", "int8", async (execution, oid) => (await stateOf(execution, oid)).last),
+  define("althing_sequence_is_called(oid)", "bool", async (execution, oid) => (await stateOf(execution, oid)).isCalled),
   define("lastval()", "int8", lastValue),
   define("setval(regclass,int8)", "int8", (execution, oid, value) =>
     setValue(execution, oid ?? null, value ?? null, true),

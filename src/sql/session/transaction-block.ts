@@ -31,6 +31,13 @@ export interface BlockState {
   readonly lockedTables: ReadonlySet<number>;
   /** SET CONSTRAINTS, by name of the constraint or `all`. */
   readonly constraintModes: ReadonlyMap<string, "deferred" | "immediate">;
+  /** Of `pg_advisory_xact_lock`, the newest first. */
+  readonly advisoryKeys?: AdvisoryKeys | undefined;
+}
+
+interface AdvisoryKeys {
+  readonly key: string;
+  readonly before: AdvisoryKeys | undefined;
 }
 
 interface NamedSavepoint {

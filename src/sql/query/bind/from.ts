@@ -107,7 +107,7 @@ export function bindTable(binding: Binding, scope: Scope, range: RangeVar): From
   const relation = findRelation(binding, schemaname, relname, location);
   const schema = binding.catalog.schemaOf(relation.schema)?.name;
   if (relation.kind === "view") return bindView(binding, relation as View, alias, schema);
-  if (relation.kind === "sequence") throw notSupported("reading a sequence as a table");
+  if (relation.kind === "sequence") return bindView(binding, sequenceView(relation.oid, relname), alias, schema);
   const node = scanOf(binding, relation as Table, alias?.aliasname ?? relname);
   const table = tableOf(binding, alias, relname, node.columns);
   const presence = node.identity?.key;
@@ -147,7 +147,22 @@ export function findRelation(
   throw binding.error("42P01", `relation "${name}" does not exist`, location);
 }
 
-function bindView(binding: Binding, view: View, alias: Alias | undefined, schema: string | undefined): FromItem {
+type BoundView = Pick<View, "oid" | "name" | "query"> & {
+  readonly columns: readonly { readonly number: number; readonly name: string }[];
+};
+
+/** A sequence read as a table has one row, which `pg_dump` asks for. */
+const sequenceView = (oid: number, name: string): BoundView => ({
+  oid,
+  name,
+  query: {
+    sql: `SELECT althing_sequence_value(${oid}::oid), 0::int8, althing_sequence_is_called(${oid}::oid)`,
+    searchPath: [],
+  },
+  columns: ["last_value", "log_cnt", "is_called"].map((column, i) => ({ number: i + 1, name: column })),
+});
+
+function bindView(binding: Binding, view: BoundView, alias: Alias | undefined, schema: string | undefined): FromItem {
   const { sql, searchPath } = view.query;
   const query = binding.within(sql, searchPath, () => {
     const select = as(parseStatements(sql)[0]?.node, "SelectStmt");
