@@ -20,6 +20,7 @@ async function open(): Promise<PGlite> {
     });
   });
   const pg = (await copied(Database)) ?? (await made(Database));
+  await pg.exec("ALTER ROLE althing LOGIN CREATEDB CREATEROLE REPLICATION BYPASSRLS");
   await pg.exec("SET SESSION AUTHORIZATION althing");
   return pg;
 }
@@ -57,7 +58,35 @@ const emptied = `DO $$ DECLARE name text; BEGIN
   FOR name IN SELECT nspname FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' LOOP
     EXECUTE format('DROP SCHEMA %I CASCADE', name);
   END LOOP;
-END $$; CREATE SCHEMA public; COMMENT ON SCHEMA public IS 'standard public schema'; GRANT USAGE ON SCHEMA public TO PUBLIC;`;
+END $$; CREATE SCHEMA public AUTHORIZATION pg_database_owner; COMMENT ON SCHEMA public IS 'standard public schema'; GRANT USAGE ON SCHEMA public TO PUBLIC;`;
+
+/**
+ * Clients are told that the server is PostgreSQL 15, and the mirror is a later one. There NOT NULL has rows in `pg_constraint`, and a column without a
+ * target for statistics has null instead of -1. `pg_dump` would also write out the options of columns, which are the mirror's own.
+ */
+const asInVersion15 = `
+  WITH gone AS (DELETE FROM pg_catalog.pg_constraint WHERE contype = 'n' AND conrelid >= 16384 RETURNING oid)
+  DELETE FROM pg_catalog.pg_depend WHERE classid = 'pg_catalog.pg_constraint'::regclass AND objid IN (SELECT oid FROM gone);
+  UPDATE pg_catalog.pg_attribute SET attstattarget = -1, attoptions = NULL WHERE attrelid >= 16384 AND attnum > 0;`;
+
+/** As last given to `nameDatabases`. */
+let databaseNames = "";
+
+/** The mirror's one database gets the first name. The others are only rows in `pg_database`, with numbers that PostgreSQL never reaches. */
+async function nameDatabases(pg: PGlite, [own, ...others]: readonly string[]): Promise<void> {
+  await pg.exec("DELETE FROM pg_catalog.pg_database WHERE oid > 4000000000");
+  await pg.query(
+    "UPDATE pg_catalog.pg_database SET datname = $1, datdba = 'althing'::regrole WHERE datname = current_database()",
+    [own],
+  );
+  await pg.query(
+    `INSERT INTO pg_catalog.pg_database
+     SELECT (jsonb_populate_record(d, jsonb_build_object('oid', 4000000000 + n, 'datname', name))).*
+     FROM pg_catalog.pg_database d, jsonb_array_elements_text($1::text::jsonb) WITH ORDINALITY AS others (name, n)
+     WHERE datname = current_database() AND name NOT IN (SELECT datname FROM pg_catalog.pg_database)`,
+    [JSON.stringify(others)],
+  );
+}
 
 /** Values stay the text that PostgreSQL writes and reads. */
 const asText = (text: string): string => text;
@@ -98,7 +127,7 @@ async function create(pg: PGlite, statements: readonly string[]): Promise<void> 
   }
 }
 
-async function answer({ statements, searchPath, text, parameters }: MirrorRequest): Promise<unknown> {
+async function answer({ statements, databases, searchPath, text, parameters }: MirrorRequest): Promise<unknown> {
   database ??= open();
   const pg = await database;
   if (statements !== undefined) {
@@ -106,6 +135,12 @@ async function answer({ statements, searchPath, text, parameters }: MirrorReques
       await pg.exec(emptied);
       await create(pg, statements);
     });
+    await pg.exec(asInVersion15);
+  }
+  if (JSON.stringify(databases) !== databaseNames) {
+    databaseNames = "";
+    await nameDatabases(pg, databases);
+    databaseNames = JSON.stringify(databases);
   }
   await pg.query("SELECT set_config('search_path', $1, false)", [searchPath]);
   if (parameters === undefined) {

@@ -12,6 +12,7 @@ import { siblingModule } from "./sibling-module.ts";
 export interface MirrorRequest {
   readonly schema: string;
   readonly statements?: readonly string[];
+  readonly databases: readonly string[];
   readonly searchPath: string;
   readonly text: string;
   /** Absent: describe the query. */
@@ -67,7 +68,7 @@ export class ChildSchemaMirror implements SchemaMirror {
   }
 
   async #askNow(
-    { schema, statements, searchPath, text }: MirrorQuestion,
+    { schema, statements, databases, searchPath, text }: MirrorQuestion,
     parameters: readonly (string | null)[] | undefined,
   ): Promise<unknown> {
     if (this.#isClosed) throw new SqlError("57P03", "the node is closing");
@@ -76,6 +77,7 @@ export class ChildSchemaMirror implements SchemaMirror {
     const isNew = this.#schema !== schema;
     const request: MirrorRequest = {
       schema,
+      databases,
       searchPath,
       text,
       ...(isNew ? { statements: statements() } : {}),

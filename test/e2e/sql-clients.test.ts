@@ -1,17 +1,19 @@
 /** What applications do every day, with the clients that they have, on one node: pg, postgres.js, Kysely, Drizzle, Knex, psql, and `node.sql`. */
 import { execFile } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { eq } from "drizzle-orm";
+import { eq, relations } from "drizzle-orm";
 import { drizzle } from "drizzle-orm/node-postgres";
+import { migrate } from "drizzle-orm/node-postgres/migrator";
 import { integer, pgTable, serial, text } from "drizzle-orm/pg-core";
-import knexOf from "knex";
+import knexOf, { type Knex } from "knex";
 import { Kysely, PostgresDialect, sql } from "kysely";
 import { Migrator } from "kysely/migration";
 import pg from "pg";
 import Cursor from "pg-cursor";
+import QueryStream from "pg-query-stream";
 import postgres from "postgres";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type EmbeddedNode, start } from "../../src/althing.ts";
@@ -50,7 +52,7 @@ describe("node.sql", () => {
 });
 
 describe("clients", () => {
-  test("pg: a pool, named statements, transactions, cursors and errors", async () => {
+  test("pg: a pool, named statements, transactions, cursors, streams and errors", async () => {
     const pool = new pg.Pool({ connectionString: url, max: 3 });
     await pool.query("create table things (id serial primary key, name text unique, n int)");
     const inserted = await pool.query("insert into things (name, n) values ($1, $2), ($3, $4) returning id", [
@@ -76,6 +78,8 @@ describe("clients", () => {
     const cursor = client.query(new Cursor("select generate_series(1, 10) as g"));
     expect([(await cursor.read(3)).length, (await cursor.read(100)).length]).toEqual([3, 7]);
     await cursor.close();
+    const stream = client.query(new QueryStream("select generate_series(1, $1::int)", [250], { batchSize: 100 }));
+    expect(await stream.toArray()).toHaveLength(250);
     client.release();
     expect((await pool.query("select sum(n) as n from things")).rows).toEqual([{ n: "3" }]);
     await pool.end();
@@ -97,7 +101,7 @@ describe("clients", () => {
     await client.end({ timeout: 1 });
   });
 
-  test("Kysely: its schema builder, queries and migrator", async () => {
+  test("Kysely: its schema builder, queries, migrator and introspection", async () => {
     const pool = new pg.Pool({ connectionString: url, max: 3 });
     const db = new Kysely<{ person: { id: number; name: string } }>({ dialect: new PostgresDialect({ pool }) });
     const provider = {
@@ -122,6 +126,12 @@ describe("clients", () => {
     expect(await db.selectFrom("person").select("name").where("name", "like", "A%").execute()).toEqual([
       { name: "Ann" },
     ]);
+    const person = (await db.introspection.getTables()).find(({ name }) => name === "person");
+    expect(person?.columns).toMatchObject([
+      { name: "id", dataType: "int4", isAutoIncrementing: true },
+      { name: "name", dataType: "varchar", isNullable: false },
+      { name: "at", dataType: "timestamp", hasDefaultValue: true },
+    ]);
     await db.destroy();
   });
 
@@ -142,20 +152,66 @@ describe("clients", () => {
     await knex.destroy();
   });
 
-  test("Drizzle: relational queries and transactions", async () => {
+  test("Knex: migrations, forth and back", async () => {
+    const migrationSource: Knex.MigrationSource<string> = {
+      getMigrations: () => Promise.resolve(["first"]),
+      getMigrationName: (name) => name,
+      getMigration: () =>
+        Promise.resolve({
+          up: async (on: Knex) => {
+            await on.schema.createTable("km", (table) => void table.integer("n"));
+            await on.schema.alterTable("km", (table) => void table.bigInteger("n").notNullable().alter());
+          },
+          down: async (on: Knex) => await on.schema.dropTable("km"),
+        }),
+    };
+    const knex = knexOf({ client: "pg", connection: url, pool: { min: 0, max: 3 }, migrations: { migrationSource } });
+    expect(await knex.migrate.latest()).toEqual([1, ["first"]]);
+    expect(await knex("km").columnInfo()).toMatchObject({ n: { type: "bigint", nullable: false } });
+    expect(await knex.migrate.rollback()).toEqual([1, ["first"]]);
+    expect(await knex.schema.hasTable("km")).toBe(false);
+    await knex.destroy();
+  });
+
+  test("Drizzle: migrations, relational queries and transactions", async () => {
     const pool = new pg.Pool({ connectionString: url, max: 3 });
     const users = pgTable("users", {
       id: serial("id").primaryKey(),
       name: text("name").notNull(),
       age: integer("age"),
     });
-    const db = drizzle(pool, { schema: { users } });
-    await pool.query("create table users (id serial primary key, name text not null, age int)");
+    const posts = pgTable("posts", { id: serial("id").primaryKey(), author: integer("author") });
+    const ofUsers = relations(users, ({ many }) => ({ posts: many(posts) }));
+    const ofPosts = relations(posts, ({ one }) => ({
+      user: one(users, { fields: [posts.author], references: [users.id] }),
+    }));
+    const db = drizzle(pool, { schema: { users, posts, ofUsers, ofPosts } });
+    // As drizzle-kit writes them.
+    const migrationsFolder = join(dir, "drizzle");
+    mkdirSync(join(migrationsFolder, "meta"), { recursive: true });
+    const entries = [{ idx: 0, when: 1, tag: "first", breakpoints: true }];
+    writeFileSync(join(migrationsFolder, "meta", "_journal.json"), JSON.stringify({ entries }));
+    const statements = [
+      `CREATE TABLE "users" ("id" serial PRIMARY KEY NOT NULL, "name" text NOT NULL, "age" integer);`,
+      `CREATE TABLE "posts" ("id" serial PRIMARY KEY NOT NULL, "author" integer);`,
+      `ALTER TABLE "posts" ADD CONSTRAINT "posts_author_users_id_fk" FOREIGN KEY ("author") REFERENCES "public"."users"("id") ON DELETE no action ON UPDATE no action;`,
+      `CREATE INDEX "by_author" ON "posts" USING btree ("author");`,
+    ];
+    writeFileSync(join(migrationsFolder, "first.sql"), statements.join("--> statement-breakpoint\n"));
+    await migrate(db, { migrationsFolder });
+    await migrate(db, { migrationsFolder }); // finds nothing to do
     await db.insert(users).values([{ name: "a", age: 1 }, { name: "b" }]);
     await db.transaction(async (own) => {
       await own.update(users).set({ age: 9 }).where(eq(users.id, 1));
     });
     expect(await db.query.users.findFirst({ where: eq(users.name, "a") })).toEqual({ id: 1, name: "a", age: 9 });
+    await db.insert(posts).values({ author: 2 });
+    expect(
+      await db.query.users.findMany({ columns: { name: true }, with: { posts: true }, orderBy: users.id }),
+    ).toEqual([
+      { name: "a", posts: [] },
+      { name: "b", posts: [{ id: 1, author: 2 }] },
+    ]);
     await pool.end();
   });
 });
@@ -174,5 +230,50 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
     await expect(run("psql", [...args, "-c", "select 1 +"])).rejects.toMatchObject({
       stderr: expect.stringContaining("syntax error at end of input"),
     });
+  });
+
+  const tool = async (name: string, database: string, ...args: readonly string[]): Promise<string> =>
+    (await promisify(execFile)(name, [...args, "-d", url.replace(/althing$/, database)])).stdout;
+  const psql = (database: string, ...commands: readonly string[]): Promise<string> =>
+    tool("psql", database, "-XqAt", "-v", "ON_ERROR_STOP=1", ...commands.flatMap((command) => ["-c", command]));
+
+  test("psql describes a database, and what pg_dump writes of it makes the same one again", async () => {
+    await psql("althing", "create database shop", "create database copy");
+    await psql(
+      "shop",
+      `create type state as enum ('new', 'paid');
+       create table customers (id int generated always as identity primary key, name text not null unique);
+       create table orders (id serial primary key, customer int references customers, state state default 'new');
+       create index open_orders on orders (customer desc) where state = 'new';
+       comment on table orders is 'all of them';
+       insert into customers (name) values ('Ann'), ('Bob');
+       insert into orders (customer) values (2)`,
+    );
+    for (const [command, line] of [
+      ["\\d", "public|orders_id_seq|sequence|althing"],
+      ["\\d orders", "state|state|||'new'::state"],
+      ["\\dt+", "|all of them"],
+      ["\\di", "public|open_orders|index|althing|orders"],
+      ["\\df pg_catalog.md5", "pg_catalog|md5|text|text|func"],
+      ["\\l", "copy|althing|UTF8"],
+      ["\\du", "althing|Superuser, Create role"],
+      ["\\dn", "public|pg_database_owner"],
+      [
+        "select 'in ' || table_catalog from information_schema.tables where table_catalog = current_database()",
+        "in shop",
+      ],
+    ] as const) {
+      expect(await psql("shop", command), command).toContain(line);
+    }
+    await expect(psql("shop", "select * from pg_locks")).rejects.toThrow("the view pg_locks is not supported");
+
+    const dumpOf = async (database: string): Promise<string> =>
+      (await tool("pg_dump", database)).replaceAll(/^\\(un)?restrict .*$/gm, ""); // a random key
+    const dump = await dumpOf("shop");
+    expect(dump).not.toMatch(/SET STATISTICS|ALTER COLUMN \w+ SET \(/);
+    writeFileSync(join(dir, "shop.sql"), dump);
+    await tool("psql", "copy", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", join(dir, "shop.sql"));
+    expect(await dumpOf("copy")).toBe(dump);
+    expect(await psql("copy", "insert into customers (name) values ('Cy') returning id")).toBe("3\n");
   });
 });

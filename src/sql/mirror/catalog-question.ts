@@ -13,8 +13,15 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 const catalogFunctions =
   /^(pg_get_(?!serial_sequence)\w+|format_type|obj_description|col_description|shobj_description|has_\w+_privilege|pg_\w+_is_visible|to_reg\w+|pg_(total_)?relation_size|pg_table_size|pg_indexes_size|pg_database_size|pg_size_pretty|pg_encoding_to_char|pg_tablespace_location|pg_show_all_settings|pg_options_to_table|_pg_\w+|pg_relation_is_publishable)$/;
 
+/** The mirror would answer with its own sessions and locks, as if nobody else were there. */
+const liveViews: ReadonlySet<string> = new Set([
+  "pg_stat_activity",
+  "pg_locks",
+  "pg_prepared_statements",
+  "pg_cursors",
+]);
+
 export interface SessionFacts {
-  readonly database: string;
   readonly user: string;
 }
 
@@ -36,6 +43,8 @@ export function catalogQuestion(
     else if (range.schemaname !== undefined || !ctes.has(range.relname ?? "")) table = range;
   }
   if (!isCatalog) return undefined;
+  const live = ranges.find(({ relname = "" }) => liveViews.has(relname));
+  if (live !== undefined) throw notSupported(`the view ${live.relname ?? ""}`);
   if (table !== undefined)
     throw notSupported(`a query over the catalog and the table "${table.relname ?? ""}" at once`);
   const copy = parseStatements(textOfNode(node))[0]?.node; // others may use this tree again
@@ -74,20 +83,23 @@ function isCatalogTable({ schemaname, relname = "" }: RangeVar, catalog: Catalog
   return relname.startsWith("pg_") && catalog.relation(relname, path) === undefined;
 }
 
-/** The mirror has one user and one database of its own. */
-function putFacts(node: Node, { database, user }: SessionFacts): void {
-  const call = as(node, "FuncCall");
-  const name = call === undefined ? "" : nameOf(call.funcname?.at(-1));
-  const value = name === "current_database" || name === "current_catalog" ? database : undefined;
-  if (value !== undefined) replace(node, value);
+/** Columns of PostgreSQL 15 that have another name in the mirror. `\l` reads one of them. */
+const laterNames: ReadonlyMap<string, string> = new Map([
+  ["daticulocale", "datlocale"],
+  ["colliculocale", "colllocale"],
+]);
+
+/** The mirror has one user of its own. */
+function putFacts(node: Node, { user }: SessionFacts): void {
+  const lastName = (of: Node | undefined): { sval?: string } | undefined =>
+    as(as(of, "ColumnRef")?.fields?.at(-1), "String");
+  const target = as(node, "ResTarget");
+  const shown = lastName(target?.val)?.sval ?? "";
+  if (target !== undefined && laterNames.has(shown)) target.name ??= shown;
+  const column = lastName(node);
+  if (column?.sval !== undefined) column.sval = laterNames.get(column.sval) ?? column.sval;
   const op = as(node, "SQLValueFunction")?.op;
-  if (op === "SVFOP_CURRENT_CATALOG") replace(node, database);
-  else if (
-    op === "SVFOP_CURRENT_USER" ||
-    op === "SVFOP_SESSION_USER" ||
-    op === "SVFOP_USER" ||
-    op === "SVFOP_CURRENT_ROLE"
-  )
+  if (op === "SVFOP_CURRENT_USER" || op === "SVFOP_SESSION_USER" || op === "SVFOP_USER" || op === "SVFOP_CURRENT_ROLE")
     replace(node, user);
 }
 

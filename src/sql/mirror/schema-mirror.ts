@@ -20,6 +20,8 @@ export interface MirrorQuestion {
   readonly schema: string;
   /** The statements that make it, asked for only if the mirror has another one. */
   readonly statements: () => readonly string[];
+  /** Names of all databases of the cluster. The first one has this schema. */
+  readonly databases: readonly string[];
   readonly searchPath: string;
   readonly text: string;
 }

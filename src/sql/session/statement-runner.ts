@@ -44,6 +44,7 @@ import { createIndexOnline } from "./create-index-online.ts";
 import { DirectReads } from "./direct-reads.ts";
 import { explained, placesOf } from "./explain-statement.ts";
 import { collected, KeptRows } from "./kept-rows.ts";
+import { PlanCache } from "./plan-cache.ts";
 import { isPlannable, type PlannedStatement, planStatement, shapeOf } from "./planned-statement.ts";
 import { givenRows, type Prepared, type StatementRun } from "./portal.ts";
 import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
@@ -102,10 +103,10 @@ export class StatementRunner implements StatementServices {
   }
 
   /** undefined: the statement is not about the catalog. */
-  #questionOf({ node }: ParsedStatement, catalog: CatalogVersion): MirrorQuestion | undefined {
+  #questionOf({ node }: ParsedStatement, catalog: CatalogVersion): Omit<MirrorQuestion, "databases"> | undefined {
     const { database, user, settings } = this.#session;
     const path = settings.path;
-    const text = catalogQuestion(node, { catalog, path, facts: { database: database.name, user } });
+    const text = catalogQuestion(node, { catalog, path, facts: { user } });
     if (text === undefined) return undefined;
     return {
       schema: `${database.oid} ${catalog.version}${catalog.version < 0 ? ` ${this.#session.processId} ${this.setup.now()}` : ""}`,
@@ -127,7 +128,10 @@ export class StatementRunner implements StatementServices {
     if (this.#questionOf(statement, known) === undefined) return undefined;
     const catalog = await this.setup.current(block);
     const question = this.#questionOf(statement, catalog);
-    return question === undefined ? undefined : { question, catalog };
+    if (question === undefined) return undefined;
+    const { parts, database } = this.#session;
+    const others = (await parts.store.databases()).map(({ name }) => name).filter((name) => name !== database.name);
+    return { question: { ...question, databases: [database.name, ...others] }, catalog };
   }
 
   async run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
@@ -219,6 +223,11 @@ export class StatementRunner implements StatementServices {
       if (asked !== undefined)
         return await askCatalog(this.#mirror, asked.question, parameters, this.setup.environment(block, asked.catalog));
       planned = await this.#plan(statement, { place, parameterTypes }, block, catalog);
+      // A simple query with $1. Planned without parameters, it fails and says where.
+      if (shapeOf(planned).parameterTypes.length > parameters.length) {
+        const context = { ...this.setup.context(block, catalog, []), hasParameters: false };
+        planned = planStatement(statement, place, context, new PlanCache());
+      }
     }
     assert(planned.type !== "other", "only queries and changes come here");
     if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns))
