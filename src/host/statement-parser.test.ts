@@ -16,7 +16,7 @@ describe("ThreadStatementParser", () => {
       fields: { position: 14 },
     });
     const nested = `select ${"(".repeat(100_000)}1${")".repeat(100_000)}`;
-    await expect(parser.parse(nested, signal)).rejects.toMatchObject({ sqlState: "54001" });
+    await expect(parser.parse(nested, signal)).rejects.toMatchObject({ sqlState: "42601" });
     expect(openStatements(await parser.parse("select 1", signal), "select 1").count).toBe(1);
   });
 

@@ -177,7 +177,9 @@ describe("messages that make no sense", () => {
     expect(await sent(text, bind(["a\0b", "1"]), sync)).toBe(
       'ERROR 22021 invalid byte sequence for encoding "UTF8": 0x00',
     );
-    expect(await sent(text, bind(["a", Buffer.alloc(5)], { formats: [0, 1] }), sync)).toMatch("ERROR 22P03");
+    expect(await sent(text, bind(["a", Buffer.alloc(5)], { formats: [0, 1] }), sync)).toBe(
+      "ERROR 22P03 incorrect binary data format in bind parameter 2",
+    );
     expect(await sent(text, bind(["a", "1"], { formats: [0, 1, 1] }), sync)).toMatch("ERROR 08P01 bind message has 3");
     expect(await sent(text, bind(["a", "1"], { results: [2] }), sync)).toBe("ERROR 22023 unsupported format code: 2");
     expect(await sent(text, bind(["a"]), sync)).toMatch("ERROR 08P01 bind message supplies 1 parameters");
@@ -206,6 +208,16 @@ describe("messages that make no sense", () => {
     const client = await port.login();
     client.send(parse("select $33000", "", new Array<number>(33_000).fill(23)), describeStatement(), sync);
     expect(await client.ready()).toEqual(["1", "t", "T", "Z I"]);
+  });
+
+  test("more parameters or columns than the protocol can count are errors", async () => {
+    await using port = new TestPort();
+    const client = await port.login();
+    client.send(parse("select $65536::int", "", new Array<number>(65_535).fill(23)), bind(), sync);
+    expect((await client.ready())[1]).toMatch(/^ERROR 08P01 bind message supplies 0 parameters, .* requires 65536/);
+    expect(await client.run(`select ${"1,".repeat(1_664)}1`)).toContain(
+      "ERROR 54011 target lists can have at most 1664 entries",
+    );
   });
 
   test("of any kind leave the node alive, and nothing locked", async () => {
@@ -470,6 +482,7 @@ if (process.env["ALTHING_LONG"] === "1") {
     const question = {
       schema: "1",
       statements: () => ["CREATE TABLE t (id int)"],
+      databases: ["althing"],
       searchPath: "public",
       text: "SELECT relname FROM pg_class WHERE relname IN ('t', 'u')",
     };

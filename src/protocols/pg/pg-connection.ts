@@ -474,8 +474,13 @@ function parametersOf(
   return parameters.map((bytes, i): SqlValue => {
     const type = parameterTypes[i];
     if (bytes === null || type === undefined) return null;
-    if (formatOf(parameterFormats, i) === 1) return type.readBinary(bytes, -1, environment);
-    return type.parse(textOfBytes(bytes), -1, environment);
+    if (formatOf(parameterFormats, i) !== 1) return type.parse(textOfBytes(bytes), -1, environment);
+    try {
+      return type.readBinary(bytes, -1, environment);
+    } catch (error) {
+      if (!(error instanceof SqlError) || error.message !== "incorrect binary data format") throw error;
+      throw new SqlError(error.sqlState, `${error.message} in bind parameter ${i + 1}`);
+    }
   });
 }
 

@@ -21,6 +21,9 @@ import { type Operator, open } from "./run/operator.ts";
 import { type Place, Slots } from "./run/place.ts";
 import { Runtime } from "./run/runtime.ts";
 
+/** As in PostgreSQL. The protocol counts columns with 16 bits. */
+const columnsMax = 1664;
+
 /** `text` is what positions in errors refer to. */
 export function planQuery(statement: SelectStmt, text: string, context: PlanContext): OperatorPlan {
   const binding = new Binding(context, text, binders);
@@ -33,6 +36,7 @@ export interface OperatorPlan extends QueryPlan {
 }
 
 export function planBound(binding: Binding, { node, columns }: BoundQuery): OperatorPlan {
+  if (columns.length > columnsMax) throw new SqlError("54011", `target lists can have at most ${columnsMax} entries`);
   const operator = planNode(binding, node, columns);
   return {
     operator,

@@ -191,6 +191,7 @@ function setVariable(
       }
       return "SET";
     default: {
+      if (name === "role") throw notSupported("SET ROLE");
       if (isLocal && session.block?.isExplicit !== true) {
         warn(session, "25P01", "SET LOCAL can only be used in transaction blocks");
         return "SET";

@@ -39,3 +39,10 @@ describe("packStatements()", () => {
     }
   });
 });
+
+test("a tree that would be planned for seconds is refused, but not a long text or the rows of an INSERT", () => {
+  const pack = (text: string) => () => packStatements(text, 10, 5_000);
+  expect(pack(`select 1 in (${"1, ".repeat(500)}1)`)).toThrow(expect.objectContaining({ sqlState: "54000" }));
+  expect(pack(`select '${"x".repeat(10_000)}'`)).not.toThrow();
+  expect(pack(`insert into t values ${"(1), ".repeat(500)}(1)`)).not.toThrow();
+});

@@ -14,7 +14,7 @@
 import type { Node } from "@pgsql/types";
 import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { as } from "./node-tag.ts";
-import { type MoreRows, type ParsedStatement, parseStatements } from "./parse-statement.ts";
+import { type MoreRows, type ParsedStatement, parseStatements, treeTooLarge } from "./parse-statement.ts";
 
 /** All pieces of all statements, as JSON. */
 export interface PackedStatements {
@@ -41,13 +41,27 @@ export interface StatementParser {
 /** Values in one part of VALUES: a few milliseconds of work. */
 const VALUES_AT_ONCE = 2_048;
 
-/** Throws as `parseStatements` does. `valuesAtOnce`: for tests. */
-export function packStatements(text: string, valuesAtOnce: number = VALUES_AT_ONCE): PackedStatements {
+/**
+ * Of one piece, without its texts. It is planned in one turn, and a node that is silent for seconds loses its groups. This is `IN (…)` with some 300,000
+ * numbers.
+ */
+const TREE_CHARACTERS_MAX = 16 * 1024 * 1024;
+
+/** Throws as `parseStatements` does. The other arguments are for tests. */
+export function packStatements(
+  text: string,
+  valuesAtOnce: number = VALUES_AT_ONCE,
+  treeCharactersMax: number = TREE_CHARACTERS_MAX,
+): PackedStatements {
   const pieces: Uint8Array[] = [];
   const firsts: number[] = [];
   for (const { node } of parseStatements(text)) {
     firsts.push(pieces.length);
-    for (const piece of piecesOf(node, valuesAtOnce)) pieces.push(utf8(JSON.stringify(piece)));
+    for (const piece of piecesOf(node, valuesAtOnce)) {
+      const json = JSON.stringify(piece);
+      if (json.length - text.length > treeCharactersMax) throw treeTooLarge();
+      pieces.push(utf8(json));
+    }
   }
   let end = 0;
   const ends = Float64Array.from(pieces, ({ length }) => (end += length));

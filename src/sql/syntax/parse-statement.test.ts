@@ -14,18 +14,19 @@ describe("parseStatements()", () => {
       expect.objectContaining({ sqlState: "42601", fields: expect.objectContaining({ position: 15 }) }),
     );
   });
-  it("answers 54001 to deep nesting, whichever part of the parser meets it first, and works afterwards", () => {
-    for (const text of [
-      `select ${"(".repeat(100_000)}1${")".repeat(100_000)}`,
-      `select ${"1+".repeat(20_000)}1`,
-      `select ${"not ".repeat(50_000)}true`,
-    ]) {
-      expect(() => parseStatements(text)).toThrow(expect.objectContaining({ sqlState: "54001" }));
+  it("answers deep nesting as PostgreSQL does, whichever part of the parser meets it first, and works afterwards", () => {
+    for (const [text, sqlState] of [
+      [`select ${"(".repeat(100_000)}1${")".repeat(100_000)}`, "42601"],
+      [`select ${"1+".repeat(20_000)}1`, "54001"],
+      [`select ${"not ".repeat(50_000)}true`, "42601"],
+    ] as const) {
+      expect(() => parseStatements(text)).toThrow(expect.objectContaining({ sqlState }));
     }
     expect(parseStatements("select 1")).toHaveLength(1);
   });
   it("refuses NUL", () => {
     expect(() => parseStatements("select '\0'")).toThrow(expect.objectContaining({ sqlState: "22021" }));
+    expect(() => parseStatements("select E'\\x00'")).toThrow(expect.objectContaining({ sqlState: "22021" }));
   });
 });
 

@@ -47,21 +47,24 @@ export function parseStatements(text: string): readonly ParsedStatement[] {
 }
 
 function parseError(error: unknown): SqlError {
-  if (error instanceof RangeError && /string length/i.test(error.message)) {
-    return new SqlError("54000", "the tree of the statement would be too large", {
-      hint: "Send the rows in several statements, or with COPY.",
-      cause: error,
-    });
-  }
+  if (error instanceof RangeError && /string length/i.test(error.message)) return treeTooLarge(error);
   // the parser's own stack, or that of JSON.parse over its answer
   if (error instanceof RangeError) return tooDeep(error);
   if (!(error instanceof ParserError)) {
     return new SqlError("XX000", `Cannot parse the statement: ${String(error)}`, { cause: error });
   }
-  if (/^(memory exhausted|stack depth)/.test(error.message)) return tooDeep(error);
+  if (error.message.startsWith("stack depth")) return tooDeep(error);
   const at = error.sqlDetails?.cursorPosition;
+  if (error.message.startsWith("invalid byte sequence")) return new SqlError("22021", error.message);
   return new SqlError(/not (yet )?(supported|implemented)/.test(error.message) ? "0A000" : "42601", error.message, {
     position: at === undefined || at < 0 ? undefined : at + 1,
+  });
+}
+
+export function treeTooLarge(cause?: unknown): SqlError {
+  return new SqlError("54000", "the tree of the statement would be too large", {
+    hint: "Send a long list as an array, as in x = ANY($1), and rows in several statements or with COPY.",
+    cause,
   });
 }
 

@@ -17,7 +17,7 @@ import {
 } from "./date-time.ts";
 import { type ParsedTime, type ParsedZone, parseTime, timeError } from "./date-time-parser.ts";
 import { clockText, dateText, timestampText, timestamptzText } from "./date-time-text.ts";
-import { binaryView, defineType, fixedBytes, invalidBinary } from "./define-type.ts";
+import { binaryView, defineType, fixedBytes } from "./define-type.ts";
 import { intervalBytes, intervalModifier, intervalTypmod, fitInterval, parseIntervalAs } from "./interval-typmod.ts";
 import { intervalText } from "./interval-text.ts";
 import { roundEven } from "./round-even.ts";
@@ -267,7 +267,6 @@ export const intervalType: SqlType = defineType({
   parse: (text, typmod, { settings }) => parseIntervalAs(text, typmod, settings),
   binaryOf: (value: Interval) => intervalBytes(value),
   readBinary(bytes, typmod) {
-    if (bytes.length !== 16) throw invalidBinary();
     const view = binaryView(bytes, 16);
     return fitInterval(new Interval(view.getInt32(12), view.getInt32(8), view.getBigInt64(0)), typmod);
   },

@@ -1,7 +1,7 @@
 /** Text in its kinds, bytea and uuid. */
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
-import { defineType, invalidBinary } from "./define-type.ts";
+import { binaryView, defineType } from "./define-type.ts";
 import type { SqlType } from "./sql-type.ts";
 import { characterCount, isPlain, sliceCharacters } from "./text-order.ts";
 
@@ -253,7 +253,7 @@ export const uuidType: SqlType = defineType({
   },
   binaryOf: (value: string) => parseHex(value.replaceAll("-", "")),
   readBinary(bytes) {
-    if (bytes.length !== 16) throw invalidBinary();
+    binaryView(bytes, 16); // checks the length
     return uuidOfHex(hexOf(bytes));
   },
 });

@@ -38,11 +38,13 @@ export const bind = (
     int16(formats.length),
     ...formats.map(int16),
     int16(parameters.length),
-    ...parameters.flatMap((value) => {
-      if (value === null) return [int32(-1)];
-      const bytes = Buffer.from(value);
-      return [int32(bytes.length), bytes];
-    }),
+    Buffer.concat(
+      parameters.flatMap((value) => {
+        if (value === null) return [int32(-1)];
+        const bytes = Buffer.from(value);
+        return [int32(bytes.length), bytes];
+      }),
+    ),
     int16(results.length),
     ...results.map(int16),
   );

@@ -10,7 +10,8 @@ import type { PlanContext } from "../query-plan.ts";
 import type { Scope } from "./scope.ts";
 
 /** As in PostgreSQL's protocol, which counts them with 16 bits. */
-const parametersMax = 65_535;
+/** More than the 65,535 that a client can send: as in PostgreSQL, Bind then says that some are missing. */
+const parametersMax = 2 ** 17;
 
 /** Views in views, and queries in queries: each takes a few frames of the stack. */
 const depthMax = 500;

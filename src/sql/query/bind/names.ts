@@ -80,6 +80,8 @@ export function missingTable(binding: Binding, scope: Scope, name: string, locat
   return binding.error("42P01", `missing FROM-clause entry for table "${name}"`, location);
 }
 
+const systemColumns: ReadonlySet<string> = new Set(["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"]);
+
 export function missingColumn(
   binding: Binding,
   scope: Scope,
@@ -87,6 +89,8 @@ export function missingColumn(
   name: string,
   location: number | undefined,
 ): SqlError {
+  if (systemColumns.has(name) && scope.tables.length > 0)
+    return binding.error("0A000", `the system column ${name} is not supported`, location);
   const message = table === undefined ? `column "${name}" does not exist` : `column ${table}.${name} does not exist`;
   return binding.error("42703", message, location, { hint: hintFor(scope, table, name) });
 }
