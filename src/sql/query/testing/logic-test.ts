@@ -60,3 +60,29 @@ export function showRow(row: readonly (string | null)[]): string {
     )
     .join(" ");
 }
+
+/** Rows as texts, or an error as `SQLSTATE message @position`. */
+export type LogicOutcome = readonly (readonly (string | null)[])[] | string;
+
+/** Plays a file, and tells each record that has another result. Empty: there is none. */
+export async function playLogicTest(
+  name: string,
+  text: string,
+  run: (sql: string) => Promise<LogicOutcome>,
+): Promise<string> {
+  const differences: string[] = [];
+  for (const record of parseLogicTest(text)) {
+    const place = `${name}:${record.line}: ${record.sql}`;
+    const result = await run(record.sql).catch((cause: unknown) => {
+      throw new Error(place, { cause });
+    });
+    const wanted = record.type === "query" ? record.rows.join("\n") : (record.error ?? "ok");
+    let outcome = typeof result === "string" ? result : "ok";
+    if (typeof result !== "string" && record.type === "query") {
+      const rows = result.map(showRow);
+      outcome = (record.isSorted ? rows.sort() : rows).join("\n");
+    }
+    if (outcome !== wanted) differences.push(`${place}\nwanted ${wanted}\ngot    ${outcome}`);
+  }
+  return differences.join("\n\n");
+}

@@ -1,0 +1,90 @@
+/**
+ * The client `pg` gets from us what it gets from PostgreSQL 15: for all files of `test/sql/`, and for random queries over random tables, which here go
+ * through sessions, transactions and tablets.
+ *
+ * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
+ */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import pg from "pg";
+import { expect, test } from "vitest";
+import { Prng } from "../../base/prng.ts";
+import { postgresFolder, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
+import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
+import { type LogicOutcome, playLogicTest, showRow } from "../../sql/query/testing/logic-test.ts";
+import { createSql } from "../../sql/query/testing/memory-tables.ts";
+import { QueryGenerator, randomTables } from "../../sql/query/testing/random-query.ts";
+import { TestPort } from "./testing/raw-client.ts";
+
+const folder = join(import.meta.dirname, "../../../test/sql");
+const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".slt"));
+const only = process.env["SQL_SEED"];
+const seedCount = process.env["ALTHING_LONG"] === "1" ? 200 : 3;
+const seeds = only !== undefined ? [Number(only)] : Array.from({ length: seedCount }, (_, i) => 1_001 + i);
+const QUERIES_EACH = 20;
+
+/** Values stay the text that the server has sent. */
+class TextClient extends pg.Client {
+  static async open(config: pg.ClientConfig): Promise<TextClient> {
+    const client = new TextClient({ ...config, types: { getTypeParser: () => (value: string) => value } });
+    await client.connect();
+    return client;
+  }
+
+  /** Of all statements of the text. */
+  async results(text: string): Promise<readonly pg.QueryArrayResult<(string | null)[]>[] | pg.DatabaseError> {
+    try {
+      return [await this.query<(string | null)[]>({ text, rowMode: "array" })].flat();
+    } catch (error) {
+      if (error instanceof pg.DatabaseError) return error;
+      throw error;
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.end();
+  }
+}
+
+const connect = async (port: TestPort): Promise<TextClient> =>
+  await TextClient.open({ ...(await port.address()), user: "althing", database: "althing" });
+
+test.each(files)("%s", async (name) => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  const run = async (sql: string): Promise<LogicOutcome> => {
+    const found = await client.results(sql);
+    if (!(found instanceof pg.DatabaseError)) return found.flatMap(({ rows }) => rows);
+    return `${found.code ?? ""} ${found.message}${found.position === undefined ? "" : ` @${found.position}`}`;
+  };
+  expect(await playLogicTest(name, readFileSync(join(folder, name), "utf8"), run)).toBe("");
+});
+
+async function answerOf(client: TextClient, sql: string, isOrdered: boolean): Promise<readonly string[]> {
+  const found = await client.results(sql);
+  if (found instanceof pg.DatabaseError) return [found.code ?? ""];
+  const lines = found.flatMap(({ rows }) => rows.map(showRow));
+  const columns = found.flatMap(({ fields }) => fields.map(({ name, dataTypeID }) => `${name}:${dataTypeID}`));
+  return [columns.join(), ...(isOrdered ? lines : lines.sort())];
+}
+
+whenInstalled(postgresFolder !== undefined, "random queries (PostgreSQL, Debian: postgresql)", () => {
+  test.each(seeds)("random queries, seed %i", async (seed) => {
+    const random = new Prng(seed);
+    const tables = randomTables(random);
+    await using port = new TestPort();
+    await using ours = await connect(port);
+    await using theirs = await TextClient.open({ connectionString: (await sharedPostgres()).url });
+    await ours.query(createSql(tables));
+    // The server is shared, so nothing is committed.
+    await theirs.query(`begin; create schema random; set search_path = random; set timezone = 'UTC'`);
+    await theirs.query(`${createSql(tables)} savepoint filled`);
+    const generator = new QueryGenerator(random, tables);
+    for (let i = 0; i < QUERIES_EACH; i++) {
+      const { sql, isOrdered } = generator.query();
+      const wanted = await answerOf(theirs, sql, isOrdered);
+      await theirs.query("rollback to filled");
+      expect(await answerOf(ours, sql, isOrdered), `seed ${seed}, query ${i}: ${sql}`).toEqual(wanted);
+    }
+  });
+});
