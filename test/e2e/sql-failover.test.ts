@@ -4,7 +4,7 @@
  * - list-append with the client `pg`, at all nodes. The lists are in two tables in different tablets, and their history has to be strictly serializable.
  * - `pgbench` with its three built-in scripts, in its three modes at once, at a node that stays. No client of it may fail, and its sums agree.
  *
- * `ALTHING_LONG=1` kills twelve times instead of twice.
+ * `ALTHING_LONG=1` kills twelve times instead of twice, and loads the tables in the usual order of `pgbench -i`.
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -30,6 +30,8 @@ const ROUNDS = isLong ? 6 : 1;
 const LIMIT_MS = 200_000;
 const modes = ["simple", "extended", "prepared"];
 const scripts = ["tpcb-like", "simple-update", "select-only"].flatMap((name) => ["-b", name]);
+/** With its keys made first, the large table is written once instead of twice. */
+const initSteps = isLong ? [] : ["-I", "dtpg"];
 const pgbench = join(postgresFolder ?? "", "pgbench");
 const run = promisify(execFile);
 
@@ -110,7 +112,7 @@ async function prepare(node: ClusterNode): Promise<void> {
   await create("low");
   // On a busy machine leaders change by themselves. Then the load loses its locks, and fails with 40001.
   await until("the tables of pgbench", LIMIT_MS, () =>
-    run(pgbench, ["-i", "-q", urlOf(node)]).catch((error: unknown) => {
+    run(pgbench, ["-i", "-q", ...initSteps, urlOf(node)]).catch((error: unknown) => {
       if (!String(error).includes("could not serialize")) throw error;
       return undefined;
     }),
