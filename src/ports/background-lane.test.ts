@@ -96,3 +96,20 @@ test("a job ends once, with its result, its error or CLOSED, and releases what i
   rig.turn();
   await after;
 });
+
+test("a long job that waits for a later one lets it go first (L3)", () => {
+  const rig = new Rig();
+  let isDone = false;
+  const waiting = function* (): Steps<void> {
+    while (!isDone) yield;
+  };
+  const ends: string[] = [];
+  rig.lane.run("waiting", waiting(), () => ends.push("waiting"));
+  for (let i = 0; i < 10; i++) rig.turn();
+  rig.lane.run("awaited", rig.job("a", 20), () => {
+    isDone = true;
+    ends.push("awaited");
+  });
+  for (let i = 0; i < 100; i++) rig.turn();
+  expect(ends).toEqual(["awaited", "waiting"]);
+});

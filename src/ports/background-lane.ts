@@ -6,7 +6,8 @@
  * L2. A job that has had few slices goes before those that have had many, but every second turn belongs to the latter.
  *     So a list of 1,000 rows does not wait for a list of a million, and neither waits forever.
  * L3. Of the jobs that have had many slices, only the oldest goes on. So at most one large answer is half made at any
- *     time, however many were requested at once.
+ *     time, however many were requested at once. But a job whose slice has counted no work goes to the end: it waits for
+ *     something, and that may be a later job. A checksum waits for a compaction, and the compaction for a read.
  * L4. Each job ends exactly once, with its result, its error, or CLOSED. Its `finally` blocks have run by then.
  *
  * Example: a client lists 60 MB (A), and meanwhile another one lists 1 MB (B).
@@ -146,9 +147,10 @@ export class BackgroundLane {
       const job = (isLong ? this.#long : this.#short).shift();
       if (job === undefined) return;
       this.#longIsNext = !isLong;
+      const before = this.meter.total;
       if (this.#slice(job)) continue;
       if (this.#isClosed) job.drop(closed());
-      else if (isLong) this.#long.unshift(job);
+      else if (isLong && this.meter.total > before) this.#long.unshift(job);
       else (job.slices < SHORT_SLICES ? this.#short : this.#long).push(job); // L2
       return; // also if there is time left: the job may wait for something that happens between turns
     }
