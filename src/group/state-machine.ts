@@ -18,6 +18,8 @@ export interface ApplyPoint {
 export interface Codec<T> {
   encode(value: T): Uint8Array;
   decode(bytes: Uint8Array): T;
+  /** True only if `encode` would give more than `bytes`. A codec of very large values saves that work with it. */
+  isOver?(value: T, bytes: number): boolean;
 }
 
 /** A frozen copy of the state. It is read chunk by chunk while the machine continues. */

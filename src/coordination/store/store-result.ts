@@ -51,7 +51,25 @@ function tagged(tag: number, bytes: Uint8Array): Uint8Array {
   return bytes;
 }
 
+/** The rows in the response of a transaction, at any depth. */
+function* rowsOf({ responses }: TxnResponse): Generator<KeyValue, void, undefined> {
+  for (const { response } of responses) {
+    if (response?.type === "responseRange") yield* response.value.kvs;
+    else if (response?.type === "responseDeleteRange") yield* response.value.prevKvs;
+    else if (response?.type === "responseTxn") yield* rowsOf(response.value);
+  }
+}
+
 export const storeResultCodec: Codec<StoreResult> = {
+  isOver(result, bytes) {
+    if (result.type !== "txn" && result.type !== "delete-range") return false;
+    let left = bytes;
+    for (const { key, value } of result.type === "txn" ? rowsOf(result.response) : result.prevKvs) {
+      left -= key.length + value.length;
+      if (left < 0) return true;
+    }
+    return false;
+  },
   encode(result) {
     switch (result.type) {
       case "put":

@@ -161,8 +161,9 @@ function newestResults<Result>(
   const kept: Uint8Array[] = [];
   let bytesLeft = bytesMax;
   for (let i = session.results.length - 1; i >= 0; i--) {
-    const bytes = codec.encode(session.results[i] as Result); // in range by the loop's condition
-    if (bytes.length > RESULT_BYTES_MAX) {
+    const result = session.results[i] as Result; // in range by the loop's condition
+    const bytes = codec.isOver?.(result, RESULT_BYTES_MAX) === true ? undefined : codec.encode(result);
+    if (bytes === undefined || bytes.length > RESULT_BYTES_MAX) {
       // It will be too large the next time as well, on every replica, so free its memory now.
       session.results.splice(0, i + 1);
       session.resultsFrom += i + 1;
