@@ -510,3 +510,12 @@ if (process.env["ALTHING_LONG"] === "1") {
     expect((await client.run(views))[0]).toBe("ERROR 57P03 the node is closing");
   });
 }
+
+test("a client beyond the limit of sessions is refused in PostgreSQL's words, and the others go on", async () => {
+  await using port = new TestPort({ sessionsMax: 1 });
+  const first = await port.login();
+  const second = await port.connect();
+  second.send(startup());
+  expect(await second.ready()).toEqual(["FATAL 53300 sorry, too many clients already", "closed"]);
+  expect(await first.run(table)).toEqual(["CREATE TABLE", "Z I"]);
+});

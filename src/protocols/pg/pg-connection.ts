@@ -45,6 +45,8 @@ export interface PgConnectionOptions {
   /** The port is reachable from this machine only, so a user without a password may come in as long as nobody has one. */
   readonly trustsLocal: boolean;
   readonly startMs: number;
+  /** Further clients are refused. Default: no limit. */
+  readonly sessionsMax?: number;
   /** Counts what clients notice. */
   readonly traffic?: Traffic | undefined;
 }
@@ -85,13 +87,14 @@ export class PgConnection {
     this.#stream = new ClientStream(socket, load, () => void this.#session?.close()); // G3
   }
 
-  /** Resolves when the connection is closed. Never fails. */
-  async serve(): Promise<void> {
+  /** Resolves when the connection is closed. Never fails. `isSurplus`: it may cancel a statement, but gets no session. */
+  async serve(isSurplus: boolean): Promise<void> {
     const stream = this.#stream;
     const timer = setTimeout(() => stream.destroy(), this.#options.startMs);
     try {
       const start = await this.#start();
       if (start === undefined) return;
+      if (isSurplus) throw new SqlError("53300", "sorry, too many clients already");
       await this.#login(start, () => clearTimeout(timer));
       stream.reader.isTrusted = true;
       await this.#serveMessages();

@@ -16,8 +16,9 @@ export class PgServer {
   /** Takes over a connection whose first bytes were pushed back. */
   take(socket: Socket): void {
     const connection = new PgConnection(socket, this.#options, this.#load);
+    const isSurplus = this.#connections.size >= (this.#options.sessionsMax ?? Number.POSITIVE_INFINITY);
     this.#connections.add(connection);
-    void connection.serve().finally(() => this.#connections.delete(connection));
+    void connection.serve(isSurplus).finally(() => this.#connections.delete(connection));
   }
 
   /** Clients hear that the node stops. Their transactions are rolled back. */
