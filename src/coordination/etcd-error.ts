@@ -83,6 +83,11 @@ export const etcdErrors = {
     grpc: grpcCode.resourceExhausted,
     text: "etcdserver: the thread that did this read ended or did not answer; read smaller ranges, or try again",
   },
+  /** Not in etcd, which keeps a snapshot open for ever. */
+  SNAPSHOT_NOT_TAKEN: {
+    grpc: grpcCode.deadlineExceeded,
+    text: "etcdserver: nothing of the snapshot was read for ten minutes; ask for a new one",
+  },
   UNSUPPORTED: { grpc: grpcCode.unimplemented, text: "etcdserver: not supported" },
 } as const satisfies Readonly<Record<string, Row>>;
 
@@ -92,6 +97,8 @@ export type EtcdErrorCode = keyof typeof etcdErrors;
 export const watchRefusals = {
   duplicateId: "mvcc: duplicate watch ID provided on the WatchStream",
   emptyRange: "mvcc: watcher range is empty",
+  /** Not in etcd. */
+  tooLarge: "etcdserver: the events of one revision are over 256 MiB; read the keys again and watch from there",
 } as const;
 
 /** The error that a service method throws. */

@@ -30,3 +30,19 @@ test("a removed node reports its removal, not a missing leader", async () => {
   const errors = ["the member has been removed from the cluster"];
   expect(await statusOf(f)).toMatchObject({ errors, removedAsOf: 7 });
 });
+
+test("snapshots that nobody reads are limited in number, and given up after ten minutes", async () => {
+  const f = new Fixture(simKernels);
+  await f.put("k", "x".repeat(500_000));
+  const open = () => f.coordination.maintenance.etcdSnapshot();
+  const unread = Array.from({ length: 16 }, open);
+  for (const snapshot of unread) await snapshot.next();
+  await expect(open().next()).rejects.toMatchObject({ code: "TOO_MANY_REQUESTS" });
+  await f.clock.advance(600_000);
+  expect(f.engine.openSnapshots).toBe(0);
+  for (const snapshot of unread) await expect(snapshot.next()).rejects.toMatchObject({ code: "SNAPSHOT_NOT_TAKEN" });
+  let remaining: number | undefined;
+  for await (const { remainingBytes } of open()) remaining = remainingBytes;
+  expect(remaining).toBe(0);
+  expect(f.engine.openSnapshots).toBe(0);
+});

@@ -4,6 +4,7 @@ import { nodeId } from "../base/ids.ts";
 import type { Steps } from "../base/slices.ts";
 import type { CallOptions, GroupHandle } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
+import type { Timer } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { EtcdError } from "./etcd-error.ts";
 import { ROW_SPACE_ALARM } from "./member-alarms.ts";
@@ -33,10 +34,16 @@ import { CommandTag, command } from "./store/command.ts";
 
 type ExportedSnapshot = Pick<ReturnType<GroupHandle<never, never, never>["exportSnapshot"]>, "chunks" | "close">;
 
+/** Snapshots that clients get at the same time. Each keeps a view of the engine, whose pages are not used again meanwhile. */
+const SNAPSHOTS_MAX = 16;
+/** A snapshot of which its client takes nothing for so long is given up. */
+const SNAPSHOT_PATIENCE_MS = 600_000;
+
 export class MaintenanceService {
   readonly #store: ReplicatedStore;
   readonly #version: string;
   readonly #kernels: Kernels;
+  #snapshots = 0;
 
   /** `version` is the etcd version whose protocol is spoken. */
   constructor(store: ReplicatedStore, options: { readonly version: string; readonly kernels: Kernels }) {
@@ -170,13 +177,20 @@ export class MaintenanceService {
   ): AsyncGenerator<SnapshotResponse, void, undefined> {
     const store = this.#store;
     const { local } = store;
+    const open = (): ExportedSnapshot => this.#counted(freeze);
     const begin = function* (): Steps<{ exported: ExportedSnapshot; header: ResponseHeader }> {
       while (local.compactStep()) yield; // in slices; otherwise `exportSnapshot` would do it without a pause
-      return { exported: freeze(), header: store.headerNow() };
+      return { exported: open(), header: store.headerNow() };
     };
     const { exported, header } = await store.readInSlices("snapshot", true, begin, options);
     const { usedBytes } = this.#size(); // once, because the engine counts its free pages for it
     let sent = 0;
+    let isGivenUp = false;
+    let patience: Timer | undefined;
+    const giveUp = (): void => {
+      isGivenUp = true;
+      exported.close();
+    };
     try {
       let held: Uint8Array | undefined;
       for await (const piece of snapshotFile(exported.chunks, this.#kernels)) {
@@ -187,14 +201,33 @@ export class MaintenanceService {
           // The exact size is not known before the end. Until then this is an estimate, and never 0, which means the
           // end.
           const remainingBytes = Math.max(piece.length, usedBytes - sent);
+          patience = store.clock.timer(SNAPSHOT_PATIENCE_MS, giveUp);
           yield { header, remainingBytes, blob: held };
+          patience.cancel();
+          if (isGivenUp) throw new EtcdError("SNAPSHOT_NOT_TAKEN");
         }
         held = piece;
       }
       if (held !== undefined) yield { header, remainingBytes: 0, blob: held };
     } finally {
+      patience?.cancel();
       exported.close();
     }
+  }
+
+  /** Opens a snapshot, unless there are too many. It may be closed more than once. */
+  #counted(freeze: () => ExportedSnapshot): ExportedSnapshot {
+    if (this.#snapshots >= SNAPSHOTS_MAX) throw new EtcdError("TOO_MANY_REQUESTS");
+    const exported = freeze();
+    this.#snapshots++;
+    let isOpen = true;
+    const close = (): void => {
+      if (!isOpen) return;
+      isOpen = false;
+      this.#snapshots--;
+      exported.close();
+    };
+    return { chunks: exported.chunks, close };
   }
 }
 
