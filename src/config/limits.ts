@@ -38,9 +38,9 @@ export interface Limits {
   /** Bytes of events that one stream of watches gets in one turn. Watchers that need more read the rest from the history. */
   readonly watchQueueBytesMax: number;
   /**
-   * Bytes of answers that clients have not taken yet, over all connections. With more, further reads of etcd clients are
+   * Bytes of answers that clients have not taken yet, over all connections. With more, large reads of etcd clients are
    * refused. One answer at a time is made, of at most 256 MiB (`coordination/store/range.ts`). So large reads, however many,
-   * need this and three times the largest answer: its rows, its bytes, and its JSON.
+   * need this and five times the largest answer: its rows, its bytes, its JSON, and garbage (docs/guide/operate.md, "Memory").
    */
   readonly unreadBytesMax: number;
   /** If the disk has less free space than this, writes are refused. */
@@ -101,6 +101,8 @@ export interface Timings {
   readonly leaseCheckpointMs: number;
   /** How long a watch that wants progress notices may be without news before it gets one. */
   readonly watchProgressMs: number;
+  /** While `unreadBytesMax` is used up, an answer of which its client has taken nothing for so long is given up. */
+  readonly unreadMs: number;
 }
 
 export const defaultTimings: Timings = {
@@ -111,4 +113,5 @@ export const defaultTimings: Timings = {
   leaseMs: 0,
   leaseCheckpointMs: 0,
   watchProgressMs: 600_000,
+  unreadMs: 5_000,
 };

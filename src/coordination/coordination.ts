@@ -61,6 +61,8 @@ export interface CoordinationOptions {
   readonly watchProgressMs?: number;
   /** Watchers on this node; more are refused. Default 200,000. */
   readonly watchersMax?: number;
+  /** For tests: see `WatchHubOptions`. */
+  readonly smallChangesMax?: number;
   readonly version?: string;
   /** Called before a member is removed. Rejects, with an error for the operator, if data would be lost with it. */
   readonly mayLeave?: (member: NodeId) => Promise<void>;
@@ -130,6 +132,7 @@ export class Coordination {
       progressIntervalMs: options.watchProgressMs ?? 600_000,
       fragmentBytes: limits.requestBytesMax,
       watchersMax: options.watchersMax ?? 200_000,
+      smallChangesMax: options.smallChangesMax,
       queueBytesMax: limits.watchQueueBytesMax,
       refusal: () => (handle.status().removedAsOf === undefined ? undefined : removed()),
     });

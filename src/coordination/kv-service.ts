@@ -1,5 +1,8 @@
 /** etcd's KV service: writes go through the log; reads wait until this replica is fresh enough. */
-import type { Steps } from "../base/slices.ts";
+import { EMPTY_BYTES } from "../base/bytes.ts";
+import { hasCode } from "../base/errors.ts";
+import { briefly, type SliceMeter, type Steps, TOO_LONG } from "../base/slices.ts";
+import type { Message } from "../base/protobuf.ts";
 import type { CallOptions } from "../group/handle.ts";
 import type { JobEnd } from "../ports/background-lane.ts";
 import { EtcdError, type EtcdErrorCode } from "./etcd-error.ts";
@@ -7,16 +10,16 @@ import {
   CompactionRequest,
   type CompactionResponse,
   DeleteRangeRequest,
-  type DeleteRangeResponse,
+  DeleteRangeResponse,
   PutRequest,
   PutResponse,
   RangeRequest,
   RangeResponse,
   type RequestOp,
   TxnRequest,
-  type TxnResponse,
+  TxnResponse,
 } from "./messages.ts";
-import { encodeRange } from "./range-answer.ts";
+import { encodeDeletion, encodeRange, encodeTxn } from "./range-answer.ts";
 import { runLong } from "./reader/long-read.ts";
 import { planRange } from "./reader/range-work.ts";
 import type { Planning } from "./reader/reader-plan.ts";
@@ -27,11 +30,27 @@ import type { RangeResult } from "./store/range.ts";
 import { hasPut, isReadOnly, type TxnResult } from "./store/txn.ts";
 
 /**
- * Says whether the caller still wants the response to a read. The response to a read of a key range counts as large.
+ * Says whether the caller still wants the response to a read. A response counts as large if it takes more than two slices.
  */
 export type Admit = (answer: "small" | "large") => boolean;
 /** A large response comes in pieces: `more` are those after the first. */
 export type BytesDone = (error: unknown, response: Uint8Array | undefined, more?: readonly Uint8Array[]) => void;
+
+/** Where an answer goes that may be large. */
+export interface Answering {
+  /** So many bytes before the answer are free. */
+  readonly headroom: number;
+  readonly admit: Admit;
+  /** Called in the turn in which the answer is complete, so that the next `admit` knows of it. */
+  readonly reply: (first: Uint8Array, more: readonly Uint8Array[]) => void;
+}
+
+/** An answer that is made in so many slices counts as small. */
+const SMALL_SLICES = 2;
+/** So many rows are never worth slices. */
+const FEW_ROWS = 8;
+/** More than a replica needs to read the largest answer, on a machine that is busy with other work. */
+const LARGE_WRITE_MS = 60_000;
 
 /** While a long read keeps old records, `driveCompaction` looks again after this time. */
 const HELD_MS = 10;
@@ -54,6 +73,8 @@ export class KvService {
   /** Calls of `compact` that wait until the old records are deleted. */
   #compactionWaiters: (() => void)[] = [];
   #compactionPlanned = false;
+  /** Resolves when the last write with a large answer has ended. */
+  #largeWrite: Promise<unknown> = Promise.resolve();
 
   constructor(store: ReplicatedStore, options: KvServiceOptions) {
     this.#store = store;
@@ -226,6 +247,90 @@ export class KvService {
     return this.#txnResponse(resultOf(result, "txn"));
   }
 
+  /** `deleteRange` for a client in another process. */
+  deleteRangeBytes(request: DeleteRangeRequest, options: CallOptions, answering: Answering): Promise<void> {
+    const write = (given: CallOptions): Promise<DeleteRangeResponse> => this.deleteRange(request, given);
+    const reads = readsOf([{ request: { type: "requestDeleteRange", value: request } }]);
+    return this.#writeBytes({ reads, write, message: DeleteRangeResponse, encode: encodeDeletion }, options, answering);
+  }
+
+  /** `txn` for a client in another process. As for a range, one large answer at a time is made, in slices. */
+  async txnBytes(request: TxnRequest, options: CallOptions, answering: Answering): Promise<void> {
+    if (!isReadOnly(request)) {
+      const write = (given: CallOptions): Promise<TxnResponse> => this.txn(request, given);
+      const reads = readsOf([...request.success, ...request.failure]);
+      return await this.#writeBytes({ reads, write, message: TxnResponse, encode: encodeTxn }, options, answering);
+    }
+    throwIf(checkTxn(request, this.#options.txnOperationsMax, this.#options.latin1));
+    const store = this.#store;
+    const { local } = store;
+    const { headroom, admit } = answering;
+    const response = this.#txnResponse.bind(this);
+    if (!mayFindMuch(request)) {
+      const answer = (): void => {
+        if (admit("small")) answering.reply(TxnResponse.encode(response(local.readTxn(request)), headroom), []);
+      };
+      return await store.read(isSerializable(request), answer, options);
+    }
+    const steps = function* (): Steps<void> {
+      const found = response(yield* local.readTxnInSlices(request));
+      reply(answering, yield* encodeTxn(found, headroom, local.lane.meter));
+    };
+    await store.readInSlices(
+      "read-only transaction",
+      isSerializable(request),
+      () => whileWanted(steps(), admit),
+      options,
+    );
+  }
+
+  /**
+   * A write whose answer has the rows that `reads` find. Every replica keeps them in memory when it applies the write. So if
+   * they are many, this node proposes one such write at a time, and none while there is no room for its answer.
+   */
+  async #writeBytes<Out extends In, In>(
+    what: {
+      readonly reads: readonly RangeRequest[];
+      readonly write: (options: CallOptions) => Promise<Out>;
+      readonly message: Message<Out, In>;
+      readonly encode: (response: Out, headroom: number, meter: SliceMeter) => Steps<Uint8Array[]>;
+    },
+    options: CallOptions,
+    answering: Answering,
+  ): Promise<void> {
+    const { reads, write, message, encode } = what;
+    const { headroom, admit } = answering;
+    if (areFew(reads) || !(await this.#takeLong(reads, options))) {
+      return answering.reply(message.encode(await write(options), headroom), []);
+    }
+    const { lane } = this.#store.local;
+    const done = this.#largeWrite.then(async () => {
+      if (!admit("large")) return;
+      const response = await write({ timeoutMs: this.#options.callTimeoutMs + LARGE_WRITE_MS, ...options });
+      const pieces = await lane.do("answer", encode(response, headroom, lane.meter)).catch((cause: unknown) => {
+        // The write has happened, so the error must not be one after which clients send it again.
+        throw hasCode(cause, "CLOSED") ? new EtcdError("TIMEOUT_CONNECTION_LOST", { cause }) : cause;
+      });
+      reply(answering, pieces);
+    });
+    this.#largeWrite = done.catch(() => undefined); // its own caller gets the error
+    await done;
+  }
+
+  /** Tries the reads on this replica, for the time of a small answer at most. */
+  async #takeLong(reads: readonly RangeRequest[], options: CallOptions): Promise<boolean> {
+    const { local, clock } = this.#store;
+    const { meter } = local.lane;
+    const steps = function* (): Steps<void> {
+      for (const read of reads) {
+        const result = yield* local.rangeInSlices(read);
+        if (result.type === "range" && read.rangeEnd.length === 0 && meter.spend(result.foundBytes)) yield;
+      }
+    };
+    const begin = (): Steps<unknown> => briefly(steps(), SMALL_SLICES * clock.sliceUnits, meter);
+    return (await this.#store.readInSlices("range", true, begin, options)) === TOO_LONG;
+  }
+
   #readTxn(request: TxnRequest, options: CallOptions | undefined): Promise<TxnResponse> {
     const { local } = this.#store;
     const read = (): TxnResponse => this.#txnResponse(local.readTxn(request));
@@ -278,8 +383,8 @@ export class KvService {
 /** Ends the work when its answer is not wanted any more. */
 function* whileWanted<T>(steps: Steps<T>, admit: Admit): Steps<T> {
   try {
-    for (;;) {
-      if (!admit("large")) throw new EtcdError("CANCELLED");
+    for (let slices = 0; ; slices++) {
+      if (!admit(slices <= SMALL_SLICES ? "small" : "large")) throw new EtcdError("CANCELLED");
       const step = steps.next();
       if (step.done === true) return step.value;
       yield;
@@ -287,6 +392,28 @@ function* whileWanted<T>(steps: Steps<T>, admit: Admit): Steps<T> {
   } finally {
     steps.return(undefined as T); // releases what it holds, if it has not ended
   }
+}
+
+function reply(answering: Answering, [first = EMPTY_BYTES, ...more]: readonly Uint8Array[]): void {
+  answering.reply(first, more);
+}
+
+/** The reads whose rows are in the answer to these operations, at any depth. */
+function readsOf(ops: readonly RequestOp[]): readonly RangeRequest[] {
+  return ops.flatMap(({ request: op }) => {
+    if (op === undefined) return [];
+    if (op.type === "requestTxn") return readsOf([...op.value.success, ...op.value.failure]);
+    if (op.type === "requestRange") return op.value.countOnly ? [] : [op.value];
+    const rangeEnd = op.type === "requestPut" ? EMPTY_BYTES : op.value.rangeEnd;
+    return op.value.prevKv ? [RangeRequest.make({ key: op.value.key, rangeEnd })] : [];
+  });
+}
+
+/** True if the requests themselves say that few rows are found. */
+function areFew(reads: readonly RangeRequest[]): boolean {
+  let rows = 0;
+  for (const { rangeEnd, limit } of reads) rows += rangeEnd.length === 0 ? 1 : limit > 0 ? limit : FEW_ROWS + 1;
+  return rows <= FEW_ROWS;
 }
 
 function always(): boolean {
@@ -306,14 +433,15 @@ function deletesRanges({ success, failure }: TxnRequest): boolean {
   return success.some(isWide) || failure.some(isWide);
 }
 
-/** True if a read-only transaction names more than single keys, at any depth. */
+/** True if a read-only transaction names more than a few single keys, at any depth. */
 function mayFindMuch(request: TxnRequest): boolean {
   const isWide = ({ request: op }: RequestOp): boolean =>
     op?.type === "requestRange" ? op.value.rangeEnd.length > 0 : op?.type === "requestTxn" && mayFindMuch(op.value);
   return (
     request.compare.some(({ rangeEnd }) => rangeEnd.length > 0) ||
     request.success.some(isWide) ||
-    request.failure.some(isWide)
+    request.failure.some(isWide) ||
+    !areFew(readsOf([...request.success, ...request.failure]))
   );
 }
 

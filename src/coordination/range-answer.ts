@@ -1,10 +1,19 @@
 /**
  * The bytes of a `RangeResponse`, made in slices: as many pieces as it takes. Together they are what `RangeResponse.encode`
- * gives, because fields of a message may simply follow each other.
+ * gives, because fields of a message may simply follow each other. The same for the other answers that may have many rows.
+ * Each piece ends between two fields of the answer, except in a transaction, whose rows are in nested messages.
  */
+import { ByteWriter } from "../base/bytes.ts";
+import { LENGTH } from "../base/protobuf-wire.ts";
 import type { SliceMeter, Steps } from "../base/slices.ts";
-import { type KeyValue, RangeResponse, type ResponseHeader } from "./messages.ts";
-import type { RangeResult } from "./store/range.ts";
+import {
+  DeleteRangeResponse,
+  type KeyValue,
+  RangeResponse,
+  ResponseOp,
+  type ResponseHeader,
+  TxnResponse,
+} from "./messages.ts";
 
 /** A smaller answer is one piece. */
 const PIECE_BYTES = 64 * 1024;
@@ -13,8 +22,8 @@ const ENCODE_UNITS = 256;
 
 /** The first piece begins with `headroom` free bytes. */
 export function* encodeRange(
-  header: ResponseHeader,
-  { kvs, more, count }: Extract<RangeResult, { type: "range" }>,
+  header: ResponseHeader | undefined,
+  { kvs, more, count }: Pick<RangeResponse, "kvs" | "more" | "count">,
   headroom: number,
   meter: SliceMeter,
 ): Steps<Uint8Array[]> {
@@ -31,7 +40,7 @@ export function* encodeRange(
  * needed any more, and no later one was read.
  */
 export function* rangePieces(
-  header: ResponseHeader,
+  header: ResponseHeader | undefined,
   kvs: Iterable<KeyValue>,
   { more, count }: { readonly more: boolean; readonly count: number },
   headroom: number,
@@ -50,4 +59,78 @@ export function* rangePieces(
   }
   const last = { kvs: batch, more, count };
   yield isFirst ? RangeResponse.encode({ header, ...last }, headroom) : RangeResponse.encode(last);
+}
+
+/** The elements of a repeated field. `encode` makes a message that has only some of them. */
+export function* encodeRepeated<T>(
+  elements: readonly T[],
+  sizeOf: (element: T) => number,
+  encode: (some: readonly T[]) => Uint8Array,
+  meter: SliceMeter,
+): Steps<Uint8Array[]> {
+  const pieces: Uint8Array[] = [];
+  for (let from = 0, to = 0; from < elements.length; from = to) {
+    let bytes = 0;
+    while (to < elements.length && bytes < PIECE_BYTES) bytes += sizeOf(elements[to++] as T) + ENCODE_UNITS; // in range
+    pieces.push(encode(elements.slice(from, to)));
+    if (meter.spend(bytes)) yield;
+  }
+  return pieces;
+}
+
+export function* encodeDeletion(
+  { prevKvs, ...rest }: DeleteRangeResponse,
+  headroom: number,
+  meter: SliceMeter,
+): Steps<Uint8Array[]> {
+  const rows = yield* encodeRepeated(
+    prevKvs,
+    sizeOfRow,
+    (some) => DeleteRangeResponse.encode({ prevKvs: some }),
+    meter,
+  );
+  return [DeleteRangeResponse.encode(rest, headroom), ...rows];
+}
+
+export function* encodeTxn(
+  { responses, ...rest }: TxnResponse,
+  headroom: number,
+  meter: SliceMeter,
+): Steps<Uint8Array[]> {
+  const pieces = [TxnResponse.encode(rest, headroom)];
+  for (const op of responses) pieces.push(...asField(3, yield* encodeOp(op, meter)));
+  return pieces;
+}
+
+function* encodeOp({ response }: ResponseOp, meter: SliceMeter): Steps<readonly Uint8Array[]> {
+  switch (response?.type) {
+    case "responseRange":
+      return asField(1, yield* encodeRange(response.value.header, response.value, 0, meter));
+    case "responseDeleteRange":
+      return asField(3, yield* encodeDeletion(response.value, 0, meter));
+    case "responseTxn":
+      return asField(4, yield* encodeTxn(response.value, 0, meter));
+    case "responsePut":
+    case undefined:
+      return [ResponseOp.encode({ response })];
+  }
+}
+
+/** The pieces of a message as a field of another one. */
+function asField(number: number, pieces: readonly Uint8Array[]): readonly Uint8Array[] {
+  return [
+    new ByteWriter(8)
+      .varint((number << 3) | LENGTH)
+      .varint(lengthOf(pieces))
+      .finish(),
+    ...pieces,
+  ];
+}
+
+function lengthOf(pieces: readonly Uint8Array[]): number {
+  return pieces.reduce((sum, piece) => sum + piece.length, 0);
+}
+
+function sizeOfRow({ key, value }: KeyValue): number {
+  return key.length + value.length;
 }

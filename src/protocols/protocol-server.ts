@@ -90,7 +90,7 @@ export interface ProtocolServerOptions {
   readonly mapStatus?: StatusMapper;
   /**
    * For tests of slow clients. Defaults: 10 s for the first bytes, 10 s for HTTP headers, 30 s for the body of a
-   * request.
+   * request. `unreadMs` is that of the node's `Timings`.
    */
   readonly timings?: {
     readonly detectionMs?: number;
@@ -98,6 +98,7 @@ export interface ProtocolServerOptions {
     readonly requestArrivalMs?: number;
     /** A client of S3 that sends or takes nothing for so long is given up. Default 60 s. */
     readonly idleMs?: number;
+    readonly unreadMs?: number;
     readonly keepaliveMs?: number;
     readonly keepaliveTimeoutMs?: number;
   };
@@ -118,6 +119,9 @@ export interface ProtocolServer {
 
 /** A message is larger than the request in it. etcd allows the same. */
 const MESSAGE_OVERHEAD_BYTES = 512 * 1024;
+
+/** Of `connectionsMax`. A session of SQL never gives way to a new connection, so the rest is kept for all other clients. */
+const SESSIONS_SHARE = 0.9;
 
 /** Clients sign with any region; this is what they hear when they ask. */
 const REGION = "us-east-1";
@@ -162,6 +166,7 @@ export async function openProtocolServer(options: ProtocolServerOptions): Promis
     bodyBytesMax: messageBytesMax * 2, // base64 turns three bytes into four, and the names of the fields are short
     budget,
     unread,
+    ...(timings.unreadMs === undefined ? {} : { unreadMs: timings.unreadMs }),
     observer,
     lane: options.lane ?? new BackgroundLane(clock),
     ...(options.readers === undefined ? {} : { readers: options.readers }),
@@ -265,6 +270,7 @@ export async function openProtocolServer(options: ProtocolServerOptions): Promis
           observer,
           trustsLocal: isLoopback(host),
           startMs: timings.detectionMs ?? 10_000,
+          sessionsMax: Math.ceil(limits.connectionsMax * SESSIONS_SHARE),
           traffic: options.traffic,
         });
 

@@ -165,6 +165,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
       calls,
       ...(sql === undefined ? {} : { sql }),
       limits: options.node.limits,
+      timings: { unreadMs: options.node.timings.unreadMs },
       jobSlots: options.jobSlots,
       observer,
       lane: node.store.lane,

@@ -26,7 +26,7 @@ const ROWS = 30_000;
 const ANSWERED = 3;
 const LAZY_CLIENTS = 30;
 /**
- * The bound of `Limits.unreadBytesMax`: the unread answers, and three times an answer. The last part is what the allocator and
+ * The bound of `Limits.unreadBytesMax` for plain lists: the unread answers, and three times an answer. The last part is what the allocator and
  * the garbage collector have not given back yet.
  */
 const MEMORY_BYTES_MAX = (64 + 3 * 32 + 40) * MIB;
@@ -73,6 +73,8 @@ test("clients that never take their lists fill the memory up to unreadBytesMax",
     const answered = lazy.filter(({ status }) => status === 0);
     expect(answered).toHaveLength(ANSWERED);
     expect(lazy.filter(({ status }) => status === 8)).toHaveLength(LAZY_CLIENTS - ANSWERED); // RESOURCE_EXHAUSTED
+    const list = await normal.list("small");
+    expect(list.type, "a short list is answered although the memory is used up").toBe("done");
     expect(most - before).toBeLessThan(MEMORY_BYTES_MAX);
     for (const bytes of await Promise.all(answered.map((client) => client.read()))) {
       expect(bytes).toBeGreaterThan(ROWS * 1_000);

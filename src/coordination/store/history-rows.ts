@@ -15,19 +15,20 @@ export interface StoredRecord {
 
 /**
  * The records with from ≤ main < to. Some up to the revision `compacted` may be missing; a gap above it is damage (H4 of
- * `history.ts`).
+ * `history.ts`). The revision `from` begins with its change `fromSub`.
  */
 export function* storedRows(
   reader: EngineReader,
   from: number,
   to: number,
   compacted: number,
+  fromSub = 0,
 ): Generator<StoredRecord, void, undefined> {
-  let main = Math.max(from - 1, compacted);
-  let sub = 0;
+  let main = Math.max(fromSub === 0 ? from - 1 : from, compacted);
+  let sub = fromSub - 1;
   let last = from;
   try {
-    for (const [key, bytes] of reader.range({ from: recordKey(from, 0), to: recordKey(to, 0) })) {
+    for (const [key, bytes] of reader.range({ from: recordKey(from, fromSub), to: recordKey(to, 0) })) {
       const record = revisionOfKey(key);
       last = record.main;
       if (last > compacted) {

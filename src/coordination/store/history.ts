@@ -178,17 +178,17 @@ export class History {
 
   /**
    * The changes with from ≤ main ≤ to, in order. Some of those up to `compacted` may be missing. The caller must read
-   * all of them before the next command is applied.
+   * all of them before the next command is applied. The revision `from` begins with its change `fromSub`.
    */
-  *scan(from: number, to: number, compacted: number): Generator<HistoryRecord, void, undefined> {
+  *scan(from: number, to: number, compacted: number, fromSub = 0): Generator<HistoryRecord, void, undefined> {
     const firstInMemory = (this.#frozen ?? this.#live).base;
     if (from < firstInMemory) {
-      const rows = storedRows(this.#engine, from, Math.min(to + 1, firstInMemory), compacted);
+      const rows = storedRows(this.#engine, from, Math.min(to + 1, firstInMemory), compacted, fromSub);
       for (const stored of this.#watched(rows)) yield this.#decoded(stored);
     }
     for (const piece of this.#frozen === undefined ? [this.#live] : [this.#frozen, this.#live]) {
       const end = piece.position(to + 1);
-      for (let i = piece.position(from); i < end; i++) {
+      for (let i = piece.position(from) + (from < piece.base ? 0 : fromSub); i < end; i++) {
         const record = piece.records[i];
         if (record !== undefined) yield record; // always: `end` is at most the number of records
       }

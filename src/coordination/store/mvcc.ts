@@ -369,8 +369,8 @@ export class Mvcc {
   /**
    * The changes with from ≤ main ≤ to, in order. The caller must read all of them before the next command is applied.
    */
-  changes(from: number, to: number): Generator<HistoryRecord, void, undefined> {
-    return this.#history.scan(from, to, Math.max(this.#compactRevision, FIRST_REVISION));
+  changes(from: number, to: number, fromSub = 0): Generator<HistoryRecord, void, undefined> {
+    return this.#history.scan(from, to, Math.max(this.#compactRevision, FIRST_REVISION), fromSub);
   }
 
   // Compaction

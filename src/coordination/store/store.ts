@@ -427,9 +427,9 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
     });
   }
 
-  /** The changes of the revisions from `from` to `to`, both included, for watches. */
-  changes(from: number, to: number): Generator<HistoryRecord, void, undefined> {
+  /** The changes of the revisions from `from` to `to`, both included, for watches. `fromSub` changes of `from` are left out. */
+  changes(from: number, to: number, fromSub = 0): Generator<HistoryRecord, void, undefined> {
     this.#checkReadable();
-    return this.mvcc.changes(from, to);
+    return this.mvcc.changes(from, to, fromSub);
   }
 }

@@ -264,6 +264,7 @@ function* runOp(context: Context, op: RequestOp, nested: Choice | undefined): St
       const result = yield* findInSlices(mvcc, op.request.value, meter, { now: now(), bytesMax });
       assert(result.type === "range", "the reads of a transaction were checked before", { result });
       const { revision, kvs, more, count } = result;
+      if (op.request.value.rangeEnd.length === 0 && meter.spend(result.foundBytes)) yield; // a range has counted its rows
       return { type: "responseRange", value: { header: header(revision), kvs, more, count } };
     }
     case "requestPut": {

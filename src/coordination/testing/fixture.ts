@@ -18,12 +18,14 @@ import { MapEngine } from "./map-engine.ts";
 export interface FixtureOptions {
   readonly limits?: Partial<Limits>;
   readonly coordination?: Partial<CoordinationOptions>;
+  /** Default: a new one, with slices of the real size. */
+  readonly clock?: ManualClock;
   /** Starts the reader threads of the engine. Default: it has none. */
   readonly startReader?: (engine: MapEngine) => ReaderThread;
 }
 
 export class Fixture {
-  readonly clock = new ManualClock();
+  readonly clock: ManualClock;
   readonly engine: MapEngine;
   readonly store: Store;
   readonly group: LocalGroup<StoreResult, StoreQuery, StoreAnswer>;
@@ -31,7 +33,8 @@ export class Fixture {
   readonly observed: ObservedEvent[] = [];
 
   constructor(kernels: Kernels, options: FixtureOptions = {}) {
-    const { clock } = this;
+    const { clock = new ManualClock() } = options;
+    this.clock = clock;
     const engine = new MapEngine(kernels);
     const { startReader } = options;
     if (startReader !== undefined) Object.assign(engine, { startReader: () => startReader(engine) });
@@ -85,6 +88,8 @@ export class RecordedWatch {
         this.failures.push(error);
         more.onFailure?.(error);
       },
+      ...(more.prepare && { prepare: more.prepare }),
+      ...(more.hasRoom && { hasRoom: more.hasRoom }),
     });
   }
 

@@ -21,6 +21,10 @@
  * W7. As in etcd, a watcher that reads its history gets up to a thousand revisions in a response. The last response has the revision of the store.
  *     The ones before have the revision up to which the watcher has everything. etcd puts the store's revision there too. Then clients that resume
  *     after the revision in the header, as the npm client `etcd3` does, lose the rest of the history when their connection breaks.
+ *     If very many watchers read the same history, the responses are shorter.
+ * W8. A *large* revision, one with many changes or large previous values, is never handled in one turn. Its watchers become
+ *     unsynced, and a job of the background lane collects and encodes their events in slices. Other watchers go on meanwhile.
+ * W9. A stream for whose responses the node has no memory left counts as paused, until there is some again.
  *
  * Two watchers of one stream; the published revision is 1200 and each revision has one change:
  *
@@ -31,24 +35,24 @@
  * the client could reconnect with the start revision 1201, and would never see 1001 … 1200.
  */
 
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
+import { GLANCE_UNITS, ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { etcdErrors, watchRefusals } from "../etcd-error.ts";
 import {
   type Event,
-  type KeyValue,
   type ResponseHeader,
   type WatchCreateRequest,
   WatchFilter,
   type WatchRequest,
   type WatchResponse,
 } from "../messages.ts";
-import type { KeyRange } from "../store/mvcc.ts";
 import type { HistoryRecord } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
-import { emptyResponse, eventOf, sizeOfEvent, splitEvents } from "./watch-response.ts";
+import { type Audience, audiencesOf, collectEvents, type Interest } from "./large-revision.ts";
+import { emptyResponse, eventOf, previousOf, sizeOfEvent, splitEvents } from "./watch-response.ts";
 import { WatcherIndex } from "./watcher-index.ts";
 
 export interface WatchListener {
@@ -56,6 +60,10 @@ export interface WatchListener {
   readonly onResponse: (response: WatchResponse) => void;
   /** The stream has ended with an error. Nothing follows. */
   readonly onFailure: (error: unknown) => void;
+  /** W8. Does in slices what `onResponse` would have to do for these events. Many responses may have the same list. */
+  readonly prepare?: (events: readonly Event[], meter: SliceMeter) => Steps<void>;
+  /** W9. Whether there is memory for a response now. Default: always. */
+  readonly hasRoom?: (response: "small" | "large") => boolean;
 }
 
 /** The watchers that a client has on one connection. */
@@ -82,23 +90,24 @@ export interface WatchHubOptions {
   readonly watchersMax: number;
   /** Bytes of events that one stream gets in one turn (W6). Default: that of `limits.watchQueueBytesMax`. */
   readonly queueBytesMax?: number;
+  /** A revision with more changes is large (W8). Tests make it small. Default 256: only deletions have so many. */
+  readonly smallChangesMax?: number | undefined;
   /** Returns an error if this node cannot serve watches now. Call `endIfRefused` when that may have changed. */
   readonly refusal?: () => AlthingError | undefined;
 }
 
-interface Watcher {
+interface Watcher extends Interest {
   readonly stream: Stream;
   readonly id: number;
-  readonly keys: KeyRange;
-  readonly puts: boolean;
-  readonly deletes: boolean;
-  readonly prevKv: boolean;
-  readonly fragment: boolean;
   readonly progressNotify: boolean;
   /** The first revision that it has not received. */
   next: number;
   /** It has received something since the last progress notifications. */
   wasActive: boolean;
+  /** W8. It is unsynced, and a job makes its response for the revision `next`. */
+  hasJob: boolean;
+  /** The last revision that it has met and that is large. 0: none. */
+  largeRevision: number;
 }
 
 /** The events for one watcher in one turn. */
@@ -112,9 +121,31 @@ interface Delivery {
   cut: number | undefined;
 }
 
+/** The deliveries of one turn. */
+class Round {
+  readonly deliveries = new Map<Watcher, Delivery>();
+  /** Those who take part. Undefined: all. */
+  readonly watchers: ReadonlySet<Watcher> | undefined;
+  /** Of all deliveries together. */
+  eventBytes = 0;
+  /** The previous values that were read for the present revision. */
+  previousBytes = 0;
+
+  constructor(watchers?: ReadonlySet<Watcher>) {
+    this.watchers = watchers;
+  }
+}
+
 /** Changes that are read from the history in one turn for unsynced watchers: a few milliseconds of work. W7 */
 const SLICE_CHANGES = 1_000;
 const SLICE_BYTES = 1024 * 1024;
+/** The events of all watchers together that end a slice, in bytes. Each has to be encoded. */
+const SLICE_EVENT_BYTES = 4 * SLICE_BYTES;
+/** W8. */
+const SMALL_CHANGES_MAX = 256;
+const SMALL_PREVIOUS_BYTES_MAX = 2 * 1024 * 1024;
+/** W9. Streams without room are asked again after this time. */
+const ROOM_MS = 50;
 /** In a response, this id means the whole stream. */
 const ALL_WATCHERS = -1;
 const FROM_FIRST_KEY: Uint8Array = new Uint8Array([0]);
@@ -136,6 +167,7 @@ export class WatchHub {
   #turn = 1;
   #turnOpen = false;
   #progressTimer: Timer | undefined;
+  #roomTimer: Timer | undefined;
   #closed = false;
 
   constructor(options: WatchHubOptions) {
@@ -176,6 +208,7 @@ export class WatchHub {
     this.#closed = true;
     this.#stopListening();
     this.#progressTimer?.cancel();
+    this.#roomTimer?.cancel();
     this.#endAll(shuttingDown());
   }
 
@@ -220,6 +253,8 @@ export class WatchHub {
       progressNotify: request.progressNotify,
       next: request.startRevision <= 0 ? this.#published + 1 : request.startRevision,
       wasActive: true, // it gets the response to its creation, so it needs no progress notification soon
+      hasJob: false,
+      largeRevision: 0,
     };
     stream.watchers.set(watcher.id, watcher);
     if (watcher.next > this.#published) this.#synced.add(watcher);
@@ -276,17 +311,19 @@ export class WatchHub {
   #publish(from: number, to: number): void {
     this.#published = to;
     if (this.#synced.size === 0) return;
-    const deliveries = new Map<Watcher, Delivery>();
+    const round = new Round();
     try {
-      for (const change of this.#store.changes(from, to)) this.#addChange(this.#synced, 0, change, deliveries);
+      for (const change of this.#store.changes(from, to)) {
+        if (!this.#addChange(this.#synced, change, round)) return this.#unsyncConcerned(from, to);
+      }
     } catch (error) {
       this.#endUnreadable(error, this.#streams); // a previous value, which some watchers want, could not be read
       return;
     }
     let wasCut = false;
-    for (const [watcher, { events, cut }] of deliveries) {
+    for (const [watcher, { events, cut }] of round.deliveries) {
       if (!this.#synced.has(watcher)) continue; // cancelled while an earlier watcher got its events
-      if (watcher.stream.paused) {
+      if (!this.#mayGet(watcher.stream, "small")) {
         this.#unsync(watcher, from);
         continue;
       }
@@ -299,6 +336,32 @@ export class WatchHub {
     if (wasCut) this.scheduleCatchUp();
   }
 
+  /** W8. Those who watch a key that these revisions have changed read them from the history. */
+  #unsyncConcerned(from: number, to: number): void {
+    const found: Watcher[] = [];
+    const note = (watcher: Watcher): void => {
+      if (watcher.next <= to) found.push(watcher);
+    };
+    for (const { name } of this.#store.changes(from, to)) {
+      this.#synced.match(name, note);
+      if (found.length === 0) continue;
+      for (const watcher of found.splice(0)) this.#unsync(watcher, from);
+      if (this.#synced.size === 0) break;
+    }
+    this.scheduleCatchUp();
+  }
+
+  /** False if the stream is paused, or has no room (W9). In both cases a catch-up is scheduled when that may be over. */
+  #mayGet(stream: Stream, response: "small" | "large"): boolean {
+    if (stream.paused) return false;
+    if (stream.listener.hasRoom?.(response) !== false) return true;
+    this.#roomTimer ??= this.#options.clock.timer(ROOM_MS, () => {
+      this.#roomTimer = undefined;
+      this.scheduleCatchUp();
+    });
+    return false;
+  }
+
   /** W3, W6. */
   #unsync(watcher: Watcher, from: number): void {
     this.#synced.delete(watcher);
@@ -306,30 +369,30 @@ export class WatchHub {
     this.#unsynced.add(watcher);
   }
 
-  /**
-   * Adds a change to the deliveries of all watchers in `index` that want it and whose next revision is at least `from`.
-   */
-  #addChange(
-    index: WatcherIndex<Watcher>,
-    from: number,
-    change: HistoryRecord,
-    deliveries: Map<Watcher, Delivery>,
-  ): void {
+  /** Adds a change to the deliveries of all watchers in `index` that want it. False: its revision is large (W8). */
+  #addChange(index: WatcherIndex<Watcher>, change: HistoryRecord, round: Round): boolean {
+    if (change.sub >= (this.#options.smallChangesMax ?? SMALL_CHANGES_MAX)) return false;
+    if (change.sub === 0) round.previousBytes = 0;
+    else if (round.previousBytes > SMALL_PREVIOUS_BYTES_MAX) return false;
+    const { mvcc, compactRevision } = this.#store;
     // Watchers share the event objects. An event with the previous value is made only if a watcher wants it.
     let plain: Event | undefined;
     let withPrevious: Event | undefined;
     index.match(change.name, (watcher) => {
       const { modRevision } = change.kv;
-      if (modRevision < watcher.next || watcher.next < from) return;
+      if (modRevision < watcher.next || round.watchers?.has(watcher) === false) return;
       if (change.tombstone ? !watcher.deletes : !watcher.puts) return;
-      let delivery = deliveries.get(watcher);
-      if (delivery === undefined) deliveries.set(watcher, (delivery = noDelivery()));
+      let delivery = round.deliveries.get(watcher);
+      if (delivery === undefined) round.deliveries.set(watcher, (delivery = noDelivery()));
       if (delivery.cut !== undefined) return;
       let event: Event;
-      if (watcher.prevKv) event = withPrevious ??= eventOf(change, this.#previous(change));
+      if (watcher.prevKv) event = withPrevious ??= eventOf(change, previousOf(mvcc, change, compactRevision));
       else event = plain ??= eventOf(change, undefined);
       this.#addEvent(watcher.stream, delivery, event, modRevision);
+      round.eventBytes += sizeOfEvent(event);
     });
+    round.previousBytes += withPrevious?.prevKv?.value.length ?? 0;
+    return true;
   }
 
   /** Adds the event. If there is no room (W6), ends the delivery before its revision, which must stay whole (W1). */
@@ -342,9 +405,7 @@ export class WatchHub {
     }
     const turnBytes = this.#turnBytes(stream);
     if (turnBytes > delivery.lastBytes && turnBytes + size > this.#queueBytesMax) {
-      delivery.events.length -= delivery.lastCount;
-      stream.turnBytes -= delivery.lastBytes;
-      delivery.cut = revision;
+      cutLast(stream, delivery);
       return;
     }
     delivery.events.push(event);
@@ -369,21 +430,17 @@ export class WatchHub {
     return stream.turnBytes;
   }
 
-  /**
-   * The key and value before the change. Undefined if the change created the key, or if the old value was compacted.
-   */
-  #previous(change: HistoryRecord): KeyValue | undefined {
-    const before = change.kv.modRevision - 1;
-    const created = !change.tombstone && change.kv.version === 1;
-    if (created || before < this.#store.compactRevision) return undefined;
-    return this.#store.mvcc.getAt(change.name, before);
+  #deliver(watcher: Watcher, events: readonly Event[], revision: number): void {
+    if (events.length > 0) this.#send(watcher, this.#partsOf(events, watcher), revision);
   }
 
-  #deliver(watcher: Watcher, events: readonly Event[], revision: number): void {
-    if (events.length === 0) return;
+  #partsOf(events: readonly Event[], { fragment }: Interest): readonly (readonly Event[])[] {
+    return fragment ? splitEvents(events, this.#options.fragmentBytes) : [events];
+  }
+
+  #send(watcher: Watcher, parts: readonly (readonly Event[])[], revision: number): void {
     watcher.wasActive = true;
     const response = { ...emptyResponse(this.#options.header(revision)), watchId: watcher.id };
-    const parts = watcher.fragment ? splitEvents(events, this.#options.fragmentBytes) : [events];
     for (const [i, part] of parts.entries()) {
       watcher.stream.send({ ...response, events: part, fragment: i < parts.length - 1 });
     }
@@ -414,34 +471,101 @@ export class WatchHub {
    * Reads one slice of the history for the unsynced watchers that are not paused and have everything before the slice.
    */
   #catchUp(): void {
-    const watchers = [...this.#unsynced].filter((watcher) => !watcher.stream.paused);
-    if (watchers.length === 0) return; // `resume` schedules it again
     const { compactRevision } = this.#store;
-    for (const watcher of watchers) if (watcher.next < compactRevision) this.#cancelCompacted(watcher);
-    const from = this.#sliceStart(watchers.filter(({ next }) => next >= compactRevision));
-    const deliveries = new Map<Watcher, Delivery>();
+    const ready = [...this.#unsynced].filter((watcher) => {
+      const response = watcher.next === watcher.largeRevision ? "large" : "small";
+      return !watcher.hasJob && this.#mayGet(watcher.stream, response);
+    });
+    if (ready.length === 0) return; // `resume`, the end of a job or the timer of W9 schedules it again
+    for (const watcher of ready) if (watcher.next < compactRevision) this.#cancelCompacted(watcher);
+    const from = this.#sliceStart(ready.filter(({ next }) => next >= compactRevision));
+    const watchers = ready.filter(({ next }) => next >= from);
+    const round = new Round(new Set(watchers));
     let end: number;
     try {
-      end = this.#readSlice(from, deliveries);
+      end = this.#readSlice(from, round);
     } catch (error) {
-      this.#endUnreadable(error, new Set(watchers.map((watcher) => watcher.stream)));
+      this.#endUnreadable(error, new Set(ready.map((watcher) => watcher.stream)));
       return;
     }
-    for (const watcher of watchers) {
-      if (!this.#unsynced.has(watcher) || watcher.stream.paused) continue;
-      if (watcher.next < from || watcher.next > end) continue;
-      const delivery = deliveries.get(watcher);
-      const upTo = delivery?.cut === undefined ? end : delivery.cut - 1;
-      watcher.next = upTo + 1;
-      const isSynced = watcher.next > this.#published;
-      if (isSynced) {
-        this.#unsynced.delete(watcher);
-        this.#synced.add(watcher);
+    if (end < from && from <= this.#published) this.#startJob(from, watchers);
+    else {
+      for (const watcher of watchers) {
+        if (!this.#unsynced.has(watcher) || watcher.next > end || !this.#mayGet(watcher.stream, "small")) continue;
+        const delivery = round.deliveries.get(watcher);
+        const upTo = delivery?.cut === undefined ? end : delivery.cut - 1;
+        this.#advance(watcher, upTo);
+        if (delivery !== undefined) this.#deliver(watcher, delivery.events, upTo); // W7
       }
-      if (delivery !== undefined) this.#deliver(watcher, delivery.events, isSynced ? this.#published : upTo); // W7
     }
-    for (const stream of new Set(watchers.map((watcher) => watcher.stream))) stream.respondProgress();
+    for (const stream of new Set(ready.map((watcher) => watcher.stream))) stream.respondProgress();
     this.scheduleCatchUp();
+  }
+
+  /** An unsynced watcher has everything up to `revision`. */
+  #advance(watcher: Watcher, revision: number): void {
+    watcher.next = revision + 1;
+    if (revision < this.#published) return;
+    this.#unsynced.delete(watcher);
+    this.#synced.add(watcher);
+  }
+
+  /** W8. Serves those of the candidates whose next revision is this large one. */
+  #startJob(revision: number, candidates: readonly Watcher[]): void {
+    const store = this.#store;
+    const waiting = candidates.filter((watcher) => watcher.next === revision);
+    for (const watcher of waiting) watcher.largeRevision = revision;
+    const watchers = waiting.filter((watcher) => this.#mayGet(watcher.stream, "large"));
+    if (watchers.length === 0) return;
+    for (const watcher of watchers) watcher.hasJob = true;
+    const oldest = Math.max(revision - 1, store.compactRevision);
+    const { era } = store;
+    const release = store.mvcc.hold(oldest); // a compaction often follows a large deletion
+    // A snapshot may have replaced the state, and what was held, before the job has its first slice.
+    const steps = store.inSlices(() => this.#serveLarge({ revision, oldest }, store.era === era ? watchers : []));
+    store.lane.run("watch", steps, (end) => {
+      release();
+      const left = watchers.filter((watcher) => watcher.hasJob && watcher.next === revision);
+      for (const watcher of left) watcher.hasJob = false;
+      if (end.type === "failed" && !hasCode(end.error, "CLOSED")) {
+        this.#endUnreadable(end.error, new Set(left.map((watcher) => watcher.stream)));
+      }
+      this.scheduleCatchUp();
+    });
+  }
+
+  *#serveLarge(at: { readonly revision: number; readonly oldest: number }, watchers: readonly Watcher[]): Steps<void> {
+    for (const portion of audiencesOf(watchers)) {
+      const audiences = portion.filter((audience) => audience.watchers.some((watcher) => this.#waits(watcher)));
+      if (audiences.length > 0) yield* collectEvents(this.#store, at, audiences);
+      for (const audience of audiences) yield* this.#serveAudience(audience, at.revision);
+    }
+  }
+
+  /** False if the watcher is gone or cannot take a large response now. Then a later job begins again for it. */
+  #waits(watcher: Watcher): boolean {
+    return this.#unsynced.has(watcher) && this.#mayGet(watcher.stream, "large");
+  }
+
+  *#serveAudience(audience: Audience<Watcher>, revision: number): Steps<void> {
+    const { meter } = this.#store.lane;
+    const { events } = audience;
+    audience.events = []; // the audience is kept until the job ends
+    const parts = events === undefined || events.length === 0 ? [] : this.#partsOf(events, audience);
+    for (const watcher of audience.watchers) {
+      const { prepare } = watcher.stream.listener;
+      if (prepare !== undefined && this.#waits(watcher)) for (const part of parts) yield* prepare(part, meter);
+      if (!this.#waits(watcher)) continue;
+      watcher.hasJob = false;
+      if (events === undefined) this.#cancelWith(watcher, { cancelReason: watchRefusals.tooLarge });
+      else {
+        this.#advance(watcher, revision);
+        if (parts.length > 0) this.#send(watcher, parts, revision);
+      }
+      watcher.stream.respondProgress();
+      this.scheduleCatchUp();
+      if (meter.spend(parts.length === 0 ? GLANCE_UNITS : ROW_UNITS + Math.min(audience.bytes, SLICE_BYTES))) yield;
+    }
   }
 
   /**
@@ -465,32 +589,36 @@ export class WatchHub {
     this.#end(streams, error);
   }
 
-  /** Reads whole revisions from `from` on until the slice is full. Returns the last one. */
-  #readSlice(from: number, deliveries: Map<Watcher, Delivery>): number {
+  /** Reads whole revisions from `from` on until the slice is full or a large one comes. Returns the last one before. */
+  #readSlice(from: number, round: Round): number {
     const sliceBytes = Math.min(SLICE_BYTES, this.#queueBytesMax);
     let count = 0;
     let bytes = 0;
     let last = from;
     for (const change of this.#store.changes(from, this.#published)) {
       const { modRevision, key, value } = change.kv;
-      if (modRevision !== last && (count >= SLICE_CHANGES || bytes >= sliceBytes)) return modRevision - 1;
+      const isFull = count >= SLICE_CHANGES || bytes >= sliceBytes || round.eventBytes >= SLICE_EVENT_BYTES;
+      if (modRevision !== last && isFull) return modRevision - 1;
       last = modRevision;
       count++;
       bytes += key.length + value.length;
-      this.#addChange(this.#unsynced, from, change, deliveries);
+      if (this.#addChange(this.#unsynced, change, round)) continue;
+      for (const [{ stream }, delivery] of round.deliveries) {
+        if (delivery.last === last && delivery.cut === undefined) cutLast(stream, delivery);
+      }
+      return last - 1;
     }
     return this.#published;
   }
 
   /** W4. */
   #cancelCompacted(watcher: Watcher): void {
+    this.#cancelWith(watcher, { compactRevision: this.#store.compactRevision });
+  }
+
+  #cancelWith(watcher: Watcher, why: Partial<Pick<WatchResponse, "compactRevision" | "cancelReason">>): void {
     this.#remove(watcher);
-    watcher.stream.send({
-      ...emptyResponse(this.#options.header(0)),
-      watchId: watcher.id,
-      canceled: true,
-      compactRevision: this.#store.compactRevision,
-    });
+    watcher.stream.send({ ...emptyResponse(this.#options.header(0)), watchId: watcher.id, canceled: true, ...why });
   }
 
   // Progress notifications
@@ -596,6 +724,13 @@ class Stream implements WatchStream {
 
 function shuttingDown(): AlthingError {
   return new AlthingError("CLOSED", "Cannot watch: the node is shutting down");
+}
+
+/** Ends a delivery before its newest revision. */
+function cutLast(stream: Stream, delivery: Delivery): void {
+  delivery.events.length -= delivery.lastCount;
+  stream.turnBytes -= delivery.lastBytes;
+  delivery.cut = delivery.last;
 }
 
 function noDelivery(): Delivery {

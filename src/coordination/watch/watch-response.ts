@@ -1,5 +1,6 @@
 /** Builds the responses of a watch from the changes in the store. */
 import { type Event, EventType, type KeyValue, type ResponseHeader, type WatchResponse } from "../messages.ts";
+import type { Mvcc } from "../store/mvcc.ts";
 import type { HistoryRecord } from "../store/record.ts";
 
 const NO_EVENTS: readonly Event[] = [];
@@ -21,6 +22,13 @@ export function emptyResponse(header: ResponseHeader): WatchResponse {
 /** The event of a change. `prevKv` is the key and value before it. */
 export function eventOf(change: HistoryRecord, prevKv: KeyValue | undefined): Event {
   return { type: change.tombstone ? EventType.DELETE : EventType.PUT, kv: change.kv, prevKv };
+}
+
+/** The key and value before the change. Undefined if the change created the key, or if they are older than `oldest`. */
+export function previousOf(mvcc: Mvcc, change: HistoryRecord, oldest: number): KeyValue | undefined {
+  const before = change.kv.modRevision - 1;
+  const created = !change.tombstone && change.kv.version === 1;
+  return created || before < oldest ? undefined : mvcc.getAt(change.name, before);
 }
 
 /** Cuts events into parts of at most `bytesMax`. A larger event is a part of its own. */

@@ -6,7 +6,7 @@ import { concatBytes } from "../../base/bytes.ts";
 import type { FieldInfo, Message } from "../../base/protobuf.ts";
 import { LENGTH, WireReader } from "../../base/protobuf-wire.ts";
 import { GLANCE_UNITS, ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
-import { RangeResponse } from "../../coordination/messages.ts";
+import { RangeResponse, TxnResponse } from "../../coordination/messages.ts";
 import type { ReaderWork } from "../../storage/engine/reader-work.ts";
 import { nestedOf, protoName, toJson } from "./proto-json.ts";
 
@@ -17,7 +17,7 @@ export const WHOLE_BYTES_MAX: number = 64 * 1024;
 const CHUNK_CHARACTERS = 256 * 1024;
 
 /**
- * `pieces` are the bytes of the message; each piece ends between two fields. `wholeBytesMax` is for tests.
+ * `pieces` are the bytes of the message; each piece ends between two fields, except in a `TxnResponse`. `wholeBytesMax` is for tests.
  */
 export function* jsonInSlices(
   message: AnyMessage,
@@ -26,8 +26,20 @@ export function* jsonInSlices(
   wholeBytesMax: number = WHOLE_BYTES_MAX,
 ): Steps<readonly Buffer[]> {
   const chunks: Buffer[] = [];
-  yield* writeJson(message, pieces, meter, (chunk) => chunks.push(chunk), wholeBytesMax);
+  const whole = message === TxnResponse ? [yield* join(pieces, meter)] : pieces;
+  yield* writeJson(message, whole, meter, (chunk) => chunks.push(chunk), wholeBytesMax);
   return chunks;
+}
+
+function* join(pieces: readonly Uint8Array[], meter: SliceMeter): Steps<Uint8Array> {
+  const whole = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
+  let at = 0;
+  for (const piece of pieces) {
+    whole.set(piece, at);
+    at += piece.length;
+    if (meter.spend(piece.length)) yield;
+  }
+  return whole;
 }
 
 /** The same in a reader thread, for the answer to a range. */

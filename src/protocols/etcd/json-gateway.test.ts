@@ -2,11 +2,13 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, test } from "vitest";
-import { RangeRequest, RangeResponse } from "../../coordination/messages.ts";
+import { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from "../../coordination/messages.ts";
 import { BackgroundLane } from "../../ports/background-lane.ts";
 import { silentObserver } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { ByteBudget } from "../grpc/byte-budget.ts";
+import type { StreamCall, StreamHandler } from "../grpc/method.ts";
+import { OK } from "../grpc/status.ts";
 import { JsonGateway, type JsonGatewayRoute } from "./json-gateway.ts";
 
 test("a large answer counts as unread while it waits to be converted", async () => {
@@ -41,6 +43,51 @@ test("a large answer counts as unread while it waits to be converted", async () 
     expect([unread.used, unread.isSpent]).toEqual([answer.length, true]);
     while (turns.length > 0) turns.shift()?.();
     expect(await (await response).json()).toMatchObject({ count: "20" });
+    await expect.poll(() => unread.used, { timeout: 20_000 }).toBe(0);
+  } finally {
+    server.closeAllConnections();
+    server.close();
+  }
+});
+
+test("large messages of a stream are converted in slices, in their order, and count as unread until they are taken", async () => {
+  const event = { kv: { key: Uint8Array.of(1), value: new Uint8Array(100_000) } };
+  const messages = [20, 0, 1].map((length) => WatchResponse.encode({ events: Array.from({ length }, () => event) }));
+  const unread = new ByteBudget(1_000_000);
+  const seen: unknown[] = [];
+  const open = (call: StreamCall): StreamHandler => ({
+    message: () => {
+      seen.push(
+        messages.map((message) => call.send(message)),
+        call.hasRoom("large"),
+        call.hasRoom("small"),
+      );
+    },
+    drain: () => {
+      call.send(WatchResponse.encode({ events: [event, event] }));
+      call.end(OK);
+    },
+    halfClose: () => undefined,
+    cancel: () => undefined,
+  });
+  const route = { method: { type: "bidi", open }, request: WatchRequest, response: WatchResponse };
+  const gateway = new JsonGateway({
+    routes: new Map([["/watch", route as unknown as JsonGatewayRoute]]),
+    bodyBytesMax: 1_000,
+    budget: new ByteBudget(1_000),
+    unread,
+    observer: silentObserver,
+    lane: new BackgroundLane(new ManualClock()),
+  });
+  const server = createServer((request, response) => gateway.serve(request.url ?? "", request, response));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  try {
+    const { port } = server.address() as AddressInfo;
+    const text = await (await fetch(`http://127.0.0.1:${port}/v3/watch`, { method: "POST", body: "{}" })).text();
+    const lines = text.trimEnd().split("\n");
+    const results = lines.map((line) => (JSON.parse(line) as { result: { events?: unknown[] } }).result);
+    expect(results.map(({ events = [] }) => events.length)).toEqual([20, 0, 1, 2]);
+    expect(seen).toEqual([[false, false, false], false, true]);
     await expect.poll(() => unread.used, { timeout: 20_000 }).toBe(0);
   } finally {
     server.closeAllConnections();

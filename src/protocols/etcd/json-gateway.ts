@@ -11,6 +11,7 @@ import { BytesError, concatBytes } from "../../base/bytes.ts";
 import type { Message } from "../../base/protobuf.ts";
 import type { Steps } from "../../base/slices.ts";
 import { isSole } from "../../base/sole-memory.ts";
+import { defaultTimings } from "../../config/limits.ts";
 import { EtcdError } from "../../coordination/etcd-error.ts";
 import { type GrpcCode, grpcCode } from "../../coordination/grpc-code.ts";
 import { RangeResponse } from "../../coordination/messages.ts";
@@ -48,6 +49,8 @@ export interface JsonGatewayOptions {
   readonly budget: ByteBudget;
   /** Bytes of responses that all clients together have not read yet. */
   readonly unread: ByteBudget;
+  /** While `unread` is used up, a client that takes nothing for so long is disconnected. Default: that of `timings`. */
+  readonly unreadMs?: number;
   readonly observer: Observer;
   /** Changes the status of failed calls. Default: statuses stay as they are. */
   readonly mapStatus?: StatusMapper;
@@ -63,7 +66,7 @@ export interface JsonGatewayOptions {
  */
 const STREAM_VALUE_BYTES_MAX = 256 * 1024;
 
-/** A client that reads nothing for so long is disconnected. */
+/** A client that reads nothing for so long is disconnected, even if nobody needs the memory. */
 const UNREAD_MS = 60_000;
 
 /** For a malformed request, etcd's gateway has the code `invalidArgument`, but on a stream `unknown`. */
@@ -184,6 +187,28 @@ function requestBytes(
 
 const bytesOf = (pieces: readonly Uint8Array[]): number => pieces.reduce((sum, piece) => sum + piece.length, 0);
 
+/** Disconnects a client that does not take what was written for it. A stream without news stays. */
+function dropIfUnread(response: ServerResponse, options: JsonGatewayOptions, patienceMs: number): void {
+  const { unread, unreadMs = defaultTimings.unreadMs } = options;
+  let waitedMs = 0;
+  response.setTimeout(unreadMs, () => {
+    if (response.writableLength === 0) return; // the next write starts the timer again
+    waitedMs += unreadMs;
+    if (unread.isSpent || waitedMs >= patienceMs) response.destroy();
+    else response.setTimeout(unreadMs);
+  });
+}
+
+/** Ends the work when the caller has left. */
+function* whileOpen(response: ServerResponse, steps: Steps<readonly Buffer[]>): Steps<readonly Buffer[]> {
+  while (!response.destroyed) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    yield;
+  }
+  return [];
+}
+
 function errorJson(status: GrpcStatus): string {
   return JSON.stringify({ error: status.message, message: status.message, code: status.code });
 }
@@ -211,7 +236,8 @@ class HttpUnary implements UnaryCall {
 
   admit(answer: "small" | "large"): boolean {
     if (this.#answered || this.#response.destroyed) return false;
-    if (!this.#unread.isSpent || answer === "small") return true; // a connection has one response at a time
+    // A response has no socket while it waits behind others of its connection.
+    if (!this.#unread.isSpent || (answer === "small" && this.#response.socket !== null)) return true;
     this.fail(grpcStatus(grpcCode.resourceExhausted, "etcdserver: too many requests"));
     return false;
   }
@@ -246,7 +272,8 @@ class HttpUnary implements UnaryCall {
 
   #convertHere(pieces: readonly Uint8Array[], converted: () => void): void {
     const { lane, observer } = this.#options;
-    lane.run("JSON answer", this.#whileOpen(jsonInSlices(this.#route.response, pieces, lane.meter)), (end) => {
+    const steps = jsonInSlices(this.#route.response, pieces, lane.meter);
+    lane.run("JSON answer", whileOpen(this.#response, steps), (end) => {
       converted();
       if (end.type === "done") this.#send(end.value);
       else this.#fail(handlerFailure(observer, "a JSON answer", end.error));
@@ -269,22 +296,12 @@ class HttpUnary implements UnaryCall {
     else this.#fail(statusOf(new EtcdError("READER_LOST", { cause: outcome.cause })));
   }
 
-  /** Ends the work when the caller has left. */
-  *#whileOpen(steps: Steps<readonly Buffer[]>): Steps<readonly Buffer[]> {
-    while (!this.#response.destroyed) {
-      const step = steps.next();
-      if (step.done === true) return step.value;
-      yield;
-    }
-    return [];
-  }
-
   #send(chunks: readonly Uint8Array[]): void {
     if (this.#response.destroyed) return;
     const length = bytesOf(chunks);
     this.#unread.charge(length);
     this.#response.once("close", () => this.#unread.give(length));
-    this.#response.setTimeout(UNREAD_MS, () => this.#response.destroy());
+    dropIfUnread(this.#response, this.#options, UNREAD_MS);
     respondJsonChunks(this.#response, chunks, length);
   }
 
@@ -320,6 +337,12 @@ class HttpStream implements StreamCall {
   #paused = false;
   #isProcessing = false;
   #ended = false;
+  /** Messages that wait for their conversion. The first one is large, and is being converted in slices. */
+  #outgoing: (readonly Uint8Array[])[] = [];
+  /** The status that follows them. */
+  #ending: GrpcStatus | undefined;
+  /** What this stream has charged to the unread responses: `#outgoing`, and JSON that the socket has not taken. */
+  #unreadBytes = 0;
 
   constructor(
     route: JsonGatewayRoute,
@@ -352,10 +375,10 @@ class HttpStream implements StreamCall {
       this.#process();
     });
     this.#request.on("error", () => undefined);
-    this.#response.on("drain", () => {
-      if (!this.#ended) this.#guard(() => this.#handler?.drain());
-    });
+    dropIfUnread(this.#response, this.#options, Number.POSITIVE_INFINITY);
+    this.#response.on("drain", () => this.#drain());
     this.#response.on("close", () => {
+      this.#taken(this.#unreadBytes);
       if (this.#ended) return;
       this.#ended = true;
       this.#released();
@@ -369,23 +392,86 @@ class HttpStream implements StreamCall {
   }
 
   send(message: Uint8Array): boolean {
+    return this.#send([message]);
+  }
+
+  sendFramed(framed: Uint8Array, more: readonly Uint8Array[] = []): boolean {
+    return this.#send([framed.subarray(FRAME_HEADROOM), ...more]);
+  }
+
+  hasRoom(response: "small" | "large"): boolean {
+    return !this.#options.unread.isSpent || (response === "small" && this.#response.socket !== null);
+  }
+
+  #send(pieces: readonly Uint8Array[]): boolean {
     if (this.#ended) return false;
     if (!this.#response.headersSent) {
       this.#response.writeHead(200, { "content-type": "application/json", "x-content-type-options": "nosniff" });
     }
-    const { response } = this.#route;
-    return this.#response.write(`${JSON.stringify({ result: toJson(response, response.decode(message)) })}\n`);
+    const length = bytesOf(pieces);
+    if (this.#outgoing.length === 0 && length <= WHOLE_BYTES_MAX) {
+      const { response } = this.#route;
+      const result = toJson(response, response.decode(concatBytes(pieces)));
+      return this.#write(Buffer.from(`${JSON.stringify({ result })}\n`));
+    }
+    this.#charge(length);
+    // Later, because a handler must hear that there is no room before it hears of `drain`.
+    if (this.#outgoing.push(pieces) === 1) queueMicrotask(() => this.#convertNext());
+    return false;
   }
 
-  sendFramed(framed: Uint8Array, more: readonly Uint8Array[] = []): boolean {
-    const message = framed.subarray(FRAME_HEADROOM);
-    return this.send(more.length === 0 ? message : concatBytes([message, ...more]));
+  #convertNext(): void {
+    const [pieces] = this.#outgoing;
+    if (pieces === undefined) {
+      if (this.#ending !== undefined) this.#finish(this.#ending);
+      else if (!this.#response.writableNeedDrain) this.#drain();
+      return;
+    }
+    const { lane, observer } = this.#options;
+    const steps = jsonInSlices(this.#route.response, pieces, lane.meter);
+    lane.run("JSON answer", whileOpen(this.#response, steps), (end) => {
+      if (end.type === "failed") {
+        handlerFailure(observer, "a JSON answer", end.error);
+        this.#response.destroy();
+      }
+      if (end.type === "failed" || this.#response.destroyed) return;
+      this.#taken(bytesOf(pieces));
+      for (const chunk of [Buffer.from('{"result":'), ...end.value, Buffer.from("}\n")]) this.#write(chunk);
+      this.#outgoing.shift();
+      this.#convertNext();
+    });
+  }
+
+  #write(chunk: Uint8Array): boolean {
+    const { length } = chunk;
+    this.#charge(length);
+    return this.#response.write(chunk, () => this.#taken(length));
+  }
+
+  #charge(bytes: number): void {
+    this.#unreadBytes += bytes;
+    this.#options.unread.charge(bytes);
+  }
+
+  #taken(bytes: number): void {
+    const charged = Math.min(bytes, this.#unreadBytes); // less after `close`, which has given back everything
+    this.#unreadBytes -= charged;
+    this.#options.unread.give(charged);
+  }
+
+  #drain(): void {
+    if (!this.#ended && this.#outgoing.length === 0) this.#guard(() => this.#handler?.drain());
   }
 
   end(ending: GrpcStatus): void {
     if (this.#ended) return;
     this.#ended = true;
     this.#released();
+    if (this.#outgoing.length === 0) this.#finish(ending);
+    else this.#ending = ending;
+  }
+
+  #finish(ending: GrpcStatus): void {
     const status = (this.#options.mapStatus ?? unchangedStatus)(ending);
     const code = httpStatusOfGrpc(status.code);
     if (!this.#response.headersSent) {

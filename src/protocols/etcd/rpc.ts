@@ -4,6 +4,7 @@
  */
 import { BytesError } from "../../base/bytes.ts";
 import type { Message } from "../../base/protobuf.ts";
+import type { Answering } from "../../coordination/kv-service.ts";
 import type { CallOptions } from "../../group/handle.ts";
 import { FRAME_HEADROOM, type Method, type StreamCall, type UnaryCall } from "../grpc/method.ts";
 import { type GrpcStatus, grpcStatus, OK } from "../grpc/status.ts";
@@ -35,6 +36,28 @@ async function run<Out, In>(result: Promise<In>, response: Message<Out, In>, con
   } catch (error) {
     context.fail(statusOf(error));
   }
+}
+
+/** A method that encodes its response by itself, because it may be large. */
+export function unaryLarge<Request, RequestIn>(
+  request: Message<Request, RequestIn>,
+  call: (request: Request, options: CallOptions, answering: Answering) => Promise<void>,
+): Method {
+  return {
+    type: "unary",
+    handle: (bytes, context) => {
+      const decoded = decode(request, bytes);
+      if (decoded.type === "refused") {
+        context.fail(decoded.status);
+        return;
+      }
+      call(decoded.value, callOptions(context), {
+        headroom: FRAME_HEADROOM,
+        admit: (answer) => context.admit(answer),
+        reply: (first, more) => context.replyFramed(first, more),
+      }).catch((error: unknown) => context.fail(statusOf(error))); // a failed assertion is thrown again, as in `unary`
+    },
+  };
 }
 
 /**

@@ -10,7 +10,7 @@ import type { CallOptions } from "../../group/handle.ts";
 import type { Method, Services } from "../grpc/method.ts";
 import { authService } from "./auth.ts";
 import type { AnyMessage, JsonGatewayRoute } from "./json-gateway.ts";
-import { inOrder, serverStream, unary, unaryBytes } from "./rpc.ts";
+import { inOrder, serverStream, unary, unaryBytes, unaryLarge } from "./rpc.ts";
 import { watchMethod } from "./watch-method.ts";
 
 /**
@@ -18,7 +18,7 @@ import { watchMethod } from "./watch-method.ts";
  * instead. They fail with an `EtcdError` (etcd's own code and text) or an `AlthingError`.
  */
 export interface EtcdBackend {
-  readonly kv: Pick<Coordination["kv"], "rangeBytes" | "putBytes" | "deleteRange" | "txn" | "compact">;
+  readonly kv: Pick<Coordination["kv"], "rangeBytes" | "putBytes" | "deleteRangeBytes" | "txnBytes" | "compact">;
   readonly watches: Pick<Coordination["watches"], "open">;
   readonly leases: Pick<Coordination["leases"], "grant" | "revoke" | "keepAlive" | "timeToLive" | "list">;
   readonly locks: Pick<Coordination["locks"], "lock" | "unlock">;
@@ -128,17 +128,13 @@ function kvRpcs({ kv, watches }: EtcdBackend): readonly Rpc[] {
   const service = "etcdserverpb.KV";
   const range = unaryBytes((bytes, done, headroom, admit) => kv.rangeBytes(bytes, done, headroom, admit));
   const put = unaryBytes((bytes, done, headroom) => kv.putBytes(bytes, done, headroom));
+  const deletion = unaryLarge(m.DeleteRangeRequest, (q, o, answering) => kv.deleteRangeBytes(q, o, answering));
+  const txn = unaryLarge(m.TxnRequest, (q, o, answering) => kv.txnBytes(q, o, answering));
   return [
     rpc(`${service}/Range`, m.RangeRequest, m.RangeResponse, range, ["/kv/range"]),
     rpc(`${service}/Put`, m.PutRequest, m.PutResponse, put, ["/kv/put"]),
-    call(
-      `${service}/DeleteRange`,
-      m.DeleteRangeRequest,
-      m.DeleteRangeResponse,
-      (q, o) => kv.deleteRange(q, o),
-      "/kv/deleterange",
-    ),
-    call(`${service}/Txn`, m.TxnRequest, m.TxnResponse, (q, o) => kv.txn(q, o), "/kv/txn"),
+    rpc(`${service}/DeleteRange`, m.DeleteRangeRequest, m.DeleteRangeResponse, deletion, ["/kv/deleterange"]),
+    rpc(`${service}/Txn`, m.TxnRequest, m.TxnResponse, txn, ["/kv/txn"]),
     call(`${service}/Compact`, m.CompactionRequest, m.CompactionResponse, (q, o) => kv.compact(q, o), "/kv/compaction"),
     rpc("etcdserverpb.Watch/Watch", m.WatchRequest, m.WatchResponse, watchMethod(watches), ["/watch"]),
   ];

@@ -2,8 +2,11 @@
  * The Watch RPC: a stream of requests and a stream of responses. It stops sending events while the client does not
  * read.
  */
+import type { SliceMeter, Steps } from "../../base/slices.ts";
 import { etcdErrors } from "../../coordination/etcd-error.ts";
 import { type Event, WatchRequest, WatchResponse } from "../../coordination/messages.ts";
+import { encodeRepeated } from "../../coordination/range-answer.ts";
+import { sizeOfEvent } from "../../coordination/watch/watch-response.ts";
 import type { WatchHub, WatchStream } from "../../coordination/watch/watch-hub.ts";
 import { FRAME_HEADROOM, type Method, type StreamCall } from "../grpc/method.ts";
 import { grpcStatus } from "../grpc/status.ts";
@@ -22,12 +25,23 @@ const SHARED_BYTES_MIN = 8 * 1024;
  */
 const encodedEvents = new WeakMap<Event, Uint8Array>();
 
+/** The events of a large revision, encoded in the same way. All watchers of the same keys get the same list. */
+const encodedLists = new WeakMap<readonly Event[], readonly Uint8Array[]>();
+
+function* prepare(events: readonly Event[], meter: SliceMeter): Steps<void> {
+  if (encodedLists.has(events)) return;
+  const encode = (some: readonly Event[]): Uint8Array => WatchResponse.encode({ events: some });
+  encodedLists.set(events, yield* encodeRepeated(events, sizeOfEvent, encode, meter));
+}
+
 function send(call: StreamCall, response: WatchResponse): boolean {
   const { events } = response;
-  if (!events.some(isLarge)) return call.sendFramed(WatchResponse.encode(response, FRAME_HEADROOM));
+  const prepared = encodedLists.get(events);
+  if (prepared === undefined && !events.some(isLarge))
+    return call.sendFramed(WatchResponse.encode(response, FRAME_HEADROOM));
   // In protobuf, the concatenation of two encoded messages is one message with the repeated fields of both.
   const head = WatchResponse.encode({ ...response, events: [] }, FRAME_HEADROOM);
-  return call.sendFramed(head, events.map(encodedEvent));
+  return call.sendFramed(head, prepared ?? events.map(encodedEvent));
 }
 
 function isLarge({ kv, prevKv }: Event): boolean {
@@ -55,6 +69,8 @@ export function watchMethod(watches: Pick<WatchHub, "open">): Method {
           stream.pause();
           call.pause();
         },
+        prepare,
+        hasRoom: (response) => call.hasRoom(response),
         onFailure: (error) => {
           call.end(statusOf(error));
           stream.close();

@@ -51,3 +51,11 @@ export interface ConnectionEnvironment {
   /** For responses that the client has not read. Over the limit, its further calls are refused. */
   readonly unreadResponses: ByteBudget;
 }
+
+/**
+ * Whether a response may be made now. Other connections may have filled the limit of the whole server. A client that has read
+ * everything still gets small responses.
+ */
+export function hasRoom({ unreadResponses }: ConnectionEnvironment, response: "small" | "large"): boolean {
+  return !unreadResponses.isSpent || (unreadResponses.used === 0 && response === "small");
+}

@@ -5,6 +5,8 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { AssertionError } from "../../base/assert.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import { frame, GrpcClient } from "../testing/grpc-client.ts";
+import { ErrorCode } from "../http2/frame.ts";
+import { ByteBudget } from "./byte-budget.ts";
 import { GrpcServer, type GrpcServerOptions } from "./grpc-server.ts";
 import { FRAME_HEADROOM, type Services, type StreamCall, type UnaryCall } from "./method.ts";
 import { grpcStatus, OK } from "./status.ts";
@@ -405,6 +407,29 @@ describe("a client that does not read its responses", () => {
     for (const stream of held) stream.resume();
     await Promise.all(read);
     expect(await lazy.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] })).toMatchObject({ grpcStatus: 0 });
+    lazy.close();
+  });
+});
+
+describe("a client that never reads (G4)", () => {
+  it("loses its responses when the memory for them is used up, and no more of them than necessary", async () => {
+    const unread = new ByteBudget(1_500_000);
+    await open({ unread, unreadMs: 50 });
+    const lazy = new GrpcClient(address);
+    const held = Array.from({ length: 2 }, () => {
+      const headers = { ":method": "POST", ":path": "/test.Echo/Hold", "content-type": "application/grpc" };
+      const stream = lazy.session.request(headers);
+      stream.on("error", () => undefined);
+      stream.pause();
+      stream.end(frame(bytes()));
+      return stream;
+    });
+    await expect.poll(() => seen.calls.length, { timeout: 20_000 }).toBe(2);
+    seen.calls[0]?.reply(new Uint8Array(1_000_000));
+    seen.calls[1]?.reply(new Uint8Array(1_200_000));
+    expect(unread.isSpent).toBe(true);
+    await expect.poll(() => held[1]?.rstCode, { timeout: 20_000 }).toBe(ErrorCode.enhanceYourCalm);
+    expect([unread.isSpent, held[0]?.closed]).toEqual([false, false]);
     lazy.close();
   });
 });

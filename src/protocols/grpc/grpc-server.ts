@@ -12,12 +12,16 @@
  *     streams, because etcd's Go client drops a watch that fails right after it was moved here from a dead leader.
  *     Watches of other clients end too, with a status that makes etcd's Go client resume them on another node. They are
  *     not refused: a client that finds no better node would try again without a pause.
+ * G4. Clients that do not read cannot keep the memory for responses from the others. While it is used up, streams of which
+ *     nothing was taken for `unreadMs` are reset, the largest first. gRPC's clients report that as RESOURCE_EXHAUSTED.
  */
 import type { Socket } from "node:net";
+import { defaultTimings } from "../../config/limits.ts";
 import { etcdErrors } from "../../coordination/etcd-error.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { Http2Connection } from "../http2/connection.ts";
+import { ErrorCode } from "../http2/frame.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import type { Traffic } from "../console/traffic.ts";
 import { type StatusMapper, unchangedStatus } from "../status-mapping.ts";
@@ -29,6 +33,7 @@ import { type PreparedCall, prepareCall } from "./prepared-call.ts";
 import { statusTrailers } from "./response-headers.ts";
 import { Router } from "./route.ts";
 import { openServerStream } from "./server-stream.ts";
+import { STALLED_CHECKS, StalledStreams } from "./stalled-streams.ts";
 import { grpcStatus } from "./status.ts";
 import { StreamRpc } from "./stream-rpc.ts";
 import { UnaryRpc } from "./unary-rpc.ts";
@@ -51,6 +56,8 @@ export interface GrpcServerOptions {
   readonly unreadBytesMax?: number;
   /** The same over all connections, and perhaps over other servers. Default: eight times the limit of one connection. */
   readonly unread?: ByteBudget;
+  /** G4. Default: that of `timings.unreadMs`. */
+  readonly unreadMs?: number;
   /** A request that has not arrived after this time is refused. Default 30 s. It may take up to a third longer. */
   readonly requestArrivalMs?: number;
   /** A ping is sent this often, and must be answered within `keepaliveTimeoutMs`. Defaults 60 s and 20 s. */
@@ -72,6 +79,7 @@ const NO_LEADER = grpcStatus(etcdErrors.NO_LEADER.grpc, etcdErrors.NO_LEADER.tex
 
 interface Connection {
   readonly http2: Http2Connection<PreparedCall>;
+  readonly unread: ByteBudget;
   readonly handshake: NodeJS.Timeout;
   /** The timeout of our ping; undefined if none is unanswered. */
   pingTimer: NodeJS.Timeout | undefined;
@@ -91,6 +99,8 @@ export class GrpcServer {
   readonly #keepaliveTimer: NodeJS.Timeout;
   readonly #refillTimer: NodeJS.Timeout;
   readonly #leaderTimer: NodeJS.Timeout;
+  readonly #unreadTimer: NodeJS.Timeout;
+  readonly #stalled = new StalledStreams<Http2Stream>();
   readonly #hasLeader: () => boolean;
   /** Checks in a row that found no leader. */
   #leaderlessChecks = 0;
@@ -120,6 +130,8 @@ export class GrpcServer {
     this.#hasLeader = options.hasLeader ?? (() => true);
     const checkMs = (options.leaderlessMs ?? 3_000) / LEADERLESS_CHECKS;
     this.#leaderTimer = setInterval(() => this.#checkLeader(), checkMs).unref();
+    const unreadMs = options.unreadMs ?? defaultTimings.unreadMs;
+    this.#unreadTimer = setInterval(() => this.#resetStalled(), unreadMs / STALLED_CHECKS).unref();
   }
 
   get connections(): number {
@@ -150,7 +162,7 @@ export class GrpcServer {
     const handshake = setTimeout(() => {
       if (!http2.hasSettings) http2.destroy();
     }, this.#options.handshakeMs ?? 10_000).unref();
-    const connection: Connection = { http2, handshake, pingTimer: undefined };
+    const connection: Connection = { http2, unread: unreadResponses, handshake, pingTimer: undefined };
     this.#connections.add(connection);
     this.#bySocket.set(socket, http2);
   }
@@ -168,6 +180,7 @@ export class GrpcServer {
     clearInterval(this.#keepaliveTimer);
     clearInterval(this.#refillTimer);
     clearInterval(this.#leaderTimer);
+    clearInterval(this.#unreadTimer);
     const stopped = grpcStatus(grpcCode.unavailable, "etcdserver: server stopped");
     for (const stream of [...this.#server.openStreams]) stream.end(stopped);
     for (const connection of [...this.#connections]) connection.http2.drain();
@@ -238,6 +251,19 @@ export class GrpcServer {
     if (call.type === "call" && call.request.needsLeader && this.#isLeaderless && !this.#hasLeader()) {
       stream.respond([...call.request.headers, ...statusTrailers(this.#server.mapStatus(NO_LEADER))], true); // G3
     } else serve(stream, call, environment);
+  }
+
+  /** G4 */
+  #resetStalled(): void {
+    const budgets = new Map<Http2Stream, ByteBudget>();
+    for (const { http2, unread } of this.#connections) {
+      if (unread.used > 0) for (const stream of http2.streams) budgets.set(stream, unread);
+    }
+    for (const stream of this.#stalled.check(budgets.keys())) {
+      if (budgets.get(stream)?.isSpent !== true) continue;
+      this.#options.observer.observe({ type: "client-does-not-read", level: "info", bytes: stream.queuedBytes });
+      stream.reset(ErrorCode.enhanceYourCalm);
+    }
   }
 
   #refillAll(): void {

@@ -43,6 +43,8 @@ export interface StreamCall extends CallContext {
    * share them.
    */
   sendFramed(framed: Uint8Array, more?: readonly Uint8Array[]): boolean;
+  /** False: clients have too many unread responses, as for `UnaryCall.admit`. What can wait should be sent later. */
+  hasRoom(response: "small" | "large"): boolean;
   end(status: GrpcStatus): void;
   /**
    * Stops calls of `StreamHandler.message` until `resume`. The client's flow-control window fills up, and then the

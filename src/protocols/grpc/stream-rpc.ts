@@ -7,7 +7,7 @@
  */
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { Http2Stream } from "../http2/stream.ts";
-import type { ConnectionEnvironment, OpenStream } from "./call-environment.ts";
+import { type ConnectionEnvironment, hasRoom, type OpenStream } from "./call-environment.ts";
 import { Deframer } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
 import { faultStatus, frameInPlace, frameMessage, openMessage } from "./message.ts";
@@ -77,9 +77,13 @@ export class StreamRpc implements StreamCall, OpenStream {
     if (this.#isEnded || this.#stream.isClosed) return false;
     if (!this.#stream.isRespondedTo) this.#stream.respond(this.#request.headers);
     const moreBytes = more.reduce((sum, piece) => sum + piece.length, 0);
-    let hasRoom = this.#stream.write(frameInPlace(framed, moreBytes));
-    for (const piece of more) hasRoom = this.#stream.write(piece);
-    return hasRoom;
+    let isTaken = this.#stream.write(frameInPlace(framed, moreBytes));
+    for (const piece of more) isTaken = this.#stream.write(piece);
+    return isTaken;
+  }
+
+  hasRoom(response: "small" | "large"): boolean {
+    return hasRoom(this.#connection, response);
   }
 
   end(status: GrpcStatus): void {

@@ -10,7 +10,7 @@
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { WireField } from "../http2/hpack-encoder.ts";
 import type { Http2Stream, StreamListener } from "../http2/stream.ts";
-import type { ArrivingCall, ConnectionEnvironment } from "./call-environment.ts";
+import { type ArrivingCall, type ConnectionEnvironment, hasRoom } from "./call-environment.ts";
 import { Deframer, declaredLength } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
 import { type Encoding, faultStatus, frameInPlace, frameMessage, openMessage } from "./message.ts";
@@ -73,10 +73,7 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
 
   admit(answer: "small" | "large"): boolean {
     if (this.#phase !== "handling") return false;
-    // Other connections may have filled the limit of the whole server. A client that has read everything still gets
-    // small responses.
-    const { unreadResponses } = this.#connection;
-    if (!unreadResponses.isSpent || (unreadResponses.used === 0 && answer === "small")) return true;
+    if (hasRoom(this.#connection, answer)) return true;
     this.fail(grpcStatus(grpcCode.resourceExhausted, "etcdserver: too many requests"));
     return false;
   }

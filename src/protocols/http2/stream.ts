@@ -72,6 +72,7 @@ export class Http2Stream {
   #queuedBytes = 0;
   /** Sent bytes that count as queued, because they are a part of memory that is freed as a whole. */
   #heldBytes = 0;
+  #sentBytes = 0;
   #trailers: readonly WireField[] | undefined;
   #owesDrain = false;
 
@@ -114,6 +115,15 @@ export class Http2Stream {
 
   get isRespondedTo(): boolean {
     return this.#send !== "idle";
+  }
+
+  /** Bytes of the response that wait for the client. */
+  get queuedBytes(): number {
+    return this.#queuedBytes;
+  }
+
+  get sentBytes(): number {
+    return this.#sentBytes;
   }
 
   listen(listener: StreamListener): void {
@@ -329,6 +339,7 @@ export class Http2Stream {
 
   #transmit(bytes: Uint8Array, isLast: boolean): void {
     this.#sendWindow -= bytes.length;
+    this.#sentBytes += bytes.length;
     assert(this.#sendWindow >= 0, "F1: never more than the window", { id: this.id });
     this.#carrier.sendData(this, bytes, isLast);
   }

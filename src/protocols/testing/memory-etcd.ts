@@ -141,12 +141,12 @@ export function memoryEtcd(): MemoryEtcd {
         const request = m.RangeRequest.decode(bytes);
         later(() => m.RangeResponse.encode(range(request), headroom), done);
       },
-      deleteRange: async (request) => {
+      deleteRangeBytes: async (request, _, { reply, headroom }) => {
         const existed = store.delete(name(request.key));
         if (existed) revision++;
-        return m.DeleteRangeResponse.make({ header: header(), deleted: existed ? 1 : 0 });
+        reply(m.DeleteRangeResponse.encode({ header: header(), deleted: existed ? 1 : 0 }, headroom), []);
       },
-      txn: async (request) => {
+      txnBytes: async (request, _, { reply, headroom }) => {
         check();
         if (request.success.length > 128) throw new EtcdError("TOO_MANY_OPS");
         const responses = request.success.map((op): m.ResponseOp => {
@@ -159,7 +159,7 @@ export function memoryEtcd(): MemoryEtcd {
               return { response: undefined };
           }
         });
-        return m.TxnResponse.make({ header: header(), succeeded: true, responses });
+        reply(m.TxnResponse.encode({ header: header(), succeeded: true, responses }, headroom), []);
       },
       compact: headerOnly(m.CompactionResponse),
     },

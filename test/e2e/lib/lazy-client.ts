@@ -9,10 +9,10 @@ export class LazyClient {
   status: number | undefined;
   #bytes = 0;
 
-  constructor(endpoint: string, request: Uint8Array) {
+  constructor(endpoint: string, request: Uint8Array, method: string = methods.range) {
     this.#session = connect(`http://${endpoint}`);
     this.#session.on("error", () => undefined);
-    const headers = { ":method": "POST", ":path": methods.range, "content-type": "application/grpc", te: "trailers" };
+    const headers = { ":method": "POST", ":path": method, "content-type": "application/grpc", te: "trailers" };
     this.#stream = this.#session.request(headers);
     this.#stream.on("error", () => undefined);
     this.#stream.on("response", (answer) => {

@@ -1,0 +1,32 @@
+/**
+ * Finds the streams whose clients take nothing while the memory for unread responses is used up (G4 of `grpc-server.ts`).
+ * Time is counted in checks, so that a client is not blamed for a time in which the node itself stood still.
+ */
+import type { Http2Stream } from "../http2/stream.ts";
+
+/** A stream is stalled after so many checks in which its client has taken less than `TAKEN_BYTES_MIN` altogether. */
+export const STALLED_CHECKS = 5;
+const TAKEN_BYTES_MIN = 64 * 1024;
+
+type Watched = Pick<Http2Stream, "queuedBytes" | "sentBytes">;
+
+export class StalledStreams<S extends Watched> {
+  #marks = new Map<S, { readonly sentBytes: number; readonly checks: number }>();
+
+  /** One check of all streams that are in question now. Returns the stalled ones, those with the most bytes first. */
+  check(streams: Iterable<S>): readonly S[] {
+    const before = this.#marks;
+    this.#marks = new Map();
+    const stalled: S[] = [];
+    for (const stream of streams) {
+      if (stream.queuedBytes === 0) continue;
+      const { sentBytes } = stream;
+      const last = before.get(stream);
+      const hasMoved = last === undefined || sentBytes - last.sentBytes >= TAKEN_BYTES_MIN;
+      const mark = hasMoved ? { sentBytes, checks: 0 } : { sentBytes: last.sentBytes, checks: last.checks + 1 };
+      this.#marks.set(stream, mark);
+      if (mark.checks >= STALLED_CHECKS) stalled.push(stream);
+    }
+    return stalled.sort((a, b) => b.queuedBytes - a.queuedBytes);
+  }
+}
