@@ -40,7 +40,7 @@ export interface Limits {
   /**
    * Bytes of answers that clients have not taken yet, over all connections. With more, large reads of etcd clients are
    * refused. One answer at a time is made, of at most 256 MiB (`coordination/store/range.ts`). So large reads, however many,
-   * need this and five times the largest answer: its rows, its bytes, its JSON, and garbage (docs/guide/operate.md, "Memory").
+   * need this and seven times the largest answer: its rows, its bytes, its JSON, and garbage (docs/guide/operate.md, "Memory").
    */
   readonly unreadBytesMax: number;
   /** If the disk has less free space than this, writes are refused. */

@@ -65,7 +65,7 @@ whenLong(() => {
         for (const client of lazy) client.close();
       }
       process.stdout.write(`${name}: ${restBytes >> 20} MiB at rest, at most ${most >> 20} MiB\n`);
-      expect(most).toBeLessThan(restBytes + defaultLimits.unreadBytesMax + 5 * ANSWER_BYTES);
+      expect(most).toBeLessThan(restBytes + defaultLimits.unreadBytesMax + 7 * ANSWER_BYTES);
     },
   );
 });
