@@ -165,5 +165,7 @@ function limitsOf(json: unknown): Limits | undefined {
   const transactionBytesMax = fieldOf(json, "transactionBytesMax");
   const areNumbers =
     typeof keyBytesMax === "number" && typeof valueBytesMax === "number" && typeof transactionBytesMax === "number";
-  return areNumbers ? { keyBytesMax, valueBytesMax, transactionBytesMax } : undefined;
+  const transactionRowsMax = fieldOf(json, "transactionRowsMax");
+  const rows = typeof transactionRowsMax === "number" ? { transactionRowsMax } : {};
+  return areNumbers ? { keyBytesMax, valueBytesMax, transactionBytesMax, ...rows } : undefined;
 }

@@ -13,6 +13,8 @@ export interface Limits {
   readonly valueBytesMax: number;
   /** What one transaction of the keyspace may write. */
   readonly transactionBytesMax: number;
+  /** The same in keys. Each replica applies them in one turn of its event loop. */
+  readonly transactionRowsMax: number;
   /** Transactions that clients in other processes have open on this node, over all protocols together. */
   readonly openTransactionsMax: number;
   /** Commands of this node that wait for their result. */
@@ -68,6 +70,7 @@ export const defaultLimits: Limits = {
   keyBytesMax: 1_024,
   valueBytesMax: 1024 * 1024,
   transactionBytesMax: 16 * 1024 * 1024,
+  transactionRowsMax: 50_000,
   openTransactionsMax: 1_000,
   pendingCommandsMax: 50_000,
   pendingBytesMax: 64 * 1024 * 1024,

@@ -664,3 +664,17 @@ describe("withValues()", () => {
     await expect(db.transaction((tx) => tx.get("a", { locks: true } as object))).rejects.toThrow("did you mean lock?");
   });
 });
+
+it("refuses 100,000 deletions in one transaction by the name of the limit, before anything is sent", async () => {
+  const cluster = new MemoryCluster();
+  const work = cluster.db.transaction((tx) => {
+    for (let i = 0; i < 100_000; i++) tx.delete(["row", i]);
+  });
+  const message: unknown = expect.stringContaining("50000 keys (limits.transactionRowsMax)");
+  expect(await cluster.failureOf(work)).toMatchObject({ code: "REQUEST_TOO_LARGE", message });
+  // The gateway refuses them too, for clients that do not know the limit.
+  const writes = Array.from({ length: 50_001 }, (_, i) => ({ key: Uint8Array.of(i >> 8, i), value: undefined }));
+  const commit = cluster.gateway.begin({ level: "serializable" }).commit(writes);
+  expect(await cluster.failureOf(commit)).toMatchObject({ code: "REQUEST_TOO_LARGE", message });
+  expect(cluster.link.sent).toEqual([]);
+});

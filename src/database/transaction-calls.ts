@@ -25,6 +25,7 @@ import type {
   TransactionService,
   TransactionStep,
 } from "../txn/transaction-service.ts";
+import { tooManyRows } from "../txn/txn-limits.ts";
 import { errorOf, type Failure } from "./database-errors.ts";
 
 export type Answer = Exclude<StepResult, { readonly type: "refused" | "failed" }>;
@@ -58,6 +59,7 @@ export class TransactionCalls {
    * The bytes of all written keys and values, overwritten ones included, because the gateway counts in the same way.
    */
   #bytes = 0;
+  #rows = 0;
   readonly #reads: Uint8Array[] = [];
   readonly #locked: Uint8Array[] = [];
   #savepoints = 0;
@@ -94,10 +96,13 @@ export class TransactionCalls {
   count(doing: string, key: Uint8Array, value: Uint8Array | undefined): void {
     if (this.#isReadOnly) throw new AlthingError("REQUEST_INVALID", `Cannot ${doing}: a snapshot is read-only`);
     checkSize(doing, value, this.limits);
-    const { transactionBytesMax } = this.limits;
+    const { transactionBytesMax, transactionRowsMax: rowsMax = Number.POSITIVE_INFINITY } = this.limits;
+    if (this.#rows >= rowsMax)
+      throw new AlthingError("REQUEST_TOO_LARGE", `Cannot ${doing}: ${tooManyRows(rowsMax)}`, { details: { rowsMax } });
     const bytes = this.#bytes + key.length + (value?.length ?? 0);
     if (bytes > transactionBytesMax) throw tooLarge(doing, "the transaction would write", bytes, transactionBytesMax);
     this.#bytes = bytes;
+    this.#rows++;
   }
 
   noteRead(key: Uint8Array, isLocked: boolean): void {
@@ -185,7 +190,7 @@ export class TransactionCalls {
 
   async #savepoint<R>(work: () => R | Promise<R>): Promise<R> {
     const number = ++this.#savepoints;
-    const bytes = this.#bytes;
+    const [bytes, rows] = [this.#bytes, this.#rows];
     await this.#call("begin a savepoint", () => ({ type: "savepoint", number }));
     this.#openSavepoints.push(number);
     try {
@@ -199,6 +204,7 @@ export class TransactionCalls {
       this.#checkNewest(number);
       this.#writes = []; // all of them are newer than the savepoint, because older ones were sent with it
       this.#bytes = bytes;
+      this.#rows = rows;
       await this.#call("go back to a savepoint", () => ({ type: "roll-back-to", number }));
       await this.#call("end a savepoint", () => ({ type: "release", number }));
       this.#openSavepoints.pop();

@@ -22,6 +22,8 @@ export interface TransactionService {
   readonly limits: Pick<TxnLimits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax"> & {
     /** The most rows that a caller asks for in one page of a scan. Default: the caller's own limit. */
     readonly pageRowsMax?: number;
+    /** Absent: the gateway does not tell it. */
+    readonly transactionRowsMax?: number;
   };
   /** Costs nothing before the first call. */
   begin(options: PlainTransactionOptions): PlainTransaction;

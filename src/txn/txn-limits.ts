@@ -5,7 +5,8 @@
  */
 import { defaultLimits, type Limits } from "../config/limits.ts";
 
-export interface TxnLimits extends Pick<Limits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax"> {
+export interface TxnLimits
+  extends Pick<Limits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax" | "transactionRowsMax"> {
   /** Row locks of one tablet, and requests that wait for one. */
   readonly locksMax: number;
   /** Requests of one tablet that wait for other transactions' intents. */
@@ -37,6 +38,9 @@ export interface TxnLimits extends Pick<Limits, "keyBytesMax" | "valueBytesMax" 
 
 /** Why a tablet refuses a lock when it has `locksMax`. */
 export const TOO_MANY_LOCKS = "too many row locks in this tablet";
+/** Why a write is refused. */
+export const tooManyRows = (rowsMax: number): string =>
+  `a transaction may write ${rowsMax} keys (limits.transactionRowsMax); nothing of it was changed, so write them in several transactions`;
 /** A transaction with so many locks is the reason itself: its statement fails, and does not wait for others to give theirs back. */
 export const MANY_LOCKS = 10_000;
 
@@ -44,6 +48,7 @@ export const defaultTxnLimits: TxnLimits = {
   keyBytesMax: defaultLimits.keyBytesMax,
   valueBytesMax: defaultLimits.valueBytesMax,
   transactionBytesMax: defaultLimits.transactionBytesMax,
+  transactionRowsMax: defaultLimits.transactionRowsMax,
   locksMax: 100_000,
   waitingMax: 10_000,
   watchesMax: 100_000,

@@ -358,7 +358,8 @@ const pick = ({
   keyBytesMax,
   valueBytesMax,
   transactionBytesMax,
+  transactionRowsMax,
 }: TxnLimits | NodeRuntime["config"]["limits"]): Pick<
   TxnLimits,
-  "keyBytesMax" | "valueBytesMax" | "transactionBytesMax"
-> => ({ keyBytesMax, valueBytesMax, transactionBytesMax });
+  "keyBytesMax" | "valueBytesMax" | "transactionBytesMax" | "transactionRowsMax"
+> => ({ keyBytesMax, valueBytesMax, transactionBytesMax, transactionRowsMax });

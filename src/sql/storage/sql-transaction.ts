@@ -81,10 +81,10 @@ export class SqlTransaction {
   /** The last call that carried writes, and why they got lost on their way. It may have been a cursor's, whose failure nobody saw. */
   #carrier: Promise<void> | undefined;
   #lost: Error | undefined;
-  /** The bytes that had been written at each savepoint; a savepoint's number is its place, from 1. */
-  readonly #savepoints: number[] = [];
-  #bytes = 0;
-  readonly #bytesMax: number;
+  /** What had been written at each savepoint; a savepoint's number is its place, from 1. */
+  readonly #savepoints: Size[] = [];
+  #size: Size = { bytes: 0, rows: 0 };
+  readonly #sizeMax: Size;
   /** READ COMMITTED, so a statement may read beside the transaction, as long as that has written nothing (K3). */
   readonly #readsNow: boolean;
   #hasWritten = false;
@@ -99,7 +99,8 @@ export class SqlTransaction {
     this.#level = level;
     this.#service = service;
     this.#readsNow = level === "read-committed" && service.readNow !== undefined;
-    this.#bytesMax = service.limits.transactionBytesMax;
+    const { transactionBytesMax, transactionRowsMax = Number.POSITIVE_INFINITY } = service.limits;
+    this.#sizeMax = { bytes: transactionBytesMax, rows: transactionRowsMax };
   }
 
   /** Fails with 57P01 when the node shuts down. */
@@ -126,7 +127,7 @@ export class SqlTransaction {
       run: (step) => this.#run(step),
       readNow: (read, written) => this.#readNow(read, written),
       apply: (writes) => this.#apply(writes),
-      bytesMax: this.#bytesMax,
+      sizeMax: this.#sizeMax,
       isLatest,
       pause: this.#pause,
       lockedEntriesMax: this.#lockedEntriesMax,
@@ -136,7 +137,7 @@ export class SqlTransaction {
 
   /** The number of the savepoint. Higher numbers are later ones. */
   async savepoint(): Promise<number> {
-    const number = this.#savepoints.push(this.#bytes);
+    const number = this.#savepoints.push(this.#size);
     await this.#run({ type: "savepoint", number });
     return number;
   }
@@ -151,7 +152,7 @@ export class SqlTransaction {
     this.#writes = []; // they came after the savepoint, which took the earlier ones along
     await this.#carrier;
     this.#lost = undefined;
-    this.#bytes = this.#savepoints[number - 1] ?? this.#bytes;
+    this.#size = this.#savepoints[number - 1] ?? this.#size;
     await this.#run({ type: "roll-back-to", number });
   }
 
@@ -218,10 +219,11 @@ export class SqlTransaction {
   }
 
   #apply(writes: readonly PlainWrite[]): void {
-    let bytes = this.#bytes;
+    let { bytes } = this.#size;
     for (const { key, value } of writes) bytes += key.length + (value?.length ?? 0);
-    if (bytes > this.#bytesMax) throw tooLarge(this.#bytesMax);
-    this.#bytes = bytes;
+    const rows = this.#size.rows + writes.length;
+    checkSize(bytes, rows, this.#sizeMax);
+    this.#size = { bytes, rows };
     if (writes.length > 0) this.#hasWritten = true;
     for (const write of writes) this.#writes.push(write);
   }
@@ -241,17 +243,29 @@ interface StatementContext {
   /** Fails with 54000. */
   apply(writes: readonly PlainWrite[]): void;
   /** Of one transaction, so also of one statement. */
-  readonly bytesMax: number;
+  readonly sizeMax: Size;
   readonly isLatest: boolean;
   readonly pause: (() => Promise<void>) | undefined;
   readonly lockedEntriesMax: number;
   readonly plainRows: number;
 }
 
-const tooLarge = (bytesMax: number): SqlError =>
-  new SqlError("54000", `the transaction would write more than ${bytesMax} bytes`, {
-    hint: "Write the rows in several transactions.",
+/** `rows`: keys, so the entries of indexes count too. */
+interface Size {
+  readonly bytes: number;
+  readonly rows: number;
+}
+
+function checkSize(bytes: number, rows: number, max: Size): void {
+  if (bytes <= max.bytes && rows <= max.rows) return;
+  const [what, limit] =
+    bytes > max.bytes
+      ? [`${max.bytes} bytes`, "transactionBytesMax"]
+      : [`${max.rows} rows and entries of indexes`, "transactionRowsMax"];
+  throw new SqlError("54000", `the transaction would write more than ${what}`, {
+    hint: `Write the rows in several transactions, or raise limits.${limit} of the nodes.`,
   });
+}
 
 interface Change {
   readonly key: Uint8Array;
@@ -433,7 +447,7 @@ export class SqlStatement implements StatementWrites {
 
   #count(key: Uint8Array, value: Uint8Array | undefined): void {
     this.#bytes += key.length + (value?.length ?? 0);
-    if (this.#bytes > this.#context.bytesMax) throw tooLarge(this.#context.bytesMax);
+    checkSize(this.#bytes, this.#changes.size, this.#context.sizeMax);
   }
 
   insert(key: Uint8Array, value: Uint8Array): boolean {

@@ -238,7 +238,7 @@ describe("Gateway", () => {
   });
 
   it("refuses a commit that is too large, and says why", async () => {
-    const limits = { keyBytesMax: 8, valueBytesMax: 8, transactionBytesMax: 16 };
+    const limits = { keyBytesMax: 8, valueBytesMax: 8, transactionBytesMax: 16, transactionRowsMax: 100 };
     const cluster = new MemoryCluster([], { transaction: { limits } });
     const failure = await cluster.failureOf(begin(cluster.gateway).commit([put("a", "123456789")]));
     expect(failure).toMatchObject({ code: "REQUEST_TOO_LARGE" });

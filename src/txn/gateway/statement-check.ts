@@ -4,17 +4,20 @@
  *         limited.
  */
 import type { Statement } from "../transaction-service.ts";
-import type { TxnLimits } from "../txn-limits.ts";
+import { type TxnLimits, tooManyRows } from "../txn-limits.ts";
 
-export type StatementLimits = Pick<TxnLimits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax">;
+export type StatementLimits = Pick<
+  TxnLimits,
+  "keyBytesMax" | "valueBytesMax" | "transactionBytesMax" | "transactionRowsMax"
+>;
 
 /**
- * Why the statement is refused; undefined: it is accepted. `written`: bytes that the transaction has written so far.
+ * Why the statement is refused; undefined: it is accepted. `written`: what the transaction has written so far.
  */
 export function statementFault(
   statement: Statement,
-  written: number,
-  { keyBytesMax, valueBytesMax, transactionBytesMax }: StatementLimits,
+  written: { readonly bytes: number; readonly position: number },
+  { keyBytesMax, valueBytesMax, transactionBytesMax, transactionRowsMax }: StatementLimits,
 ): string | undefined {
   const keyFault = `a key is longer than ${keyBytesMax} bytes`;
   const isLong = (key: Uint8Array | undefined): boolean => key !== undefined && key.length > keyBytesMax;
@@ -29,7 +32,8 @@ export function statementFault(
     case "compute":
       return isLong(statement.range.from) || isLong(statement.range.to) ? keyFault : undefined;
     case "write": {
-      let bytes = written;
+      if (written.position + statement.writes.length > transactionRowsMax) return tooManyRows(transactionRowsMax);
+      let { bytes } = written;
       for (const { key, value } of statement.writes) {
         if (isLong(key)) return keyFault;
         if (value !== undefined && value.length > valueBytesMax) return `a value is longer than ${valueBytesMax} bytes`;

@@ -198,7 +198,7 @@ export class Transaction {
       return [{ type: "result", id, result: { type: "failed", outcome: phase.outcome, isRecoverable } }];
     }
     assert(phase.type === "open", "one statement at a time", { phase: phase.type });
-    const why = statementFault(statement, this.#state.buffer.bytes, this.#options.limits);
+    const why = statementFault(statement, this.#state.buffer, this.#options.limits);
     if (why !== undefined) return [{ type: "result", id, result: { type: "refused", why } }];
     const run = new StatementRun(id, statement, this.#state, nowMs);
     this.#phase = { type: "running", run };
