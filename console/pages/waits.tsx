@@ -18,7 +18,7 @@ interface TransactionRow {
   readonly waitsFor: readonly { readonly transaction: string; readonly key: KeyJson }[];
 }
 
-/** All tablets are asked, so not as often as for other pages. */
+/** Each node looks into all tablets that it leads, so not as often as for other pages. */
 const EVERY_MS = 4_000;
 const KEYS_SHOWN = 3;
 

@@ -3,7 +3,7 @@
  * are functions here. `test/sim/keyspace.test.ts` tests requests that succeed, with complete nodes.
  */
 import { describe, expect, test } from "vitest";
-import { ByteWriter, utf8 } from "../../base/bytes.ts";
+import { ByteWriter, equalBytes, utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import { type GroupId, groupId, type NodeId, nodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
@@ -23,7 +23,14 @@ import { AdminService } from "./admin-service.ts";
 import { eligibleNodes } from "./node-records.ts";
 import { firstSlotTable, slotTableUpdate } from "./placement.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
-import { ANSWERED, decodeTabletCall, encodeTabletLeaderInfo } from "./tablet-call-wire.ts";
+import {
+  ANSWERED,
+  BUSY_TABLETS_CALL,
+  decodeTabletCall,
+  encodeSeen,
+  encodeTabletIds,
+  encodeTabletLeaderInfo,
+} from "./tablet-call-wire.ts";
 import { MapDirectory } from "./testing/map-directory.ts";
 
 const LEFT = FIRST_TABLET;
@@ -50,6 +57,10 @@ class Cluster {
   readonly groups = new Map<GroupId, readonly number[]>([LEFT, RIGHT].map((tablet) => [tablet, [1, 2, 3]]));
   /** The key that halves each tablet. */
   middle: Uint8Array = new Uint8Array();
+  /** What each node says of its busy tablets. No entry: it does not answer. */
+  readonly busy = new Map<number, readonly GroupId[] | "old version">();
+  /** The tablets that were asked for their transactions. */
+  readonly surveyed: GroupId[] = [];
   readonly admin: AdminService;
   readonly #members = [1, 2, 3, 4, 5].map((id) => memberOf(nodeId(id)));
 
@@ -68,7 +79,8 @@ class Cluster {
   private constructor() {
     const clock = new ManualClock();
     const calls: NodeCalls = {
-      call: async (_to, _service, question) => this.#answer(question),
+      call: async (to, _service, question) =>
+        equalBytes(question, BUSY_TABLETS_CALL) ? this.#busyAt(to) : this.#answer(question),
       notify: () => undefined,
       handle: () => undefined,
     };
@@ -89,8 +101,19 @@ class Cluster {
     if (update === undefined || !(await this.directory.update(update))) throw new Error("an update that fits");
   }
 
+  #busyAt(node: NodeId): Uint8Array {
+    const busy = this.busy.get(node);
+    if (busy === undefined) throw new AlthingError("UNREACHABLE", "Cannot ask: not connected");
+    if (busy === "old version") throw new AlthingError("REQUEST_INVALID", "Cannot answer the call: an unknown call");
+    return encodeTabletIds(busy);
+  }
+
   #answer(question: Uint8Array): Uint8Array {
     const { type, tablet } = decodeTabletCall(question);
+    if (type === "transactions") {
+      this.surveyed.push(tablet);
+      return Uint8Array.of(ANSWERED, ...encodeSeen([]));
+    }
     const group = this.groups.get(tablet);
     if (group === undefined) throw new AlthingError("UNREACHABLE", "Cannot ask: not connected");
     const members = group.map((id) => ({ id: nodeId(id), role: "voter" as const }));
@@ -329,5 +352,21 @@ describe("AdminService.checkRemovable() refuses a member", () => {
     await leave(cluster, LEFT, RIGHT);
     for (const tablet of [LEFT, RIGHT]) cluster.groups.set(tablet, [1, 2]);
     await expect(cluster.admin.checkRemovable(nodeId(3))).resolves.toBeUndefined();
+  });
+});
+
+describe("AdminService.transactions()", () => {
+  test("asks only the tablets that some node calls busy, also while another node is dead", async () => {
+    const cluster = await Cluster.found();
+    cluster.busy.set(1, []).set(2, [RIGHT]);
+    await cluster.admin.transactions();
+    expect(cluster.surveyed).toEqual([RIGHT]);
+  });
+
+  test("asks all tablets while a node of an earlier version is there", async () => {
+    const cluster = await Cluster.found();
+    cluster.busy.set(1, "old version").set(2, [RIGHT]);
+    await cluster.admin.transactions();
+    expect(cluster.surveyed).toEqual([LEFT, RIGHT]);
   });
 });

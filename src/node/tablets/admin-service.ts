@@ -203,7 +203,7 @@ export class AdminService implements KeyspaceAdmin {
   // Transactions
 
   async transactions({ limit = TRANSACTIONS }: { readonly limit?: number } = {}): Promise<readonly TransactionInfo[]> {
-    const parts = this.#options.map().descriptors.map(async (descriptor) => {
+    const parts = (await this.#busyTablets()).map(async (descriptor) => {
       const { tablet } = descriptor;
       const bytes = await this.#callLeader(descriptor, { type: "transactions", tablet, limit }, LOOK_MS);
       return bytes === undefined ? [] : decodeSeen(bytes);
@@ -214,6 +214,16 @@ export class AdminService implements KeyspaceAdmin {
       found.set(seen.transaction, before === undefined ? infoOf(seen) : joined(before, infoOf(seen)));
     }
     return [...found.values()].sort((a, b) => compareAges(a.transaction, b.transaction)).slice(0, limit);
+  }
+
+  /** Each node is asked once, because a call to each of 10,000 leaders is too much for a page that asks again and again. */
+  async #busyTablets(): Promise<readonly TabletDescriptor[]> {
+    const { calls, map, nodes } = this.#options;
+    const answers = await Promise.all(nodes().map(({ id }) => calls.busyTablets(id, LOOK_MS)));
+    const { descriptors } = map();
+    if (answers.includes(undefined)) return descriptors; // during an upgrade
+    const busy = new Set(answers.flat());
+    return descriptors.filter(({ tablet }) => busy.has(tablet));
   }
 
   async transaction(id: TransactionId): Promise<TransactionInfo | undefined> {

@@ -155,7 +155,7 @@ export class Keyspace {
     const recoveries = new RecoveryDriver({ link, clock, observer });
     scope.own(recoveries);
     const here = (tablet: GroupId): TabletService | undefined => this.#replicas.get(tablet);
-    serveTabletCalls(calls, { nodeId, here });
+    serveTabletCalls(calls, { nodeId, here, all: () => this.#replicas.services });
     const tabletCalls = new TabletCallClient({ calls, clock, leaderOf: (tablet) => here(tablet)?.leader });
     const limits: TxnLimits = { ...defaultTxnLimits, ...pick(config.limits) };
     const work = {

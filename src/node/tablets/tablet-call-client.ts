@@ -11,7 +11,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { ANSWERED, encodeTabletCall, type TabletCall } from "./tablet-call-wire.ts";
+import { ANSWERED, BUSY_TABLETS_CALL, decodeTabletIds, encodeTabletCall, type TabletCall } from "./tablet-call-wire.ts";
 
 export interface TabletCallClientOptions {
   readonly calls: NodeCalls;
@@ -48,5 +48,20 @@ export class TabletCallClient {
       }
     }
     return undefined;
+  }
+
+  /**
+   * The tablets that `node` leads and in which transactions wait or have prepared; none if it does not answer in time.
+   * Undefined: it is of a version that cannot tell. Fails with CLOSED.
+   */
+  async busyTablets(node: NodeId, timeoutMs: number): Promise<readonly GroupId[] | undefined> {
+    try {
+      return decodeTabletIds(
+        await this.#options.calls.call(node, CallService.tabletCalls, BUSY_TABLETS_CALL, { timeoutMs }),
+      );
+    } catch (error) {
+      if (!(error instanceof AlthingError) || error.code === "CLOSED") throw error;
+      return error.code === "REQUEST_INVALID" ? undefined : [];
+    }
   }
 }

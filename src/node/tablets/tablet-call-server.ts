@@ -3,16 +3,18 @@
  * Owns    which calls only the leader answers.
  * Source  the calls of `tablet-call-wire.ts`.
  */
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import { encodeResult } from "../../txn/tablet/tablet-command-codec.ts";
 import {
   ANSWERED,
+  BUSY_TABLETS_CALL,
   decodeTabletCall,
   encodeMergeReport,
   encodeSeen,
   encodeSettled,
+  encodeTabletIds,
   encodeTabletLeaderInfo,
   NOT_HERE,
   type TabletCall,
@@ -22,10 +24,15 @@ import type { TabletService } from "./tablet-service.ts";
 export interface TabletCallServerOptions {
   readonly nodeId: NodeId;
   readonly here: (tablet: GroupId) => TabletService | undefined;
+  readonly all: () => readonly TabletService[];
 }
 
-export function serveTabletCalls(calls: NodeCalls, { nodeId, here }: TabletCallServerOptions): void {
+export function serveTabletCalls(calls: NodeCalls, { nodeId, here, all }: TabletCallServerOptions): void {
   calls.handle(CallService.tabletCalls, async (bytes) => {
+    if (equalBytes(bytes, BUSY_TABLETS_CALL)) {
+      const busy = all().filter(({ leader, server }) => leader === nodeId && server.transactions(1).length > 0);
+      return encodeTabletIds(busy.map(({ replica }) => replica.tablet));
+    }
     const call = decodeTabletCall(bytes);
     const work = here(call.tablet);
     const body = work === undefined ? undefined : await bodyOf(call, work, nodeId);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { utf8 } from "../../base/bytes.ts";
+import { BytesError, utf8 } from "../../base/bytes.ts";
 import { groupId, nodeId } from "../../base/ids.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import type { MergeReport } from "../../txn/tablet/tablet-machine.ts";
@@ -7,6 +7,7 @@ import type { SeenTransaction } from "../../txn/tablet/transaction-survey.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
 import type { TabletLeaderInfo } from "./keyspace-admin.ts";
 import {
+  BUSY_TABLETS_CALL,
   decodeMergeReport,
   decodeSeen,
   decodeSettled,
@@ -40,6 +41,7 @@ describe("calls between nodes and their answers", () => {
     expect(() => decodeTabletCall(bytes.subarray(0, 2))).toThrow();
     expect(() => decodeTabletCall(Uint8Array.of(9, ...bytes.subarray(1)))).toThrow("version");
     expect(() => decodeTabletCall(Uint8Array.of(1, 99, 1))).toThrow("unknown");
+    expect(() => decodeTabletCall(BUSY_TABLETS_CALL), "as earlier versions read it").toThrow(BytesError);
   });
 
   test("the report of a leader is decoded as it was encoded", () => {

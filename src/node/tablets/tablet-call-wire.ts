@@ -55,6 +55,25 @@ const roles = ["voter", "learner"] as const;
 const leftMerges = ["open", "grown", "called-off"] as const satisfies readonly LeftMerge["type"][];
 const rightMerges = ["open", "sealed", "dissolved"] as const satisfies readonly RightMerge["type"][];
 
+/**
+ * The one call about all tablets that a node leads: in which of them do transactions wait, or have prepared? It has the
+ * form of the others, with a tag far from theirs. A node of an earlier version answers it with REQUEST_INVALID.
+ */
+export const BUSY_TABLETS_CALL: Uint8Array = Uint8Array.of(VERSION, 255, 1);
+
+export function encodeTabletIds(tablets: readonly GroupId[]): Uint8Array {
+  const out = new ByteWriter(64).varint(tablets.length);
+  for (const tablet of tablets) out.varint(tablet);
+  return out.finish();
+}
+
+export function decodeTabletIds(bytes: Uint8Array): readonly GroupId[] {
+  const input = new ByteReader(bytes);
+  const tablets: GroupId[] = [];
+  for (let left = input.varint(); left > 0; left--) tablets.push(groupId(input.varint()));
+  return tablets;
+}
+
 export function encodeTabletCall(call: TabletCall): Uint8Array {
   const out = new ByteWriter(64).u8(VERSION).u8(callTags.indexOf(call.type)).varint(call.tablet);
   switch (call.type) {

@@ -94,6 +94,10 @@ export class TabletReplicas<Service extends ReplicaService> {
     return this.#replicas.get(tablet)?.service;
   }
 
+  get services(): readonly Service[] {
+    return [...this.#replicas.values()].map(({ service }) => service);
+  }
+
   get open(): Iterable<TabletReplica> {
     return [...this.#replicas.values()].map(({ replica }) => replica);
   }
