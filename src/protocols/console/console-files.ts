@@ -53,7 +53,7 @@ export class ConsoleFiles {
     }
     if (!path.startsWith(CONSOLE_PATH)) return false;
     const name = path.slice(CONSOLE_PATH.length);
-    if (name === "") this.#look();
+    if (name === "" || name.startsWith("lab/")) this.#look(); // a link that somebody sent may be the first request
     const file = this.#files.get(name === "" || name.endsWith("/") ? `${name}index.html` : name);
     if (file === undefined) {
       if (name !== "") return false;

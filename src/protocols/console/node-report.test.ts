@@ -134,6 +134,13 @@ describe("/_althing/", () => {
     expect((await get("/_althing/../package.json")).status).toBe(404);
   });
 
+  test("serves the laboratory also if nobody has opened the console before", async () => {
+    mkdirSync(join(folder, "lab"));
+    writeFileSync(join(folder, "lab", "index.html.gz"), gzipSync("lab"));
+    writeFileSync(join(folder, "index.html.gz"), gzipSync("<p>"));
+    expect((await get("/_althing/lab/")).text).toBe("lab");
+  });
+
   test("O1: its policy allows its own scripts, and questions to the nodes of the cluster", async () => {
     writeFileSync(join(folder, "index.html.gz"), gzipSync("<p>"));
     const policy = String((await get("/_althing/")).headers["content-security-policy"]);
