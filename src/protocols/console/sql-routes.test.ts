@@ -1,7 +1,9 @@
 import type { IncomingMessage } from "node:http";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { Users } from "../../access/users.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { MemoryServer } from "../../sql/session/testing/memory-server.ts";
+import { storageError } from "../../sql/storage/storage-errors.ts";
 import { type SqlOutcome, type SqlOutline, sqlRoutes } from "./sql-routes.ts";
 
 const memory = new MemoryServer();
@@ -45,6 +47,15 @@ test("statements return their rows, and the tables are those of the catalog", as
   const outline = (await call("GET", {})) as SqlOutline;
   expect(outline).toMatchObject({ databases: ["althing"], total: 1, relations: [{ schema: "public", name: "t" }] });
   expect(outline.relations[0]?.columns[0]).toEqual({ name: "id", type: "integer", isNotNull: true, isKey: true });
+});
+
+test("without a majority the list of tables says so, and is no internal error", async () => {
+  const failure = storageError(new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no majority"));
+  vi.spyOn(memory.server, "databases").mockRejectedValueOnce(failure);
+  await expect(call("GET", {})).rejects.toMatchObject({
+    code: "GROUP_NO_LEADER",
+    message: expect.stringContaining("no majority"),
+  });
 });
 
 test("Q2 an answer ends after 1,000 rows, and a change of more rows is kept", async () => {

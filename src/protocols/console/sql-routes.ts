@@ -80,8 +80,7 @@ export function sqlRoutes({ sql, users, trustsLocal }: SqlRoutesOptions): readon
       answer: async ({ input }): Promise<SqlOutline> => {
         const { database } = parseRequest(outlineFields, input, "list the tables");
         check();
-        const [databases, relations] = await Promise.all([sql.databases(), outline(sql, database)]);
-        return { databases, relations: relations.slice(0, RELATIONS_MAX), total: relations.length };
+        return await outline(sql, database);
       },
     },
     {
@@ -98,12 +97,14 @@ export function sqlRoutes({ sql, users, trustsLocal }: SqlRoutesOptions): readon
   ];
 }
 
-async function outline(sql: SqlServer, database: string): Promise<readonly RelationOutline[]> {
+async function outline(sql: SqlServer, database: string): Promise<SqlOutline> {
   try {
-    return await sql.outline(database);
+    const [databases, relations] = await Promise.all([sql.databases(), sql.outline(database)]);
+    return { databases, relations: relations.slice(0, RELATIONS_MAX), total: relations.length };
   } catch (error) {
     if (!(error instanceof SqlError)) throw error;
-    throw new AlthingError("NOT_FOUND", `Cannot list the tables: ${error.message}`, { cause: error });
+    const code = error.cause instanceof AlthingError ? error.cause.code : "NOT_FOUND";
+    throw new AlthingError(code, `Cannot list the tables: ${error.message}`, { cause: error });
   }
 }
 
