@@ -3,6 +3,7 @@ import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import { build } from "vite";
 import { describe, expect, it } from "vitest";
+import type { Order } from "../src/sim/steered-run.ts";
 import { nodeHost } from "../src/sim.ts";
 import { places, placeOf } from "./build.ts";
 import { type Address, BadAddress, formatAddress, parseAddress } from "./page/address.ts";
@@ -47,6 +48,47 @@ describe("an address", () => {
   ])("that is broken gets a sentence: %.40s", (fragment, message) => {
     expect(() => parseAddress(fragment, raft)).toThrow(BadAddress);
     expect(() => parseAddress(fragment, raft)).toThrow(message);
+  });
+});
+
+describe("the tour of Raft", () => {
+  it.each([3, 4, 5])("can be done with %d nodes, and no task is done before the reader has done it", async (size) => {
+    const [system] = raft as [System];
+    const exhibit = system.open({ seed: 1, size, orders: [], host: nodeHost });
+    const { run } = exhibit;
+    const leaders = (): number[] => exhibit.looks().flatMap(({ node, state }) => (state === "leader" ? [node] : []));
+    const give = async (order: Order): Promise<void> => await run.advance(run.give(order).atMs);
+    const waitFor = async (isThere: () => boolean): Promise<void> => {
+      await run.advance(run.nowMs + 20_000, isThere);
+      expect(isThere()).toBe(true);
+    };
+    const toLeader = async (type: "stop" | "isolate"): Promise<void> => {
+      await waitFor(() => leaders().length === 1);
+      await give({ type, node: leaders()[0] ?? 0 });
+    };
+    const off = (): number[] => run.nodes().flatMap(({ node, state }) => (state === "off" ? [node] : []));
+    const deeds = [
+      async () => {
+        await waitFor(() => leaders().length === 1);
+        await give({ type: "ask", what: "write" });
+      },
+      () => toLeader("stop"),
+      async () => {
+        while (off().length < size / 2) await toLeader("stop");
+        await give({ type: "ask", what: "write" });
+      },
+      async () => {
+        for (const node of off()) await give({ type: "start", node });
+        expect(leaders(), "a node that starts is not drawn as the leader that it was").toEqual([]);
+      },
+      () => toLeader("isolate"),
+    ];
+    expect(system.tasks(size)).toHaveLength(deeds.length);
+    for (const [i, { text, isDone }] of system.tasks(size).entries()) {
+      expect(isDone(exhibit), text).toBe(false);
+      await deeds[i]?.();
+      await waitFor(() => isDone(exhibit));
+    }
   });
 });
 

@@ -27,7 +27,7 @@ function show(): void {
     }
     document.title = `${system === undefined ? "" : `${system.name} · `}Althing laboratory`;
   } catch (error) {
-    if (!(error instanceof BadAddress || error instanceof URIError)) throw error;
+    if (!(error instanceof BadAddress || error instanceof URIError)) return failed(error);
     element = problemPage(
       error instanceof BadAddress ? error.message : "The address has characters that nobody can read.",
     );

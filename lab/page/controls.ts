@@ -33,9 +33,9 @@ export class Controls {
     const size = html(
       "select",
       {},
-      ...player.system.sizes.map((count) =>
-        html("option", { value: count, selected: count === player.size }, `${count}`),
-      ),
+      ...player.system.sizes
+        .toSorted((a, b) => a - b)
+        .map((count) => html("option", { value: count, selected: count === player.size }, `${count}`)),
     );
     const begin = (seed: number): void => {
       const { beginsAtMs: atMs, id: system } = player.system;

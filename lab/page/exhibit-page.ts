@@ -11,7 +11,7 @@ import { Player } from "./player.ts";
 import { type Selection, Stage } from "./stage.ts";
 import { RuleDialog, Story } from "./story.ts";
 import { Tables } from "./tables.ts";
-import { Tour } from "./tour.ts";
+import { Tour, wordsOf } from "./tour.ts";
 
 const HOLD_MS = 400;
 /** Each drawing makes a journey through time longer. */
@@ -46,6 +46,7 @@ export class ExhibitPage {
   #frameMs = 0;
   #addressMs = 0;
   #drawnMs = 0;
+  #hash = location.hash;
   /** The fragment that this page has written: `main.ts` does not take it for a new address. */
   written = "";
 
@@ -79,6 +80,7 @@ export class ExhibitPage {
       html(
         "aside",
         {},
+        ...wordsOf(system),
         this.#tour.element,
         html("section", {}, html("h2", {}, "What happens"), this.#story.element),
         ...(system.hasNetwork ? [this.#flights.element] : []),
@@ -93,7 +95,7 @@ export class ExhibitPage {
 
   close(): void {
     this.#stop.abort();
-    this.player.isPlaying = false;
+    this.player.close();
   }
 
   #frame(ms: number): void {
@@ -127,10 +129,12 @@ export class ExhibitPage {
   /** Returns false while the run is between two moments. */
   #writeAddress(): boolean {
     if (this.player.isBusy) return false;
+    if (location.hash !== this.#hash) return false; // the reader has followed a link, and `hashchange` is still to come
     const address = formatAddress(this.player.address);
     if (address !== this.written) {
       this.written = address;
       history.replaceState(null, "", address);
+      this.#hash = location.hash;
     }
     return true;
   }

@@ -27,6 +27,7 @@ export class Player {
   #work: Promise<void> = Promise.resolve();
   #waiting = 0;
   #owedMs = 0;
+  #isClosed = false;
 
   constructor(
     system: System,
@@ -105,12 +106,18 @@ export class Player {
     this.#do(() => this.#seek(atMs));
   }
 
+  /** Also ends a journey to a far moment, which would slow down the next page. */
+  close(): void {
+    this.isPlaying = false;
+    this.#isClosed = true;
+  }
+
   async #seek(atMs: number): Promise<void> {
     const { run } = this.#exhibit;
     if (atMs < run.nowMs) this.#exhibit = this.#open(run.orders);
     this.destinationMs = atMs;
     try {
-      await this.#exhibit.run.advance(atMs);
+      await this.#exhibit.run.advance(atMs, () => this.#isClosed);
     } finally {
       this.destinationMs = undefined;
     }

@@ -1,5 +1,5 @@
 /** A short tour: one task after the other, and what each one shows. */
-import type { Exhibit, Task } from "../systems/system.ts";
+import type { Exhibit, System, Task } from "../systems/system.ts";
 import { html } from "./dom.ts";
 
 export class Tour {
@@ -21,15 +21,26 @@ export class Tour {
   }
 
   #render(): void {
-    const items = this.#tasks.map(({ text, lesson }, i) => {
-      if (i > this.#done) return html("li", { class: "later" }, text);
+    const items = this.#tasks.slice(0, this.#done + 1).map(({ text, lesson }, i) => {
       if (i === this.#done) return html("li", { class: "now", "aria-current": "step" }, text);
       return html("li", { class: "done" }, text, html("p", {}, lesson));
     });
+    // Earlier lessons are folded, or they would push the story off the screen.
+    const earlier = items.splice(0, Math.max(0, this.#done - 1));
+    const folded = html("details", {}, html("summary", {}, "Earlier tasks"), html("ol", {}, ...earlier));
+    folded.hidden = earlier.length === 0;
     const title =
       this.#done === this.#tasks.length
         ? "Done: now you can explain it"
         : `Try it: ${this.#done + 1} of ${this.#tasks.length}`;
-    this.element.replaceChildren(html("h2", {}, title), html("ol", {}, ...items));
+    this.element.replaceChildren(html("h2", {}, title), folded, html("ol", { start: earlier.length + 1 }, ...items));
   }
+}
+
+/** The words of a page, folded. Nothing if the system explains none. */
+export function wordsOf({ name, words }: System): readonly HTMLElement[] {
+  if (words === undefined) return [];
+  const lines = words.flatMap(([word, meaning]) => [html("dt", {}, word), html("dd", {}, meaning)]);
+  const summary = html("summary", {}, `New to ${name}? The words and signs`);
+  return [html("details", { class: "words" }, summary, html("dl", {}, ...lines))];
 }

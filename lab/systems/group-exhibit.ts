@@ -92,7 +92,8 @@ export class GroupExhibit implements Exhibit {
   #look({ node, state }: NodeState<Node>): NodeLook {
     const name = `n${node}`;
     const watched = this.#cores.get(node);
-    if (state === "off" || watched === undefined) {
+    if (state === "off" || state === "starting" || watched === undefined) {
+      // While a node reads its disk, `watched` is still the core of its last life.
       const role = state === "off" ? "off" : "starting";
       return { node, name, state: role, role, fact: "", timer: undefined };
     }
@@ -166,7 +167,8 @@ export class GroupExhibit implements Exhibit {
     const first = client.anyNode();
     for (let i = 0; i < client.nodes; i++) {
       const node = ((first - 1 + i) % client.nodes) + 1;
-      this.#say(`A client asks node ${node} to write “${text}”.`, "data");
+      const asks = i === 0 ? "A client asks" : "That node does not answer, so the client asks";
+      this.#say(`${asks} node ${node} to write “${text}”.`, "data");
       const call = await client.call(node, ({ group }) => group.propose(utf8(text)));
       if (call.type === "refused") continue;
       const outcome = call.type === "answer" ? call.value : undefined;

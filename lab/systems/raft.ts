@@ -158,30 +158,56 @@ function lookOf(message: RaftMessage): PacketLook {
 const offCount = ({ run }: Exhibit): number => run.nodes().filter(({ state }) => state === "off").length;
 const leads = (exhibit: Exhibit): boolean => exhibit.looks().some(({ state }) => state === "leader");
 
+/** Whether it was said after the last thing that the reader did to a node or a link. */
+const saidSince = ({ sentences }: Exhibit, pattern: RegExp): boolean =>
+  sentences.findLastIndex(({ text }) => pattern.test(text)) >
+  sentences.findLastIndex(({ text }) => text.startsWith("You "));
+
 function tasksFor(size: number): readonly Task[] {
   const spare = Math.floor((size - 1) / 2);
   const left = size - spare;
   return [
     {
+      text: "Wait until a node leads, then press “Write”. Watch the leader copy the value to the others.",
+      isDone: ({ sentences }) => sentences.some(({ text }) => text.endsWith("is stored.")),
+      lesson: `The client got its answer when ${left} of ${size} nodes had the value: a majority. Any two majorities share a node, so every later majority knows the value.`,
+    },
+    {
       text: "Switch off the leader: select it, then press “Switch off”. Wait until somebody else leads.",
-      isDone: (exhibit) => offCount(exhibit) === 1 && leads(exhibit),
-      lesson: `${size - 1} of ${size} nodes are left: more than half. They could elect a new leader, and it has every committed entry.`,
+      isDone: (exhibit) => offCount(exhibit) === 1 && saidSince(exhibit, /It leads term/),
+      lesson: `${size - 1} of ${size} nodes are left: still a majority. They could elect a new leader, and its log has your value.`,
     },
     {
-      text: `Switch off the new leader${spare > 1 ? `, and the one after it, until ${left - 1} nodes are left` : " too"}. See whether anybody can lead now.`,
-      isDone: (exhibit) =>
-        offCount(exhibit) === spare + 1 &&
-        !leads(exhibit) &&
-        exhibit.looks().some(({ state }) => state === "candidate"),
-      lesson: `${left - 1} of ${size} is no majority, so nobody leads and nothing is written. A node cannot know whether the others are dead or only cut off. If they were only cut off, they could be writing too, and there would be two truths.`,
+      text: `Switch off the new leader${spare > 1 ? `, and the one after it, until ${left - 1} nodes are left` : " too"}. Then press “Write”.`,
+      isDone: (exhibit) => offCount(exhibit) > spare && saidSince(exhibit, /is not stored|gets no answer/),
+      lesson: `${left - 1} of ${size} is no majority, so nobody leads and nothing is written. Why does nobody just go on? The next two tasks show it.`,
     },
     {
-      text: "Switch one of them on again.",
-      isDone: (exhibit) => offCount(exhibit) === spare && leads(exhibit),
-      lesson: `${left} of ${size} nodes are a majority again. So a cluster of ${size} goes on with ${spare} dead ${spare === 1 ? "node" : "nodes"}, and stops with ${spare + 1}. It loses nothing either way.`,
+      text: "Switch all nodes on again, and wait for a leader.",
+      isDone: (exhibit) => offCount(exhibit) === 0 && leads(exhibit),
+      lesson:
+        "As soon as a majority is there, it elects a leader. Your first value is still in the logs: the cluster had stopped, and lost nothing.",
+    },
+    {
+      text: "Select the leader and press “Cut off”. It stays alive, but hears nobody. Wait until somebody else leads.",
+      isDone: (exhibit) => saidSince(exhibit, /It stops leading/) && leads(exhibit),
+      lesson: `For the old leader this looks just as if the others were dead. But they are alive, and go on. If it went on too, there would be two different logs. So only a majority may go on, because there can be only one: a cluster of ${size} survives ${spare} dead ${spare === 1 ? "node" : "nodes"}, and not ${spare + 1}.`,
     },
   ];
 }
+
+const words: System["words"] = [
+  [
+    "Log",
+    "The list of all writes, in their order. Each node has a copy, shown below the drawing. An entry is one place in it.",
+  ],
+  ["Majority", "More than half of all nodes, the dead ones counted: 2 of 3, or 3 of 5."],
+  ["Committed", "A majority has the entry on disk. Only then the client hears that it is stored."],
+  ["Leader", "The one node that adds entries. Followers copy them. A candidate asks for votes to become the leader."],
+  ["Term", "The number of an election, and of the time in which its winner leads."],
+  ["Dots", "Messages. With the small grey ones, the heartbeats, the leader says that it is alive."],
+  ["Rings", "A node's timeout. Each message of the leader fills it again. When it runs out, the node asks for votes."],
+];
 
 export const raft: System = {
   id: "raft",
@@ -192,6 +218,7 @@ export const raft: System = {
   speed: 100,
   hasNetwork: true,
   asks: [{ what: "write", label: "Write", key: "w" }],
+  words,
   tasks: tasksFor,
   open: (options) => new GroupExhibit(new RaftTeller(), options),
 };

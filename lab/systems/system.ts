@@ -107,6 +107,8 @@ export interface System {
   /** False: nodes only come and go, and there is nothing between them. */
   readonly hasNetwork: boolean;
   readonly asks: readonly Ask[];
+  /** For readers who are new to it: the words and signs of its page, and what they mean. */
+  readonly words?: readonly (readonly [word: string, meaning: string])[];
   tasks(size: number): readonly Task[];
   open(options: RunOptions): Exhibit;
 }

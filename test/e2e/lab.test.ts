@@ -12,7 +12,8 @@ import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { root } from "../../scripts/lib/repository.ts";
 import { whenInstalled } from "../../src/host/postgres/testing/when-installed.ts";
-import { chromiumPath, complaintsOf, openBrowser } from "./lib/browser.ts";
+import { BARE_BROWSER, chromiumPath, complaintsOf, openBrowser } from "./lib/browser.ts";
+import { faintTexts } from "./lib/watched-page.ts";
 
 const execute = promisify(execFile);
 const folder = mkdtempSync(join(tmpdir(), "althing-lab-"));
@@ -58,7 +59,9 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
     });
 
     it("lets a reader stop the leader, and another node lead", async () => {
-      const page = await open("#raft?at=1500");
+      const page = await open("#raft?at=1500&orders=1000-ask-write");
+      await page.getByText("New to Raft?").click();
+      await page.getByText("More than half of all nodes").waitFor();
       const leader = page.getByRole("button", { name: /^Node n\d: leader/ });
       await expect.poll(() => leader.count(), WAIT).toBe(1);
       await page.keyboard.press(/n(\d)/.exec((await leader.getAttribute("aria-label")) ?? "")?.[1] ?? "");
@@ -118,6 +121,19 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
         expect(await page.evaluate("document.documentElement.scrollWidth"), name).toBe(400);
       }
     });
+
+    it.each(["light", "dark"] as const)(
+      "can be read in %s, and needs neither WebAssembly nor storage",
+      async (colorScheme) => {
+        const page = await browser.newPage({ colorScheme });
+        complaints.push(complaintsOf(page));
+        await page.addInitScript(BARE_BROWSER);
+        await page.goto(`${home}#raft?at=2400&orders=1000-ask-write,1700-stop-1`);
+        await says(page, /Node 3 has heard no leader/);
+        expect(await faintTexts(page)).toEqual([]);
+        await page.close();
+      },
+    );
 
     it("says what is wrong with an address, and takes nothing in it for HTML", async () => {
       const page = await open("#rafft");

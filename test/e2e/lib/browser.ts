@@ -20,6 +20,13 @@ const ARGUMENTS = [
   "--no-first-run",
 ];
 
+/** A script that makes a page's browser one without WebAssembly, and with its storage blocked. */
+export const BARE_BROWSER = `
+  delete globalThis.WebAssembly;
+  for (const name of ["localStorage", "sessionStorage", "indexedDB"]) {
+    Object.defineProperty(globalThis, name, { get() { throw new DOMException("denied"); } });
+  }`;
+
 export async function openBrowser(): Promise<Browser> {
   if (chromiumPath === undefined) throw new Error("Cannot open a browser: there is no chromium on PATH");
   return await chromium.launch({ executablePath: chromiumPath, args: ARGUMENTS });
