@@ -100,7 +100,15 @@ function Notices({ view }: { readonly view: ClusterView }): JSX.Element | null {
       </Problem>
     );
   }
-  if (from === null || !/^\d+$/.test(from) || isClosed) return null;
+  if (page !== "overview" && view.latest?.status.leader === "0") {
+    return (
+      <Problem>
+        The cluster has no leader now, so this page may be old or empty, and changes may fail.{" "}
+        <a href={addressOf("overview")}>The overview</a> says why, and what to do.
+      </Problem>
+    );
+  }
+  if (from === null || !/^\d+$/.test(from) || isClosed || view.here === 0) return null;
   const close = (): void => {
     setClosed(true);
     goTo(page, rest);

@@ -20,9 +20,14 @@ export interface AnswerOptions {
   readonly everyMs?: number;
   /** Makes it a POST. */
   readonly body?: unknown;
+  /** The answer for another path stays until the new one is there, so that a list does not vanish under its controls. */
+  readonly keepsLast?: boolean;
 }
 
-export function useAnswer<T>(path: string, { everyMs = 2_000, body }: AnswerOptions = {}): Answer<T> {
+export function useAnswer<T>(
+  path: string,
+  { everyMs = 2_000, body, keepsLast = false }: AnswerOptions = {},
+): Answer<T> {
   const written = body === undefined ? path : `${path} ${JSON.stringify(body)}`;
   const [heard, setHeard] = useState<Heard<T>>({ path: written, value: undefined, error: undefined });
   const wake = useRef<() => void>(() => undefined);
@@ -57,7 +62,7 @@ export function useAnswer<T>(path: string, { everyMs = 2_000, body }: AnswerOpti
   }, [written, everyMs]);
   const again = useCallback(() => wake.current(), []);
   const isCurrent = heard.path === written;
-  return { value: isCurrent ? heard.value : undefined, error: isCurrent ? heard.error : undefined, again };
+  return { value: isCurrent || keepsLast ? heard.value : undefined, error: isCurrent ? heard.error : undefined, again };
 }
 
 /** Does something that a person has asked for. `error` is what went wrong the last time. */

@@ -4,6 +4,7 @@
  * K1. A page whose own node is silent still shows the others, and moves to one of them after a moment: only a page of the same origin may change
  *     anything, so a page without its node could only look.
  * K2. A hidden page asks nothing.
+ * K3. A node that hangs does not hold up the others: what they say is shown without its answer, and it gets one question at a time.
  */
 import type { Member, StatusResponse } from "../../src/coordination/messages.ts";
 import type { ClusterEvent } from "../../src/protocols/console/recent-events.ts";
@@ -73,6 +74,7 @@ interface Known {
   origin: string;
   answer: NodeAnswer | undefined;
   failures: number;
+  isAsked: boolean;
   event: number;
   readonly seconds: Seconds;
 }
@@ -122,15 +124,17 @@ export function lookSoon(): void {
 async function look(): Promise<void> {
   clearTimeout(timer);
   if (!document.hidden) {
-    await Promise.all([
-      ...(here === 0 ? [askOwn()] : []),
-      ...[...known].map(([id, node]) => askNode(id, id === here ? location.origin : node.origin)),
-    ]);
+    await (here === 0 ? askOwn() : askAll());
     publish();
   }
   clearTimeout(timer);
   const isSoon = performance.now() < soonUntilMs || [...known.values()].some((node) => node.failures > 0);
   timer = setTimeout(() => void look(), isSoon ? SOON_MS : POLL_MS);
+}
+
+async function askAll(): Promise<void> {
+  const asked = [...known].map(([id, node]) => askNode(id, id === here ? location.origin : node.origin));
+  await Promise.race([Promise.all(asked), new Promise((resolve) => setTimeout(resolve, SOON_MS))]); // K3
 }
 
 /** The first question: it finds out who is here, and who else there is. */
@@ -141,13 +145,16 @@ async function askOwn(): Promise<void> {
   here = answer.id;
   learnMembers(answer);
   take(answer);
+  // Before each node has had its chance, the page would call a slow one dead.
   await Promise.all([...known].filter(([id]) => id !== here).map(([id, node]) => askNode(id, node.origin)));
 }
 
 async function askNode(id: number, origin: string): Promise<void> {
   const node = known.get(id);
-  if (node === undefined) return;
+  if (node === undefined || node.isAsked) return;
+  node.isAsked = true;
   const answer = await answerOf(origin, Math.max(0, ...node.seconds.keys()), node.event);
+  node.isAsked = false;
   if (answer === undefined || answer.id !== id) {
     node.failures++;
     return;
@@ -175,7 +182,7 @@ function learnMembers({ members, status }: NodeAnswer): void {
     const origin = originOf(member.clientUrls[0]);
     const node = known.get(id);
     if (node === undefined)
-      known.set(id, { member, origin, answer: undefined, failures: 0, event: 0, seconds: new Map() });
+      known.set(id, { member, origin, answer: undefined, failures: 0, isAsked: false, event: 0, seconds: new Map() });
     else Object.assign(node, { member, origin });
   }
 }

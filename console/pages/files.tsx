@@ -99,7 +99,7 @@ interface Listing {
   readonly next?: string;
 }
 
-const ROWS = 200;
+const ROWS = 100;
 
 /** `path` is a bucket and a folder in it, and ends in `/`. */
 function Folder({ path }: { readonly path: string }): JSX.Element {

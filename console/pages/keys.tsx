@@ -9,7 +9,7 @@ import { addressOf } from "../data/place.ts";
 import { showBytes, showCount } from "../data/show.ts";
 import { Pager, Problem, SureButton } from "../parts/basics.tsx";
 
-const ROWS = 200;
+const ROWS = 100;
 
 /** `prefix` has one character for each byte, and ends in `/` or is empty. */
 export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
@@ -19,7 +19,7 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
   const query = new URLSearchParams({ prefix, limit: String(ROWS) });
   const from = starts.at(-1) ?? "";
   if (from !== "") query.set("from", from);
-  const { value: page, error, again } = useAnswer<KeyPage>(`console/keys?${query.toString()}`);
+  const { value: page, error, again } = useAnswer<KeyPage>(`console/keys?${query.toString()}`, { keepsLast: true });
   const changed = useChanged(page);
   const { next } = page ?? {};
   return (
@@ -29,6 +29,12 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
         <span class="quiet">
           {page !== undefined && `${showCount(page.total)} keys in the store, revision ${page.revision}`}
         </span>
+        <input
+          type="search"
+          aria-label="Go to a name"
+          placeholder="go to a name"
+          onInput={({ currentTarget: { value } }) => setStarts([value === "" ? "" : prefix + nameOf(value)])}
+        />
         <button type="button" onClick={() => setChosen("")}>
           New key
         </button>
@@ -62,7 +68,11 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
           <Pager
             text={`page ${starts.length}`}
             onBack={starts.length === 1 ? undefined : () => setStarts(starts.slice(0, -1))}
-            onNext={next === null || next === undefined ? undefined : () => setStarts([...starts, next])}
+            onNext={
+              next === null || next === undefined
+                ? undefined
+                : () => setStarts(next === from ? starts : [...starts, next])
+            }
           />
         </div>
         {chosen !== undefined && (

@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
 import { useAnswer } from "../data/answer.ts";
-import { cluster } from "../data/cluster.ts";
+import { cluster, type NodeView } from "../data/cluster.ts";
 import { showKey } from "../data/names.ts";
 import { useShared } from "../data/shared.ts";
 import { plural, showBytes, showCount } from "../data/show.ts";
@@ -33,6 +33,7 @@ export function Tablets(): JSX.Element {
   const { nodes } = useShared(cluster);
   const { value, error } = useAnswer<{ readonly tablets: readonly TabletRow[]; readonly total: number }>(
     `tablets?offset=${offset}&limit=${ROWS}`,
+    { keepsLast: true },
   );
   const { tablets = [], total = 0 } = value ?? {};
   const nameOf = (id: number): string => nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
@@ -41,11 +42,25 @@ export function Tablets(): JSX.Element {
     <section aria-label="Tablets">
       <header>
         <h2>{value === undefined ? "Tablets" : plural(total, "tablet")}</h2>
+        {total > ROWS && (
+          <label>
+            Place among all keys{" "}
+            <input
+              type="range"
+              min={0}
+              max={ROWS * Math.floor((total - 1) / ROWS)}
+              step={ROWS}
+              value={offset}
+              onInput={({ currentTarget }) => setOffset(currentTarget.valueAsNumber)}
+            />
+          </label>
+        )}
       </header>
       {error !== undefined && <Problem>{error}</Problem>}
       {value !== undefined && total === 0 && (
         <p class="quiet">The first transaction of the database makes the first tablet.</p>
       )}
+      {tablets.length > 0 && <Ranges tablets={tablets} nodes={nodes} />}
       {tablets.length > 0 && (
         <div class="scroll">
           <table>
@@ -95,5 +110,36 @@ export function Tablets(): JSX.Element {
         onNext={offset + ROWS >= total ? undefined : () => setOffset(offset + ROWS)}
       />
     </section>
+  );
+}
+
+const rangeOf = ({ from, to }: Pick<TabletRow, "from" | "to">): string =>
+  `from ${from === null ? "the beginning" : showKey(from)} to ${to === null ? "the end" : showKey(to)}`;
+
+/** The keys from left to right, and a row for each node with its replicas. The table below has the same in words. */
+function Ranges({
+  tablets,
+  nodes,
+}: {
+  readonly tablets: readonly TabletRow[];
+  readonly nodes: readonly NodeView[];
+}): JSX.Element {
+  const partOf = ({ leader, replicas }: TabletRow, node: number): string =>
+    leader?.node === node ? "leads" : replicas.includes(node) ? "follows" : "";
+  return (
+    <figure class="ranges">
+      {nodes.map(({ id, member }) => (
+        <div key={id} aria-hidden="true">
+          <span>{member.name}</span>
+          {tablets.map((row) => (
+            <i key={row.tablet} class={partOf(row, id)} title={`Tablet ${row.tablet}: ${rangeOf(row)}`} />
+          ))}
+        </div>
+      ))}
+      <figcaption class="quiet">
+        The keys {rangeOf({ from: tablets[0]?.from ?? null, to: tablets.at(-1)?.to ?? null })}, a column for each
+        tablet. A filled box is its leader, an empty one another replica.
+      </figcaption>
+    </figure>
   );
 }

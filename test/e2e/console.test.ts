@@ -13,7 +13,7 @@ import { type Client, connect, textValues } from "../../src/client.ts";
 import { whenInstalled } from "../../src/host/postgres/testing/when-installed.ts";
 import { key, pack } from "../../src/mapreduce/cluster/job-rows.ts";
 import { Abort, openEngine, type SagaEngine, saga } from "../../src/saga.ts";
-import { chromiumPath, openBrowser } from "./lib/browser.ts";
+import { BARE_BROWSER, chromiumPath, openBrowser } from "./lib/browser.ts";
 import { sleep, until } from "./lib/until.ts";
 import { faintTexts, openPage, type PageGlobals, type WatchedPage } from "./lib/watched-page.ts";
 
@@ -62,7 +62,16 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
         if (!ok) throw new Abort("the manager said no");
         return item;
       });
-      engine = await openEngine(client, { sagas: [order] });
+      const refund = saga("refund", async (ctx) => {
+        const refuse = (): never => {
+          throw new Error("the bank is closed");
+        };
+        await ctx.step("charge", () => undefined, { compensate: refuse });
+        throw new Abort("sold out");
+      });
+      engine = await openEngine(client, { sagas: [order, refund], onEvent: () => undefined });
+      await engine.start(refund, undefined, { id: "refund-1" });
+      await engine.start(order, "desk", { id: "order-3" });
       await engine.start(order, HTML, { id: "order-1" });
       await engine.start(order, "chair", { id: "order-2" });
       await putJob(client);
@@ -135,8 +144,47 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("link", { name: "Tablets" }).click();
       const { tablets } = (await api("/_althing/v1/tablets")) as { readonly tablets: { readonly tablet: number }[] };
       await page.getByRole("row", { name: String(tablets[0]?.tablet) }).waitFor();
-      await page.getByRole("link", { name: "Who waits for whom" }).click();
+      await expect.poll(() => page.locator(".ranges .leads").count()).toBe(tablets.length);
+    });
+
+    test("a transaction that waits for a lock is shown with the one that has it", async () => {
+      const lock = { statements: [{ type: "get", key: { text: "till" }, lock: "update", waitMs: 100_000 }] };
+      const begin = async (): Promise<string> => {
+        const { handle } = (await api("/_althing/v1/transactions/begin", { idleMs: 60_000 })) as { handle: string };
+        return `/_althing/v1/transactions/${handle}`;
+      };
+      const page = await at("data/waits");
       await page.getByRole("heading", { name: "Transactions that wait" }).waitFor();
+      const [holder, waiter] = [await begin(), await begin()];
+      await api(`${holder}/run`, lock);
+      const waiting = api(`${waiter}/run`, lock);
+      const shown = await page.getByRole("row", { name: "at till" }).innerText();
+      const { transactions } = (await api("/_althing/v1/transactions")) as {
+        readonly transactions: { readonly waitsFor: { readonly transaction: string }[] }[];
+      };
+      expect(shown).toContain(
+        `${transactions.flatMap(({ waitsFor }) => waitsFor)[0]?.transaction.slice(0, 12)} at till`,
+      );
+      await api(`${holder}/rollback`, {});
+      await waiting;
+      await api(`${waiter}/rollback`, {});
+    });
+
+    test("many keys come in pages, and a name leads to its place", async () => {
+      for (const hundred of [1, 2, 3]) {
+        const names = Array.from({ length: 100 }, (_, i) => `many/${100 * hundred + i}`);
+        await api("/v3/kv/txn", { success: names.map((name) => ({ requestPut: { key: btoa(name) } })) });
+      }
+      const page = await at("data/keys/many/");
+      const first = (): Promise<string> => page.getByRole("rowheader").first().innerText();
+      await page.getByText("page 1").waitFor();
+      await page.keyboard.press("/");
+      await page.keyboard.type("15");
+      await expect.poll(first).toBe("150");
+      await page.getByRole("button", { name: "Next" }).press("Enter");
+      await expect.poll(first).toBe("250");
+      await page.getByRole("button", { name: "Back" }).press("Enter");
+      await expect.poll(first).toBe("150");
     });
 
     test("files go in and out, and a page among them cannot use the API", async () => {
@@ -158,6 +206,21 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("button", { name: "Yes, Delete" }).click();
       await page.getByText("Drop files or folders here.").waitFor();
       expect(await api("/_althing/v1/files/list", { path: "drop/" })).toMatchObject({ files: [] });
+    });
+
+    test("a file that is dropped on a folder is uploaded", async () => {
+      const page = await at("files/drop/");
+      await page.getByText("Drop files or folders here.").waitFor();
+      const path = join(folder, "dropped.txt");
+      await writeFile(path, "by hand");
+      const tools = await page.context().newCDPSession(page);
+      const { x = 0, y = 0 } = (await page.getByText("Drop files or folders here.").boundingBox()) ?? {};
+      for (const type of ["dragEnter", "dragOver", "drop"] as const) {
+        const data = { items: [], files: [path], dragOperationsMask: 1 };
+        await tools.send("Input.dispatchDragEvent", { type, x: x + 5, y: y + 5, data });
+      }
+      await page.getByRole("link", { name: "dropped.txt" }).waitFor();
+      expect(await api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 7 });
     });
 
     test("statements of SQL show their rows, and an address with one does not run it", async () => {
@@ -183,6 +246,16 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByText(`line ${HTML}`).waitFor();
     });
 
+    test("a job that runs shows its progress and its straggler, and is cancelled", async () => {
+      const page = await at("jobs/job2");
+      await page.getByRole("cell", { name: "1/4" }).waitFor();
+      await page.getByRole("row", { name: "map-2" }).getByText("straggler").waitFor();
+      expect(await page.getByText("straggler").count()).toBe(1);
+      await page.getByRole("button", { name: "Cancel" }).click();
+      await page.getByRole("button", { name: "Yes, Cancel" }).click();
+      await expect.poll(() => client.db.withValues(textValues).get(key("cancel", "job2"))).toBe("");
+    });
+
     test("a saga waits for an answer, gets one, and another is compensated", async () => {
       const page = await at("sagas");
       await page.getByRole("link", { name: "order-1" }).click();
@@ -195,6 +268,30 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("button", { name: "Yes, Compensate" }).click();
       await page.getByText("done, compensated").waitFor();
       expect(await engine.run("order-2").look()).toMatchObject({ status: "aborted" });
+    });
+
+    test("a run is paused, resumed and rejected; a compensation that fails is tried again, and skipped", async () => {
+      const page = await at("sagas/order-3");
+      const statusOf = async (id: string): Promise<string> => (await engine.run(id).look()).status;
+      await page.getByRole("button", { name: "Pause" }).click();
+      await expect.poll(() => statusOf("order-3")).toBe("paused");
+      await page.getByRole("button", { name: "Resume" }).click();
+      await page.getByRole("button", { name: "Reject" }).click();
+      await expect.poll(() => statusOf("order-3")).toBe("aborted");
+      await page.goto(`http://${hosts()[0]}/_althing/#/sagas/refund-1`);
+      await page.getByText("its compensation fails").waitFor();
+      const [retried] = await Promise.all([
+        page.waitForResponse(/refund-1\/retry$/),
+        page.getByRole("button", { name: "Retry now" }).click(),
+      ]);
+      expect(retried.status()).toBe(200);
+      await page.getByRole("button", { name: "Skip" }).click();
+      await page.getByRole("button", { name: "Yes, Skip" }).click();
+      await page.getByText("compensated by hand").waitFor();
+      await expect.poll(() => statusOf("refund-1")).toBe("aborted");
+      await page.getByRole("link", { name: "Sagas" }).last().click();
+      await page.getByLabel("Status").selectOption("completed");
+      await expect.poll(() => page.getByRole("rowheader").allInnerTexts()).toEqual(["order-1"]);
     });
 
     test.each(["light", "dark"] as const)(
@@ -217,13 +314,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     test("a wrong address and a browser that keeps nothing get a sentence, and the page works", async () => {
       const page = await at("nowhere/%E0%A4%A?x=%");
       await page.getByText("There is no page “nowhere”.").waitFor();
-      await page.addInitScript(() =>
-        Object.defineProperty(globalThis, "localStorage", {
-          get: () => {
-            throw new DOMException("denied");
-          },
-        }),
-      );
+      await page.addInitScript(BARE_BROWSER);
       await page.goto(`http://${hosts()[0]}/_althing/#/overview`);
       await page.reload();
       await page.getByRole("button", { name: "Dark" }).click();
@@ -248,6 +339,19 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByText(`node-${other} is not reached by the others`).first().waitFor();
       await page.getByRole("button", { name: `Join node-${other}` }).click();
       await page.getByText(`node-${other} is reached again`).first().waitFor();
+    });
+
+    test("a node is paused, resumed and restarted, by the buttons", async () => {
+      const page = await at("overview");
+      const row = page.getByRole("row", { name: "node-2" });
+      await page.getByRole("button", { name: "Pause node-2" }).click();
+      await row.getByText("paused", { exact: true }).waitFor();
+      await page.getByRole("button", { name: "Resume node-2" }).click();
+      await page.getByText("All 3 nodes answer").waitFor();
+      const starts = await page.getByText("node-2 started").count();
+      await page.getByRole("button", { name: "Restart node-2" }).click();
+      await expect.poll(() => page.getByText("node-2 started").count()).toBeGreaterThan(starts);
+      await page.getByText("All 3 nodes answer").waitFor();
     });
 
     test("the leader is killed by its button: the page shows the new one, and goes on with another node if its own is dead", async () => {
@@ -283,6 +387,8 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       }
       await page.getByText("1 of 3 voters answer").waitFor();
       await page.getByText("start the nodes that do not answer").waitFor();
+      await page.getByRole("link", { name: "Data" }).click(); // this node's own copy of the keys looks healthy
+      await page.getByText("The cluster has no leader now").waitFor();
     });
   }),
 );
@@ -295,7 +401,7 @@ async function firstThatAnswers(hosts: readonly string[]): Promise<string> {
   throw new Error("No node answers");
 }
 
-/** The rows of a job that has ended. To run one would take longer than all other tests here. */
+/** The rows of a job that has ended, and of one that runs. To run one would take longer than all other tests here. */
 async function putJob({ db }: Client): Promise<void> {
   const createdMs = Date.now() - 5_000;
   const header = {
@@ -319,6 +425,18 @@ async function putJob({ db }: Client): Promise<void> {
     tx.put(key("state", "job1"), pack(state));
     tx.put(key("ended", state.endedMs, "job1"), "");
     tx.put(key("line", "job1", "worker", 1), pack([[createdMs, `line ${HTML}`]]));
+    tx.put(key("job", "job2"), pack({ ...header, id: "job2", name: "sort" }));
+    tx.put(key("state", "job2"), pack({ ...state, status: "running", endedMs: null }));
+    const [map, reduce] = [1, 0].map((done) => ({ done, total: 4, fraction: done / 2 }));
+    const sizes = { inputBytes: 9, bytes: 4, records: 2, executors: 3, wanted: 3 };
+    tx.put(key("summary", "job2"), pack({ stage: 0, map, reduce, ...sizes }));
+    for (const [i, fraction] of [0.8, 0.9, 0.1].entries()) {
+      tx.put(key("order", "job2", `worker-${i}`), pack({ task: `map-${i}`, attempt: "a" }));
+      tx.put(
+        key("progress", "job2", `worker-${i}`),
+        pack([0, { type: "progress", attempt: "a", fraction, records: 1 }]),
+      );
+    }
   });
 }
 
