@@ -52,6 +52,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchSql } = await import("./sql.ts");
     await benchSql(args);
   },
+  console: async (args) => {
+    const { benchConsole } = await import("./console.ts");
+    await benchConsole(args);
+  },
   sim: async (args) => {
     const { benchSim } = await import("./sim.ts");
     await benchSim(args);

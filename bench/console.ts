@@ -1,0 +1,224 @@
+/**
+ * `npm run bench console`: how fast the console answers a person, what a viewer costs the nodes, and the frames of the laboratory. See `README.md`.
+ * Results go to stdout and `bench/results/`; progress goes to stderr.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import type { Browser } from "playwright-core";
+import { root } from "../scripts/lib/repository.ts";
+import { freePorts } from "../src/cli/dev/port-check.ts";
+import { atExit } from "../test/e2e/lib/at-exit.ts";
+import { openBrowser } from "../test/e2e/lib/browser.ts";
+import { ConsoleCluster } from "./lib/console-cluster.ts";
+import {
+  framesOfLab,
+  type Interaction,
+  keyInteractions,
+  makeUpTablets,
+  tabletInteractions,
+  timesOf,
+  timeToNewLeader,
+} from "./lib/console-pages.ts";
+import { hardware } from "./lib/hardware.ts";
+import { cpuMsOf } from "./lib/process-cost.ts";
+import { median } from "./lib/stats.ts";
+
+const TABLETS_AIM = 10_000;
+/** One viewer costs less than a node at rest varies. */
+const VIEWERS = 5;
+const PLACES = [
+  "overview",
+  "data/keys/flat/",
+  "data/leases",
+  "data/tablets",
+  "data/waits",
+  "sql",
+  "files",
+  "jobs",
+  "sagas",
+];
+/** How often the page "Who waits for whom" asks. */
+const WAITS_EVERY_MS = 4_000;
+
+const whole = (n: number): string => Math.round(n).toLocaleString("en");
+const holds = (isSo: boolean): string => (isSo ? "holds" : "**missed**");
+const progress = (text: string): void => void process.stderr.write(`${text}\n`);
+
+export async function benchConsole(args: readonly string[]): Promise<void> {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      keys: { type: "string" },
+      tablets: { type: "string" },
+      port: { type: "string" },
+      quick: { type: "boolean", default: false },
+    },
+  });
+  const { quick } = values;
+  const keys = Number(values.keys ?? (quick ? 20_000 : 1_000_000));
+  const tablets = Number(values.tablets ?? (quick ? 60 : 256));
+  if (!(keys >= 2_000 && tablets > 50)) throw new Error("Cannot turn pages: give at least 2000 keys and 51 tablets");
+  const folder = mkdtempSync(join(tmpdir(), "althing-bench-console-"));
+  atExit(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+  const browser = await openBrowser();
+  const { cpu, cores, memoryGiB, kernel, node } = hardware(folder);
+  const lines = [
+    "# Console and laboratory",
+    "",
+    `${cpu}, ${cores} cores, ${memoryGiB} GiB, Linux ${kernel}, Node.js ${node}, Chromium ${browser.version()} without a screen. The browser and three nodes share the cores.`,
+    "",
+    `\`npm run bench console\`: ${whole(keys)} real keys of etcd, and ${whole(tablets)} real tablets. **No cluster with ${whole(TABLETS_AIM)} tablets has run.** Rows that say "made-up"`,
+    "show the real page with answers of the API that the benchmark has made up, so they contain no work of a node.",
+  ];
+  let cluster: ConsoleCluster | undefined;
+  try {
+    cluster = await ConsoleCluster.start(folder, values.port === undefined ? await freePorts(3) : Number(values.port));
+    const lab = await labPart(browser, cluster, quick ? 1 : 5);
+    const kills = await killsPart(browser, cluster, quick ? 1 : 5);
+    progress(`writing ${whole(keys)} keys`);
+    await cluster.writeKeys(keys);
+    progress(`making ${whole(tablets)} tablets`);
+    await cluster.splitTablets(tablets);
+    const oneMs = await surveyMs(cluster, quick ? 200 : 1_000);
+    const atAimMs = (oneMs * TABLETS_AIM) / tablets;
+    lines.push(
+      ...(await interactionsPart(browser, cluster, { keys, tablets, rounds: quick ? 2 : 10 })),
+      ...(await viewersPart(browser, cluster, quick ? 2 : 8)),
+      "",
+      `Only "Who waits for whom" makes the nodes look into every tablet. One such question costs the busiest node ${oneMs.toFixed(2)} ms with ${whole(tablets)} tablets.`,
+      `If all of that grew with the tablets, which only a part does, it would be ${whole(atAimMs)} ms with ${whole(TABLETS_AIM)}, or ${((100 * atAimMs) / WAITS_EVERY_MS).toFixed(2)} % of a core for a viewer. That is an estimate, not a measurement.`,
+      ...kills,
+      ...lab,
+    );
+  } finally {
+    await browser.close();
+    await cluster?.close();
+  }
+  const page = `${lines.join("\n")}\n`;
+  process.stdout.write(page);
+  if (!quick) writeFileSync(join(root, "bench/results", `console-${new Date().toISOString().slice(0, 10)}.md`), page);
+}
+
+async function interactionsPart(
+  browser: Browser,
+  cluster: ConsoleCluster,
+  { keys, tablets, rounds }: { readonly keys: number; readonly tablets: number; readonly rounds: number },
+): Promise<readonly string[]> {
+  const page = await browser.newPage({ viewport: { width: 1_280, height: 900 } });
+  await page.goto(`${cluster.origin(1)}/_althing/`);
+  const rows: string[] = [];
+  const measure = async (interactions: readonly Interaction[]): Promise<void> => {
+    for (const interaction of interactions) {
+      progress(interaction.name);
+      const times = await timesOf(page, interaction, rounds);
+      const all = times.map(({ ms }) => ms);
+      const [slowest, busy] = [Math.max(...all), median(times.map(({ busyMs }) => busyMs))];
+      rows.push(
+        `| ${interaction.name} | ${whole(median(all))} | ${whole(slowest)} | ${whole(busy)} | ${holds(slowest < 100)} |`,
+      );
+    }
+  };
+  await measure([...keyInteractions(keys), ...tabletInteractions(`${whole(tablets)} real tablets`)]);
+  await makeUpTablets(page, TABLETS_AIM);
+  await measure(tabletInteractions(`${whole(TABLETS_AIM)} made-up tablets`));
+  await page.close();
+  return [
+    "",
+    "## From a click to the frame with its result",
+    "",
+    `| ${rounds} times each | median, ms | slowest, ms | processor time of the page, median ms | aim: the slowest < 100 ms |`,
+    "|---|--:|--:|--:|---|",
+    ...rows,
+  ];
+}
+
+/** The processor time of each node during the work, in milliseconds. */
+async function cpuDuring({ pids }: ConsoleCluster, work: () => Promise<unknown>): Promise<readonly number[]> {
+  const before = pids.map((pid) => cpuMsOf(pid));
+  await work();
+  return pids.map((pid, i) => cpuMsOf(pid) - (before[i] ?? 0));
+}
+
+/** The first half of the questions warms the code up. */
+async function surveyMs(cluster: ConsoleCluster, count: number): Promise<number> {
+  const ask = async (): Promise<void> => {
+    for (let i = 0; i < count; i++) await cluster.ask("/_althing/v1/transactions?limit=100");
+  };
+  await ask();
+  return Math.max(...(await cpuDuring(cluster, ask))) / count;
+}
+
+async function viewersPart(browser: Browser, cluster: ConsoleCluster, seconds: number): Promise<readonly string[]> {
+  const percents = async (): Promise<readonly number[]> =>
+    (await cpuDuring(cluster, () => sleep(1_000 * seconds))).map((ms) => ms / (10 * seconds));
+  progress("nodes at rest");
+  const rests = [await percents(), await percents()];
+  const pages = await Promise.all(Array.from({ length: VIEWERS }, () => browser.newPage()));
+  const watched: (readonly number[])[] = [];
+  for (const place of PLACES) {
+    progress(`${VIEWERS} viewers of ${place}`);
+    for (const page of pages) await page.goto(`${cluster.origin(1)}/_althing/#/${place}`);
+    await sleep(250 * seconds); // a page's first question loads code
+    watched.push(await percents());
+  }
+  for (const page of pages) await page.close();
+  rests.push(await percents());
+  // The lowest, so that what a node does by itself now and then counts against the console, and never for it.
+  const rest = cluster.pids.map((_, i) => Math.min(...rests.map((one) => one[i] ?? 0)));
+  const rows = PLACES.map((place, at) => {
+    const [own = 0, ...others] = rest.map((base, i) => Math.max(0, (watched[at]?.[i] ?? 0) - base) / VIEWERS);
+    const other = Math.max(...others);
+    return `| ${place} | ${own.toFixed(2)} | ${other.toFixed(2)} | ${holds(Math.max(own, other) < 1)} |`;
+  });
+  return [
+    "",
+    "## What a viewer costs",
+    "",
+    `Percent of a core, beyond a node at rest (${rest.map((one) => one.toFixed(1)).join(", ")} %): ${VIEWERS} viewers for ${seconds} s, divided by ${VIEWERS}. There are no leases, tables, files, jobs or sagas.`,
+    "",
+    "| page | the node that serves it | the busier other node | aim: < 1 % |",
+    "|---|--:|--:|---|",
+    ...rows,
+  ];
+}
+
+async function killsPart(browser: Browser, cluster: ConsoleCluster, count: number): Promise<readonly string[]> {
+  const times: number[] = [];
+  for (let i = 1; i <= count; i++) {
+    progress(`kill ${i} of the leader`);
+    const { status } = await cluster.ask<{ readonly status: { readonly leader: string } }>("/_althing/v1/node");
+    const leader = Number(status.leader);
+    const page = await browser.newPage();
+    await page.goto(`${cluster.origin(1 + (leader % 3))}/_althing/`);
+    times.push(await timeToNewLeader(page, leader));
+    await page.close();
+  }
+  const slowest = Math.max(...times);
+  return [
+    "",
+    "## A leader is killed by its button",
+    "",
+    `Until the page of another node shows the new leader, ${count} times, before the keys were written: median ${whole(median(times))} ms, slowest ${whole(slowest)} ms. Aim: within 2 s, ${holds(slowest <= 2_000)}.`,
+  ];
+}
+
+async function labPart(browser: Browser, cluster: ConsoleCluster, seconds: number): Promise<readonly string[]> {
+  progress("the laboratory");
+  const found = await framesOfLab(browser, `${cluster.origin(1)}/_althing/lab/`, seconds);
+  return [
+    "",
+    "## The laboratory",
+    "",
+    `Each system for ${seconds} s at its usual speed, with a request a second. The browser draws at most 60 frames a second. Some systems have no page with five nodes.`,
+    "",
+    "| system | nodes | frames/s | longest frame, ms | aim: ≥ 30 frames/s |",
+    "|---|--:|--:|--:|---|",
+    ...found.map(
+      ({ system, nodes, perSecond, longestMs }) =>
+        `| ${system} | ${nodes} | ${whole(perSecond)} | ${whole(longestMs)} | ${holds(perSecond >= 30)} |`,
+    ),
+  ];
+}
