@@ -153,7 +153,13 @@ function makePlot(
 }
 
 /** The others would hide the curves. The list below them has all. */
-const drawn: ReadonlySet<ClusterEvent["type"]> = new Set(["leader-lost", "leader-won", "disk-full", "tablet-split"]);
+const drawn: ReadonlySet<ClusterEvent["type"]> = new Set([
+  "leader-lost",
+  "leader-won",
+  "node-back",
+  "disk-full",
+  "tablet-split",
+]);
 
 function drawEvents(
   plot: uPlot,

@@ -15,7 +15,7 @@ import type { Observer } from "../../ports/observer.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { ByteBudget } from "../grpc/byte-budget.ts";
 import { type Body, readBody } from "../http/request-body.ts";
-import { respondBytes, respondJson } from "../http/respond.ts";
+import { patientAnswers, respondBytes, respondJson } from "../http/respond.ts";
 import { apiFailure } from "./api-error.ts";
 
 export interface ClientCallsOptions {
@@ -64,7 +64,9 @@ export class ClientCalls {
     response: ServerResponse,
   ): Promise<void> {
     try {
-      respondBytes(response, encodeCallAnswer(await this.#sessions.answer(callOf(body, bytesMax))));
+      const call = callOf(body, bytesMax);
+      if (call.action.type === "watch") patientAnswers.add(response);
+      respondBytes(response, encodeCallAnswer(await this.#sessions.answer(call)));
     } catch (error) {
       const failure = apiFailure(error, CALLS_PATH, this.#options.observer);
       respondJson(response, failure.status, `${JSON.stringify(failure.body)}\n`);

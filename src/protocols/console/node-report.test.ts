@@ -8,9 +8,12 @@ import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { defaultLimits } from "../../config/limits.ts";
 import { Member, StatusResponse } from "../../coordination/messages.ts";
+import { CALLS_PATH } from "../../database/remote/api-path.ts";
+import { encodeCall, HANDLE_BYTES } from "../../database/remote/call-wire.ts";
 import { silentObserver } from "../../ports/observer.ts";
 import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
+import { memoryKeyspace } from "../testing/memory-keyspace.ts";
 import { originOf } from "./node-report.ts";
 import { RecentEvents } from "./recent-events.ts";
 import { Traffic } from "./traffic.ts";
@@ -23,6 +26,7 @@ interface Answer {
 
 let server: ProtocolServer;
 let folder: string;
+let traffic: Traffic;
 const other = "http://127.0.0.1:7410";
 
 function get(path: string, headers: Readonly<Record<string, string>> = {}, method = "GET"): Promise<Answer> {
@@ -39,10 +43,11 @@ function get(path: string, headers: Readonly<Record<string, string>> = {}, metho
 
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), "althing-console-"));
-  const traffic = new Traffic();
+  traffic = new Traffic();
   server = await openProtocolServer({
     address: "127.0.0.1:0",
     coordination: memoryEtcd(),
+    keyspace: memoryKeyspace(),
     limits: defaultLimits,
     observer: silentObserver,
     metrics: async () => ({ contentType: "text/plain", text: "" }),
@@ -84,6 +89,18 @@ describe("GET /_althing/v1/node", () => {
       events: [{ type: "node-started" }],
     });
     expect((await get("/_althing/v1/node", {}, "POST")).status).toBe(405);
+  });
+
+  test("a watch of the database is not in the curves, because it waits on purpose; other calls are", async () => {
+    const counted = async (body: Uint8Array): Promise<number> => {
+      await (await fetch(`http://${server.address}${CALLS_PATH}`, { method: "POST", body })).arrayBuffer();
+      await get("/_althing/v1/node"); // the answer before has been counted by now
+      return traffic.total("database").counts.reduce((sum, count) => sum + count, 0);
+    };
+    const call = { handle: new Uint8Array(HANDLE_BYTES), number: 1, isRepeated: false };
+    const action = { type: "watch", watcher: 1, keys: [] } as const;
+    expect(await counted(encodeCall({ ...call, options: { level: "repeatable-read" }, action }))).toBe(0);
+    expect(await counted(Uint8Array.of(0))).toBe(1);
   });
 
   test("N1: pages of the cluster's other nodes may read it, and nothing else; other pages may read nothing", async () => {

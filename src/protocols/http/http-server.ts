@@ -21,7 +21,7 @@ import {
   type VersionInfo,
 } from "./health.ts";
 import { judgeOrigin } from "./origin-guard.ts";
-import { respondText } from "./respond.ts";
+import { patientAnswers, respondText } from "./respond.ts";
 import type { Service, Traffic } from "../console/traffic.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 
@@ -172,7 +172,9 @@ export class HttpServer {
     const service = serviceOf(path);
     if (traffic === undefined || service === undefined) return;
     const beganMs = traffic.begin();
-    response.once("finish", () => traffic.end(service, beganMs, response.statusCode >= 500));
+    response.once("finish", () => {
+      if (!patientAnswers.has(response)) traffic.end(service, beganMs, response.statusCode >= 500);
+    });
   }
 
   #isUpload(path: string): boolean {
