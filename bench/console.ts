@@ -89,7 +89,7 @@ export async function benchConsole(args: readonly string[]): Promise<void> {
       ...(await viewersPart(browser, cluster, quick ? 2 : 8)),
       "",
       `Only "Who waits for whom" makes the nodes look into every tablet. One such question costs the busiest node ${oneMs.toFixed(2)} ms with ${whole(tablets)} tablets.`,
-      `If all of that grew with the tablets, which only a part does, it would be ${whole(atAimMs)} ms with ${whole(TABLETS_AIM)}, or ${((100 * atAimMs) / WAITS_EVERY_MS).toFixed(2)} % of a core for a viewer. That is an estimate, not a measurement.`,
+      `If all of that grew with the tablets, which only a part does, it would be ${whole(atAimMs)} ms with ${whole(TABLETS_AIM)}, or ${((100 * atAimMs) / WAITS_EVERY_MS).toFixed(2)} % of a core for a viewer. That is an estimate from above, not a measurement.`,
       ...kills,
       ...lab,
     );
