@@ -98,6 +98,34 @@ it("Y1 Y2 rows of the output are those of one run, although masters die while th
   }
 });
 
+it.each([false, true])(
+  "M5 all stages read one snapshot, which is held to the end; masters change: %s",
+  async (changes) => {
+    const world = new JobNodes(1);
+    const worker = world.start("1");
+    const read = new Set<string>();
+    let stage = 0;
+    world.onOrder = (order) => {
+      if (order.type !== "map") return undefined;
+      for (const { file } of order.splits) read.add(file.version);
+      if (world.snapshots.ended.length > 0) world.violations.push(`${order.attempt} reads what nobody holds`);
+      stage = order.stage;
+      return undefined;
+    };
+    await world.submit("a", 3, null, { readsRows: true });
+    if (changes) {
+      while (stage === 0) await world.cluster.pass(10);
+      worker.kill();
+      world.start("1");
+    }
+    expect((await world.ended("a")).state.status).toBe("done");
+    const one = "snapshot 1";
+    expect([...read, stage]).toEqual([one, 2]);
+    expect(world.snapshots).toEqual({ taken: 1, held: changes ? [one, one] : [one], ended: [one] });
+    expect(world.violations).toEqual([]);
+  },
+);
+
 it.each([1, 100])("O2 a second job gets slots while the first one runs, with priority %i", async (priority) => {
   const world = new JobNodes(1);
   world.start("1", 2);

@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { start } from "../../althing.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
 import type { StoredFile } from "../../mapreduce/job-storage.ts";
@@ -79,6 +79,21 @@ test("T1 a job reads SQL tables, all in one snapshot, whatever happens to them m
     await writeFile(file, job);
     await runJobFile(file, { output: join(folder, "counts"), endpoints: [node.address], executors: 1 });
     expect(await readFile(join(folder, "counts/part-00000"), "utf8")).toBe("u0\t1000\nu1\t1001\n");
+
+    const twice = join(folder, "twice.ts");
+    const stages = `import { job, jsonl, sum } from "althing/mapreduce";
+      const stage = job({ input: jsonl("table:late"), map: (_, emit) => emit("rows", 1), reduce: sum() });
+      export default [stage, stage];`;
+    await writeFile(twice, stages);
+    await sql`create table late as select 1 as n`;
+    const [early] = await storage.list("table:late");
+    await sql`insert into late values (2)`;
+    // The first stage gets an older snapshot, so that the row is written behind it whatever the timing is.
+    const list = vi.spyOn(KeyspaceStorage.prototype, "list");
+    list.mockImplementationOnce((path) => storage.list(path, early));
+    await runJobFile(twice, { output: join(folder, "twice"), endpoints: [node.address], executors: 1 });
+    list.mockRestore();
+    expect(await readFile(join(folder, "twice/part-00000"), "utf8"), "also in a later stage").toBe("rows\t1\n");
 
     const rowsOf = async (parts: readonly StoredFile[]): Promise<readonly unknown[]> => {
       let text = "";

@@ -174,6 +174,7 @@ class JobRun {
     const staging = target.path.replace(/[^/]*$/, `${STAGING}${this.#id}`);
     const storage = await this.#storages.at(target.type);
     const release = await this.#claim(target.type, staging);
+    const hold = new InputHold(this.#storages);
     try {
       let before: Place | undefined;
       let counters: Counters = {};
@@ -182,11 +183,9 @@ class JobRun {
         const place: Place = isLast ? target : { ...target, path: `${staging}/stage-${stage}` };
         const named = namedPlaceOf(stages, stage, staging);
         const plan = { stage, description, output: place, staging: `${staging}/work-${stage}`, named };
-        const hold = new InputHold(this.#storages);
         try {
           counters = await this.#stage(plan, before, hold);
         } finally {
-          await hold.end();
           // What its maps have emitted would otherwise stay until the last stage has ended.
           await new RunsFolder(dirname(this.#folder)).removeStages(basename(this.#folder), stage + 1);
         }
@@ -198,6 +197,7 @@ class JobRun {
       return { output: `${KEYSPACE}${output.path}`, counters };
     } finally {
       this.#pool.close(); // nobody may write into the folder while it is being removed
+      await hold.end();
       await storage.removeFolder(staging);
       await release();
     }

@@ -8,6 +8,7 @@
  * M3. How a stage has ended is in the log before anything is removed.
  * M4. The master removes nothing of a single attempt. It may have been replaced without knowing it, and the attempt may be a winner by now. The worker that has
  *     started the attempt does it, if the report was refused.
+ * M5. All stages read rows in one snapshot. It is in the plans, so the next master holds the same, and only a master that has seen the last stage end lets it go.
  *
  * Example for M4: node 1 is the master and sleeps. Node 2 takes over, goes on with attempt 7, and chooses it. Node 1 wakes up, finds that attempt 7 has
  * said nothing for minutes, and would remove the output of a winner.
@@ -55,6 +56,7 @@ const PLANS_MAX = 10;
 export class JobMaster implements Executors {
   readonly #ports: MasterPorts;
   readonly #claimed: ClaimedJob;
+  readonly #hold: InputHold;
   readonly #cancel = new AbortController();
   readonly #over = new AbortController();
   readonly #known = new Map<string, Known>();
@@ -72,6 +74,7 @@ export class JobMaster implements Executors {
   constructor(ports: MasterPorts, claimed: ClaimedJob) {
     this.#ports = ports;
     this.#claimed = claimed;
+    this.#hold = new InputHold(ports.storages);
   }
 
   /** Resolves when the job has ended, or when this is not its master any more. Fails only because of a bug. */
@@ -79,9 +82,12 @@ export class JobMaster implements Executors {
     const collecting = this.#collectAll();
     try {
       const { board, clock, storages } = this.#ports;
-      const { header, mastership } = this.#claimed;
+      const { header, mastership, plans } = this.#claimed;
       const storage = await storages.at(header.output.type);
-      const outcome = await this.#storeRows(storage, await this.#runStages());
+      await this.#hold.adopt(plans.flatMap(({ splits }) => splits.flat())); // M5
+      const ofStages = await this.#runStages();
+      await this.#hold.end();
+      const outcome = await this.#storeRows(storage, ofStages);
       await this.#removeAll(storage);
       const end = {
         status: outcome.type,
@@ -93,6 +99,7 @@ export class JobMaster implements Executors {
     } catch (error) {
       if (!isReplaced(error) && !this.#over.signal.aborted) throw error;
     } finally {
+      this.#hold.leave();
       this.kill();
       await collecting;
     }
@@ -155,7 +162,6 @@ export class JobMaster implements Executors {
     if (ended !== undefined) return ended.outcome;
     let count = entries.length;
     let last = Promise.resolve();
-    const hold = new InputHold(this.#ports.storages);
     /** One after the other: two writes with the same numbers would lose one of them. */
     const append = (added: readonly JobEntry[]): Promise<void> => {
       const write = async (): Promise<void> => {
@@ -166,7 +172,7 @@ export class JobMaster implements Executors {
       return last;
     };
     try {
-      const planned = await this.#planOf(stage, before, hold);
+      const planned = await this.#planOf(stage, before);
       const run = await this.#open(stage, planned, output, { entries, append });
       this.#stage = { run, index: stage, inputBytes: planned.inputBytes };
       return await run.run();
@@ -179,8 +185,6 @@ export class JobMaster implements Executors {
       return outcome;
     } finally {
       this.#user = undefined;
-      if (this.#over.signal.aborted) hold.leave();
-      else await hold.end();
       if (!this.#over.signal.aborted) await this.#flush(); // who was stopped must hear of it
     }
   }
@@ -224,18 +228,15 @@ export class JobMaster implements Executors {
   }
 
   /** The plan that a master before has made, or a new one. */
-  async #planOf(stage: number, before: Place | undefined, hold: InputHold): Promise<PlannedStage> {
+  async #planOf(stage: number, before: Place | undefined): Promise<PlannedStage> {
     const { header, plans, mastership } = this.#claimed;
     const { board, clock, timings } = this.#ports;
     const made = plans[stage];
-    if (made !== undefined) {
-      await hold.begin(made.splits);
-      return made;
-    }
+    if (made !== undefined) return made;
     const description = header.stages[stage];
     assert(description !== undefined, "a stage has a description", { stage });
     const places = (header.inputs[stage] ?? []).map((named) => named ?? (before === undefined ? [] : [before]));
-    const ports = { ...this.#ports, executors: this, hold };
+    const ports = { ...this.#ports, executors: this, hold: this.#hold };
     for (let tries = 1; ; tries++) {
       try {
         const plan = await planStage(ports, stage, description, places, this.#planning);

@@ -4,7 +4,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Holding } from "../../database/held-snapshot.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { PARTITIONS_MAX } from "../job.ts";
-import type { BlockPlace, JobStorage, Place } from "../job-storage.ts";
+import type { BlockPlace, JobStorage, Place, StoredFile } from "../job-storage.ts";
 import { type InputFile, partitionCountFor, planSplits } from "./plan-splits.ts";
 import type { StagePlan } from "./stage-run.ts";
 import type {
@@ -20,7 +20,7 @@ import type {
 export interface PlannerPorts {
   readonly executors: Executors;
   readonly storages: { at(type: Place["type"]): Promise<JobStorage> };
-  /** Gets the input as soon as it is known: an executor that samples it may be free only after hours. */
+  /** Of the job. It lists the input, and so holds it at once: an executor that samples it may be free only after hours. */
   readonly hold: InputHold;
   readonly clock: Clock;
 }
@@ -58,7 +58,6 @@ export async function planStage(
   const files = await inputFiles(ports, places);
   const inputBytes = files.reduce((sum, { file }) => sum + file.size, 0);
   const planned = planSplits(files, description.inputs, options.executorCount, options.splitBytes);
-  await ports.hold.begin(planned);
   const splits = await aligned(ports, stage, description, planned, options);
   const spread = description.hasReduce
     ? await spreadOf(ports, stage, description, splits, inputBytes, options)
@@ -66,49 +65,52 @@ export async function planStage(
   return { splits, spread, inputBytes, nodes: await nodesOf(ports, files, splits) };
 }
 
-/** Keeps the input of a stage readable for as long as it is planned and runs. */
+/** The one snapshot in which all stages of a job read rows. It is that of the first rows that were listed, and stays readable until the job ends. */
 export class InputHold {
   readonly #storages: PlannerPorts["storages"];
-  #held: readonly Holding[] = [];
+  #first: StoredFile | undefined;
+  #holding: Holding | undefined;
 
   constructor(storages: PlannerPorts["storages"]) {
     this.#storages = storages;
   }
 
-  /** Instead of what was held before. */
-  async begin(tasks: readonly (readonly Split[])[]): Promise<void> {
-    const before = this.#held;
-    const held = new Map<string, Holding>();
-    for (const { type, file } of tasks.flat()) {
-      if (type !== "keyspace" || held.has(file.version)) continue;
-      const holding = (await this.#storages.at(type)).hold?.(file);
-      if (holding !== undefined) held.set(file.version, holding);
-    }
-    this.#held = [...held.values()];
-    await Promise.all(before.map((holding) => holding.end()));
+  /** As `JobStorage.list`. */
+  async list({ type, path }: Place): Promise<readonly StoredFile[]> {
+    const files = await (await this.#storages.at(type)).list(path, type === "keyspace" ? this.#first : undefined);
+    await this.adopt(files.map((file) => ({ type, file })));
+    return files;
+  }
+
+  /** Holds the snapshot of these files, if it has none yet. A new master names what the ones before it have planned. */
+  async adopt(files: readonly Pick<Split, "type" | "file">[]): Promise<void> {
+    const rows = files.find(({ type }) => type === "keyspace");
+    if (rows === undefined || this.#first !== undefined) return;
+    this.#holding = (await this.#storages.at(rows.type)).hold?.(rows.file);
+    this.#first = rows.file;
   }
 
   async end(): Promise<void> {
-    const held = this.#held;
-    this.#held = [];
-    await Promise.all(held.map((holding) => holding.end()));
+    const holding = this.#holding;
+    this.#holding = undefined;
+    await holding?.end();
   }
 
   /** The next master holds the same. */
   leave(): void {
-    for (const holding of this.#held) holding.leave();
-    this.#held = [];
+    this.#holding?.leave();
+    this.#holding = undefined;
   }
 }
 
 async function inputFiles(
-  { storages }: PlannerPorts,
+  { hold }: PlannerPorts,
   places: readonly (readonly Place[])[],
 ): Promise<readonly InputFile[]> {
   const found: InputFile[] = [];
   for (const [input, named] of places.entries()) {
     for (const { type, path } of named) {
-      const files = await (await storages.at(type)).list(path, found.find((one) => one.type === type)?.file);
+      const files = await hold.list({ type, path });
       const where = type === "local" ? "on this machine" : type === "s3" ? "in that S3" : "in the cluster";
       if (files.length === 0)
         throw new AlthingError("NOT_FOUND", `Cannot read ${path}: there is no such file ${where}`);

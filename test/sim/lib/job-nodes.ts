@@ -20,6 +20,7 @@ import type {
   TaskOrder,
   TaskReport,
 } from "../../../src/mapreduce/master/task-messages.ts";
+import { keyPrefix } from "../../../src/mapreduce/row-output.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Random } from "../../../src/ports/random.ts";
 import { type Fault, faulty, type ProcessWorld, SagaProcess } from "./saga-processes.ts";
@@ -87,6 +88,8 @@ export class JobNodes implements ProcessWorld {
   readonly seen = { lostRuns: 0, awayNodes: 0, fullDisks: 0 };
   /** So many open jobs workers see at once. */
   openMax: number | undefined;
+  /** Of the keyspace: how many were taken, and what was done with them. */
+  readonly snapshots = { taken: 0, held: [] as string[], ended: [] as string[] };
   #started = 0;
 
   constructor(seed: number, faults: readonly Fault[] = []) {
@@ -119,7 +122,7 @@ export class JobNodes implements ProcessWorld {
         book: new JobBook(db),
         clock,
         random: this.random,
-        storages: { at: () => Promise.resolve(storage) },
+        storages: { at: (type) => Promise.resolve(type === "keyspace" ? this.#keyspace(process) : storage) },
         runs: faulty<NodeRuns>(this.#runsOf(node), process, new Set()),
         openProcesses: async ({ id }, print) => {
           await process.awake();
@@ -132,6 +135,28 @@ export class JobNodes implements ProcessWorld {
     this.#nodes.set(process, node);
     void worker.run();
     return worker;
+  }
+
+  /** Its rows are the files of the input, and their version names the snapshot. */
+  #keyspace(process: SagaProcess): JobStorage {
+    const { snapshots, files, cluster } = this;
+    const keyspace: Pick<JobStorage, "list" | "hold" | "exists"> = {
+      list: async (path, like) => {
+        const found = await files.list(path);
+        await process.awake();
+        const version = like?.version ?? `snapshot ${++snapshots.taken}`;
+        return found.map((file) => ({ ...file, version }));
+      },
+      hold: ({ version }) => {
+        snapshots.held.push(version);
+        return { end: () => Promise.resolve(void snapshots.ended.push(version)), leave: () => undefined };
+      },
+      exists: async (path) => {
+        for await (const _ of cluster.db.scan({ prefix: keyPrefix(path), limit: 1 })) return true;
+        return false;
+      },
+    };
+    return keyspace as JobStorage; // it has no files
   }
 
   diskOf(node: string): Set<string> {
@@ -199,12 +224,15 @@ export class JobNodes implements ProcessWorld {
       sorted = 0,
       priority = 1,
       dies = false,
+      readsRows = false,
     }: {
       readonly attemptsMax?: number;
       readonly sorted?: number;
       readonly priority?: number;
       /** The submitter, before the job is there. */
       readonly dies?: boolean;
+      /** Each stage, instead of files. */
+      readonly readsRows?: boolean;
     } = {},
   ): Promise<JobHeader> {
     const staging = `out/.althing-job-${id}`;
@@ -217,7 +245,9 @@ export class JobNodes implements ProcessWorld {
         outputs: i === 0 && rows === null ? { seen: "" } : {}, // it must be there also if it is not the last stage
         asRows: rows !== null && i === stages - 1,
       })),
-      inputs: Array.from({ length: stages }, (_, i) => [i === 0 ? [{ type: "cluster", path: "in" }] : null]),
+      inputs: Array.from({ length: stages }, (_, i) => [
+        readsRows || i === 0 ? [{ type: readsRows ? "keyspace" : "cluster", path: "in" }] : null,
+      ]),
       output: { type: "cluster", path: rows === null ? `out/${id}` : `${staging}/rows` },
       rows,
       staging,
