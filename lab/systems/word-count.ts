@@ -85,7 +85,7 @@ export class WordProcesses implements JobProcesses {
   }
 
   #do(order: TaskOrder): TaskReport {
-    if (order.type === "align") return { type: "aligned", starts: order.splits.map(({ start }) => start) };
+    if (order.type === "align") return { type: "aligned", starts: order.splits.map(({ start }) => ({ start })) };
     if (order.type === "sample") return { type: "sampled", bounds: [] };
     return order.type === "map" ? this.#map(order) : this.#reduce(order);
   }

@@ -58,8 +58,10 @@ export interface Place {
 /** In front of the name of an SQL table, which is a path of the keyspace. */
 export const TABLE = "table:";
 
-/** One task reads such a file, because it can only be unpacked from its beginning. */
 export const isCompressed = (path: string): boolean => /\.(gz|zst)$/.test(path);
+
+/** Such a file can be unpacked from each of its frames on; one of gzip only from its beginning. */
+export const hasFrames = (path: string): boolean => path.endsWith(".zst");
 
 /** Turns a pattern into a test for whole paths. A star stands for any characters but a slash, two stars for any. */
 export function patternOf(pattern: string): RegExp {

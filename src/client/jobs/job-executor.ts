@@ -33,9 +33,10 @@ import {
   type LostRuns,
   NAMED_FILE,
   partitionsOf,
-  type Spread,
   type Split,
+  type Spread,
   type StageDescription,
+  storedBytes,
   type TaskOrder,
 } from "../../mapreduce/master/task-messages.ts";
 import type { ExecutorOrder, ExecutorReport, LoadOrder, ReadyReport, StreamingCommands } from "./executor-messages.ts";
@@ -163,7 +164,7 @@ class Executor {
   async #map(order: Order<"map">): Promise<void> {
     const job = this.#jobOf(order);
     const { attempt, splits, spread } = order;
-    const total = splits.reduce((sum, { file, start, end = file.size }) => sum + end - start, 0);
+    const total = storedBytes(splits);
     let bytes = 0;
     let records = (): number => 0;
     const progress = (): void => {
@@ -175,10 +176,10 @@ class Executor {
     if (this.#commands !== undefined) {
       const pages = async function* (
         storages: Storages,
-        { type, file }: Split,
+        { type, file, frames }: Split,
         from: number,
       ): AsyncGenerator<Uint8Array> {
-        for await (const page of pagesOf(await storages.at(type), file, from)) {
+        for await (const page of pagesOf(await storages.at(type), file, from, frames)) {
           bytes += page.length;
           yield page;
         }
@@ -279,7 +280,7 @@ class Executor {
   /** Hands the pages of a split to the task. */
   async #read(
     task: MapTask,
-    { input, type, file, start, end = Number.POSITIVE_INFINITY }: Split,
+    { input, type, file, start, end = Number.POSITIVE_INFINITY, frames }: Split,
     job: AnyJob,
     onBytes: (length: number) => void,
     bytesMax = Number.POSITIVE_INFINITY,
@@ -289,7 +290,7 @@ class Executor {
     const head = headBytes === 0 ? new Uint8Array(0) : await firstBytes(pagesOf(storage, file, 0), headBytes);
     const reader = task.open({ input, path: file.path, start, end }, head);
     let length = 0;
-    for await (const page of pagesOf(storage, file, reader.from)) {
+    for await (const page of pagesOf(storage, file, reader.from, frames)) {
       length += page.length;
       onBytes(page.length);
       if (!reader.push(length > bytesMax ? page.subarray(0, page.length - (length - bytesMax)) : page)) break;

@@ -5,7 +5,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promis
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { gzipSync } from "node:zlib";
+import { gzipSync, zstdCompressSync } from "node:zlib";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { csv } from "../../mapreduce/formats/csv.ts";
 import { type AnyJob, job } from "../../mapreduce/job.ts";
@@ -101,7 +101,9 @@ test("Q1 a CSV file that a job reads twice is cut in the same way both times", a
   const splits = [10, 21, 10, 21].map((start) => ({ input: 0, type: "local", file, start, end: undefined }) as const);
   const input = csv([path, path], { header: false });
   const twice = job({ input, map: (row, emit) => emit(row[0] ?? "", 1) }) as unknown as AnyJob;
-  expect(await recordStarts(twice, splits, new Storages({ urls: [] }), () => undefined)).toEqual([10, 25, 10, 25]);
+  expect(await recordStarts(twice, splits, new Storages({ urls: [] }), () => undefined)).toEqual(
+    [10, 25, 10, 25].map((start) => ({ start })),
+  );
 });
 
 test("stages follow each other, and a compressed file is unpacked", async () => {
@@ -342,3 +344,22 @@ function isZombie(pid: number): boolean {
     return true;
   }
 }
+
+test(
+  "a file of zstd is split at its frames, for functions and for programs",
+  async () => {
+    const text = `${textOf(9_000)}\n`;
+    const input = join(folder, "frames.zst");
+    await writeFile(input, Buffer.concat((text.match(/.{1,9000}/gs) ?? []).map((part) => zstdCompressSync(part))));
+    const maps: number[] = [];
+    const onEvent = (event: JobRunEvent): void => void (event.type === "stage" && maps.push(event.maps));
+    const options = { input, splitMb: 0.004, executors: 1, onEvent };
+    expect(await outputOf("frames", "", options)).toEqual(countsOf(text));
+    const output = join(folder, "frames-cat");
+    await runJobFile({ mapper: "cat", reducer: undefined, combiner: undefined, folder }, { ...options, output });
+    const parts = await Promise.all((await readdir(output)).sort().map((part) => readFile(join(output, part), "utf8")));
+    expect(parts.join("")).toBe(text);
+    expect(maps.map((count) => count > 1)).toEqual([true, true]);
+  },
+  SLOW_MS,
+);

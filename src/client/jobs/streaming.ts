@@ -27,7 +27,7 @@ import { RECORD_BYTES_MAX } from "../../mapreduce/formats/format.ts";
 import { LineBlocks } from "../../mapreduce/formats/line-blocks.ts";
 import { type AnyJob, job } from "../../mapreduce/job.ts";
 import { Slice, slice } from "../../mapreduce/slice.ts";
-import type { Split, TaskOrder } from "../../mapreduce/master/task-messages.ts";
+import { type Split, storedRange, type TaskOrder } from "../../mapreduce/master/task-messages.ts";
 import type { StreamingCommands } from "./executor-messages.ts";
 
 const TAB = 9;
@@ -180,14 +180,15 @@ export async function streamMap(
   };
   for (const split of splits) {
     const { file, start, end = Number.POSITIVE_INFINITY } = split;
+    const stored = storedRange(split);
     const program = new Program({
       command: commands.mapper,
       folder: commands.folder,
       variables: {
         ...variablesOf(order, true),
         mapreduce_map_input_file: file.path,
-        mapreduce_map_input_start: String(start),
-        mapreduce_map_input_length: String(Math.min(end, file.size) - start),
+        mapreduce_map_input_start: String(stored.from),
+        mapreduce_map_input_length: String(stored.to - stored.from),
         map_input_file: file.path,
       },
       counters,

@@ -9,17 +9,29 @@ const SKIPPABLE = 0x184d_2a50;
 const SKIP_BYTES = 1024 * 1024;
 const RLE_BLOCK = 1;
 
-/** Each frame must be read to its end before the next one. Fails if the file is cut off, or has something else between frames. */
+export interface ZstdFrame {
+  /** Where it begins in the file. */
+  readonly from: number;
+  /** Of its contents. Undefined: its writer did not know it. */
+  readonly size: number | undefined;
+  readonly pieces: AsyncIterable<Uint8Array>;
+}
+
+/**
+ * Each frame must be read to its end before the next one. `offset`: where the pages begin in the file. Fails if the file is cut off, or has something else
+ * between frames.
+ */
 export async function* zstdFrames(
   pages: AsyncIterable<Uint8Array>,
-): AsyncGenerator<AsyncIterable<Uint8Array>, void, undefined> {
+  offset: number,
+): AsyncGenerator<ZstdFrame, void, undefined> {
   const iterator = pages[Symbol.asyncIterator]();
-  const input = new Input(iterator);
+  const input = new Input(iterator, offset);
   try {
     do {
       const front = await input.take(4);
       const magic = front.readUInt32LE();
-      if (magic === MAGIC) yield frameOf(input, front);
+      if (magic === MAGIC) yield await frameOf(input, front);
       else if ((magic & ~0xf) === SKIPPABLE) {
         for (let left = (await input.take(4)).readUInt32LE(); left > 0; left -= SKIP_BYTES)
           await input.take(Math.min(left, SKIP_BYTES));
@@ -30,14 +42,23 @@ export async function* zstdFrames(
   }
 }
 
-/** A block a piece. */
-async function* frameOf(input: Input, magic: Buffer): AsyncGenerator<Uint8Array, void, undefined> {
+async function frameOf(input: Input, magic: Buffer): Promise<ZstdFrame> {
+  const from = input.offset - magic.length;
   const descriptor = await input.take(1);
   const flags = descriptor.readUInt8();
   const hasWindow = (flags & 0x20) === 0;
   const dictionaryBytes = (1 << (flags & 3)) >> 1;
   const sizeBytes = flags >> 6 === 0 ? Number(!hasWindow) : 1 << (flags >> 6);
-  yield Buffer.concat([magic, descriptor, await input.take(Number(hasWindow) + dictionaryBytes + sizeBytes)]);
+  const rest = await input.take(Number(hasWindow) + dictionaryBytes + sizeBytes);
+  const field = rest.subarray(rest.length - sizeBytes);
+  const size = field.reduceRight((sum, byte) => sum * 256 + byte, 0) + (sizeBytes === 2 ? 256 : 0);
+  const pieces = piecesOf(input, Buffer.concat([magic, descriptor, rest]), flags);
+  return { from, size: sizeBytes === 0 ? undefined : size, pieces };
+}
+
+/** The header, and then a block a piece. */
+async function* piecesOf(input: Input, head: Buffer, flags: number): AsyncGenerator<Uint8Array, void, undefined> {
+  yield head;
   for (let isLast = false; !isLast; ) {
     const front = await input.take(3);
     const header = front.readUIntLE(0, 3);
@@ -51,10 +72,11 @@ async function* frameOf(input: Input, magic: Buffer): AsyncGenerator<Uint8Array,
 class Input {
   readonly #pages: AsyncIterator<Uint8Array>;
   #rest: Buffer = Buffer.alloc(0);
-  offset = 0;
+  offset: number;
 
-  constructor(pages: AsyncIterator<Uint8Array>) {
+  constructor(pages: AsyncIterator<Uint8Array>, offset: number) {
     this.#pages = pages;
+    this.offset = offset;
   }
 
   async has(count: number): Promise<boolean> {

@@ -1,5 +1,5 @@
 /** Cuts the files of a job's input into tasks: large files into ranges, and small ones together. */
-import { isCompressed, type Place, type StoredFile } from "../job-storage.ts";
+import { hasFrames, isCompressed, type Place, type StoredFile } from "../job-storage.ts";
 import type { JobInput, Split } from "./task-messages.ts";
 
 export interface InputFile {
@@ -34,7 +34,8 @@ export function planSplits(
   let last: Split[] = [];
   let lastBytes = 0;
   for (const { input, type, file } of files) {
-    const canSplit = inputs[input]?.canSplit === true && !isCompressed(file.path) && type !== "keyspace"; // rows come as ranges
+    const canSeek = !isCompressed(file.path) || hasFrames(file.path);
+    const canSplit = inputs[input]?.canSplit === true && canSeek && type !== "keyspace"; // rows come as ranges
     const count = canSplit ? Math.max(1, Math.round(file.size / taskBytes)) : 1;
     for (let i = 0; i < count; i++) {
       const start = Math.floor((file.size / count) * i);

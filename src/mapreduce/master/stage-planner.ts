@@ -4,17 +4,19 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Holding } from "../../database/held-snapshot.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { PARTITIONS_MAX } from "../job.ts";
-import type { BlockPlace, JobStorage, Place, StoredFile } from "../job-storage.ts";
+import { type BlockPlace, hasFrames, type JobStorage, type Place, type StoredFile } from "../job-storage.ts";
 import { type InputFile, partitionCountFor, planSplits } from "./plan-splits.ts";
 import type { StagePlan } from "./stage-run.ts";
-import type {
-  Executors,
-  ExecutorUser,
-  Split,
-  Spread,
-  StageDescription,
-  TaskOrder,
-  TaskReport,
+import {
+  type Executors,
+  type ExecutorUser,
+  type Split,
+  type SplitStart,
+  type Spread,
+  type StageDescription,
+  storedRange,
+  type TaskOrder,
+  type TaskReport,
 } from "./task-messages.ts";
 
 export interface PlannerPorts {
@@ -135,9 +137,10 @@ async function nodesOf(
   if (blocks.size === 0) return [];
   return tasks.map((splits) => {
     const bytesOn = new Map<number, number>();
-    for (const { file, start, end = file.size } of splits) {
-      for (const block of blocks.get(file.path) ?? []) {
-        const bytes = Math.min(end, block.to) - Math.max(start, block.from);
+    for (const split of splits) {
+      const { from, to } = storedRange(split);
+      for (const block of blocks.get(split.file.path) ?? []) {
+        const bytes = Math.min(to, block.to) - Math.max(from, block.from);
         if (bytes > 0) for (const node of block.nodes) bytesOn.set(node, (bytesOn.get(node) ?? 0) + bytes);
       }
     }
@@ -173,7 +176,7 @@ async function spreadOf(
   }
 }
 
-/** Moves the beginnings of splits to records, where their readers cannot find them. */
+/** Moves the beginnings of splits to records and to frames of zstd, where their readers cannot find them. */
 async function aligned(
   ports: PlannerPorts,
   stage: number,
@@ -181,24 +184,35 @@ async function aligned(
   tasks: readonly (readonly Split[])[],
   options: PlannerOptions,
 ): Promise<readonly (readonly Split[])[]> {
-  const splits = tasks.flat().filter(({ input, start }) => start > 0 && inputs[input]?.needsStarts === true);
+  const splits = tasks
+    .flat()
+    .filter(({ input, file, start }) => start > 0 && (inputs[input]?.needsStarts === true || hasFrames(file.path)));
   if (splits.length === 0) return tasks;
   const order = { ...planningOrder("align", stage, sideFiles, options), type: "align", splits } as const;
   for (;;) {
     const answer = await insist(ports, order, "finding the first rows", options);
-    if (answer.type !== "aligned") continue;
-    const starts = new Map(splits.map((split, i) => [split, answer.starts[i] ?? split.file.size]));
-    // A split ends where the next one of its file begins, and that is the next one that was cut off.
-    const next = new Map(
-      splits.map((split) => [`${split.input} ${split.file.path} ${split.start}`, starts.get(split)]),
-    );
-    return tasks.map((task) =>
-      task.map((split) => {
-        const { input, file, start, end } = split;
-        return { ...split, start: starts.get(split) ?? start, end: next.get(`${input} ${file.path} ${end}`) ?? end };
-      }),
-    );
+    if (answer.type === "aligned")
+      return moved(tasks, new Map(splits.map((split, i) => [split, answer.starts[i] ?? null])));
   }
+}
+
+/** A split ends where the next one of its file begins. The splits of a file follow each other, so this goes from the last to the first. */
+export function moved(
+  tasks: readonly (readonly Split[])[],
+  starts: ReadonlyMap<Split, SplitStart>,
+): readonly (readonly Split[])[] {
+  const kept = new Map<Split, Split>();
+  let next: Split | undefined;
+  for (const split of tasks.flat().reverse()) {
+    if (split.end === undefined) next = undefined;
+    const found = starts.get(split);
+    if (found === null) continue;
+    const frame = found?.frame ?? (next?.frames === undefined ? undefined : { from: 0, unpacked: 0 });
+    const frames = frame === undefined ? {} : { frames: { ...frame, to: next?.frames?.from ?? split.file.size } };
+    next = { ...split, start: found?.start ?? split.start, end: next?.start, ...frames };
+    kept.set(split, next);
+  }
+  return tasks.map((task) => task.flatMap((split) => kept.get(split) ?? [])).filter((task) => task.length > 0);
 }
 
 const planningOrder = (

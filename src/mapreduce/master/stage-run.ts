@@ -24,6 +24,7 @@ import {
   type Split,
   type Spread,
   type StageDescription,
+  storedBytes,
   type TaskOrder,
   type TaskOutput,
   type TaskReport,
@@ -235,7 +236,7 @@ export class StageRun implements ExecutorUser {
     const task = taskOf(attempt);
     if (!task.startsWith("map")) return;
     const splits = this.#plan.splits[indexOf(task)] ?? [];
-    const bytes = splits.reduce((sum, { file, start, end = file.size }) => sum + end - start, 0);
+    const bytes = storedBytes(splits);
     this.#read.set(task, { bytes, records: counters[counterNames.recordsIn] ?? 0 });
   }
 

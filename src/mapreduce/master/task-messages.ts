@@ -42,7 +42,29 @@ export interface Split {
   readonly start: number;
   /** Undefined: to the end of the file. */
   readonly end: number | undefined;
+  /** If a file of zstd is split. Then `start` and `end` count unpacked bytes, and these are the frames that have them. */
+  readonly frames?: FrameStart & { readonly to: number };
 }
+
+/** Where unpacking can begin: the byte `from` of the file, behind `unpacked` bytes of its contents. */
+export interface FrameStart {
+  readonly from: number;
+  readonly unpacked: number;
+}
+
+/** Where a split really begins. Null: nowhere, and the split before takes its part. */
+export type SplitStart = { readonly start: number; readonly frame?: FrameStart } | null;
+
+/** The bytes of the file as it is stored. */
+export const storedRange = ({
+  file,
+  start,
+  end = file.size,
+  frames,
+}: Split): { readonly from: number; readonly to: number } => frames ?? { from: start, to: end };
+
+export const storedBytes = (splits: readonly Split[]): number =>
+  splits.map(storedRange).reduce((sum, { from, to }) => sum + to - from, 0);
 
 /** How keys are spread. */
 export type Spread =
@@ -104,7 +126,7 @@ export interface TaskOutput {
 export const NAMED_FILE = "to-";
 
 export type TaskReport =
-  | { readonly type: "aligned"; readonly starts: readonly number[] }
+  | { readonly type: "aligned"; readonly starts: readonly SplitStart[] }
   | { readonly type: "sampled"; readonly bounds: readonly Uint8Array[] }
   | {
       readonly type: "progress";

@@ -358,7 +358,7 @@ class MemoryProcesses implements JobProcesses {
 
   async #do(name: string, order: TaskOrder): Promise<void> {
     if (order.type === "align") {
-      this.#user?.onReport(name, { type: "aligned", starts: order.splits.map(({ start }) => start) });
+      this.#user?.onReport(name, { type: "aligned", starts: order.splits.map(({ start }) => ({ start })) });
       return;
     }
     if (order.type === "sample") {
