@@ -6,15 +6,15 @@ import { fileURLToPath } from "node:url";
 import { AlthingError } from "../../base/errors.ts";
 import { siblingModule } from "../../host/sibling-module.ts";
 
-/** Needs `vite`, which bundles; whoever exports a job installs it. Fails with CONFIG_INVALID if it is missing. */
+/** The first that has rolldown. `package.json` accepts any, or npm would refuse to install Althing beside an older one. */
+const VITE_MIN = 8;
+
+/** Needs `vite`, an optional peer dependency, which bundles. Fails with CONFIG_INVALID if it is missing or too old. */
 export async function exportJob(file: string, output: string): Promise<void> {
   const vite = await import("vite").catch((cause: unknown) => {
-    throw new AlthingError(
-      "CONFIG_INVALID",
-      "Cannot export the job: the package vite is missing; install it with npm install --save-dev vite",
-      { cause },
-    );
+    throw noVite("the package vite is missing, or cannot be loaded", cause);
   });
+  if (Number.parseInt(vite.version, 10) < VITE_MIN) throw noVite(`vite ${vite.version} is too old`);
   const folder = await realpath(await mkdtemp(join(tmpdir(), "althing-export-")));
   try {
     const exported = fileURLToPath(siblingModule(import.meta.url, "exported-job"));
@@ -50,4 +50,9 @@ export async function exportJob(file: string, output: string): Promise<void> {
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
+}
+
+function noVite(why: string, cause?: unknown): AlthingError {
+  const next = `install it beside althing with npm install --save-dev vite@${VITE_MIN}`;
+  return new AlthingError("CONFIG_INVALID", `Cannot export the job: ${why}; nothing was written; ${next}`, { cause });
 }
