@@ -1,6 +1,6 @@
 /** The jobs of this folder do what their first lines say, also as a program of its own. */
 import { execFileSync } from "node:child_process";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -12,6 +12,7 @@ import invertedIndex from "./inverted-index.ts";
 import joined from "./join.ts";
 import pageRank from "./page-rank.ts";
 import sessions from "./sessions.ts";
+import { checkSorted, sumOfRecords } from "./sort-data.ts";
 import sortRecords from "./sort-records.ts";
 import wordCount from "./word-count.ts";
 
@@ -62,6 +63,32 @@ test("records are sorted by their first ten bytes", async () => {
   const records = Array.from({ length: 50 }, (_, i) => `${String((i * 37) % 50).padStart(10, "0")}${"x".repeat(90)}`);
   expect(await textOf(sortRecords, records.join(""))).toBe([...records].sort().join(""));
 });
+
+test("the validator takes what the job makes of generated records, and nothing else", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-sort-data-"));
+  const [input, output] = [join(folder, "records"), join(folder, "sorted")];
+  const command = (...words: readonly string[]): string =>
+    execFileSync(process.execPath, [pathOf("./sort-data.ts"), ...words], { encoding: "utf8" });
+  const write = async (...parts: readonly string[]): Promise<void> => {
+    for (const [i, part] of parts.entries()) await writeFile(join(output, `part-${i}`), part);
+  };
+  command("generate", input, "0.01");
+  const sorted = await textOf(sortRecords, await readFile(input, "utf8"));
+  const [low, high] = [sorted.slice(0, 5_000), sorted.slice(5_000)];
+  await mkdir(output);
+  await write(low, high);
+  expect(command("validate", input, output)).toBe("100 records, in order\n");
+  const sum = await sumOfRecords([input]);
+  for (const [first, second, why] of [
+    [high, low, "is not in order"],
+    [low, high.slice(100), "has 99 records"],
+    [`!${low.slice(1)}`, high, "has other keys"],
+  ] as const) {
+    await write(first, second);
+    await expect(checkSorted(sum, output)).rejects.toThrow(why);
+  }
+  await rm(folder, { recursive: true });
+}, 120_000);
 
 test("each example, exported, gives the same between `sort` and a shell", async () => {
   const folder = await mkdtemp(join(tmpdir(), "althing-export-test-"));

@@ -3,11 +3,11 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmSync, unlinkSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { checkSorted, sumOfRecords, writeRecords } from "../../examples/sort-data.ts";
 import { type RunJobOptions, runJobFile } from "../../src/client/jobs/run-job.ts";
-import { writeRecords, writeSales, writeText } from "./job-data.ts";
+import { writeSales, writeText } from "./job-data.ts";
 import { installPackages } from "./npm-packages.ts";
 import { type Cost, childrenOf, costOf, peakBytesOf } from "./process-cost.ts";
-import { sumOfRecords } from "./record-sum.ts";
 import { median } from "./stats.ts";
 
 export const jobBenchParts = ["words", "sort", "group", "start", "kill", "large"] as const;
@@ -180,10 +180,7 @@ export class JobBench {
       Math.round(Math.max(0, ...peaks.filter(({ atMs }) => atMs > middle === isLate).map(({ bytes }) => bytes)) / 1e6);
     const last = this.measurements.pop();
     if (last !== undefined) this.#note({ ...last, megabytes: largeGb * 1_000, peaksMb: [most(false), most(true)] });
-    const parts = readdirSync(output).sort();
-    const after = await sumOfRecords(parts.map((name) => join(output, name)));
-    if (!after.isSorted || after.count !== before.count || after.sum !== before.sum)
-      throw new Error("Cannot use the run: the output is not the sorted input");
+    await checkSorted(before, output);
     for (const old of [path, output]) rmSync(old, { recursive: true });
   }
 

@@ -38,21 +38,6 @@ export function writeText(file: DataFile): void {
   });
 }
 
-export const RECORD_BYTES = 100;
-
-/** Records of 100 bytes, each a line: ten random characters, and others that do not matter. */
-export function writeRecords(file: DataFile): void {
-  write(file, (page, from, random) => {
-    for (let i = 0; i < 10; i += 5) {
-      let bits = random.u32();
-      for (let j = 0; j < 5; j++, bits >>>= 6) page[from + i + j] = 48 + (bits & 63);
-    }
-    page.fill(120, from + 10, from + RECORD_BYTES - 1);
-    page[from + RECORD_BYTES - 1] = NEWLINE;
-    return from + RECORD_BYTES;
-  });
-}
-
 /** Sales: number, day, city (one of 1,000), kind of payment, cents. */
 export function writeSales(file: DataFile): void {
   const cities = wordsOf(1_000);
