@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import type { JobStorage } from "./job-storage.ts";
-import { type OutputRow, storeRows } from "./row-output.ts";
+import { type OutputRow, reasonWithRows, storeRows } from "./row-output.ts";
 
 /** A storage with these files, whose bytes come in pages of three. */
 function filesOf(texts: readonly string[]): JobStorage {
@@ -40,4 +40,12 @@ test("Y1 a record that fits into no row keeps all the others out", async () => {
     await expect(stored([good, bad], rows)).rejects.toThrow(why);
     expect(rows).toEqual([]);
   }
+});
+
+test("Y3 the reason says that no row is left only if that is known", async () => {
+  const reasonIf = (isLeft: Promise<boolean>): Promise<string> =>
+    reasonWithRows(new Error("Cannot"), { exists: () => isLeft }, '["n"]');
+  expect(await reasonIf(Promise.resolve(false))).toBe("Cannot. No row was written");
+  expect(await reasonIf(Promise.resolve(true))).toContain('output is in keyspace:["n"]');
+  expect(await reasonIf(Promise.reject(new Error("no answer")))).toContain('output may be in keyspace:["n"]');
 });

@@ -4,6 +4,7 @@
  *
  * Y1. No row is written before every record was seen to fit into one.
  * Y2. Writing them again changes nothing, so a master can go on where another one has died.
+ * Y3. They are written in many transactions, so a job that fails meanwhile may leave some. Then its reason says so.
  */
 import { fromUtf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
@@ -32,7 +33,7 @@ export function keyPrefix(text: string): Exclude<Key, string | Uint8Array> {
   );
 }
 
-/** Makes rows below `prefix` out of all files in the folder. Fails with REQUEST_INVALID or REQUEST_TOO_LARGE, and then has written none. */
+/** Makes rows below `prefix` out of all files in the folder. Fails with REQUEST_INVALID or REQUEST_TOO_LARGE, and then has written none; or as `put` does. */
 export async function storeRows(
   storage: JobStorage,
   folder: string,
@@ -41,6 +42,19 @@ export async function storeRows(
 ): Promise<void> {
   for await (const _ of batchesIn(storage, folder, prefix)); // Y1
   for await (const rows of batchesIn(storage, folder, prefix)) await put(rows);
+}
+
+/** Y3. Why `storeRows` has failed, and what is left. It looks, because a master before may have written rows, and so may a call whose answer was lost. */
+export async function reasonWithRows(
+  error: unknown,
+  keyspace: Pick<JobStorage, "exists">,
+  prefix: string,
+): Promise<string> {
+  const why = error instanceof Error ? error.message : String(error);
+  const isLeft = await keyspace.exists(prefix).catch(() => undefined);
+  if (isLeft === false) return `${why}. No row was written`;
+  const left = `A part of the output ${isLeft === true ? "is" : "may be"} in keyspace:${prefix}`;
+  return `${why}. ${left}: do not use it, and remove it with althing db delete --prefix '${prefix}' before you run the job again`;
 }
 
 async function* batchesIn(

@@ -3,6 +3,7 @@
  * `ALTHING_LONG=1` tries 2,000 seeds. `JOB_SEEDS=from:count npx vitest run test/sim/jobs.test.ts -t J5` runs other or more seeds.
  */
 import { expect, it } from "vitest";
+import { AlthingError } from "../../src/base/errors.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { WorkBoard } from "../../src/mapreduce/cluster/work-board.ts";
 import { sleep } from "../../src/ports/clock.ts";
@@ -96,6 +97,42 @@ it("Y1 Y2 rows of the output are those of one run, although masters die while th
     await world.cluster.pass(3_000);
     expect(world.files.below("out")).toEqual([]);
   }
+});
+
+it("Y3 M3 a job that fails among its rows says what is left, also if its master dies when it has removed the files", async () => {
+  const world = new JobNodes(1);
+  const first = world.start("1");
+  const { files } = world;
+  const { staging } = await world.submit("a", 1, '["counts"]');
+  const many = Array.from({ length: 501 }, (_, key) => `${JSON.stringify({ key })}\n`).join("");
+  let reads = 0;
+  files.onRead = (path) => {
+    if (path.endsWith("0")) files.write(path, many);
+    else if (++reads === 2) throw new AlthingError("DATA_CORRUPT", "Cannot read it"); // the first one only checks
+  };
+  files.onRemoved = (path) => {
+    if (path !== staging) return;
+    files.onRemoved = () => undefined;
+    first.kill();
+    world.start("1");
+  };
+  const { state } = await world.ended("a");
+  expect(state.status).toBe("failed");
+  expect(state.reason).toMatch(/^Cannot read it. A part of the output is in keyspace:\["counts"\].*db delete/);
+});
+
+it("Y3 a job that is cancelled among its rows writes all of them", async () => {
+  const world = new JobNodes(1);
+  const first = world.start("1");
+  await world.submit("a", 1, '["counts"]');
+  let cancelled: Promise<unknown> | undefined;
+  world.files.onRead = () => {
+    if (cancelled !== undefined) return;
+    first.kill();
+    cancelled = world.book.cancel("a").then(() => world.start("1"));
+  };
+  expect((await world.ended("a")).state.status).toBe("done");
+  expect(await world.cluster.until(world.cluster.db.get(["counts", 1]))).toBeDefined();
 });
 
 it.each([false, true])(

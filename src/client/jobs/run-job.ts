@@ -15,7 +15,7 @@ import { claimFolder } from "./abandoned-folders.ts";
 import { askExecutor, InputHold, type PlannerOptions, planStage } from "../../mapreduce/master/stage-planner.ts";
 import { namedPlaceOf, type StagePlan, type StageProgress, StageRun } from "../../mapreduce/master/stage-run.ts";
 import type { StageDescription } from "../../mapreduce/master/task-messages.ts";
-import { storeRows } from "../../mapreduce/row-output.ts";
+import { reasonWithRows, storeRows } from "../../mapreduce/row-output.ts";
 import type { AccessKey } from "../request-signer.ts";
 import { RunsFolder } from "./cluster/runs-folder.ts";
 import type { ReadyReport, StreamingCommands } from "./executor-messages.ts";
@@ -101,7 +101,7 @@ const EXECUTORS_MAX = 64;
 /** For the output of a map, before it is written to the disk. */
 const MEMORY_BYTES = 64 * 1024 * 1024;
 
-/** Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, KEY_EXISTS for the output, or ABORTED. Then there is no output. */
+/** Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, KEY_EXISTS for the output, or ABORTED. Then there is no output, but for rows that the message names. */
 export async function runJobFile(program: string | StreamingCommands, options: RunJobOptions = {}): Promise<JobResult> {
   const { endpoints: named = [], memoryMb = 512, splitMb = 1, onEvent = () => undefined } = options;
   if (!(splitMb > 0))
@@ -193,7 +193,11 @@ class JobRun {
       }
       if (!isRows) return { output: output.path, counters };
       const rows = await this.#storages.at(output.type);
-      await storeRows(storage, target.path, output.path, async (batch) => await rows.putRows?.(batch));
+      try {
+        await storeRows(storage, target.path, output.path, async (batch) => await rows.putRows?.(batch));
+      } catch (cause) {
+        throw new AlthingError("JOB_FAILED", await reasonWithRows(cause, rows, output.path), { cause });
+      }
       return { output: `${KEYSPACE}${output.path}`, counters };
     } finally {
       this.#pool.close(); // nobody may write into the folder while it is being removed

@@ -5,7 +5,7 @@
  *
  * M1. A report is forgotten when what follows from it is durable (W3 of `work-board.ts`).
  * M2. The job has ended for others when its output is there and everything else of it is removed.
- * M3. How a stage has ended is in the log before anything is removed.
+ * M3. How a stage has ended, and how the writing of rows has, is in the log before anything is removed.
  * M4. The master removes nothing of a single attempt. It may have been replaced without knowing it, and the attempt may be a winner by now. The worker that has
  *     started the attempt does it, if the report was refused.
  * M5. All stages read rows in one snapshot. It is in the plans, so the next master holds the same, and only a master that has seen the last stage end lets it go.
@@ -22,7 +22,7 @@ import { defaultJobRules } from "../master/job-machine.ts";
 import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "../master/stage-planner.ts";
 import { namedPlaceOf, type StageLog, StageRun } from "../master/stage-run.ts";
 import type { Executors, ExecutorUser, TaskOrder } from "../master/task-messages.ts";
-import { storeRows } from "../row-output.ts";
+import { reasonWithRows, storeRows } from "../row-output.ts";
 import type { JobSummary } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
 import { type ClaimedJob, type ExecutorRow, isReplaced, type MailRow, type WorkBoard } from "./work-board.ts";
@@ -123,19 +123,23 @@ export class JobMaster implements Executors {
     }
   }
 
-  /** Y2 of `row-output.ts`. */
-  async #storeRows(storage: JobStorage, outcome: JobOutcome): Promise<JobOutcome> {
-    const { header, mastership } = this.#claimed;
-    const { rows: prefix, output } = header;
-    if (outcome.type !== "done" || prefix === null) return outcome;
-    const { board } = this.#ports;
+  /** Y2 and Y3 of `row-output.ts`. It is not cancelled, which would leave a part. M3: in the log it is a stage behind the last one. */
+  async #storeRows(storage: JobStorage, ofStages: JobOutcome): Promise<JobOutcome> {
+    const { header, mastership, logs } = this.#claimed;
+    const { rows: prefix, output, stages } = header;
+    if (ofStages.type !== "done" || prefix === null) return ofStages;
+    const ended = logs[stages.length]?.find((entry) => entry.type === "ended");
+    if (ended !== undefined) return ended.outcome;
+    const { board, storages } = this.#ports;
+    let outcome: JobOutcome = ofStages;
     try {
       await this.#insist(() => storeRows(storage, output.path, prefix, (rows) => board.putRows(mastership, rows)));
-      return outcome;
     } catch (error) {
       if (isReplaced(error) || this.#over.signal.aborted) throw error;
-      return { type: "failed", reason: messageOf(error) };
+      outcome = { type: "failed", reason: await reasonWithRows(error, await storages.at("keyspace"), prefix) };
     }
+    await this.#insist(() => board.append(mastership, stages.length, 0, [{ type: "ended", outcome }]));
+    return outcome;
   }
 
   // Stages

@@ -456,6 +456,8 @@ class MemoryFiles implements JobStorage {
   readonly #files = new Map<string, { readonly text: string; readonly size: number }>();
   /** A folder that nobody may remove. */
   kept: string | undefined;
+  onRead: (path: string) => void = () => undefined;
+  onRemoved: (path: string) => void = () => undefined;
   onRename: () => Promise<void> = () => Promise.resolve();
 
   constructor(clock: Clock) {
@@ -511,10 +513,12 @@ class MemoryFiles implements JobStorage {
     await this.#moment();
     if (path === this.kept) throw new AlthingError("ACCESS_DENIED", `Cannot remove ${path}: it is kept`);
     for (const name of this.below(path)) this.#files.delete(name);
+    this.onRemoved(path);
   }
 
   async *read({ path }: StoredFile): AsyncGenerator<Uint8Array> {
     await this.#moment();
+    this.onRead(path);
     yield new TextEncoder().encode(this.text(path));
   }
 
