@@ -12,7 +12,7 @@ import { tortureSpec } from "./lib/althing-spec.ts";
 import { etcdSpec } from "./lib/etcd-spec.ts";
 import { isLong, whenLong } from "./lib/faults/needs.ts";
 import { Epoch } from "./lib/load.ts";
-import { jobFaults } from "./lib/job-faults.ts";
+import { possibleJobFaults } from "./lib/job-faults.ts";
 import { tortureJobs } from "./lib/job-torture.ts";
 import { allFaults, missingFor } from "./lib/torture-faults.ts";
 import { summary } from "./lib/torture-report.ts";
@@ -105,10 +105,9 @@ describe("the rig", () => {
     it(
       "J2 jobs give what a sequential run gives, whatever happens to their processes and runs",
       async () => {
-        const rounds = jobFaults.length;
-        expect(await tortureJobs({ seed: Math.floor(Math.random() * 2 ** 32), rounds, faults: jobFaults })).toBe(
-          rounds,
-        );
+        const faults = possibleJobFaults();
+        const rounds = faults.length;
+        expect(await tortureJobs({ seed: Math.floor(Math.random() * 2 ** 32), rounds, faults })).toBe(rounds);
       },
       4 * LIMIT_MS,
     );

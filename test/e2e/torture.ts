@@ -15,7 +15,7 @@
 import { parseArgs } from "node:util";
 import { tortureSpec } from "./lib/althing-spec.ts";
 import { etcdSpec } from "./lib/etcd-spec.ts";
-import { type JobFault, jobFaults } from "./lib/job-faults.ts";
+import { type JobFault, jobFaults, possibleJobFaults } from "./lib/job-faults.ts";
 import { tortureJobs } from "./lib/job-torture.ts";
 import { allFaults, type Fault, missingFor, ownFaults } from "./lib/torture-faults.ts";
 import { roundLine, summary } from "./lib/torture-report.ts";
@@ -46,7 +46,7 @@ async function main(): Promise<void> {
   const { rounds, endMs } = bounds();
   if (values.jobs) {
     const say = (line: string): void => void process.stderr.write(`${line}\n`);
-    const faults = values.faults === undefined ? jobFaults : values.faults.split(",").map(jobFaultOf);
+    const faults = values.faults === undefined ? possibleJobFaults() : values.faults.split(",").map(jobFaultOf);
     say(`seed ${seed}, ${faults.join(", ")}`);
     const done = await tortureJobs({ seed, rounds, endMs, faults, say });
     process.stdout.write(`${done} jobs, and each output was that of a sequential run\n`);

@@ -14,11 +14,14 @@ import { join } from "node:path";
 import type { Prng } from "../../../src/base/prng.ts";
 import { RUNS_FOLDER } from "../../../src/node/jobs/job-folders.ts";
 import type { Cluster, ClusterNode } from "./cluster.ts";
+import { xfs } from "./faults/machine.ts";
+import type { SmallDisk } from "./faults/small-disk.ts";
 import { sleep } from "./until.ts";
 
 export interface JobScene {
   readonly cluster: Cluster;
   readonly prng: Prng;
+  readonly diskOf: (node: ClusterNode) => SmallDisk;
   /** The node of the job's master, if there is one. */
   readonly master: () => Promise<ClusterNode | undefined>;
   /** Waits until masters have written so many records, and returns how many there are then. 0: the job has ended before. */
@@ -34,6 +37,10 @@ export const MASTER_STRIDE = 4;
 const DOWN_MS = 1_000;
 /** Longer than the lease of a worker. */
 const PAUSE_MS = 7_000;
+/** Tasks leave 1 GiB free, and so the disks must be larger than those of other rounds. Their images are sparse. */
+export const JOB_DISK_BYTES: number = 2 * 2 ** 30;
+/** Enough for the node, and not for tasks. */
+const FOR_NODE_BYTES = 2 ** 29;
 
 const kinds = {
   "kill-executor": async ({ cluster, prng }) => void signal(prng, executorsOf(cluster), "SIGKILL"),
@@ -77,11 +84,22 @@ const kinds = {
     const path = someRun(cluster, prng);
     if (path !== undefined) flip(path, prng);
   },
+  "short-disk": (scene) => fill(scene, FOR_NODE_BYTES),
+  "fill-disk": (scene) => fill(scene, 0),
 } satisfies Readonly<Record<string, Kind>>;
 
 export type JobFault = keyof typeof kinds;
 const table: Readonly<Record<JobFault, Kind>> = kinds;
 export const jobFaults: readonly JobFault[] = Object.keys(kinds).filter((name): name is JobFault => name in kinds);
+
+export const needsDisk = (fault: JobFault): boolean => fault === "short-disk" || fault === "fill-disk";
+
+/** Leaves out the kinds that are not possible on this machine, and reports them. */
+export function possibleJobFaults(): readonly JobFault[] {
+  if (xfs.isMet()) return jobFaults;
+  process.stderr.write(`NOT RUN: ${jobFaults.filter(needsDisk).join(" and ")} need ${xfs.name}\n`);
+  return jobFaults.filter((fault) => !needsDisk(fault));
+}
 
 /** Makes a fault and heals it. */
 export async function makeJobFault(fault: JobFault, scene: JobScene): Promise<void> {
@@ -125,6 +143,15 @@ async function restart(nodes: readonly ClusterNode[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.process.kill()));
   await sleep(DOWN_MS);
   for (const node of nodes) node.process.start();
+}
+
+/** The disk of a node on which a task runs, or soon will. */
+async function fill({ cluster, prng, diskOf }: JobScene, leaveBytes: number): Promise<void> {
+  const busy = cluster.nodes.filter((node) => processesOf([node], "job-executor").length > 0);
+  const disk = diskOf(prng.pick(busy.length > 0 ? busy : cluster.nodes));
+  disk.fill(leaveBytes);
+  await sleep(PAUSE_MS);
+  disk.free();
 }
 
 /** A file that a map has left for reduces. */

@@ -20,7 +20,7 @@ import { WorkBoard } from "../../../src/mapreduce/cluster/work-board.ts";
 import { tortureSpec } from "./althing-spec.ts";
 import type { ClusterNode } from "./cluster.ts";
 import { type ExampleJob, exampleJobs } from "./job-examples.ts";
-import { executorsOf, type JobFault, makeJobFault, MASTER_STRIDE } from "./job-faults.ts";
+import { executorsOf, JOB_DISK_BYTES, type JobFault, makeJobFault, MASTER_STRIDE, needsDisk } from "./job-faults.ts";
 import { TortureSite } from "./torture-site.ts";
 import { sleep, until } from "./until.ts";
 
@@ -44,7 +44,8 @@ const LOOK_MS = 20;
 
 /** Runs the rounds, and returns how many jobs have ended as they should. Fails at the first wrong result, and keeps the nodes' folders. */
 export async function tortureJobs(options: JobTortureOptions): Promise<number> {
-  const site = await TortureSite.open({ spec: tortureSpec(), hosts: false, disks: false });
+  const disks = options.faults.some(needsDisk);
+  const site = await TortureSite.open({ spec: tortureSpec(), hosts: false, disks, diskBytes: JOB_DISK_BYTES });
   const run = new JobTorture(options, site);
   try {
     const done = await run.all();
@@ -130,11 +131,12 @@ class JobTorture {
     running.catch(() => undefined); // it is awaited below
     const prng = this.#prng.fork();
     await until("an executor", LEFT_LIMIT_MS, () => (isOver || executorsOf(cluster).length > 0 ? true : undefined));
-    await sleep(fault === "kill-master" ? 0 : prng.below(2_500));
+    await sleep(fault === "kill-master" || needsDisk(fault) ? 0 : prng.below(2_500));
     const text = db.withValues(textValues);
     await makeJobFault(fault, {
       cluster,
       prng,
+      diskOf: (node) => this.#site.diskOf(node),
       records: fault === "kill-master" ? 1 + (this.#masterRounds++ % MASTER_STRIDE) : 0,
       master: () => this.#masterOf(db, id),
       logged: async (records) => {
@@ -162,8 +164,9 @@ class JobTorture {
     });
     await this.#files.remove(`${output}/`, { recursive: true });
     const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1);
+    const again = retries.filter((line) => line.includes(" is tried again: ")).length;
     this.#options.say?.(
-      `round ${this.round} ${name}, ${fault}: ${expected.length} bytes as they should be, in ${seconds} s`,
+      `round ${this.round} ${name}, ${fault}: ${expected.length} bytes as they should be, in ${seconds} s, ${again} tasks tried again`,
     );
   }
 

@@ -21,6 +21,8 @@ export interface SiteOptions {
   readonly hosts: boolean;
   /** Each node gets its own disk. */
   readonly disks: boolean;
+  /** Of each. Default: 512 MiB. */
+  readonly diskBytes?: number;
 }
 
 export class TortureSite {
@@ -54,7 +56,8 @@ export class TortureSite {
     let hosts: NetNamespaces | undefined;
     try {
       if (options.disks) {
-        for (let id = 1; id <= NODES; id++) disks.push(SmallDisk.open(join(folder, `node-${id}`), DISK_BYTES, "xfs"));
+        for (let id = 1; id <= NODES; id++)
+          disks.push(SmallDisk.open(join(folder, `node-${id}`), options.diskBytes ?? DISK_BYTES, "xfs"));
       }
       if (options.hosts) hosts = NetNamespaces.open(NODES);
       const cluster = await Cluster.start(options.spec, {
