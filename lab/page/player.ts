@@ -84,10 +84,11 @@ export class Player {
   /** Goes on until something has happened. */
   step(): void {
     this.isPlaying = false;
-    this.#do(() => {
+    this.#do(async () => {
       const { run, sentences } = this.#exhibit;
       const { length } = sentences;
-      return run.advance(run.nowMs + STEP_MS_MAX, () => sentences.length > length);
+      await run.advance(run.nowMs + STEP_MS_MAX, () => sentences.length > length);
+      await run.advance(run.nowMs); // the rest of this moment: an address cannot name half of one
     });
   }
 

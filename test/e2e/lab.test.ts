@@ -10,6 +10,7 @@ import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { systems } from "../../lab/systems/systems.ts";
 import { root } from "../../scripts/lib/repository.ts";
 import { whenInstalled } from "../../src/host/postgres/testing/when-installed.ts";
 import { BARE_BROWSER, chromiumPath, complaintsOf, openBrowser } from "./lib/browser.ts";
@@ -108,6 +109,58 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       await expect.poll(() => page.locator("dialog").innerText(), WAIT).toMatch(/src\/consensus\/raft\/[\w-]+\.ts:\d+/);
       await page.keyboard.press("Escape");
       expect(await page.locator("dialog").isVisible()).toBe(false);
+    });
+
+    it.each(systems)("does what each button of $name says, and Node.js comes to the same hash", async (system) => {
+      const page = await open(`#${system.id}`);
+      const orders = (): string[] => [...page.url().matchAll(/[=,]\d+-([a-z][^,]*)/g)].map(([, order]) => order ?? "");
+      const expected: string[] = [];
+      const use = async (label: string, order: string): Promise<void> => {
+        await page.locator(".actions").getByRole("button", { name: label, exact: true }).click();
+        expected.push(order);
+      };
+      for (const { label, what } of system.asks) await use(label, `ask-${what}`);
+      await page.locator(".node").nth(1).click();
+      await use("Switch off", "stop-2");
+      await use("Switch on", "start-2");
+      if (system.hasNetwork) {
+        await use("Pause", "pause-2");
+        await use("Continue", "resume-2");
+        await use("Cut off", "isolate-2");
+        await use("Reconnect", "rejoin-2");
+        await page.getByRole("button", { name: "Link between node 1 and node 2" }).press("Enter");
+        await use("Cut", "cut-1-2");
+        await use("Mend", "heal-1-2");
+        await use("Delay its messages", "hold-1-2-400");
+      }
+      await expect.poll(orders, WAIT).toEqual(expected);
+
+      const before = page.url();
+      await press(page, "Step");
+      await expect.poll(() => page.url(), WAIT).not.toBe(before);
+      const { stdout } = await execute(process.execPath, ["lab/replay.ts", new URL(page.url()).hash], { cwd: root });
+      const hash = /hash (\w{16})/.exec(stdout)?.[1] ?? "no hash";
+      expect(await page.locator(".clock").getAttribute("title"), page.url()).toContain(hash);
+      await page.close();
+    });
+
+    it("goes to the moment of a sentence, copies its address, and begins other runs", async () => {
+      const page = await open("#raft?at=2400&orders=1000-ask-write,1700-stop-1");
+      await expect.poll(() => page.locator(".clock").innerText(), WAIT).toBe("2.40 s");
+      await page.getByRole("listitem").filter({ hasText: "You switched off node 1" }).locator(".time").click();
+      await expect.poll(() => page.locator(".clock").innerText(), WAIT).toBe("1.70 s");
+      await says(page, /^1.70 s\nYou switched off node 1/);
+
+      await page.evaluate("navigator.clipboard.writeText = async (text) => { window.copied = text; }");
+      await press(page, "Copy link");
+      expect(await page.evaluate("window.copied")).toBe(
+        `${home}#raft?nodes=3&seed=1&at=1700&orders=1000-ask-write,1700-stop-1`,
+      );
+
+      await page.getByRole("combobox").selectOption("5");
+      await expect.poll(() => page.locator(".node").count(), WAIT).toBe(5);
+      await press(page, "New run");
+      await expect.poll(() => page.url(), WAIT).toMatch(/#raft\?nodes=5&seed=2&at=[\d.]+$/);
     });
 
     it("has a page for each system, which fits on a narrow screen", async () => {
