@@ -155,6 +155,13 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       };
       const page = await at("data/waits");
       await page.getByRole("heading", { name: "Transactions that wait" }).waitFor();
+      // Ten seconds after the start a tablet's leader hands over to the first replica, and its locks are lost.
+      await until("the leaders that stay", 120_000, async () => {
+        const { tablets } = (await api("/_althing/v1/tablets")) as {
+          readonly tablets: { readonly replicas: number[]; readonly leader: { readonly node: number } | null }[];
+        };
+        return tablets.every((tablet) => tablet.leader?.node === tablet.replicas[0]) ? true : undefined;
+      });
       const [holder, waiter] = [await begin(), await begin()];
       await api(`${holder}/run`, lock);
       const waiting = api(`${waiter}/run`, lock);
