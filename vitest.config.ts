@@ -17,6 +17,7 @@ const long =
         "test/e2e/paxos-*.test.ts",
         "test/e2e/engine-churn.test.ts",
         "test/e2e/kubernetes.test.ts",
+        "test/e2e/unread-answers.test.ts",
       ];
 
 /**
