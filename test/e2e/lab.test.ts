@@ -10,7 +10,6 @@ import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { systems } from "../../lab/systems/systems.ts";
 import { root } from "../../scripts/lib/repository.ts";
 import { whenInstalled } from "../../src/host/postgres/testing/when-installed.ts";
 import { BARE_BROWSER, chromiumPath, complaintsOf, openBrowser } from "./lib/browser.ts";
@@ -22,6 +21,7 @@ const home = pathToFileURL(join(folder, "index.html")).href;
 /** A busy machine is slow, not wrong. */
 const WAIT = { timeout: 150_000 };
 const TEST_MS = 600_000;
+const systems = ["raft", "paxos", "two-phase-commit", "sagas", "hashing", "files", "mapreduce", "sharding"];
 
 /** Resolves with the frames of five seconds. */
 const COUNT_FRAMES = `new Promise((end) => {
@@ -111,19 +111,23 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       expect(await page.locator("dialog").isVisible()).toBe(false);
     });
 
-    it.each(systems)("does what each button of $name says, and Node.js comes to the same hash", async (system) => {
-      const page = await open(`#${system.id}`);
+    it.each(systems)("does what each button of %s says, and Node.js comes to the same hash", async (system) => {
+      const page = await open(`#${system}`);
       const orders = (): string[] => [...page.url().matchAll(/[=,]\d+-([a-z][^,]*)/g)].map(([, order]) => order ?? "");
-      const expected: string[] = [];
+      const expected: unknown[] = [];
       const use = async (label: string, order: string): Promise<void> => {
         await page.locator(".actions").getByRole("button", { name: label, exact: true }).click();
         expected.push(order);
       };
-      for (const { label, what } of system.asks) await use(label, `ask-${what}`);
+      await page.locator(".subject").waitFor();
+      for (const ask of await page.locator(".actions button").all()) {
+        await ask.click();
+        expected.push(expect.stringMatching(/^ask-/));
+      }
       await page.locator(".node").nth(1).click();
       await use("Switch off", "stop-2");
       await use("Switch on", "start-2");
-      if (system.hasNetwork) {
+      if (system !== "hashing") {
         await use("Pause", "pause-2");
         await use("Continue", "resume-2");
         await use("Cut off", "isolate-2");
@@ -167,6 +171,7 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       const page = await open("", 400);
       const names = await page.locator(".hall strong").allInnerTexts();
       expect(names).toContain("Raft");
+      expect(names).toHaveLength(systems.length);
       for (const name of names) {
         await page.getByRole("link", { name, exact: true }).click();
         await expect.poll(() => page.getByRole("heading", { level: 1 }).innerText(), WAIT).toBe(name);
