@@ -24,8 +24,8 @@ function written(buckets: readonly BoltBucket[], meter: SliceMeter = unlimited):
 }
 
 const readerOf = (file: Uint8Array): BoltFile => new BoltFile((at, length) => file.subarray(at, at + length));
-const plain = (entries: Iterable<BoltEntry>): readonly string[] =>
-  Array.from(entries, ([key, value]) => `${hexOf(key)}=${value.length}*${value[0] ?? 0}`);
+const plain = (entries: Iterable<BoltEntry | undefined>): readonly unknown[] =>
+  Array.from(entries, (one) => one && `${hexOf(one[0])}=${one[1].length}*${one[1][0] ?? 0}`);
 
 describe("boltFile() and BoltFile", () => {
   it("give back what was written: empty buckets, leaves of several pages, and trees with several levels", () => {

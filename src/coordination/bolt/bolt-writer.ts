@@ -32,8 +32,8 @@ const FANOUT: number = Math.floor((PAGE_BYTES - PAGE_HEAD_BYTES) / (ELEMENT_BYTE
 
 export interface BoltBucket {
   readonly name: string;
-  /** In the order of their keys. Each call gives the same ones. */
-  readonly entries: () => Iterable<BoltEntry>;
+  /** In the order of their keys. Each call gives the same ones. undefined: no entry, but the work of one. */
+  readonly entries: () => Iterable<BoltEntry | undefined>;
 }
 
 interface Leaf {
@@ -84,8 +84,8 @@ export function* boltFile(
   let from = FIRST;
   for (const tree of trees) {
     for (const page of pages(tree, from)) {
-      yield page;
-      if (meter.spend(ROW_UNITS + page.length)) yield undefined;
+      if (page !== undefined) yield page;
+      if (meter.spend(ROW_UNITS + (page?.length ?? 0))) yield undefined;
     }
     from += pagesOf(tree);
   }
@@ -104,7 +104,12 @@ const span = (bytes: number): number => Math.ceil(bytes / PAGE_BYTES);
 function* measure(bucket: BoltBucket, meter: SliceMeter): Steps<Tree> {
   let leaves = 0;
   let leafPages = 0;
-  for (const { entries, bytes } of leavesOf(bucket.entries())) {
+  for (const leaf of leavesOf(bucket.entries())) {
+    if (leaf === undefined) {
+      if (meter.spend(ROW_UNITS)) yield;
+      continue;
+    }
+    const { entries, bytes } = leaf;
     leaves++;
     leafPages += span(bytes);
     if (meter.spend(entries.length * ROW_UNITS + bytes)) yield;
@@ -113,10 +118,14 @@ function* measure(bucket: BoltBucket, meter: SliceMeter): Steps<Tree> {
 }
 
 /** A leaf has one page, or as many as its only entry needs. */
-function* leavesOf(entries: Iterable<BoltEntry>): Generator<Leaf, void, undefined> {
+function* leavesOf(entries: Iterable<BoltEntry | undefined>): Generator<Leaf | undefined, void, undefined> {
   let held: BoltEntry[] = [];
   let bytes = PAGE_HEAD_BYTES;
   for (const entry of entries) {
+    if (entry === undefined) {
+      yield undefined;
+      continue;
+    }
     const size = sizeOf(entry);
     if (held.length > 0 && bytes + size > PAGE_BYTES) {
       yield { entries: held, bytes };
@@ -147,10 +156,14 @@ function bucketValue(tree: Tree, at: number): Uint8Array {
     .finish();
 }
 
-function* pages(tree: Tree, first: number): Generator<Uint8Array, void, undefined> {
+function* pages(tree: Tree, first: number): Generator<Uint8Array | undefined, void, undefined> {
   let at = first;
   let level: { readonly key: Uint8Array; readonly page: number }[] = [];
   for (const leaf of leavesOf(tree.entries())) {
+    if (leaf === undefined) {
+      yield undefined;
+      continue;
+    }
     const [entry] = leaf.entries;
     assert(entry !== undefined, "a leaf has an entry");
     level.push({ key: entry[0], page: at });

@@ -20,7 +20,7 @@ import { BytesError, compareBytes, utf8 } from "../../base/bytes.ts";
 import { field, message } from "../../base/protobuf.ts";
 import type { SliceMeter } from "../../base/slices.ts";
 import { KeyValue } from "../messages.ts";
-import type { StoredRecord } from "../store/history-rows.ts";
+import type { HistoryStep, StoredRecord } from "../store/history-rows.ts";
 import { FIRST_REVISION, NEVER_COMPACTED } from "../store/mvcc.ts";
 import { decodeRecord, encodeRecord, leaseKey, recordKey } from "../store/record.ts";
 import { decodeSnapshotHead, type SnapshotContent, type SnapshotLease } from "../store/store-snapshot.ts";
@@ -47,7 +47,7 @@ const EMPTY_BUCKETS = ["alarm", "auth", "authRoles", "authUsers", "cluster", "me
  */
 export function etcdSnapshot(
   head: Uint8Array,
-  records: () => Iterable<StoredRecord>,
+  records: () => Iterable<HistoryStep>,
   meter: SliceMeter,
 ): Generator<Uint8Array | undefined, void, void> {
   const { state, leases } = decodeSnapshotHead(head);
@@ -68,8 +68,13 @@ export function etcdSnapshot(
   return boltFile(buckets, meter);
 }
 
-function* entriesOf(records: Iterable<StoredRecord>): Generator<BoltEntry, void, undefined> {
-  for (const { main, sub, bytes } of records) {
+function* entriesOf(records: Iterable<HistoryStep>): Generator<BoltEntry | undefined, void, undefined> {
+  for (const record of records) {
+    if (record === undefined) {
+      yield undefined;
+      continue;
+    }
+    const { main, sub, bytes } = record;
     const { kv, tombstone } = decodeRecord(recordKey(main, sub), bytes, nameless);
     yield [revisionBytes(main, sub, tombstone), KeyValue.encode(tombstone ? { key: kv.key } : kv)];
   }

@@ -6,7 +6,7 @@ import type { EngineReader } from "../../storage/engine/engine.ts";
 import type { ReaderWork } from "../../storage/engine/reader-work.ts";
 import { EtcdError } from "../etcd-error.ts";
 import { type ChecksumOptions, type HashResult, othersAsBytes, rowsChecksum, withOthers } from "../store/checksum.ts";
-import { historyRows, pairSet, type StoredRecord } from "../store/history-rows.ts";
+import { type HistoryStep, historyRows } from "../store/history-rows.ts";
 import { FIRST_REVISION } from "../store/mvcc.ts";
 import type { HistoryRecord } from "../store/record.ts";
 import type { StoreData } from "../store/store-data.ts";
@@ -97,13 +97,13 @@ export function* planChecksum(
 export function plannedRows(
   [head, memory, ...drops]: readonly Uint8Array[],
   reader: EngineReader,
-): Generator<StoredRecord, void, undefined> {
+): Generator<HistoryStep, void, undefined> {
   const input = new ByteReader(head ?? new Uint8Array(0));
   const end = input.u53();
   const compacted = input.u53();
   const count = input.u53();
-  const isDropped = pairSet([...unpackPairs(drops)].flat());
-  return historyRows(reader, { end, compacted, count, isDropped, memory: unpackRecords(memory ?? new Uint8Array(0)) });
+  const records = unpackRecords(memory ?? new Uint8Array(0));
+  return historyRows(reader, { end, compacted, count, drops: [...unpackPairs(drops)].flat(), memory: records });
 }
 
 /** The first input is the last revision that counts. */

@@ -10,7 +10,7 @@ import type { Kernels } from "../../ports/kernels.ts";
 import type { ReaderLane } from "../../storage/engine/reader-lane.ts";
 import type { ReaderWork } from "../../storage/engine/reader-work.ts";
 import { etcdSnapshot } from "../bolt/etcd-snapshot.ts";
-import type { StoredRecord } from "../store/history-rows.ts";
+import type { HistoryStep } from "../store/history-rows.ts";
 import type { StoreData } from "../store/store-data.ts";
 import { encodeSnapshotHead, snapshotChunks } from "../store/store-snapshot.ts";
 import { freezeHistory, packHistory, plannedRows } from "./history-work.ts";
@@ -29,13 +29,13 @@ export interface SnapshotParts {
 /** Makes the bytes, and yields undefined where it may be interrupted. `head`: what `encodeSnapshotHead` has made. */
 type Format = (
   head: Uint8Array,
-  records: () => Iterable<StoredRecord>,
+  records: () => Iterable<HistoryStep>,
   tools: { readonly kernels: Kernels; readonly meter: SliceMeter },
 ) => Generator<Uint8Array | undefined, void, void>;
 
 const formats = {
   /** The store's own: `store-snapshot.ts`. */
-  snapshot: (head, records, { kernels }) => snapshotChunks(head, records(), kernels),
+  snapshot: (head, records, { kernels, meter }) => snapshotChunks(head, records(), kernels, meter),
   /** A database of etcd: `bolt/etcd-snapshot.ts`. */
   "etcd-snapshot": (head, records, { meter }) => etcdSnapshot(head, records, meter),
 } as const satisfies Readonly<Record<string, Format>>;
@@ -116,7 +116,7 @@ const workOf = (format: SnapshotFormat): ReaderWork =>
   function* ([head = new Uint8Array(0), ...history], { rows, kernels, meter }) {
     const records = function* (): ReturnType<typeof plannedRows> {
       for (const row of plannedRows(history, rows)) {
-        meter.spend(ROW_UNITS + row.bytes.length);
+        if (row !== undefined) meter.spend(ROW_UNITS + row.bytes.length);
         yield row;
       }
     };

@@ -5,7 +5,7 @@ import { ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { EtcdErrorCode } from "../etcd-error.ts";
 import { encodeEntry } from "./directory-state.ts";
-import type { StoredRecord } from "./history-rows.ts";
+import type { HistoryStep } from "./history-rows.ts";
 import { recordKey } from "./record.ts";
 import type { StoreData } from "./store-data.ts";
 import { encodeState } from "./store-state.ts";
@@ -49,17 +49,19 @@ export function* checksum(
 
 /** The part that grows with data: a checksum of the rows up to a revision. */
 export function* rowsChecksum(
-  rows: Iterable<StoredRecord>,
+  rows: Iterable<HistoryStep>,
   upTo: number,
   kernels: Kernels,
   meter: SliceMeter,
 ): Steps<number> {
   let crc = kernels.crc32(utf8("kv"));
-  for (const { main, sub, bytes } of rows) {
-    if (main > upTo) break;
-    crc = kernels.crc32(recordKey(main, sub), crc);
-    crc = kernels.crc32(bytes, crc);
-    if (meter.spend(ROW_UNITS + bytes.length / 16)) yield;
+  for (const row of rows) {
+    if (row !== undefined) {
+      if (row.main > upTo) break;
+      crc = kernels.crc32(recordKey(row.main, row.sub), crc);
+      crc = kernels.crc32(row.bytes, crc);
+    }
+    if (meter.spend(ROW_UNITS + (row?.bytes.length ?? 0) / 16)) yield;
   }
   return crc >>> 0;
 }

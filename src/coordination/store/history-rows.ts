@@ -50,22 +50,30 @@ export interface WholeHistory {
   /** The first revision that is read from `memory`. The engine may have it too, if it is newer than the caller knows. */
   readonly end: number;
   readonly compacted: number;
-  readonly isDropped: (main: number, sub: number) => boolean;
+  /** Pairs (main, sub), one after the other, of records that count as deleted. */
+  readonly drops: readonly number[];
   readonly memory: Iterable<StoredRecord>;
   /** How many records there must be, if that is known (H4). */
   readonly count: number | undefined;
 }
 
+/**
+ * A record, or undefined for about as much work without one. After a compaction, 200,000 dropped records may lie between
+ * two that count, and a reader in slices must be able to pause there.
+ */
+export type HistoryStep = StoredRecord | undefined;
+
 export function* historyRows(
   reader: EngineReader,
-  { end, compacted, isDropped, memory, count }: WholeHistory,
-): Generator<StoredRecord, void, undefined> {
+  { end, compacted, drops, memory, count }: WholeHistory,
+): Generator<HistoryStep, void, undefined> {
+  const dropped = yield* subsByMain(drops);
   let found = 0;
   for (const rows of [storedRows(reader, 0, end, compacted), memory]) {
     for (const row of rows) {
-      if (isDropped(row.main, row.sub)) continue;
-      found++;
-      yield row;
+      const counts = dropped.get(row.main)?.has(row.sub) !== true;
+      if (counts) found++;
+      yield counts ? row : undefined;
     }
   }
   if (count === undefined || found === count) return;
@@ -74,16 +82,21 @@ export function* historyRows(
   throw readError(new AlthingError("DATA_CORRUPT", missing, { details: { left } }), "all revisions");
 }
 
-/** True for the pairs (main, sub) that follow each other in `pairs`. */
-export function pairSet(pairs: ArrayLike<number>): (main: number, sub: number) => boolean {
-  const subsByMain = new Map<number, Set<number>>();
+/** So many numbers of pairs cost about as much as a row of the engine. */
+const NUMBERS_A_STEP = 32;
+
+function* subsByMain(
+  pairs: readonly number[],
+): Generator<undefined, ReadonlyMap<number, ReadonlySet<number>>, undefined> {
+  const sets = new Map<number, Set<number>>();
   for (let i = 0; i < pairs.length; i += 2) {
     const main = pairs[i] ?? 0;
-    const subs = subsByMain.get(main);
-    if (subs === undefined) subsByMain.set(main, new Set([pairs[i + 1] ?? 0]));
+    const subs = sets.get(main);
+    if (subs === undefined) sets.set(main, new Set([pairs[i + 1] ?? 0]));
     else subs.add(pairs[i + 1] ?? 0);
+    if (i % NUMBERS_A_STEP === 0) yield undefined;
   }
-  return (main, sub) => subsByMain.get(main)?.has(sub) === true;
+  return sets;
 }
 
 /** The error with which a read fails: damage gets the name of what could not be read. */

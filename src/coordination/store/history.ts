@@ -16,7 +16,7 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { SliceMeter } from "../../base/slices.ts";
 import type { Engine, EngineSnapshot, EngineWrite } from "../../storage/engine/engine.ts";
-import { historyRows, pairSet, readError, type StoredRecord, storedRows } from "./history-rows.ts";
+import { historyRows, type HistoryStep, readError, type StoredRecord, storedRows } from "./history-rows.ts";
 import { decodeRecord, encodeRecord, type HistoryRecord, recordBytes, recordKey } from "./record.ts";
 
 /** Estimated bytes that the deletion of one record adds to a checkpoint. */
@@ -148,7 +148,7 @@ export class History {
   }
 
   /** H3 for rows that are read one after the other. */
-  *#watched(rows: Iterable<StoredRecord>): Generator<StoredRecord, void, undefined> {
+  *#watched<Row>(rows: Iterable<Row>): Generator<Row, void, undefined> {
     try {
       yield* rows;
     } catch (error) {
@@ -260,14 +260,14 @@ export class History {
   snapshot(compacted: number, count?: number): HistorySnapshot {
     const engine: EngineSnapshot = this.#engine.snapshot();
     const { end, drops, memory } = this.freezeMemory();
-    const frozen = { end, compacted, isDropped: pairSet(drops), count };
-    const rows = (): Generator<StoredRecord, void, undefined> =>
+    const frozen = { end, compacted, drops, count };
+    const rows = (): Generator<HistoryStep, void, undefined> =>
       this.#watched(historyRows(engine, { ...frozen, memory: storedRecords(memory) }));
     const decoded = (row: StoredRecord): HistoryRecord => this.#decoded(row);
     return {
       rows,
       *records() {
-        for (const row of rows()) yield decoded(row);
+        for (const row of rows()) if (row !== undefined) yield decoded(row);
       },
       close: () => engine.close(),
     };
@@ -299,7 +299,7 @@ function* storedRecords(records: Iterable<HistoryRecord>): Generator<StoredRecor
 /** Close it after use: until then the engine keeps what it shows. */
 export interface HistorySnapshot {
   /** As they lie in the engine: for copies and checksums, which need no more. */
-  readonly rows: () => Generator<StoredRecord, void, undefined>;
+  readonly rows: () => Generator<HistoryStep, void, undefined>;
   readonly records: () => Generator<HistoryRecord, void, undefined>;
   close(): void;
 }

@@ -1,6 +1,6 @@
 /** Large reads and changes in slices: whatever happens between the slices, the result is that of doing it at once. */
 import * as fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { logIndex, sessionId, term } from "../../base/ids.ts";
 import type { InferInput } from "../../base/protobuf.ts";
@@ -31,10 +31,10 @@ class Rig {
   readonly store: Store;
   #index = 0;
 
-  constructor() {
+  constructor(engine = new MapEngine(simKernels)) {
     const clock = new ManualClock();
     clock.sliceUnits = 1;
-    this.store = new Store({ engine: new MapEngine(simKernels), kernels: simKernels, clock, compactionKeys: 2 });
+    this.store = new Store({ engine, kernels: simKernels, clock, compactionKeys: 2 });
   }
 
   apply(bytes: Uint8Array): StoreResult {
@@ -217,3 +217,30 @@ test("a checksum in slices is that of its first moment", () => {
   rig.store.compactStep();
   expect(runToEnd(steps)).toEqual(expected);
 });
+
+test.each(["checksum", "snapshot", "etcd-snapshot"] as const)(
+  "a %s pauses also between records that a compaction has dropped",
+  async (work) => {
+    const engine = new MapEngine(simKernels);
+    const rig = new Rig(engine);
+    for (let i = 0; i < 200; i++) rig.apply(command(CommandTag.put, PutRequest, { key: utf8("a") }));
+    await rig.store.durable.checkpoint(utf8("meta"));
+    rig.apply(command(CommandTag.compact, CompactionRequest, { revision: 201 }));
+    while (rig.store.compactStep());
+
+    const rowsOfSlices = [0];
+    engine.isDamaged = () => {
+      rowsOfSlices.push((rowsOfSlices.pop() ?? 0) + 1);
+      return false;
+    };
+    if (work === "checksum") for (const _ of rig.store.hashInSlices(0)) rowsOfSlices.push(0);
+    else {
+      vi.spyOn(rig.store.lane, "pause").mockImplementation(async () => void rowsOfSlices.push(0));
+      const snapshot = rig.store.snapshot(work);
+      for await (const _ of snapshot.chunks());
+      snapshot.close();
+    }
+    expect(rowsOfSlices.reduce((sum, rows) => sum + rows)).toBeGreaterThanOrEqual(200);
+    expect(Math.max(...rowsOfSlices)).toBeLessThanOrEqual(2);
+  },
+);

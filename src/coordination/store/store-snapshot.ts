@@ -10,10 +10,11 @@
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { ROW_UNITS, type SliceMeter, unlimited } from "../../base/slices.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { DirectoryEntry } from "../directory.ts";
 import { DirectoryState, decodeEntry, encodeEntry } from "./directory-state.ts";
-import type { StoredRecord } from "./history-rows.ts";
+import type { HistoryStep, StoredRecord } from "./history-rows.ts";
 import { decodeRecord, type HistoryRecord, recordKey } from "./record.ts";
 import { decodeState, encodeState, type StoreState } from "./store-state.ts";
 
@@ -45,7 +46,9 @@ export interface SnapshotContent {
 
 /** Yields the chunks of a snapshot, each of at most 256 KiB. */
 export async function* encodeSnapshot(content: SnapshotContent, kernels: Kernels): AsyncGenerator<Uint8Array> {
-  yield* snapshotChunks(encodeSnapshotHead(content), content.records(), kernels);
+  for (const chunk of snapshotChunks(encodeSnapshotHead(content), content.records(), kernels, unlimited)) {
+    if (chunk !== undefined) yield chunk;
+  }
 }
 
 /** Everything before the records. */
@@ -79,12 +82,13 @@ const decodeLease = (input: ByteReader): SnapshotLease => ({
   remainingTtl: input.u53(),
 });
 
-/** The same chunks, from the head and the records. */
+/** The same chunks, from the head and the records. Yields undefined where dropped records have used up the slice of `meter`. */
 export function* snapshotChunks(
   head: Uint8Array,
-  records: Iterable<StoredRecord>,
+  records: Iterable<HistoryStep>,
   kernels: Kernels,
-): Generator<Uint8Array, void, undefined> {
+  meter: SliceMeter,
+): Generator<Uint8Array | undefined, void, undefined> {
   let out = new ByteWriter(CHUNK_BYTES + SPARE_BYTES);
   const cut = function* (everything: boolean): Generator<Uint8Array> {
     if (out.length < CHUNK_BYTES && !everything) return;
@@ -96,7 +100,12 @@ export function* snapshotChunks(
   out.raw(head);
   yield* cut(false);
   let count = 0;
-  for (const { main, sub, bytes } of records) {
+  for (const record of records) {
+    if (record === undefined) {
+      if (meter.spend(ROW_UNITS)) yield undefined;
+      continue;
+    }
+    const { main, sub, bytes } = record;
     const from = out.length;
     out
       .u32(16 + bytes.length)
