@@ -24,13 +24,14 @@ export const GLANCE_UNITS = 64;
 
 /** Counts the work of the present slice. */
 export class SliceMeter {
-  readonly #units: number;
+  /** Of one slice. */
+  readonly units: number;
   #left: number;
   /** All work that was ever noted. */
   total = 0;
 
   constructor(units: number = SLICE_UNITS) {
-    this.#units = units;
+    this.units = units;
     this.#left = units;
   }
 
@@ -47,12 +48,12 @@ export class SliceMeter {
 
   /** True if something was noted since `refill`. */
   get isTouched(): boolean {
-    return this.#left < this.#units;
+    return this.#left < this.units;
   }
 
   /** Begins the next slice. */
   refill(): void {
-    this.#left = this.#units;
+    this.#left = this.units;
   }
 }
 

@@ -13,7 +13,7 @@ export interface Limits {
   readonly valueBytesMax: number;
   /** What one transaction of the keyspace may write. */
   readonly transactionBytesMax: number;
-  /** The same in keys. Each replica applies them in one turn of its event loop. */
+  /** The same in keys. A tablet's leader checks them in one turn of its event loop. */
   readonly transactionRowsMax: number;
   /** Transactions that clients in other processes have open on this node, over all protocols together. */
   readonly openTransactionsMax: number;

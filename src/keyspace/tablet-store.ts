@@ -8,7 +8,8 @@
  * Source  a split without a copy follows Bigtable (Chang et al. 2006, section 5.3), where both halves share their
  *         parent's files. The layout of versions is our own (`stored-keys.ts`).
  *
- * T1. No read sees a part of a write: a memtable is dropped only after the engine shows what it contained.
+ * T1. No read sees a part of a write: a memtable is dropped only after the engine shows what it contained, and a write
+ *     in slices is shown after the last of them.
  * T2. A checkpoint contains exactly the state at its call, with the group's metadata, in one atomic write.
  * T3. Tablets that share a storage id have disjoint key ranges, on disk too. The batch that takes the keys of a child
  *     from its parent also writes the child's head, and the child is not opened before this batch is durable.
@@ -29,6 +30,7 @@
 import { assert } from "../base/assert.ts";
 import { compareBytes } from "../base/bytes.ts";
 import type { GroupId } from "../base/ids.ts";
+import type { Steps } from "../base/slices.ts";
 import { TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import type { DurableState, MachineSnapshot } from "../group/state-machine.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -37,6 +39,7 @@ import type { EngineWrite } from "../storage/engine/engine.ts";
 import { checkpointWrites } from "./checkpoint-writes.ts";
 import { type HandedRange, type HandOver, packRange } from "./handed-range.ts";
 import { containsKey, containsRange, isEmptyRange, type KeyRange } from "./key-range.ts";
+import type { MemtableView } from "./memtable.ts";
 import type { RangeTombstone, SharedEngine } from "./shared-engine.ts";
 import { SnapshotInstallation } from "./snapshot-installation.ts";
 import { type EngineSpan, headKey, STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX, TabletKeys } from "./stored-keys.ts";
@@ -99,6 +102,8 @@ interface PendingSplit {
   readonly onDurable: (() => void) | undefined;
 }
 
+type LayersOf = (piece: TabletPiece) => readonly MemtableView[];
+
 export class TabletStore implements MergeableTablet {
   readonly tablet: GroupId;
   readonly #engine: SharedEngine;
@@ -110,6 +115,8 @@ export class TabletStore implements MergeableTablet {
   #horizon: Timestamp;
   #pieces: TabletPieces;
   #view: ContentView;
+  /** Between the slices of a write: the state before it. */
+  #before: { readonly view: ContentView; readonly layersOf: LayersOf } | undefined;
   /** The names of the first key and of the end. */
   #from = "";
   #to: string | undefined;
@@ -163,28 +170,32 @@ export class TabletStore implements MergeableTablet {
     return this.#phase === "ready";
   }
 
+  get #shown(): ContentView {
+    return this.#before?.view ?? this.#view;
+  }
+
   get(key: Uint8Array, at: Timestamp): Version | undefined {
-    return this.#view.get(key, at);
+    return this.#shown.get(key, at);
   }
 
   latest(key: Uint8Array): Version | undefined {
-    return this.#view.latest(key);
+    return this.#shown.latest(key);
   }
 
   scan(range: KeyRange, options: ScanOptions): Iterable<readonly [key: Uint8Array, version: Version]> {
-    return this.#view.scan(range, options);
+    return this.#shown.scan(range, options);
   }
 
   changed(range: KeyRange, after: Timestamp, upTo: Timestamp): Uint8Array | undefined {
-    return this.#view.changed(range, after, upTo);
+    return this.#shown.changed(range, after, upTo);
   }
 
   row(space: RowSpace, key: Uint8Array): Uint8Array | undefined {
-    return this.#view.row(space, key);
+    return this.#shown.row(space, key);
   }
 
   rows(space: RowSpace, range?: KeyRange): Iterable<readonly [key: Uint8Array, bytes: Uint8Array]> {
-    return this.#view.rows(space, range);
+    return this.#shown.rows(space, range);
   }
 
   putVersion(key: Uint8Array, version: Version): void {
@@ -202,6 +213,28 @@ export class TabletStore implements MergeableTablet {
     const isKeyed = space === "intent";
     const piece = isKeyed ? this.#pieces.at(key) : this.#pieces.first;
     piece.live.setRow(space, isKeyed ? this.#nameOf(key) : this.#latin1(key), key, bytes);
+  }
+
+  /**
+   * T1. Does `steps`, which read and write versions and rows. They see their own writes; between them all others see the state
+   * before the first. No checkpoint may begin meanwhile, and only `restore` may end them early.
+   */
+  *asOneWrite<T>(steps: Steps<T>): Steps<T> {
+    const layersOf = this.#frozenLayers();
+    const view = this.#pieces.view({ horizon: this.#horizon, latin1: this.#latin1, engine: this.#engine, layersOf });
+    for (;;) {
+      this.#before = undefined;
+      const step = steps.next();
+      if (step.done === true) return step.value;
+      this.#before = { view, layersOf };
+      yield;
+    }
+  }
+
+  /** The memtables as they are now, whatever is written later. */
+  #frozenLayers(): LayersOf {
+    const views = new Map(this.#pieces.all.map((piece) => [piece, piece.layers.map((layer) => layer.view())]));
+    return (piece) => views.get(piece) ?? [];
   }
 
   #requireReady(): void {
@@ -227,11 +260,14 @@ export class TabletStore implements MergeableTablet {
   #freeze(): { readonly view: ContentView; readonly close: () => void } {
     this.#requireReady();
     const [horizon, latin1, engine] = [this.#horizon, this.#latin1, this.#engine.snapshot()];
-    const layersOf = ({ layers }: TabletPiece) => layers.map((layer) => layer.view());
+    const layersOf = this.#before?.layersOf ?? this.#frozenLayers();
     return { view: this.#pieces.view({ horizon, latin1, engine, layersOf }), close: () => engine.close() };
   }
 
-  /** For a reader thread. undefined: this replica cannot serve the range at that timestamp. */
+  /**
+   * For a reader thread. undefined: this replica cannot serve the range at that timestamp. It may get a part of a write in
+   * slices, but never one that it would see: the leader lets no read pass a write in flight at or below its timestamp.
+   */
   handOver(what: HandOver): HandedRange | undefined {
     const pieces = this.#pieces; // a snapshot brings others
     const isStillValid = (): boolean =>
@@ -262,6 +298,7 @@ export class TabletStore implements MergeableTablet {
   async #checkpoint(meta: Uint8Array): Promise<void> {
     this.#requireReady();
     assert(!this.#isSaving, "one checkpoint at a time");
+    assert(this.#before === undefined, "T2: no checkpoint has a part of a write");
     const splits = this.#splits;
     const installed = this.#installed;
     const saved = { horizon: this.#horizon, spans: this.#pieces.spans() };
@@ -340,6 +377,7 @@ export class TabletStore implements MergeableTablet {
     this.#splits = [];
     this.#pendingChildren.clear();
     this.#gc.reset();
+    this.#before = undefined;
     this.#saved = { horizon: TIMESTAMP_ZERO, spans: this.#saved.spans };
     this.#view = this.#newView();
     this.#phase = "ready";

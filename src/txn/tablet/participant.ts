@@ -26,6 +26,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { GroupId, Term } from "../../base/ids.ts";
+import { ROW_UNITS, runToEnd, type SliceMeter, type Steps, unlimited } from "../../base/slices.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
 import type { MergeableTablet, TabletState } from "../../keyspace/tablet-state.ts";
@@ -48,7 +49,7 @@ import {
   setRecord,
   setRefusedAttempt,
 } from "./transaction-records.ts";
-import { elsewhere, isWithin, lacksRecord, validate, YES } from "./validation.ts";
+import { elsewhere, isWithin, lacksRecord, validateInSlices, YES } from "./validation.ts";
 
 /** What the store needs for a split. */
 export interface SplitPlan {
@@ -94,17 +95,22 @@ export class Participant {
 
   /** `term`: of the log entry. */
   apply(command: TabletCommand, term: Term): TabletResult {
+    return runToEnd(this.applyInSlices(command, term, unlimited));
+  }
+
+  /** The same in slices. In between the state has a part of the command, and nothing else may change it. */
+  *applyInSlices(command: TabletCommand, term: Term, meter: SliceMeter): Steps<TabletResult> {
     if ("merge" in command) return this.#merging.apply(command);
     if (this.#merging.phase !== "open") return this.#closedResult(command);
     switch (command.type) {
       case "one-phase-commit":
-        return this.#commitInOnePhase(command, term);
+        return yield* this.#commitInOnePhase(command, term, meter);
       case "prepare":
-        return this.#prepare(command, term);
+        return yield* this.#prepare(command, term, meter);
       case "decide":
-        return this.#decide(command);
+        return yield* this.#decide(command, meter);
       case "resolve":
-        return this.#resolve(command.transaction, command.decision, command.keys);
+        return yield* this.#resolve(command, meter);
       case "forbid":
         return this.#forbid(command);
       case "collect":
@@ -120,28 +126,32 @@ export class Participant {
     return this.phase === "sealed" ? SEALED : elsewhere(this.#state, true);
   }
 
-  #commitInOnePhase(command: OnePhaseCommit<StoredWrite>, term: Term): TabletResult {
+  *#commitInOnePhase(command: OnePhaseCommit<StoredWrite>, term: Term, meter: SliceMeter): Steps<TabletResult> {
     const state = this.#state;
     if (command.term !== term) return STALE_TERM; // T5
     if (!isWithin(state.range, command.work)) return this.#elsewhere();
     const { transaction, at, work } = command;
-    const verdict = validate(state, { transaction, attempt: undefined, at, work });
+    const verdict = yield* validateInSlices(state, { transaction, attempt: undefined, at, work }, meter);
     if (verdict !== undefined) return verdict;
-    for (const { key, stored } of work.writes) state.putVersion(key, { timestamp: at, value: stored });
+    for (const { key, stored } of work.writes) {
+      state.putVersion(key, { timestamp: at, value: stored });
+      if (meter.spend(ROW_UNITS)) yield;
+    }
     return YES;
   }
 
-  #prepare(command: Prepare<StoredWrite>, term: Term): TabletResult {
+  *#prepare(command: Prepare<StoredWrite>, term: Term, meter: SliceMeter): Steps<TabletResult> {
     const state = this.#state;
     if (command.term !== term) return STALE_TERM; // T5
     if (!isWithin(state.range, command.work)) return this.#elsewhere();
     const { transaction, attempt, at, anchor, staged, work } = command;
     if (staged !== undefined && !containsKey(state.range, anchor)) return this.#elsewhere();
-    const verdict = validate(state, command);
+    const verdict = yield* validateInSlices(state, command, meter);
     if (verdict !== undefined && verdict.type !== "yes") return verdict;
     if (verdict === undefined) {
       for (const { key, stored } of work.writes) {
         state.setRow("intent", key, encodeIntent({ transaction, attempt, at, anchor, stored }));
+        if (meter.spend(ROW_UNITS)) yield;
       }
     }
     if (staged !== undefined && lacksRecord(state, command)) {
@@ -150,12 +160,10 @@ export class Participant {
     return YES;
   }
 
-  #decide({
-    transaction,
-    anchor,
-    decision,
-    ifAttempt,
-  }: Extract<TabletCommand, { readonly type: "decide" }>): TabletResult {
+  *#decide(
+    { transaction, anchor, decision, ifAttempt }: Extract<TabletCommand, { readonly type: "decide" }>,
+    meter: SliceMeter,
+  ): Steps<TabletResult> {
     const state = this.#state;
     if (!containsKey(state.range, anchor)) return this.#elsewhere();
     const before = recordOf(state, transaction)?.state;
@@ -175,6 +183,7 @@ export class Participant {
     const decided = this.#decided(transaction, anchor, decision);
     for (const key of before.keys) {
       if (containsKey(state.range, key)) this.#settle(transaction, decision, key); // T8
+      if (meter.spend(ROW_UNITS)) yield;
     }
     return decided;
   }
@@ -184,10 +193,16 @@ export class Participant {
     return { type: "decided", decision };
   }
 
-  #resolve(transaction: TransactionId, decision: Decision, keys: readonly Uint8Array[]): TabletResult {
+  *#resolve(
+    { transaction, decision, keys }: Extract<TabletCommand, { readonly type: "resolve" }>,
+    meter: SliceMeter,
+  ): Steps<TabletResult> {
     const state = this.#state;
     for (const key of keys) if (!containsKey(state.range, key)) return this.#elsewhere();
-    for (const key of keys) this.#settle(transaction, decision, key);
+    for (const key of keys) {
+      this.#settle(transaction, decision, key);
+      if (meter.spend(ROW_UNITS)) yield;
+    }
     return DONE;
   }
 

@@ -6,7 +6,8 @@ import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { groupId, logIndex, sessionId, term } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
-import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
+import { ROW_UNITS, SliceMeter } from "../../base/slices.ts";
+import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { MapEngine } from "../../coordination/testing/map-engine.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { EVERY_KEY } from "../../keyspace/key-range.ts";
@@ -202,6 +203,59 @@ describe("TabletMachine", () => {
     for (const type of ["yes", "later", "no", "decided", "undecided", "prepared", "forbidden", "done", "stale-term"]) {
       expect([type, seen.get(type) ?? 0, (seen.get(type) ?? 0) > 5]).toEqual([type, seen.get(type) ?? 0, true]);
     }
+  });
+
+  test("a command in slices does what it does at once, and until its end everybody sees the state before it", async () => {
+    const shown = async ({ store }: Replica): Promise<unknown> => ({
+      digest: await store.digest(),
+      versions: Array.from(store.scan(EVERY_KEY, { at: TIMESTAMP_MAX }), ([key, version]) => [
+        [...key],
+        version.timestamp,
+      ]),
+      intents: Array.from(store.rows("intent"), ([key, bytes]) => [...key, ...bytes]),
+      latest: names.map((name) => store.latest(utf8(name))?.timestamp),
+    });
+    const sliced = new Set<string>();
+    for (let seed = 1; seed <= 20; seed++) {
+      const prng = new Prng(seed);
+      const commands = new Commands(prng);
+      const [atOnce, slicing] = [new Replica(), new Replica()];
+      for (let index = 1; index <= 250; index++) {
+        const command = commands.next(atOnce.machine);
+        const bytes = encodeCommand(command);
+        const before = await shown(atOnce);
+        const saving = prng.below(8) === 0 ? slicing.checkpoint(index - 1) : undefined; // it ends between the slices
+        const meter = new SliceMeter(ROW_UNITS * (1 + prng.below(2)));
+        const steps = slicing.machine.applyInSlices(bytes, point(index), meter);
+        let step = steps.next();
+        await saving;
+        for (; step.done !== true; step = steps.next()) {
+          expect(await shown(slicing)).toEqual(before);
+          sliced.add(command.type);
+          meter.refill();
+        }
+        expect(encodeResult(step.value)).toEqual(encodeResult(atOnce.machine.apply(bytes, point(index))));
+        expect(await shown(slicing)).toEqual(await shown(atOnce));
+      }
+    }
+    expect([...sliced].sort()).toEqual(["decide", "one-phase-commit", "prepare", "resolve"]);
+  });
+
+  test("a snapshot replaces a command that is half applied", async () => {
+    const [ahead, behind] = [new Replica(), new Replica()];
+    const writes = names.map((name): Write => ({ key: utf8(name), value: utf8("1"), strength: "update" }));
+    const work = { writes, locks: [], absent: [], reads: [], snapshot: TIMESTAMP_ZERO };
+    const transaction = transactionId({ start: timestamp(5), process: 1, counter: 1 });
+    const bytes = encodeCommand({ type: "one-phase-commit", term: term(1), transaction, at: timestamp(9), work });
+    ahead.machine.apply(bytes, point(1));
+    const steps = behind.machine.applyInSlices(bytes, point(1), new SliceMeter(1));
+    while (behind.store.sizeBytes === 0) steps.next();
+    await expect(behind.checkpoint(0)).rejects.toThrow("T2");
+    const snapshot = ahead.machine.snapshot();
+    await behind.machine.restore(snapshot.chunks());
+    snapshot.close();
+    expect(behind.store.latest(utf8("e"))?.timestamp).toBe(9);
+    expect(await behind.store.digest()).toEqual(await ahead.store.digest());
   });
 
   test("a split gives the new tablet its intents and records, and opens it when it is durable", async () => {

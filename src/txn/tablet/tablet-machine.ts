@@ -6,6 +6,7 @@
  *         `listener`.
  */
 import type { GroupId } from "../../base/ids.ts";
+import { ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { ApplyPoint, Codec, DurableState, MachineSnapshot, StateMachine } from "../../group/state-machine.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
@@ -17,6 +18,7 @@ import { Participant, type SplitPlan } from "./participant.ts";
 import type { MergeId, TabletCommand, TabletResult } from "./tablet-command.ts";
 import { decodeCommand, decodeResult, encodeResult } from "./tablet-command-codec.ts";
 import { decodeIntent, factsOf, recordOf, recordsOf, sideOf } from "./transaction-records.ts";
+import { rowsOfWork } from "./validation.ts";
 
 /** A tablet's store: `keyspace/tablet-store.ts`. */
 export interface TabletBackend extends MergeableTablet {
@@ -24,6 +26,8 @@ export interface TabletBackend extends MergeableTablet {
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
   readonly durable: DurableState;
   split(child: TabletSplit): void;
+  /** Does `steps`; between them the store shows its state from before the first. Without it every command is applied at once. */
+  asOneWrite?<T>(steps: Steps<T>): Steps<T>;
 }
 
 /** Opens the tablets that are split off on this node. */
@@ -116,7 +120,18 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
 
   apply(bytes: Uint8Array, { term }: ApplyPoint): TabletResult {
     const command = decodeCommand(bytes);
-    const result = this.#participant.apply(command, term);
+    return this.#applied(command, this.#participant.apply(command, term));
+  }
+
+  *applyInSlices(bytes: Uint8Array, { term }: ApplyPoint, meter: SliceMeter): Steps<TabletResult> {
+    const [store, command] = [this.#store, decodeCommand(bytes)];
+    if (store.asOneWrite === undefined || rowsOf(command, store) * ROW_UNITS <= meter.units) {
+      return this.#applied(command, this.#participant.apply(command, term));
+    }
+    return this.#applied(command, yield* store.asOneWrite(this.#participant.applyInSlices(command, term, meter)));
+  }
+
+  #applied(command: TabletCommand, result: TabletResult): TabletResult {
     if ("merge" in command) this.#content = undefined;
     this.listener?.(command, result);
     return result;
@@ -178,6 +193,14 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
     this.#content = undefined;
     this.#participant.restored();
   }
+}
+
+/** How many keys a command may write or check; 0 for those that are never cut into slices. */
+function rowsOf(command: TabletCommand, state: TabletState): number {
+  if ("work" in command) return rowsOfWork(command.work);
+  if (command.type === "resolve") return command.keys.length;
+  const record = command.type === "decide" ? recordOf(state, command.transaction)?.state : undefined;
+  return record?.type === "staging" ? record.keys.length : 0;
 }
 
 function splitStore(store: TabletBackend, children: ChildHost, { at, child, meta }: SplitPlan): void {

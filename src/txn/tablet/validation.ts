@@ -20,6 +20,7 @@
  *   T2 at snapshot 10 reads a=on, b=on, and writes b=off. At 21 it validates its reads: a has a version at 20.
  *   T2 is refused and runs again. Without V3 both would go home, though no key was written twice.
  */
+import { ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
 import { containsKey, containsRange, isOneKey, type KeyRange, successor } from "../../keyspace/key-range.ts";
 import type { TabletState, Version, VersionReader } from "../../keyspace/tablet-state.ts";
@@ -84,6 +85,34 @@ export function validate(
   if (own > 0 && own === work.writes.length) return YES;
   const verdict = checkReads(state, transaction, at, work, untouched);
   return verdict ?? (untouched === undefined ? checkWrites(state, at, work, newest) : undefined);
+}
+
+/** The length of the longest list of the work. */
+export function rowsOfWork({ writes, locks, absent, reads }: Work<KeyedWrite>): number {
+  return Math.max(writes.length, locks.length, absent.length, reads.length);
+}
+
+/**
+ * `validate` in slices; the state must not change in between. Work can be committed if each of its parts can. Otherwise the
+ * verdict is that on the whole, at once. That is rare, because the leader has checked it before.
+ */
+export function* validateInSlices(
+  state: TabletState,
+  input: ValidationInput,
+  meter: SliceMeter,
+): Steps<TabletResult | undefined> {
+  const { work } = input;
+  const rows = rowsOfWork(work);
+  const partRows = Math.ceil(meter.units / ROW_UNITS);
+  if (rows <= partRows) return validate(state, input);
+  for (let from = 0; from < rows; from += partRows) {
+    const cut = <T>(list: readonly T[]): readonly T[] => list.slice(from, from + partRows);
+    const { writes, locks, absent, reads, snapshot } = work;
+    const part = { writes: cut(writes), locks: cut(locks), absent: cut(absent), reads: cut(reads), snapshot };
+    if (validate(state, { ...input, work: part }) !== undefined) return validate(state, input);
+    if (meter.spend(partRows * ROW_UNITS)) yield;
+  }
+  return undefined;
 }
 
 /** From so many writes on, a look at the range that they are in costs less than looks at its keys. */
