@@ -8,6 +8,7 @@ import type { IncomingMessage } from "node:http";
 import { setTimeout as pause } from "node:timers/promises";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { fixedPart, isHidden, type JobStorage, patternOf, type StoredFile } from "../../mapreduce/job-storage.ts";
+import { encode } from "../../protocols/s3/signature.ts";
 import { childOf, childrenOf, readXml, textOf } from "../../protocols/s3/xml-reader.ts";
 import { HttpExchange } from "../http-exchange.ts";
 import { type AccessKey, RequestSigner } from "../request-signer.ts";
@@ -67,7 +68,7 @@ export class S3Storage implements JobStorage {
   /** S1 */
   async *read({ path, size, version }: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
     const { bucket, key } = partsOf(path);
-    const target = `/${key.split("/").map(encoded).join("/")}`;
+    const target = `/${key.split("/").map(encode).join("/")}`;
     for (let at = from, breaks = 0; at < size; ) {
       const before = at;
       const answer = await this.#get({ path, bucket, target, headers: { range: `bytes=${at}-`, "if-match": version } });
@@ -132,7 +133,7 @@ export class S3Storage implements JobStorage {
   /** Those whose paths begin so. */
   async *#objects(path: string, pageSize: number): AsyncGenerator<StoredFile, void, undefined> {
     const { bucket, key } = partsOf(path);
-    const first = `/?list-type=2&encoding-type=url&max-keys=${pageSize}&prefix=${encoded(key)}`;
+    const first = `/?list-type=2&encoding-type=url&max-keys=${pageSize}&prefix=${encode(key)}`;
     for (let target: string | undefined = first; target !== undefined; ) {
       const text = await this.#textOf(await this.#get({ path, bucket, target }));
       const page = await readXml(text, "ListBucketResult").catch((cause: unknown) => {
@@ -149,7 +150,7 @@ export class S3Storage implements JobStorage {
       }
       const next: string | undefined =
         textOf(page, "IsTruncated") === "true" ? textOf(page, "NextContinuationToken") : undefined;
-      target = next === undefined ? undefined : `${first}&continuation-token=${encoded(next)}`;
+      target = next === undefined ? undefined : `${first}&continuation-token=${encode(next)}`;
     }
   }
 
@@ -217,10 +218,6 @@ function partsOf(path: string): { readonly bucket: string; readonly key: string 
   if (bucket !== undefined) return { bucket, key };
   throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: it names no bucket; write s3://BUCKET/FOLDER`);
 }
-
-/** As in signatures: all but letters, digits and `-._~`. */
-const encoded = (text: string): string =>
-  encodeURIComponent(text).replaceAll(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`);
 
 const changed = (path: string): AlthingError =>
   new AlthingError("JOB_FAILED", `Cannot read ${path}: it has changed or vanished since the job began`);

@@ -15,7 +15,7 @@ import type { Observer } from "../../ports/observer.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { ByteBudget } from "../grpc/byte-budget.ts";
 import { type Body, readBody } from "../http/request-body.ts";
-import { patientAnswers, respondBytes, respondJson } from "../http/respond.ts";
+import { longPolls, respondBytes, respondJson } from "../http/respond.ts";
 import { apiFailure } from "./api-error.ts";
 
 export interface ClientCallsOptions {
@@ -65,7 +65,7 @@ export class ClientCalls {
   ): Promise<void> {
     try {
       const call = callOf(body, bytesMax);
-      if (call.action.type === "watch") patientAnswers.add(response);
+      if (call.action.type === "watch") longPolls.add(response);
       respondBytes(response, encodeCallAnswer(await this.#sessions.answer(call)));
     } catch (error) {
       const failure = apiFailure(error, CALLS_PATH, this.#options.observer);

@@ -21,7 +21,7 @@ import {
   type VersionInfo,
 } from "./health.ts";
 import { judgeOrigin } from "./origin-guard.ts";
-import { patientAnswers, respondText } from "./respond.ts";
+import { longPolls, respondText } from "./respond.ts";
 import type { Service, Traffic } from "../console/traffic.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 
@@ -173,7 +173,7 @@ export class HttpServer {
     if (traffic === undefined || service === undefined) return;
     const beganMs = traffic.begin();
     response.once("finish", () => {
-      if (!patientAnswers.has(response)) traffic.end(service, beganMs, response.statusCode >= 500);
+      if (!longPolls.has(response)) traffic.end(service, beganMs, response.statusCode >= 500);
     });
   }
 

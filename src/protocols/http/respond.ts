@@ -3,7 +3,7 @@ import type { OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { freeMemory, isSole } from "../../base/sole-memory.ts";
 
 /** Answers that wait for a change on purpose. Their time says nothing of the node's speed, so it is not counted. */
-export const patientAnswers: WeakSet<ServerResponse> = new WeakSet();
+export const longPolls: WeakSet<ServerResponse> = new WeakSet();
 
 export function respondText(
   response: ServerResponse,

@@ -308,7 +308,7 @@ function splitQuery(query: string): ReadonlyMap<string, readonly string[]> {
 }
 
 /** Clients encode differently, so both sides sign what this makes of it: all but letters, digits and `-._~`. */
-function encode(text: string): string {
+export function encode(text: string): string {
   return encodeURIComponent(text).replaceAll(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`);
 }
 

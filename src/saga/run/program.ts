@@ -500,7 +500,7 @@ function branchesOf(doing: string, branches: object): readonly BranchWork[] {
   });
 }
 
-/** A time that has passed is none. JSON has no infinity, so that is a thousand years. */
+/** A negative timeout becomes 0. An infinite one becomes a thousand years, because JSON has no infinity. */
 function timeoutOf(doing: string, { timeoutMs }: SignalOptions): number | undefined {
   if (timeoutMs === undefined) return undefined;
   if (typeof timeoutMs !== "number" || Number.isNaN(timeoutMs)) throw invalid(doing, "timeoutMs must be a number");

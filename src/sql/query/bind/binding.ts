@@ -9,7 +9,6 @@ import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import type { PlanContext } from "../query-plan.ts";
 import type { Scope } from "./scope.ts";
 
-/** As in PostgreSQL's protocol, which counts them with 16 bits. */
 /** More than the 65,535 that a client can send: as in PostgreSQL, Bind then says that some are missing. */
 const parametersMax = 2 ** 17;
 
