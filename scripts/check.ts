@@ -1,6 +1,6 @@
 /**
  * `npm test`: every check in one command, the same on every machine. `npm run check` leaves out real processes and
- * deliberate faults. Three steps run at a time. Each prints one line with its time, and its whole output only if it
+ * deliberate faults. Two steps run at a time, and the real processes alone. Each prints one line with its time, and its whole output only if it
  * fails. The last line is `N passed, N failed`: it counts tests, and a step that fails in another way counts as one.
  *
  * `node scripts/check.ts unit sim` runs only the named steps.
@@ -12,26 +12,20 @@ import { killRunningSteps, runStep, type Step, type StepResult } from "./lib/ste
 import { readTestReport } from "./lib/test-report.ts";
 
 const NODE_MAJOR_MIN = 24;
-const PARALLEL_MAX = 3; // real processes often wait, so two cores have room for a third step
+const PARALLEL_MAX = 2;
 const seconds = 1_000;
 
 function tool(name: string, command: Step["command"], limitMs: number): Step {
   return { name, command, after: [], limitMs, report: undefined };
 }
 
-/**
- * `e2e` starts real processes and measures them, so the steps beside it leave it most of the processor. Linux shares the processor between
- * sessions first, and `nice` counts only within one: that is what the first line is for. Elsewhere it does nothing.
- */
-const POLITELY = '{ echo 5 > /proc/self/autogroup; } 2>/dev/null; exec nice -n 5 "$@"';
-
 function tests(reports: string, project: string, after: readonly string[], limitMs: number): Step {
   const report = join(reports, `${project}.json`);
   const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
   const run = ["vitest", "run", "--project", project, ...reporters] as const;
-  const command: Step["command"] =
-    project === "e2e" ? ["env", "ALTHING_TEST_BUNDLE=1", ...run] : ["sh", "-c", POLITELY, "sh", ...run];
-  return { name: project, command, after, limitMs, report };
+  if (project !== "e2e") return { name: project, command: run, after, limitMs, report };
+  // Real nodes take a peer that gets no processor for a dead one, and tell their clients so.
+  return { name: project, command: ["env", "ALTHING_TEST_BUNDLE=1", ...run], after, limitMs, report, isAlone: true };
 }
 
 /**
@@ -55,12 +49,12 @@ function planSteps(reports: string): readonly Step[] {
     tool("build", ["npm", "run", "--silent", "build"], 900 * seconds),
     tool("lint", ["oxlint"], 900 * seconds),
     tool("format", ["biome", "format", "."], 900 * seconds),
-    tests(reports, "e2e", ["build"], 3_600 * seconds),
-    tests(reports, "sim", [], 3_600 * seconds),
     tests(reports, "unit", [], 3_600 * seconds),
+    tests(reports, "sim", [], 3_600 * seconds),
     tests(reports, "scenario", [], 3_600 * seconds),
     tests(reports, "tidy", ["build"], 1_200 * seconds),
     tool("mutants", ["node", "scripts/mutants.ts", "--sample", "5", "--seed", "1"], 1_200 * seconds),
+    tests(reports, "e2e", ["build"], 3_600 * seconds),
   ];
 }
 
@@ -75,6 +69,8 @@ export async function check(chosen: readonly Step[]): Promise<Tally> {
   const done = new Map<string, boolean>();
   const underWay = new Map<string, Promise<void>>();
   const isReady = (step: Step): boolean =>
+    (underWay.size === 0 ||
+      !chosen.some((other) => other.isAlone === true && (other === step || underWay.has(other.name)))) &&
     step.after.every((name) => done.has(name) || !chosen.some((other) => other.name === name));
 
   while (waiting.length > 0 || underWay.size > 0) {
@@ -154,7 +150,7 @@ if (import.meta.main) {
     const long =
       process.env["ALTHING_LONG"] === "1"
         ? "with the long ones, which take an hour or more"
-        : "half an hour or more on two cores";
+        : "about twenty minutes on two cores";
     say(`Running all tests: ${long}. Each step prints a line when it starts and when it ends.`);
   }
   const tally = await check(names.length === 0 ? usual : steps.filter((step) => names.includes(step.name)));

@@ -11,6 +11,8 @@ export interface Step {
   /** The names of steps that must have passed before. */
   readonly after: readonly string[];
   readonly limitMs: number;
+  /** No other step runs beside it. */
+  readonly isAlone?: boolean;
   /** The file to which a test runner writes its counts; undefined for a step without tests. */
   readonly report: string | undefined;
 }
