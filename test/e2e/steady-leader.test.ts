@@ -95,11 +95,11 @@ test("a node without a majority says so, and ends its watches", { timeout: 60_00
     );
     const watch = client.call("/etcdserverpb.Watch/Watch", { chunks: [frame(create)], end: false, timeoutMs: 50_000 });
     await Promise.all(others.map((node) => node.process.kill()));
-    const put = await until("a refusal with its cause", 40_000, async () => {
-      const result = await runCli(["kv", "put", "k", "v", "--endpoints", one.endpoint]);
-      return result.stderr.includes("no majority") ? result : undefined;
-    });
-    expect(put.stderr).toContain(`Cannot do this at http://${one.endpoint}: no majority: nodes 2 and 3 do not answer`);
+    const put = (): ReturnType<typeof runCli> => runCli(["kv", "put", "k", "v", "--endpoints", one.endpoint]);
+    // This write may be in the log before the node knows. Then it is not refused, and may still happen.
+    await until("the cause", 40_000, async () => (await put()).stderr.includes("no majority") || undefined);
+    const { stderr } = await put();
+    expect(stderr).toContain(`Cannot do this at http://${one.endpoint}: no majority: nodes 2 and 3 do not answer`);
     expect(await watch).toMatchObject({ grpcStatus: 14, grpcMessage: "etcdserver: unhealthy cluster" });
   } finally {
     client.close();
