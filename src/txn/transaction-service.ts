@@ -75,6 +75,8 @@ export interface PlainTransactionOptions {
   readonly isSingleRead?: boolean;
   /** Longest wait for one lock, in milliseconds, if a statement sets no other. */
   readonly lockMs?: number;
+  /** How long the commit waits for tablets that do not answer, in milliseconds; then it may be `unknown`. A remote gateway keeps its own limit. */
+  readonly commitMs?: number;
   /** For a serializable transaction whose only call is its commit: it counts as having read these keys. */
   readonly readBefore?: ReadBefore;
 }

@@ -342,15 +342,28 @@ export const txnMutants: readonly Mutant[] = [
   {
     name: "one-phase-commit-repeated-at-another-timestamp",
     engine: "txn",
-    invariant: "txn C3",
+    invariant: "txn C6",
     edits: [
       {
         file: coordinator,
-        find: 'if (answer.type === "unknown" || phase.isRepeated) {',
-        replace: 'if (answer.type === "unknown") return this.#pause(nowMs);\n    if (phase.isRepeated) {',
+        find: 'if (answer.type === "unknown") return this.#probe(at, key);',
+        replace: 'if (answer.type === "unknown") return this.#pause(nowMs);',
       },
     ],
     why: "its answer was lost, and it is committed twice",
+  },
+  {
+    name: "probe-passes-the-commit-in-flight",
+    engine: "txn",
+    invariant: "txn C6",
+    edits: [
+      {
+        file: coordinator,
+        find: "const transaction = transactionId({ start: at, process: processOf(this.#work.transaction), counter: 0 });",
+        replace: "const { transaction } = this.#work;",
+      },
+    ],
+    why: "the probe finds nothing, then the entry is applied, and the transaction is committed twice",
   },
   {
     name: "unknown-reported-as-retry",
@@ -359,13 +372,8 @@ export const txnMutants: readonly Mutant[] = [
     edits: [
       {
         file: coordinator,
-        find: 'return willRetry && answer.type !== "elsewhere" ? NOTHING : this.#end({ type: "unknown" });',
-        replace: 'return willRetry && answer.type !== "elsewhere" ? NOTHING : this.#end(UNAVAILABLE);',
-      },
-      {
-        file: coordinator,
-        find: 'if (phase.type === "one-phase") return this.#end({ type: "unknown" });',
-        replace: 'if (phase.type === "one-phase") return this.#end(UNAVAILABLE);',
+        find: 'phase.type === "probing") return this.#end({ type: "unknown" });',
+        replace: 'phase.type === "probing") return this.#end(UNAVAILABLE);',
       },
       {
         file: coordinator,

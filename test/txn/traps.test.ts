@@ -200,7 +200,7 @@ describe("trap 6: an unknown outcome", () => {
     story.world.settle();
   });
 
-  it("of a one-phase commit whose answer was lost is found out by a second request", () => {
+  it("of a one-phase commit whose answer was lost is found out by a probe", () => {
     const story = new Story();
     story.put({ a: 0 });
     let lost = 0;
@@ -210,13 +210,11 @@ describe("trap 6: an unknown outcome", () => {
     };
     story.world.faults = { ...story.world.faults, silentLog: 1 };
     story.onSend = ({ type }) => {
-      if (type === "one-phase-commit" && story.count("one-phase-commit") > 1) {
-        story.world.faults = { ...story.world.faults, silentLog: 0 };
-      }
+      if (type === "validate") story.world.faults = { ...story.world.faults, silentLog: 0 };
     };
     const end = story.run(writeAll({ a: 1 }));
     expect(end.type).toBe("committed");
-    expect(story.count("one-phase-commit")).toBeGreaterThan(1);
+    expect(story.count("validate")).toBeGreaterThan(0);
     story.world.settle();
     expect(story.get(["a"])).toEqual([1]);
   });

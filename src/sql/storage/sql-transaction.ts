@@ -54,6 +54,8 @@ export interface SqlTransactionOptions {
 
 /** As good as for ever: a client that waits longer has other problems. */
 const NO_LIMIT_MS = 7 * 24 * 3_600_000;
+/** PostgreSQL's clients expect a slow commit, and few can handle an unknown one. A lost majority is still told at once. */
+const COMMIT_MS = 30_000;
 const FIRST_PAGE_ROWS = 128;
 const PAGE_ROWS_MAX = 1_024;
 /** Keys that one call locks or writes: other work of the node comes between two calls. */
@@ -107,7 +109,7 @@ export class SqlTransaction {
   get #plain(): PlainTransaction {
     if (this.#begun === undefined) {
       try {
-        this.#begun = this.#service.begin({ level: this.#level, lockMs: NO_LIMIT_MS });
+        this.#begun = this.#service.begin({ level: this.#level, lockMs: NO_LIMIT_MS, commitMs: COMMIT_MS });
       } catch (error) {
         throw error instanceof AlthingError ? storageError(error) : error;
       }

@@ -207,18 +207,35 @@ describe("Coordinator", () => {
     expect(sends.map((effect) => effect.type === "send" && effect.request.type)).toEqual(["prepare", "prepare"]);
   });
 
-  it("reports only what a second request proves about a one-phase commit of unknown outcome (C3)", () => {
-    for (const [second, outcome] of [
-      [YES, { type: "committed", at: timestamp(100) }],
-      [{ type: "later", after: timestamp(200) }, { type: "unknown" }],
-      [{ type: "no", refusal: { type: "changed", key: utf8("a") } }, { type: "unknown" }],
-      [elsewhere, { type: "unknown" }],
+  const probing = (): Rig => new Rig("plain", workOf(["a"])).timestamp().answer({ type: "unknown" });
+
+  it("reports only what the probe proves about a one-phase commit without an answer (C3, C6)", () => {
+    for (const [answer, outcome] of [
+      [
+        { type: "no", refusal: { type: "changed", key: utf8("a") } },
+        { type: "committed", at: timestamp(100) },
+      ],
+      [{ type: "no", refusal: { type: "forbidden" } }, { type: "unknown" }],
     ] as const) {
-      const rig = new Rig("plain", workOf(["a"])).timestamp().answer({ type: "unknown" }).tick(10);
-      expect(rig.requests).toEqual(["one-phase-commit"]);
-      expect(rig.sends[0]?.request).toMatchObject({ at: timestamp(100) });
-      rig.answer(second);
-      expect(rig.outcomes).toEqual([outcome]);
+      const rig = probing();
+      expect(rig.sends.map(({ request }) => request)).toMatchObject([
+        { type: "validate", at: 100, work: { snapshot: 99, reads: [{ from: utf8("a") }] } },
+      ]);
+      expect(rig.answer(answer).outcomes).toEqual([outcome]);
     }
+  });
+
+  it("probes until a tablet answers, and commits at a new timestamp if nothing has happened (C6)", () => {
+    const rig = probing();
+    for (const silence of [{ type: "unknown" }, elsewhere] as const)
+      expect(rig.answer(silence).tick(100).requests).toEqual(["validate"]);
+    rig.answer(YES).tick(10).timestamp();
+    expect(rig.sends.map(({ request }) => request)).toMatchObject([{ type: "one-phase-commit", at: 101 }]);
+    expect(rig.answer(YES).outcomes).toEqual([{ type: "committed", at: timestamp(101) }]);
+  });
+
+  it("is unknown at its deadline while it probes, and a retry after the probe has found nothing (C3)", () => {
+    expect(probing().tick(60_000).outcomes).toEqual([{ type: "unknown" }]);
+    expect(probing().answer(YES).tick(60_000).outcomes).toEqual([{ type: "retry", why: "unavailable" }]);
   });
 });

@@ -16,6 +16,8 @@
  *     (trap 6).
  * C4. An intent is resolved only by a decision that is durable at the anchor.
  * C5. The client gets one outcome. Everything after it is cleanup.
+ * C6. A one-phase commit without an answer is tried again only after a probe has shown that it never happens. The probe
+ *     is a read at the commit timestamp: it validates that a written key has no version with exactly that timestamp.
  *
  * One written tablet: a one-phase commit. One log entry validates and writes everything, without intents and without a
  * record.
@@ -44,9 +46,15 @@
  *   2. Attempt 2 reaches M and moves the intent to 130. A reader at 110 sees the old m.
  *   3. The network delivers attempt 1 to X once more, and X prepares.
  *   4. Recovery asks X, hears yes, and commits at 100. The reader has missed a committed write.
+ *
+ * Example for C6: the one-phase commit of a@100 is sent, and the tablet's leader dies. The next leader gets the probe.
+ *   "a has changed at 100"  Timestamps are unique, so that version is ours: report `committed`.
+ *   "yes, unchanged"        Now a counts as read at 100, and nothing is written there any more (G1 of
+ *                           `tablet-leader.ts`), however late the first request comes. Commit at a new timestamp.
  */
 import { assert } from "../../base/assert.ts";
-import type { Timestamp } from "../../base/timestamp.ts";
+import { type Timestamp, timestamp } from "../../base/timestamp.ts";
+import { singleKeyRange } from "../../keyspace/key-range.ts";
 import { Recovery, type RecoveryEffect } from "../recovery/recovery.ts";
 import {
   keysByTablet,
@@ -58,6 +66,7 @@ import {
 } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
 import type { Attempt, Decision, Refusal, TabletAnswer, TabletRequest } from "../tablet-protocol.ts";
+import { processOf, transactionId } from "../transaction-id.ts";
 import type { TransactionOutcome } from "../transaction-service.ts";
 import { count, countAnswer, isYes, needsAnother, type Tally, tallyOf } from "./answer-tally.ts";
 import { type CommitWork, splitWork, type WorkPart } from "./commit-work.ts";
@@ -107,13 +116,9 @@ type Phase =
   | { readonly type: "timing" }
   | { readonly type: "pausing"; readonly untilMs: number }
   | { readonly type: "validating"; readonly round: Round; readonly tally: Tally }
-  | {
-      readonly type: "one-phase";
-      readonly at: Timestamp;
-      readonly part: WorkPart;
-      readonly call: RetriedRequest;
-      isRepeated: boolean;
-    }
+  /** `key` is one of the written keys, `id` that of the request. */
+  | { readonly type: "one-phase"; readonly at: Timestamp; readonly key: Uint8Array; readonly id: number }
+  | { readonly type: "probing"; readonly at: Timestamp; readonly call: RetriedRequest }
   /** A later attempt writes its record, before its prepares (C2). */
   | { readonly type: "restaging"; readonly round: Round; readonly tally: Tally }
   | { readonly type: "preparing"; readonly round: Round; readonly tally: Tally }
@@ -273,12 +278,11 @@ export class Coordinator {
     return this.#send(anchor, { type: "stage", transaction, attempt: this.#attempt, at, anchor, keys, work });
   }
 
-  #commitInOnePhase(at: Timestamp, part: WorkPart): readonly CoordinatorEffect[] {
+  #commitInOnePhase(at: Timestamp, { key, work }: WorkPart): readonly CoordinatorEffect[] {
     const { transaction } = this.#work;
-    const request = { type: "one-phase-commit", transaction, at, work: part.work } as const;
-    const call = new RetriedRequest({ key: part.key, request }, this.#ids, this.#options);
-    this.#phase = { type: "one-phase", at, part, call, isRepeated: false };
-    return [call.send()];
+    const send = this.#send(key, { type: "one-phase-commit", transaction, at, work });
+    this.#phase = { type: "one-phase", at, key, id: send.id };
+    return [send];
   }
 
   #answer(id: number, answer: TabletAnswer, nowMs: number): readonly CoordinatorEffect[] {
@@ -291,7 +295,9 @@ export class Coordinator {
       case "preparing":
         return count(phase.tally, id, answer) ? this.#afterPrepare(phase, nowMs) : NOTHING;
       case "one-phase":
-        return phase.call.has(id) ? this.#afterOnePhase(phase, id, answer, nowMs) : NOTHING;
+        return id === phase.id ? this.#afterOnePhase(phase, answer, nowMs) : NOTHING;
+      case "probing":
+        return phase.call.has(id) ? this.#afterProbe(phase, id, answer, nowMs) : NOTHING;
       case "deciding":
         return phase.call.has(id) ? this.#afterDecision(phase, id, answer, nowMs) : NOTHING;
       case "recovering":
@@ -370,24 +376,39 @@ export class Coordinator {
   }
 
   #afterOnePhase(
-    phase: Extract<Phase, { readonly type: "one-phase" }>,
-    id: number,
+    { at, key }: Extract<Phase, { readonly type: "one-phase" }>,
     answer: TabletAnswer,
     nowMs: number,
   ): readonly CoordinatorEffect[] {
-    if (answer.type === "yes") return this.#end({ type: "committed", at: phase.at });
-    if (answer.type === "unknown" || phase.isRepeated) {
-      // Send the identical request again. A yes proves that the writes are there, whichever of the two requests made
-      // them. Any other answer proves nothing, because the first request may still be applied.
-      phase.isRepeated = true;
-      this.#mayCommit = true;
-      const willRetry = phase.call.take(id, answer, nowMs) === undefined;
-      return willRetry && answer.type !== "elsewhere" ? NOTHING : this.#end({ type: "unknown" });
-    }
+    if (answer.type === "yes") return this.#end({ type: "committed", at });
+    if (answer.type === "unknown") return this.#probe(at, key);
     const tally = tallyOf([]);
     countAnswer(tally, answer);
     if (tally.refusal !== undefined) return this.#abort(retryOf(tally.refusal), nowMs);
     return this.#tryAgain(tally, nowMs);
+  }
+
+  /** C6. The probe has an id of its own, because a transaction does not wait for its own writes. */
+  #probe(at: Timestamp, key: Uint8Array): readonly CoordinatorEffect[] {
+    const transaction = transactionId({ start: at, process: processOf(this.#work.transaction), counter: 0 });
+    const work = { writes: [], locks: [], absent: [], reads: [singleKeyRange(key)], snapshot: timestamp(at - 1) };
+    const request = { type: "validate", transaction, at, work } as const;
+    const call = new RetriedRequest({ key, request }, this.#ids, this.#options);
+    this.#phase = { type: "probing", at, call };
+    return [call.send()];
+  }
+
+  #afterProbe(
+    { at, call }: Extract<Phase, { readonly type: "probing" }>,
+    id: number,
+    answer: TabletAnswer,
+    nowMs: number,
+  ): readonly CoordinatorEffect[] {
+    const final = call.take(id, answer, nowMs);
+    if (final === undefined) return NOTHING;
+    if (final.type === "yes") return this.#pause(nowMs); // it has not happened, and never will at this timestamp
+    const isThere = final.type === "no" && final.refusal.type === "changed";
+    return this.#end(isThere ? { type: "committed", at } : { type: "unknown" });
   }
 
   #abort(outcome: TransactionOutcome, nowMs: number): readonly CoordinatorEffect[] {
@@ -480,7 +501,7 @@ export class Coordinator {
     switch (phase.type) {
       case "pausing":
         return nowMs >= phase.untilMs ? this.#askTimestamp() : NOTHING;
-      case "one-phase":
+      case "probing":
       case "deciding":
       case "resolving":
         return phase.call.tick(nowMs);
@@ -488,6 +509,7 @@ export class Coordinator {
         return this.#recovered(phase.recovery.step({ type: "tick", nowMs }));
       case "idle":
       case "timing":
+      case "one-phase":
       case "validating":
       case "restaging":
       case "preparing":
@@ -500,7 +522,7 @@ export class Coordinator {
   #timedOut(nowMs: number): readonly CoordinatorEffect[] {
     const phase = this.#phase;
     // The log entry may still be applied.
-    if (phase.type === "one-phase") return this.#end({ type: "unknown" });
+    if (phase.type === "one-phase" || phase.type === "probing") return this.#end({ type: "unknown" });
     if (this.#mayCommit) return this.#report({ type: "unknown" });
     // C3. Nobody else could commit the transaction, and from now on this coordinator does not.
     const outcome = phase.type === "deciding" ? phase.otherwise : UNAVAILABLE;

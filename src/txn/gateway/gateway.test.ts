@@ -94,11 +94,21 @@ describe("Gateway", () => {
     expect(cluster.link.oracleCalls).toBe(0);
   });
 
-  it("reports unknown when a one-phase commit is lost, and only the state machine repeats it (Y3)", async () => {
+  it("waits for a silent tablet as long as the transaction's own limit says", async () => {
     const cluster = new MemoryCluster([], { timeoutMs: 300 });
-    cluster.link.onSend = ({ type }) => (type === "one-phase-commit" ? "lost" : undefined);
+    cluster.link.onSend = () => "lost";
+    const outcome = cluster.gateway.begin({ level: "serializable", commitMs: 30_000 }).commit([put("a", "1")]);
+    await cluster.pass(20_000);
+    cluster.link.onSend = () => undefined;
+    expect((await cluster.until(outcome)).type).toBe("committed");
+  });
+
+  it("reports unknown when a one-phase commit and its probes are lost, and never repeats it (Y3)", async () => {
+    const cluster = new MemoryCluster([], { timeoutMs: 300 });
+    cluster.link.onSend = () => "lost";
     const outcome = await cluster.until(begin(cluster.gateway).commit([put("a", "1")]));
     expect(outcome).toEqual({ type: "unknown" });
+    expect(cluster.link.sent.filter(({ type }) => type === "one-phase-commit")).toHaveLength(1);
     const sent = cluster.link.sent.length;
     await cluster.pass(10_000);
     expect(cluster.link.sent).toHaveLength(sent);

@@ -142,12 +142,13 @@ export class Gateway implements TransactionService {
   }
 
   /** Fails with AlthingError CLOSED. */
-  begin({ level, lockMs, readBefore }: PlainTransactionOptions): PlainTransaction {
+  begin({ level, lockMs, commitMs, readBefore }: PlainTransactionOptions): PlainTransaction {
     if (this.#closing !== undefined) throw closed();
-    const defaults = this.#defaults[level];
-    const options =
-      lockMs === undefined ? defaults : { ...defaults, lockMs, waitsApart: lockMs > defaults.statementMs };
-    return new GatewayTransaction(this.#gateway, readBefore === undefined ? options : { ...options, readBefore });
+    let options = this.#defaults[level];
+    if (lockMs !== undefined) options = { ...options, lockMs, waitsApart: lockMs > options.statementMs };
+    if (commitMs !== undefined) options = { ...options, commit: { ...options.commit, commitMs } };
+    if (readBefore !== undefined) options = { ...options, readBefore };
+    return new GatewayTransaction(this.#gateway, options);
   }
 
   readNow(read: PlainRead): ReadAnswer | undefined {
