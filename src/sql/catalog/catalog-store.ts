@@ -129,7 +129,10 @@ export class CatalogStore {
     for (;;) {
       const found = (await this.databases()).find((database) => database.name === name);
       if (found !== undefined) return found;
-      await this.createDatabase(name, owner);
+      await this.createDatabase(name, owner).catch((error: unknown) => {
+        // Nothing has happened, and a client that connects has no transaction that it could repeat.
+        if (!(error instanceof SqlError) || error.sqlState !== "40001") throw error;
+      });
     }
   }
 
