@@ -112,10 +112,16 @@ export class SagaEngine {
    * input, REQUEST_TOO_LARGE, CONFLICT if a run of another saga has the id, CLOSED.
    */
   async start<I, O>(saga: Saga<I, O>, input: I, options: StartRunOptions = {}): Promise<Run<O>> {
-    const { id = this.#access.newId(), queue } = options;
+    const { id = this.#newRunId(), queue } = options;
     checkName("start a run", id);
     if (queue !== undefined) checkName("start a run", queue);
     return await this.#start(saga, input, { id, isNewId: options.id === undefined, queue });
+  }
+
+  /** It begins with the time, so the rows of new runs lie side by side: a database finds and stores those faster, and lists begin with the oldest run. */
+  #newRunId(): string {
+    const { clock, random } = this.#ports;
+    return Math.floor(clock.wallMs()).toString(16).padStart(11, "0") + hexOf(random.bytes(8));
   }
 
   async #start<I, O>(saga: Saga<I, O>, input: I, { id, isNewId = false, queue }: StartAs): Promise<Run<O>> {
@@ -155,7 +161,7 @@ export class SagaEngine {
    * the other one is under way, or the id is taken.
    */
   async fork(from: string, options: ForkOptions = {}): Promise<Run> {
-    const { id = this.#access.newId() } = options;
+    const { id = this.#newRunId() } = options;
     checkName("fork a run", id);
     const { journal, clock } = this.#ports;
     await forkRun(journal, from, { ...options, id }, this.#access.newId(), Math.floor(clock.wallMs()));

@@ -4,12 +4,12 @@
  *
  * Rows, each below the same first part:
  *     run, id                      the header
- *     state, id                    status, result, owner
+ *     state, id                    status, result, owner (`run-rows.ts`)
  *     history, id, entry, number   entries that were written together; the number is that of the first
  *     history, id, inbox, message  a signal that the program has not received yet
  *     history, id, mail, 0         it has had signals
  *     history, id, input, 0        a long input; history, id, data, 0: a long result (`journal-rows.ts`)
- *     owned, worker, id            the worker's runs
+ *     owned, worker, …             the worker's runs (`run-lists.ts`)
  *     shared, key                  rows that processes share: locks and queues
  *     desk, beat, id               a number that changes
  *     desk, free, saga, version, id   runs that nobody owns
@@ -17,13 +17,12 @@
  *     desk, worker, id             "live" or "ended": the fence, which every write of the worker reads (J1)
  *     bell, letter                 changes when workers have something to do (`bells.ts`)
  *     once, id, path               the result of a step that was committed together with data of the program
- *     ended, time, id              ended runs, which are deleted some day
+ *     ended, time, id              ended runs, which are deleted some day (`old-rows.ts`)
  * Two writers never meet on one row in normal operation: a worker writes its own runs, and beats in a row that only `end` and `survey` read.
  * What a survey looks at lies together.
  */
 import { certain } from "../../database/certain.ts";
 import type { Database } from "../../database/database.ts";
-import type { Key } from "../../database/database-key.ts";
 import type { DatabaseTransaction, Reader } from "../../database/database-transaction.ts";
 import type { GuardedWrites } from "../../database/guarded-writes.ts";
 import type { KeyWatch } from "../../database/key-watch.ts";
@@ -37,7 +36,6 @@ import type {
   JournalNews,
   Resumption,
   RunHeader,
-  RunState,
   RunView,
   Served,
   Survey,
@@ -48,28 +46,22 @@ import { Bells, EVERYBODY } from "./bells.ts";
 import {
   ELSEWHERE,
   getText,
-  headerOf,
-  headers,
-  isFirst,
   key,
   lastOf,
   leftPieces,
   messagesOf,
-  numbers,
+  pagesOf,
   putText,
   type Row,
   rowsIn,
   rowsOf,
   type Stored,
-  stateOf,
-  states,
+  scanned,
   type Tx,
   wholeRows,
 } from "./journal-rows.ts";
 import {
-  BRIEF_CHARS_MAX,
   becomesFree,
-  begun,
   CLAIMED_CHARS_MAX,
   createdState,
   endedError,
@@ -81,34 +73,36 @@ import {
   runEndedError,
   unknownRunError,
 } from "./journal-rules.ts";
-import { readHistories } from "./run-histories.ts";
+import { forgetRuns, trimEntries } from "./old-rows.ts";
+import { readEntries, readHistories } from "./run-histories.ts";
+import { listEnded, listedIn, OwnedRuns } from "./run-lists.ts";
+import { putHeader, putState, readRuns, rowsOfRuns, runOf, runsIn, type StoredRun, setFree } from "./run-rows.ts";
 
-const TRIM_ROWS = 1_000;
 /** All of them are looked at, because nobody else would end a silent one. */
 const WORKERS_MAX = 100_000;
-/** Rows that are deleted at once, for each run of a page. A run of ten steps has about so many. */
-const FORGOTTEN_ROWS = 10;
-/** Histories of old runs that are read together. */
-const READ_TOGETHER = 16;
 /** Runs that change their owner in one transaction. More of them take longer than their timeout on a busy node, and are done again and again. */
 const MOVED_TOGETHER = 100;
 /** Such transactions at a time. Most of their time they wait for answers. */
 const MOVES = 4;
 /** The desk is read in one call, if it has fewer rows. */
 const DESK_ROWS = 1_000;
+/** Characters of last entries that lie with the state, which lists read. */
+const LAST_CHARS_MAX = 1_000;
 const LIVE = "live";
 const ENDED = "ended";
 
-interface StoredRun {
-  readonly header: RunHeader | undefined;
-  readonly state: RunState | undefined;
+/** What the journal remembers of a worker that writes through it. */
+interface Writer {
+  /** J1, without a call for it. */
+  readonly fenced: GuardedWrites<string>;
+  readonly owned: OwnedRuns;
 }
 
 export class DatabaseJournal implements Journal {
   readonly payloadMax: number = PAYLOAD_CHARS_MAX;
   readonly #db: Database<string>;
   /** By worker: of an engine, and of each fork that it makes. */
-  readonly #fences = new Map<string, GuardedWrites<string>>();
+  readonly #writers = new Map<string, Writer>();
   /** Of the states of runs. */
   #watch: KeyWatch | undefined;
   readonly #bells: Bells;
@@ -144,17 +138,15 @@ export class DatabaseJournal implements Journal {
   }
 
   async beat(worker: string, beat: number, isBack = false): Promise<void> {
-    await this.#fence(worker).write((tx) => {
-      tx.withValues(numbers).put(key("desk", "beat", worker), beat);
+    await this.#writer(worker).fenced.write((tx) => {
+      tx.put(key("desk", "beat", worker), String(beat));
       if (isBack) this.#bells.ringIn(tx, EVERYBODY);
     });
   }
 
   async survey(worker: string, served: readonly Served[], limit: number): Promise<Survey> {
     this.#isHeeding = await this.#bells.heed(worker); // before it reads
-    const desk: Row[] = [];
-    const page = { limit: DESK_ROWS, pageRows: DESK_ROWS };
-    for await (const row of this.#db.scan({ prefix: key("desk"), ...page })) desk.push(row);
+    const desk = await scanned(this.#db, { prefix: key("desk"), limit: DESK_ROWS, pageRows: DESK_ROWS });
     const isAll = desk.length < DESK_ROWS;
     // Otherwise each part is read by itself, all at the same time. They need not be of one moment: whoever acts on them checks them again.
     const of = async (top: number, ...below: readonly (string | number)[]): ReturnType<typeof rowsOf> =>
@@ -174,7 +166,7 @@ export class DatabaseJournal implements Journal {
   }
 
   async end(worker: string, beat?: number): Promise<boolean> {
-    this.#fences.delete(worker);
+    this.#writers.delete(worker);
     return await this.#db.transaction(async (tx) => {
       const [fence, last = 0] = await tx.getMany([key("desk", "worker", worker), key("desk", "beat", worker)]);
       if (fence !== LIVE) return true;
@@ -187,10 +179,10 @@ export class DatabaseJournal implements Journal {
   async release(worker: string, limit: number): Promise<boolean> {
     const fence = await this.#db.get(key("desk", "worker", worker));
     if (fence === LIVE) return false; // J2. From now on it gets no further runs
-    const owned = await rowsOf(this.#db, ["owned", worker], Math.min(limit, MOVES * MOVED_TOGETHER));
+    const top = Math.min(limit, MOVES * MOVED_TOGETHER);
+    const owned = await scanned(this.#db, { prefix: key("owned", worker), limit: top, pageRows: top });
     if (owned.length > 0) {
-      const ids = owned.map(([id]) => id);
-      await Promise.all(pagesOf(ids).map((page) => this.#release(worker, page)));
+      await Promise.all(movesOf(owned).map((rows) => this.#release(worker, rows)));
       return false;
     }
     const mail = await rowsOf(this.#db, ["desk", "mail", worker], limit); // whoever has the runs now reads their whole inboxes
@@ -203,15 +195,12 @@ export class DatabaseJournal implements Journal {
     return mail.length < limit;
   }
 
-  async #release(worker: string, ids: readonly string[]): Promise<void> {
+  async #release(worker: string, owned: readonly Row[]): Promise<void> {
     await this.#db.transaction(async (tx) => {
-      const runs = await this.#runs(tx, ids);
-      for (const [index, id] of ids.entries()) {
-        const { header, state } = runs[index] ?? {};
-        tx.delete(key("owned", worker, id));
-        if (header === undefined || state?.owner !== worker) continue; // another worker has released it
-        this.#setFree(tx, header, state);
+      for (const run of await readRuns(tx, owned.flatMap(listedIn))) {
+        if (run?.state.owner === worker) setFree(tx, run.header, run.state); // else another worker has released it
       }
+      for (const [row] of owned) tx.delete(row);
     });
     this.#bells.ring(EVERYBODY);
   }
@@ -222,7 +211,7 @@ export class DatabaseJournal implements Journal {
     charsMax: number = CLAIMED_CHARS_MAX,
   ): Promise<readonly ClaimedRun[]> {
     for (let at = 0; at < runs.length; at += MOVES * MOVED_TOGETHER) {
-      const pages = pagesOf(runs.slice(at, at + MOVES * MOVED_TOGETHER));
+      const pages = pagesOf(runs.slice(at, at + MOVES * MOVED_TOGETHER), MOVED_TOGETHER);
       const claimed = (await Promise.all(pages.map((page) => this.#claim(worker, page)))).flat();
       if (claimed.length > 0) return await readHistories(this.#db, claimed, charsMax); // the caller asks again for the others
     }
@@ -231,21 +220,16 @@ export class DatabaseJournal implements Journal {
 
   async #claim(worker: string, runs: readonly string[]): Promise<readonly RunView[]> {
     return await this.#db.transaction(async (tx) => {
-      const fence = key("desk", "worker", worker);
-      const texts = await tx.getMany([
-        fence,
-        ...runs.map((id) => key("run", id)),
-        ...runs.map((id) => key("state", id)),
-      ]);
-      if (texts[0] !== LIVE) throw endedError();
+      const [fence, ...texts] = await tx.getMany([key("desk", "worker", worker), ...rowsOfRuns(runs)]);
+      checkLive(fence);
       const mine: RunView[] = [];
-      for (const [index, id] of runs.entries()) {
-        const header = headerOf(texts[1 + index]);
-        const state = stateOf(texts[1 + runs.length + index]);
-        if (header === undefined || state === undefined || !isClaimable(state, worker)) continue;
+      for (const run of runsIn(texts)) {
+        if (run === undefined || !isClaimable(run.state, worker)) continue;
+        const { header, state } = run;
+        const { id } = header;
         const owned = { ...state, owner: worker };
         if (state.owner === "") {
-          this.#putState(tx, id, owned);
+          putState(tx, id, owned);
           tx.put(key("owned", worker, id), "");
           tx.delete(key("desk", "free", header.saga, header.version, id));
         }
@@ -258,27 +242,35 @@ export class DatabaseJournal implements Journal {
   async write(worker: string, changes: readonly JournalChange[], isRepeated = false): Promise<readonly string[]> {
     const mayMeetOthers = ({ header, isNewId, releases }: JournalChange): boolean =>
       (header !== undefined && isNewId !== true) || (releases && isRepeated);
-    if (changes.some(mayMeetOthers)) {
-      return await this.#db.transaction((tx) => this.#writeAll(tx, worker, changes));
-    }
-    // It reads nothing: what a live worker owns, nobody else changes (J2).
-    await this.#fence(worker).write((tx) => {
-      for (const change of changes) this.#change(tx, worker, change);
-    });
-    return [];
+    const { fenced, owned } = this.#writer(worker);
+    let committed: (() => void) | undefined;
+    const writeAll = (tx: Tx, accepted: readonly JournalChange[], fresh: readonly JournalChange[]): void => {
+      for (const change of fresh) putChange(tx, worker, change);
+      listEnded(tx, fresh);
+      committed = owned.write(tx, accepted);
+    };
+    const checked = async (tx: Tx): Promise<readonly string[]> => {
+      const { refused, done } = await othersOf(tx, worker, changes, isRepeated);
+      const accepted = changes.filter(({ id }) => !refused.has(id));
+      const fresh = accepted.filter(({ id }) => !done.has(id));
+      writeAll(tx, accepted, fresh);
+      return [...refused];
+    };
+    let refused: readonly string[] = [];
+    if (changes.some(mayMeetOthers)) refused = await this.#db.transaction(checked);
+    else await fenced.write((tx) => writeAll(tx, changes, changes)); // it reads nothing: what a live worker owns, nobody else changes (J2)
+    committed?.();
+    return refused;
   }
 
-  /** J1, without a call for it. */
-  #fence(worker: string): GuardedWrites<string> {
-    let fence = this.#fences.get(worker);
-    if (fence === undefined) {
-      const check = (value: string | undefined): void => {
-        if (value !== LIVE) throw endedError();
-      };
-      fence = this.#db.guarded({ key: key("desk", "worker", worker), check });
-      this.#fences.set(worker, fence);
+  #writer(worker: string): Writer {
+    let writer = this.#writers.get(worker);
+    if (writer === undefined) {
+      const fenced = this.#db.guarded({ key: key("desk", "worker", worker), check: checkLive });
+      writer = { fenced, owned: new OwnedRuns(worker) };
+      this.#writers.set(worker, writer);
     }
-    return fence;
+    return writer;
   }
 
   async close(): Promise<void> {
@@ -286,53 +278,14 @@ export class DatabaseJournal implements Journal {
     await this.#bells.close();
   }
 
-  async #writeAll(tx: Tx, worker: string, changes: readonly JournalChange[]): Promise<readonly string[]> {
-    const begun = changes.filter(({ header }) => header !== undefined).map(({ id }) => id);
-    const released = changes.filter(({ releases }) => releases).map(({ id }) => id);
-    const [fence, ...rows] = await tx.getMany([
-      key("desk", "worker", worker),
-      ...begun.map((id) => key("run", id)),
-      ...released.map((id) => key("state", id)),
-    ]);
-    if (fence !== LIVE) throw endedError(); // J1
-    const others = rows.slice(0, begun.length).map(headerOf);
-    const statesOf = rows.slice(begun.length).map(stateOf);
-    const refused = new Set<string>();
-    for (const { id, header } of changes) {
-      const other = others[begun.indexOf(id)];
-      if (header !== undefined && other !== undefined && other.seed !== header.seed) refused.add(id);
-    }
-    for (const change of changes) {
-      // J3: in a repeated write, somebody else may own what the first one has released. That goes for all changes of the run.
-      const before = statesOf[released.indexOf(change.id)];
-      const isRepeated = before !== undefined && before.owner !== worker;
-      if (!refused.has(change.id) && !isRepeated) this.#change(tx, worker, change);
-    }
-    return [...refused];
-  }
-
-  #change(tx: Tx, worker: string, change: JournalChange): void {
-    const { id, header, from, entries, received, status, endedMs, releases } = change;
-    if (header !== undefined) {
-      this.#putHeader(tx, header);
-      tx.put(key("owned", worker, id), "");
-    }
-    if (entries !== "") putText(tx, key("history", id, "entry", from), entries);
-    for (const message of received) tx.delete(key("history", id, "inbox", message));
-    const next = status ?? (header === undefined ? undefined : begun);
-    if (next !== undefined) this.#putState(tx, id, { ...next, owner: releases ? "" : worker });
-    if (endedMs !== undefined) tx.put(key("ended", endedMs, id), "");
-    if (releases) tx.delete(key("owned", worker, id));
-  }
-
   async create(header: RunHeader): Promise<boolean> {
     const create = async (tx: Tx): Promise<boolean> => {
-      const [other] = await this.#headers(tx, [header.id]);
-      if (other !== undefined) return other.seed === header.seed;
-      this.#putHeader(tx, header);
+      const other = runOf(await tx.get(key("run", header.id)));
+      if (other !== undefined) return other.header.seed === header.seed;
+      putHeader(tx, header);
       const state = createdState(header);
-      if (isResting(state.status)) this.#putState(tx, header.id, state);
-      else this.#setFree(tx, header, state);
+      if (isResting(state.status)) putState(tx, header.id, state);
+      else setFree(tx, header, state);
       return true;
     };
     const isCreated = await certain(() => this.#db.transaction(create));
@@ -342,7 +295,7 @@ export class DatabaseJournal implements Journal {
 
   async send(run: string, message: InboxMessage): Promise<void> {
     const send = async (tx: Tx): Promise<string> => {
-      const [state] = await this.#states(tx, [run]);
+      const [{ state } = {}] = await readRuns(tx, [run]);
       if (state === undefined) throw unknownRunError(run);
       if (hasEnded(state.status)) throw runEndedError(run, state.status);
       const stored: Stored<InboxMessage> = { ...message, data: message.data ?? null };
@@ -358,8 +311,7 @@ export class DatabaseJournal implements Journal {
   async inbox(worker: string, run: string): Promise<readonly InboxMessage[]> {
     return await this.#db.transaction(async (tx) => {
       tx.delete(key("desk", "mail", worker, run));
-      const rows: Row[] = [];
-      for await (const row of tx.scan({ prefix: key("history", run, "inbox") })) rows.push(row);
+      const rows = await scanned(tx, { prefix: key("history", run, "inbox") });
       for (const row of leftPieces(rows)) tx.delete(row); // of long signals that were received: a run may get one every day
       return messagesOf(wholeRows(rows).map(([, text]) => text));
     });
@@ -372,7 +324,7 @@ export class DatabaseJournal implements Journal {
     work: (tx: DatabaseTransaction<JsonCompatible>) => unknown,
   ): Promise<unknown> {
     return await this.#db.transaction(async (tx) => {
-      await checkFence(tx, worker);
+      checkLive(await tx.get(key("desk", "worker", worker)));
       const before = await getText(tx, key("once", run, path));
       if (before !== undefined) return before === "" ? undefined : (JSON.parse(before) as unknown);
       const result = await work(tx.withValues(jsonValues));
@@ -387,68 +339,23 @@ export class DatabaseJournal implements Journal {
   }
 
   async trim(run: string, before: number): Promise<void> {
-    const rows: Key[] = [];
-    for await (const [row] of this.#db.scan({
-      from: key("history", run, "entry"),
-      to: key("history", run, "entry", before + 1),
-      limit: TRIM_ROWS,
-    })) {
-      rows.push(row);
-    }
-    const old = rows.slice(0, Math.max(0, rows.findLastIndex(isFirst))); // the last one may have the checkpoint
-    if (old.length === 0) return;
-    await this.#db.transaction((tx) => {
-      for (const row of old) tx.delete(row);
-    });
-    if (rows.length === TRIM_ROWS) await this.trim(run, before);
+    await trimEntries(this.#db, run, before);
   }
 
-  /** Whole runs, as many as one transaction has room for. Of a run that is longer than that, a part goes each time. */
   async forget(beforeMs: number, limit: number): Promise<boolean> {
-    const rowsMax = limit * FORGOTTEN_ROWS;
-    const old: Key[] = [];
-    for await (const [row] of this.#db.scan({ from: key("ended"), to: key("ended", beforeMs), limit })) old.push(row);
-    const gone: { readonly ended: Key; readonly rows: readonly Key[] }[] = [];
-    let count = 0;
-    for (let at = 0; at < old.length && count < rowsMax; at += READ_TOGETHER) {
-      const group = old.slice(at, at + READ_TOGETHER);
-      const histories = await Promise.all(group.map((row) => this.#rowsOfRun(lastOf(row), rowsMax)));
-      for (const [index, ended] of group.entries()) {
-        if (count >= rowsMax) break;
-        const rows = [...(histories[index] ?? [])];
-        if (rows.length < rowsMax) rows.push(key("run", lastOf(ended)), key("state", lastOf(ended)), ended);
-        gone.push({ ended, rows });
-        count += rows.length;
-      }
-    }
-    if (gone.length === 0) return false;
-    await this.#db.transaction(async (tx) => {
-      // Another process may have deleted a run meanwhile, and then its id may belong to a new one.
-      const found = await tx.getMany(gone.map(({ ended }) => ended));
-      for (const [index, { rows }] of gone.entries()) {
-        if (found[index] !== undefined) for (const row of rows) tx.delete(row);
-      }
-    });
-    return true;
-  }
-
-  async #rowsOfRun(run: string, limit: number): Promise<readonly Key[]> {
-    const rows: Key[] = [];
-    for (const part of ["history", "once"]) {
-      for await (const [row] of this.#db.scan({ prefix: key(part, run), limit: limit - rows.length })) rows.push(row);
-    }
-    return rows;
+    return await forgetRuns(this.#db, beforeMs, limit);
   }
 
   async look(runs: readonly string[], isBrief = false): Promise<readonly (RunView | undefined)[]> {
     const look = async (snapshot: Reader<string>): Promise<readonly (RunView | undefined)[]> => {
-      const found = await this.#runs(snapshot, runs);
+      const found = await readRuns(snapshot, runs);
       const whole = async (id: string, part: string, text: JsonValue): Promise<JsonValue> => {
         if (text !== ELSEWHERE) return text;
         return isBrief ? undefined : await getText(snapshot, key("history", id, part, 0));
       };
-      const viewOf = async ({ header, state }: StoredRun): Promise<RunView | undefined> => {
-        if (header === undefined || state === undefined) return undefined;
+      const viewOf = async (run: StoredRun | undefined): Promise<RunView | undefined> => {
+        if (run === undefined) return undefined;
+        const { header, state } = run;
         const { id } = header;
         const input = await whole(id, "input", header.input);
         return { ...header, ...state, input, data: await whole(id, "data", state.data) };
@@ -459,19 +366,17 @@ export class DatabaseJournal implements Journal {
   }
 
   async entries(run: string): Promise<readonly string[]> {
-    const rows: Row[] = [];
-    for await (const row of this.#db.scan({ prefix: key("history", run, "entry") })) rows.push(row);
-    return wholeRows(rows).map(([, text]) => text);
+    return await certain(() => this.#db.snapshot((snapshot) => readEntries(snapshot, run)));
   }
 
   async resume(run: string, decide: Resumption = becomesFree): Promise<void> {
     await this.#db.transaction(async (tx) => {
-      const [{ header, state } = {}] = await this.#runs(tx, [run]);
+      const [{ header, state } = {}] = await readRuns(tx, [run]);
       if (header === undefined || state === undefined) throw unknownRunError(run);
       if (!isResting(state.status)) throw notParkedError(run, state.status);
       const next = { ...(await decide(sharedRows(tx), state.status)), owner: "" };
-      if (isResting(next.status)) this.#putState(tx, run, next);
-      else this.#setFree(tx, header, next);
+      if (isResting(next.status)) putState(tx, run, next);
+      else setFree(tx, header, next);
     });
     this.#bells.ring(EVERYBODY);
   }
@@ -484,49 +389,58 @@ export class DatabaseJournal implements Journal {
     for await (const [found] of this.#db.scan({ ...span, limit })) ids.push(lastOf(found));
     return (await this.look(ids, true)).filter((run) => run !== undefined);
   }
-
-  #putHeader(tx: Tx, header: RunHeader): void {
-    const { queue, ...rest } = header;
-    const stored = { ...rest, input: this.#short(tx, header.id, "input", header.input) };
-    tx.withValues(headers).put(key("run", header.id), queue === undefined ? stored : { ...stored, queue });
-  }
-
-  #setFree(tx: Tx, { id, saga, version }: RunHeader, state: RunState): void {
-    this.#putState(tx, id, { ...state, owner: "" });
-    tx.put(key("desk", "free", saga, version, id), "");
-  }
-
-  #putState(tx: Tx, id: string, state: RunState): void {
-    const data = this.#short(tx, id, "data", state.data);
-    tx.withValues(states).put(key("state", id), { ...state, data, note: state.note ?? null });
-  }
-
-  #short(tx: Tx, id: string, part: string, text: JsonValue): string | null {
-    if (text === undefined || text.length <= BRIEF_CHARS_MAX) return text ?? null;
-    putText(tx, key("history", id, part, 0), text);
-    return ELSEWHERE;
-  }
-
-  /** Both rows of each run, in one call. */
-  async #runs(reader: Reader<string>, ids: readonly string[]): Promise<readonly StoredRun[]> {
-    if (ids.length === 0) return [];
-    const texts = await reader.getMany([...ids.map((id) => key("run", id)), ...ids.map((id) => key("state", id))]);
-    return ids.map((_, index) => ({ header: headerOf(texts[index]), state: stateOf(texts[ids.length + index]) }));
-  }
-
-  async #headers(reader: Reader<string>, ids: readonly string[]): Promise<readonly (RunHeader | undefined)[]> {
-    return ids.length === 0 ? [] : (await reader.getMany(ids.map((id) => key("run", id)))).map(headerOf);
-  }
-
-  async #states(reader: Reader<string>, ids: readonly string[]): Promise<readonly (RunState | undefined)[]> {
-    return ids.length === 0 ? [] : (await reader.getMany(ids.map((id) => key("state", id)))).map(stateOf);
-  }
 }
 
-const pagesOf = (runs: readonly string[]): readonly (readonly string[])[] =>
-  Array.from({ length: Math.ceil(runs.length / MOVED_TOGETHER) }, (_, page) =>
-    runs.slice(page * MOVED_TOGETHER, (page + 1) * MOVED_TOGETHER),
-  );
+/** Rows of owned runs for `MOVES` transactions at most. */
+function movesOf(owned: readonly Row[]): readonly (readonly Row[])[] {
+  const moves: Row[][] = [];
+  let room = 0;
+  for (const row of owned) {
+    const { length } = listedIn(row);
+    if (length > room) {
+      if (moves.length === MOVES) break;
+      moves.push([]);
+      room = MOVED_TOGETHER;
+    }
+    moves.at(-1)?.push(row);
+    room -= length;
+  }
+  return moves;
+}
+
+/** `refused`: new runs whose id another one has. `done`: runs that the same write has let go before, so that somebody else may own them now (J3). */
+async function othersOf(
+  tx: Tx,
+  worker: string,
+  changes: readonly JournalChange[],
+  isRepeated: boolean,
+): Promise<{ readonly refused: ReadonlySet<string>; readonly done: ReadonlySet<string> }> {
+  const headers = changes.flatMap(({ header }) => header ?? []);
+  const released = changes.filter(({ releases }) => releases && isRepeated).map(({ id }) => id);
+  const [fence, ...texts] = await tx.getMany([
+    key("desk", "worker", worker),
+    ...headers.map(({ id }) => key("run", id)),
+    ...rowsOfRuns(released),
+  ]);
+  checkLive(fence);
+  const refused = headers.filter(({ seed }, index) => (runOf(texts[index])?.header.seed ?? seed) !== seed);
+  const before = runsIn(texts.slice(headers.length));
+  // A run that is not there begins with this write, or has ended with the first one and was deleted since.
+  const done = released.filter((id, index) => {
+    const owner = before[index]?.state.owner;
+    return owner === undefined ? !headers.some((header) => header.id === id) : owner !== worker;
+  });
+  return { refused: new Set(refused.map(({ id }) => id)), done: new Set(done) };
+}
+
+function putChange(tx: Tx, worker: string, change: JournalChange): void {
+  const { id, header, from, entries, received, status, endedMs, releases } = change;
+  const isLast = status !== undefined && endedMs !== undefined && entries.length <= LAST_CHARS_MAX;
+  if (header !== undefined) putHeader(tx, header, { owner: worker });
+  if (entries !== "" && !isLast) putText(tx, key("history", id, "entry", from), entries);
+  for (const message of received) tx.delete(key("history", id, "inbox", message));
+  if (status !== undefined) putState(tx, id, { ...status, owner: releases ? "" : worker }, isLast ? entries : "");
+}
 
 const sharedRows = (tx: Tx): SharedRows => ({
   get: (name) => tx.get(key("shared", name)),
@@ -541,6 +455,6 @@ const sharedRows = (tx: Tx): SharedRows => ({
 });
 
 /** J1 */
-async function checkFence(tx: Tx, worker: string): Promise<void> {
-  if ((await tx.get(key("desk", "worker", worker))) !== LIVE) throw endedError();
+function checkLive(fence: string | undefined): void {
+  if (fence !== LIVE) throw endedError();
 }

@@ -12,9 +12,8 @@
  * Headers and states are read often, and most readers do not want the text. So a long one lies in a row of the run's history, and `ELSEWHERE` stands for it.
  */
 import type { Key } from "../../database/database-key.ts";
-import type { DatabaseTransaction, Reader } from "../../database/database-transaction.ts";
-import { jsonOf, type ValueCodec } from "../../database/value-codec.ts";
-import type { InboxMessage, RunHeader, RunState } from "../journal.ts";
+import type { DatabaseTransaction, Reader, ScanOptions } from "../../database/database-transaction.ts";
+import type { InboxMessage } from "../journal.ts";
 
 const SPACE = "althing saga";
 /** Neither JSON nor an entry begins with this character. */
@@ -29,14 +28,10 @@ export const ELSEWHERE: string = MARK;
 
 export type Tx = DatabaseTransaction<string>;
 export type Row = readonly [key: Key, value: string];
-type Parts = readonly (string | number)[];
+export type Parts = readonly (string | number)[];
 
 /** JSON leaves out what is undefined. */
 export type Stored<T> = { readonly [K in keyof T]: undefined extends T[K] ? Exclude<T[K], undefined> | null : T[K] };
-
-export const headers: ValueCodec<Stored<RunHeader>> = jsonOf();
-export const states: ValueCodec<Stored<RunState>> = jsonOf();
-export const numbers: ValueCodec<number> = jsonOf();
 
 export const key = (...parts: Parts): Parts => [SPACE, ...parts];
 
@@ -116,16 +111,10 @@ export function messagesOf(texts: readonly string[]): readonly InboxMessage[] {
     .sort((a, b) => (a.sentMs === b.sentMs ? (a.id < b.id ? -1 : 1) : a.sentMs - b.sentMs));
 }
 
-export function headerOf(text: string | undefined): RunHeader | undefined {
-  if (text === undefined) return undefined;
-  const stored = JSON.parse(text) as Stored<RunHeader>; // written by the journal
-  return { ...stored, input: stored.input ?? undefined, queue: stored.queue ?? undefined };
-}
-
-export function stateOf(text: string | undefined): RunState | undefined {
-  if (text === undefined) return undefined;
-  const stored = JSON.parse(text) as Stored<RunState>; // written by the journal
-  return { ...stored, data: stored.data ?? undefined, note: stored.note ?? undefined };
+export async function scanned(reader: Reader<string>, span: ScanOptions): Promise<readonly Row[]> {
+  const rows: Row[] = [];
+  for await (const row of reader.scan(span)) rows.push(row);
+  return rows;
 }
 
 /** The last part of each key below the prefix, with its value. */
@@ -134,11 +123,8 @@ export async function rowsOf(
   below: Parts,
   limit: number,
 ): Promise<readonly (readonly [last: string, value: string])[]> {
-  const found: (readonly [string, string])[] = [];
-  const pageRows = Math.min(limit, PAGE_ROWS);
-  const span = { prefix: key(...below), limit, pageRows };
-  for await (const [row, value] of reader.scan(span)) found.push([lastOf(row), value]);
-  return found;
+  const rows = await scanned(reader, { prefix: key(...below), limit, pageRows: Math.min(limit, PAGE_ROWS) });
+  return rows.map(([row, value]) => [lastOf(row), value]);
 }
 
 /** The same from rows that were read already. */
@@ -150,3 +136,6 @@ export function rowsIn(rows: readonly Row[], below: Parts): readonly (readonly [
 }
 
 export const lastOf = (row: Key): string => (Array.isArray(row) ? String(row.at(-1)) : "");
+
+export const pagesOf = <T>(items: readonly T[], size: number): readonly (readonly T[])[] =>
+  Array.from({ length: Math.ceil(items.length / size) }, (_, page) => items.slice(page * size, (page + 1) * size));

@@ -111,6 +111,45 @@ it("does not delete a new run that has got the id of an old one, which another p
   expect(await cluster.until(other.entries("r"))).toEqual(["of new"]);
 });
 
+it("writes three rows for a short run, and leaves none behind of runs that began and ended together", async () => {
+  const cluster = new MemoryCluster();
+  const journal = new DatabaseJournal(cluster.db);
+  const rows = async () => await cluster.collect(cluster.db.withValues(textValues).scan({ prefix: ["althing saga"] }));
+  await cluster.until(journal.join("one"));
+  const before = await rows();
+  const ids = Array.from({ length: 150 }, (_, index) => `r${index}`);
+  const begun = ids.map((id) => started(id));
+  await cluster.until(journal.write("one", begun));
+  await cluster.until(journal.write("one", ids.map(completed)));
+  expect(await rows()).toHaveLength(before.length + 3 * ids.length + 2);
+  expect(await cluster.until(journal.entries("r7"))).toEqual(["of s", "ended"]);
+  while (await cluster.until(journal.forget(10, 40)));
+  expect(await rows()).toEqual(before);
+});
+
+it("goes on with rows that name one run each, as earlier versions wrote them", async () => {
+  const cluster = new MemoryCluster();
+  const db = cluster.db.withValues(textValues);
+  const state = (status: string, owner: string): string => JSON.stringify({ status, data: null, note: null, owner });
+  const rows = [
+    [["desk", "worker", "old"], "ended"],
+    [["run", "r"], JSON.stringify(header("r"))],
+    [["state", "r"], state("running", "old")],
+    [["history", "r", "entry", 0], "step"],
+    [["owned", "old", "r"], ""],
+    [["run", "q"], JSON.stringify(header("q"))],
+    [["state", "q"], state("completed", "")],
+    [["ended", 5, "q"], ""],
+  ] as const;
+  for (const [row, text] of rows) await cluster.until(db.put(["althing saga", ...row], text));
+  const journal = new DatabaseJournal(cluster.db);
+  await cluster.until(journal.join("new"));
+  while (!(await cluster.until(journal.release("old", 10))));
+  expect(await cluster.until(journal.claim("new", ["r", "q"]))).toMatchObject([{ id: "r", entries: ["step"] }]);
+  while (await cluster.until(journal.forget(10, 100)));
+  expect(await cluster.until(journal.list({ limit: 10 }))).toMatchObject([{ id: "r", owner: "new" }]);
+});
+
 it("leaves no pieces of long signals behind that were received", async () => {
   const cluster = new MemoryCluster();
   const journal = new DatabaseJournal(cluster.db);
@@ -150,6 +189,15 @@ const started = (id: string, seed = "s"): JournalChange => ({
   id,
   header: header(id, seed),
   entries: `of ${seed}`,
+});
+const completed = (id: string): JournalChange => ({
+  ...none,
+  id,
+  from: 1,
+  entries: "ended",
+  status: { status: "completed", data: "1", note: undefined },
+  endedMs: 5,
+  releases: true,
 });
 const parked = (id: string): JournalChange => ({
   ...none,
@@ -226,6 +274,20 @@ describe.each(journalKinds)("the %s journal", (kind) => {
     };
     const taken = await rig.until(Promise.all([takeOver("one"), takeOver("two")]));
     expect(taken.flat().toSorted((a, b) => (a < b ? -1 : 1))).toEqual(ids);
+  });
+
+  it("frees what is left of runs that began together, also if the id of the first one was used again", async () => {
+    const { rig, journal } = await open("dead", "two");
+    await rig.until(journal.write("dead", [started("a"), started("b"), started("c"), started("d")]));
+    for (const isRepeated of [false, true])
+      await rig.until(journal.write("dead", [completed("a"), parked("c")], isRepeated));
+    while (await rig.until(journal.forget(10, 100)));
+    await rig.until(journal.write("dead", [started("a", "again")]));
+    await rig.until(journal.resume("c"));
+    await rig.until(journal.claim("two", ["c"]));
+    await rig.until(journal.end("dead"));
+    while (!(await rig.until(journal.release("dead", 10))));
+    expect((await rig.until(journal.survey("two", served, 10))).free.toSorted()).toEqual(["a", "b", "d"]);
   });
 
   it("shows all workers, also if there are more than it gives runs", async () => {

@@ -10,8 +10,20 @@
  * Other histories are scanned, each by itself.
  */
 import type { Database } from "../../database/database.ts";
+import type { Reader } from "../../database/database-transaction.ts";
 import type { ClaimedRun, RunView } from "../journal.ts";
-import { countEntries, ELSEWHERE, isInPieces, key, messagesOf, type Row, wholeRows } from "./journal-rows.ts";
+import {
+  countEntries,
+  ELSEWHERE,
+  isInPieces,
+  key,
+  messagesOf,
+  pagesOf,
+  type Row,
+  scanned,
+  wholeRows,
+} from "./journal-rows.ts";
+import { readRuns } from "./run-rows.ts";
 
 /** Entries whose rows are read together. */
 const FIRST_ENTRIES = 8;
@@ -40,9 +52,7 @@ export async function readHistories(
     runs.filter(({ input }) => input !== ELSEWHERE),
     room,
     async (group) => {
-      const pages = Array.from({ length: Math.ceil(group.length / READ_TOGETHER) }, (_, page) =>
-        readShort(db, group.slice(page * READ_TOGETHER, (page + 1) * READ_TOGETHER), room),
-      );
+      const pages = pagesOf(group, READ_TOGETHER).map((page) => readShort(db, page, room));
       return (await Promise.all(pages)).flat();
     },
   );
@@ -53,7 +63,7 @@ export async function readHistories(
   }
   const first = found.length === 0 ? long.shift() : undefined;
   if (first !== undefined) found.push(...(await readLong(db, first, room, true)));
-  const scanned = await inGroups(long, room, async (group) => {
+  const others = await inGroups(long, room, async (group) => {
     const read: ClaimedRun[] = [];
     for (let at = 0; at < group.length; at += SCANNED_TOGETHER) {
       const together = group.slice(at, at + SCANNED_TOGETHER);
@@ -61,7 +71,14 @@ export async function readHistories(
     }
     return read;
   });
-  return [...found, ...scanned];
+  return [...found, ...others];
+}
+
+/** As `Journal.entries`. */
+export async function readEntries(snapshot: Reader<string>, id: string): Promise<readonly string[]> {
+  const [{ last = "" } = {}] = await readRuns(snapshot, [id]);
+  const entries = wholeRows(await scanned(snapshot, { prefix: key("history", id, "entry") })).map(([, text]) => text);
+  return last === "" ? entries : [...entries, last];
 }
 
 /** Small groups first. The others are as large as the room allows, if their histories are as long as those before. */

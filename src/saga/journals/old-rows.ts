@@ -1,0 +1,74 @@
+/** Deletes what nobody needs any more from the journal in Althing's keyspace: entries before a checkpoint, and runs that ended long ago. */
+import type { Database } from "../../database/database.ts";
+import type { Key } from "../../database/database-key.ts";
+import { isFirst, key, pagesOf, type Row, scanned } from "./journal-rows.ts";
+import { listedIn, putList } from "./run-lists.ts";
+import { rowsOfRuns } from "./run-rows.ts";
+
+const TRIM_ROWS = 1_000;
+/** Rows that are deleted at once, for each run of a page. A run of ten steps has about so many. */
+const FORGOTTEN_ROWS = 10;
+/** Histories of old runs that are read together. */
+const READ_TOGETHER = 16;
+
+/** As `Journal.trim`. */
+export async function trimEntries(db: Database<string>, run: string, before: number): Promise<void> {
+  const span = { from: key("history", run, "entry"), to: key("history", run, "entry", before + 1), limit: TRIM_ROWS };
+  const rows = (await scanned(db, span)).map(([row]) => row);
+  const old = rows.slice(0, Math.max(0, rows.findLastIndex(isFirst))); // the last one may have the checkpoint
+  if (old.length === 0) return;
+  await db.transaction((tx) => {
+    for (const row of old) tx.delete(row);
+  });
+  if (rows.length === TRIM_ROWS) await trimEntries(db, run, before);
+}
+
+/** As `Journal.forget`: whole runs, as many as one transaction has room for. Of a run that is longer than that, a part goes each time. */
+export async function forgetRuns(db: Database<string>, beforeMs: number, limit: number): Promise<boolean> {
+  const rowsMax = limit * FORGOTTEN_ROWS;
+  const lists = await scanned(db, { from: key("ended"), to: key("ended", beforeMs), limit });
+  const old = lists.flatMap((list) => listedIn(list).map((run) => ({ list, run }))).slice(0, limit);
+  const gone: Gone[] = [];
+  let count = 0;
+  for (const group of pagesOf(old, READ_TOGETHER)) {
+    if (count >= rowsMax) break;
+    const histories = await Promise.all(group.map(({ run }) => historyOf(db, run, rowsMax)));
+    for (const [index, { list, run }] of group.entries()) {
+      if (count >= rowsMax) break;
+      const history = histories[index] ?? [];
+      const isWhole = history.length < rowsMax;
+      const rows = isWhole ? [...history, ...rowsOfRuns([run])] : history;
+      gone.push({ list, run, rows, isWhole });
+      count += rows.length;
+    }
+  }
+  if (gone.length === 0) return false;
+  const byList = [...Map.groupBy(gone, ({ list }) => list)];
+  await db.transaction(async (tx) => {
+    const found = await tx.getMany(byList.map(([[row]]) => row));
+    for (const [index, [list, runs]] of byList.entries()) {
+      // Another process may have deleted a run meanwhile, and then its id may belong to a new one.
+      if (found[index] !== list[1]) continue;
+      for (const { rows } of runs) for (const row of rows) tx.delete(row);
+      const left = listedIn(list).filter((id) => !runs.some(({ run, isWhole }) => run === id && isWhole));
+      putList(tx, list[0], left);
+    }
+  });
+  return true;
+}
+
+interface Gone {
+  /** The row that says when it has ended. */
+  readonly list: Row;
+  readonly run: string;
+  readonly rows: readonly Key[];
+  readonly isWhole: boolean;
+}
+
+async function historyOf(db: Database<string>, run: string, limit: number): Promise<readonly Key[]> {
+  const rows: Key[] = [];
+  for (const part of ["history", "once"]) {
+    for await (const [row] of db.scan({ prefix: key(part, run), limit: limit - rows.length })) rows.push(row);
+  }
+  return rows;
+}

@@ -1,0 +1,79 @@
+/**
+ * Rows that name many runs: those that a worker has begun together, and those that have ended together. A row costs the nodes the same whether it names one
+ * run or a hundred.
+ * Owns    which row names a run that a worker has begun.
+ * Source  group commit, for an index: Gawlick & Kinkade 1985 (IMS/VS Fast Path).
+ *
+ *     a write begins r1, r2 and r3      owned, worker, r1, seed     ["r1","r2","r3"]
+ *     the next one ends r1 and r3       owned, worker, r1, seed     ["r2"]              ended, 1700, r1     ["r1","r3"]
+ *
+ * A row without a value names one run, by the last part of its key. Claims write such rows, and earlier versions wrote no others.
+ */
+import type { JournalChange } from "../journal.ts";
+import { key, lastOf, type Parts, pagesOf, type Row, type Tx } from "./journal-rows.ts";
+
+/** An id has at most 600 bytes. */
+const LISTED_TOGETHER = 100;
+
+export const listedIn = ([row, text]: Row): readonly string[] =>
+  text === "" ? [lastOf(row)] : (JSON.parse(text) as readonly string[]); // written by `putList`
+
+export function putList(tx: Tx, row: Row[0], runs: readonly string[]): void {
+  if (runs.length === 0) tx.delete(row);
+  else tx.put(row, JSON.stringify(runs));
+}
+
+export function listEnded(tx: Tx, changes: readonly JournalChange[]): void {
+  for (const [endedMs, ended] of Map.groupBy(changes, (change) => change.endedMs)) {
+    if (endedMs === undefined) continue;
+    const ids = ended.map(({ id }) => id);
+    for (const page of pagesOf(ids, LISTED_TOGETHER)) putList(tx, key("ended", endedMs, page[0] ?? ""), page);
+  }
+}
+
+interface OwnedRow {
+  readonly row: Parts;
+  runs: readonly string[];
+}
+
+/** Of one worker, whose writes come one after the other. A row that names a run too many does no harm: whoever releases it looks at its owner. */
+export class OwnedRuns {
+  readonly #worker: string;
+  readonly #rowOf = new Map<string, OwnedRow>();
+
+  constructor(worker: string) {
+    this.#worker = worker;
+  }
+
+  /** Writes what the changes do to the rows. Call what it returns when that is committed: a write that is repeated has to find all as it was. */
+  write(tx: Tx, changes: readonly JournalChange[]): () => void {
+    const released = new Set(changes.filter(({ releases }) => releases).map(({ id }) => id));
+    const headers = changes.flatMap(({ header }) => header ?? []);
+    const begun = new Set(headers.map(({ id }) => id));
+    const next = new Map<OwnedRow, readonly string[]>();
+    for (const id of released) {
+      const owned = this.#rowOf.get(id);
+      if (owned === undefined) {
+        if (!begun.has(id)) tx.delete(key("owned", this.#worker, id));
+      } else if (!next.has(owned)) {
+        const left = owned.runs.filter((run) => !released.has(run));
+        next.set(owned, left);
+      }
+    }
+    const staying = headers.filter(({ id }) => !released.has(id));
+    for (const page of pagesOf(staying, LISTED_TOGETHER)) {
+      // With the seed, because the row may outlive its first run, whose id is free then.
+      const row = key("owned", this.#worker, page[0]?.id ?? "", page[0]?.seed ?? "");
+      const runs = page.map(({ id }) => id);
+      next.set({ row, runs }, runs);
+    }
+    for (const [{ row }, runs] of next) putList(tx, row, runs);
+    return () => {
+      for (const id of released) this.#rowOf.delete(id);
+      for (const [owned, runs] of next) {
+        owned.runs = runs;
+        for (const id of runs) this.#rowOf.set(id, owned);
+      }
+    };
+  }
+}

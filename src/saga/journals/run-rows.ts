@@ -1,0 +1,79 @@
+/**
+ * The header and the state of a run in Althing's keyspace.
+ *
+ * What the nodes do for a short run grows with the number of its rows. So a run that a worker begins has no row for its state until that changes: it is
+ * running, and its header names the owner. And the last entries of a run, which no worker will claim or trim, lie in the row of its last state.
+ */
+import type { Reader } from "../../database/database-transaction.ts";
+import { jsonOf, type ValueCodec } from "../../database/value-codec.ts";
+import type { JsonValue } from "../entry.ts";
+import type { RunHeader, RunState } from "../journal.ts";
+import { ELSEWHERE, key, putText, type Stored, type Tx } from "./journal-rows.ts";
+import { BRIEF_CHARS_MAX, begun } from "./journal-rules.ts";
+
+/** What the row of a header says besides. */
+interface Whereabouts {
+  /** The worker that began the run. */
+  readonly owner?: string;
+}
+
+export interface StoredRun {
+  readonly header: RunHeader;
+  readonly state: RunState;
+  /** The entries that were written with its end; "": they have a row of their own. */
+  readonly last: string;
+}
+
+type StoredState = Stored<RunState> & { readonly last?: string };
+
+const headers: ValueCodec<Stored<RunHeader> & Whereabouts> = jsonOf();
+const states: ValueCodec<StoredState> = jsonOf();
+
+export function putHeader(tx: Tx, header: RunHeader, whereabouts: Whereabouts = {}): void {
+  const { queue, ...rest } = header;
+  const stored = { ...rest, input: shortened(tx, header.id, "input", header.input), ...whereabouts };
+  tx.withValues(headers).put(key("run", header.id), queue === undefined ? stored : { ...stored, queue });
+}
+
+export function putState(tx: Tx, id: string, state: RunState, last = ""): void {
+  const data = shortened(tx, id, "data", state.data);
+  const stored = { ...state, data, note: state.note ?? null };
+  tx.withValues(states).put(key("state", id), last === "" ? stored : { ...stored, last });
+}
+
+export function setFree(tx: Tx, { id, saga, version }: RunHeader, state: RunState): void {
+  putState(tx, id, { ...state, owner: "" });
+  tx.put(key("desk", "free", saga, version, id), "");
+}
+
+function shortened(tx: Tx, id: string, part: string, text: JsonValue): string | null {
+  if (text === undefined || text.length <= BRIEF_CHARS_MAX) return text ?? null;
+  putText(tx, key("history", id, part, 0), text);
+  return ELSEWHERE;
+}
+
+/** Both rows of each run. */
+export const rowsOfRuns = (ids: readonly string[]): ReturnType<typeof key>[] =>
+  ids.flatMap((id) => [key("run", id), key("state", id)]);
+
+/** From the values of `rowsOfRuns`. Undefined: there is no such run. */
+export const runsIn = (texts: readonly (string | undefined)[]): readonly (StoredRun | undefined)[] =>
+  Array.from({ length: texts.length / 2 }, (_, index) => runOf(texts[2 * index], texts[2 * index + 1]));
+
+/** In one call. */
+export async function readRuns(
+  reader: Reader<string>,
+  ids: readonly string[],
+): Promise<readonly (StoredRun | undefined)[]> {
+  return ids.length === 0 ? [] : runsIn(await reader.getMany(rowsOfRuns(ids)));
+}
+
+/** `stateText` undefined: the state that it began with. */
+export function runOf(headerText: string | undefined, stateText?: string): StoredRun | undefined {
+  if (headerText === undefined) return undefined;
+  const { owner = "", ...stored } = JSON.parse(headerText) as Stored<RunHeader> & Whereabouts; // written by `putHeader`
+  const header = { ...stored, input: stored.input ?? undefined, queue: stored.queue ?? undefined };
+  if (stateText === undefined) return { header, state: { ...begun, owner }, last: "" };
+  const { last = "", data, note, ...state } = JSON.parse(stateText) as StoredState; // written by `putState`
+  return { header, state: { ...state, data: data ?? undefined, note: note ?? undefined }, last };
+}
