@@ -2,7 +2,7 @@
  * `npm run bench saga`: sagas on Althing's nodes and on PostgreSQL, beside DBOS Transact and Restate in the same run. See `README.md`. Results go
  * to stdout and `bench/results/`; progress goes to stderr.
  */
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -30,7 +30,7 @@ const isPart = (name: string): name is Part => parts.some((part) => part === nam
 
 interface Load {
   readonly name: string;
-  readonly job: Extract<SagaJob, { readonly atOnce: number }>;
+  readonly job: Omit<Extract<SagaJob, { readonly atOnce: number }>, "forMs">;
   /** Durable operations of one run, by which the rate is counted. */
   readonly steps: number;
 }
@@ -43,18 +43,18 @@ const RECOVERED = 1_000;
 /** Steps of the long run, and how many of them are compared at its two ends. */
 const LONG = 10_000;
 const COMPARED = 100;
-const REST_MS = 5_000;
+const REST_MS = 3_000;
+/** So long new runs of a load begin, in each round. Fast and slow systems take the same time. */
+const LOAD_MS = 1_000;
+const sizes = [1, 3, 10] as const;
+const loadOf = (size: number, atOnce: number): string => `${size} step${size === 1 ? "" : "s"}, ${atOnce} at once`;
 const loads: readonly Load[] = [
-  ...[1, 3, 10].flatMap((size) =>
-    many.map((atOnce): Load => {
-      const runs = atOnce === 1 ? Math.ceil(300 / size) : Math.ceil(6_400 / size);
-      const name = `${size} step${size === 1 ? "" : "s"}, ${atOnce} at once`;
-      return { name, job: { type: "steps", size, atOnce, runs }, steps: size };
-    }),
+  ...sizes.flatMap((size) =>
+    many.map((atOnce): Load => ({ name: loadOf(size, atOnce), job: { type: "steps", size, atOnce }, steps: size })),
   ),
-  { name: "5 steps undone, 1 at once", job: { type: "undo", size: 5, atOnce: 1, runs: 30 }, steps: 10 },
-  { name: "5 steps undone, 64 at once", job: { type: "undo", size: 5, atOnce: 64, runs: 640 }, steps: 10 },
-  { name: "100 steps at the same time", job: { type: "fan", size: 100, atOnce: 1, runs: 10 }, steps: 100 },
+  { name: "5 steps undone, 1 at once", job: { type: "undo", size: 5, atOnce: 1 }, steps: 10 },
+  { name: "5 steps undone, 64 at once", job: { type: "undo", size: 5, atOnce: 64 }, steps: 10 },
+  { name: "100 steps at the same time", job: { type: "fan", size: 100, atOnce: 1 }, steps: 100 },
 ];
 
 interface Rate {
@@ -63,14 +63,17 @@ interface Rate {
   readonly cpuMsPerStep: number;
 }
 
+/** What is undefined was not asked for, or has failed. */
 interface Result {
+  readonly key: SystemName;
   readonly system: Pick<SagaSystem, "name" | "version">;
   readonly rates: ReadonlyMap<string, readonly Rate[]>;
   /** Processor time of one second in which nothing happens. */
-  readonly restMs: number;
+  readonly restMs: number | undefined;
   readonly long: Long | undefined;
-  readonly lateMs: readonly number[];
+  readonly lateMs: readonly number[] | undefined;
   readonly recovery: Recovery | undefined;
+  readonly failures: readonly string[];
 }
 
 interface Recovery {
@@ -96,6 +99,8 @@ interface Options {
   readonly part: readonly Part[];
   /** Share of the work: 1, or less to try it. */
   readonly scale: number;
+  /** Of one part of one system; of the steps, for each round. */
+  readonly limitMs: number;
   readonly folder: string;
   readonly profiles: string | undefined;
 }
@@ -108,16 +113,8 @@ export async function benchSaga(args: readonly string[]): Promise<void> {
   const forget = atExit(remove);
   const results: Result[] = [];
   try {
-    for (const name of options.only) {
-      const own = join(folder, name);
-      mkdirSync(own, { mode: 0o755 });
-      const system = await systems[name](own, options.profiles);
-      try {
-        results.push(await measure(system, options));
-      } finally {
-        await system.close();
-      }
-    }
+    // One system after the other, because an idle one would still take processor time.
+    for (const name of options.only) results.push(await measure(name, folder, options));
     publish(results, options, folder);
   } finally {
     forget();
@@ -125,28 +122,88 @@ export async function benchSaga(args: readonly string[]): Promise<void> {
   }
 }
 
-/** One system after the other, because an idle one would still take processor time. */
-async function measure(system: SagaSystem, options: Options): Promise<Result> {
-  const has = (part: Part): boolean => options.part.includes(part);
-  const first = await withProcess(system, false, async (process) => {
-    const restMs = await measureRest(system, process);
-    const rates = has("steps") ? await measureRates(system, process, options) : new Map<string, readonly Rate[]>();
-    const long = has("long") ? await measureLong(system, process, options) : undefined;
-    return { restMs, rates, long, lateMs: has("timers") ? await measureTimers(system, process, rates, options) : [] };
-  });
-  return { system, ...first, recovery: has("recovery") ? await measureRecovery(system, options) : undefined };
+/** The servers of one system and its process. After a part has failed they are made anew, because what is left of it would disturb the next one. */
+class Trial {
+  readonly failures: string[] = [];
+  readonly #open: () => Promise<SagaSystem>;
+  #system: SagaSystem | undefined;
+  #process: SagaProcess | undefined;
+  /** Kills the processes of the present servers. */
+  #stop = new AbortController();
+
+  constructor(system: SagaSystem, open: () => Promise<SagaSystem>) {
+    this.#system = system;
+    this.#open = open;
+  }
+
+  /** Resolves with undefined if it fails or takes too long. */
+  async part<T>(name: string, limitMs: number, work: (system: SagaSystem) => Promise<T>): Promise<T | undefined> {
+    const system = (this.#system ??= await this.#open());
+    const stop = this.#stop;
+    const timer = setTimeout(() => stop.abort(), limitMs);
+    try {
+      return await work(system);
+    } catch (error) {
+      const [line] = (error instanceof Error ? error.message : String(error)).split("\n");
+      const why = stop.signal.aborted ? `it was not done within ${limitMs / 1_000} s` : line;
+      this.failures.push(`${system.name}, ${name}: ${why}`);
+      say(`${system.name}: ${name}: ${why}`);
+      stop.abort();
+      await this.close();
+      return undefined;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  async process(system: SagaSystem, isHanging = false): Promise<SagaProcess> {
+    return (this.#process ??= await SagaProcess.start(system, isHanging, this.#stop.signal));
+  }
+
+  /** `isKilled`: also if it has a profile to write. */
+  async endProcess(isKilled = false): Promise<void> {
+    const isWriting = this.#system?.profiles !== undefined && !isKilled && !this.#stop.signal.aborted;
+    await (isWriting ? this.#process?.end() : this.#process?.kill());
+    this.#process = undefined;
+  }
+
+  async close(): Promise<void> {
+    await this.endProcess();
+    await this.#system?.close();
+    this.#system = undefined;
+    this.#stop = new AbortController();
+  }
 }
 
-async function withProcess<T>(
-  system: SagaSystem,
-  isHanging: boolean,
-  work: (process: SagaProcess) => Promise<T>,
-): Promise<T> {
-  const process = await SagaProcess.start(system, isHanging);
+async function measure(key: SystemName, folder: string, options: Options): Promise<Result> {
+  const { limitMs, rounds } = options;
+  const open = (): Promise<SagaSystem> => {
+    const own = mkdtempSync(join(folder, `${key}-`));
+    chmodSync(own, 0o755);
+    return systems[key](own, options.profiles);
+  };
+  const first = await open();
+  const trial = new Trial(first, open);
+  const inProcess = async <T>(
+    name: Part | "rest",
+    work: (system: SagaSystem, process: SagaProcess) => Promise<T>,
+  ): Promise<T | undefined> => {
+    if (name !== "rest" && !options.part.includes(name)) return undefined;
+    const times = name === "steps" ? rounds : 1;
+    return await trial.part(name, times * limitMs, async (system) => await work(system, await trial.process(system)));
+  };
   try {
-    return await work(process);
+    const restMs = await inProcess("rest", measureRest);
+    const rates = (await inProcess("steps", (...it) => measureRates(...it, options))) ?? new Map<string, Rate[]>();
+    const long = await inProcess("long", (...it) => measureLong(...it, options));
+    const lateMs = await inProcess("timers", (...it) => measureTimers(...it, rates, options));
+    await trial.endProcess();
+    const recovery = options.part.includes("recovery")
+      ? await trial.part("recovery", limitMs, (system) => measureRecovery(system, trial, options))
+      : undefined;
+    return { key, system: first, restMs, rates, long, lateMs, recovery, failures: trial.failures };
   } finally {
-    await (system.profiles === undefined || isHanging ? process.kill() : process.end());
+    await trial.close();
   }
 }
 
@@ -158,9 +215,8 @@ async function measureRates(
   const rates = new Map<string, Rate[]>();
   for (let round = 0; round <= rounds; round++) {
     for (const { name, job, steps } of loads) {
-      const runs = Math.max(job.atOnce, Math.ceil(job.runs * scale));
       const before = cpuMsOf(system.servers());
-      const { ms, cpuMs } = await process.do({ ...job, runs });
+      const { ms, runs, cpuMs } = await process.do({ ...job, forMs: LOAD_MS * scale });
       if (round === 0) continue; // a warm-up, because code is still being compiled
       const all = runs * steps;
       const cpuMsPerStep = (cpuMs + cpuMsOf(system.servers()) - before) / all;
@@ -204,25 +260,28 @@ async function measureTimers(
   { scale }: Options,
 ): Promise<readonly number[]> {
   const runs = Math.ceil(TIMERS * scale);
-  const startsPerSecond = Math.min(500, ...(rates.get(FILLING) ?? []).map((rate) => rate.stepsPerSecond));
-  const inMs = 5_000 + (3_000 * runs) / startsPerSecond; // all of them have begun until then
+  const startsPerSecond = rates.get(FILLING)?.at(-1)?.stepsPerSecond ?? 500;
+  const inMs = 2_000 + (2_000 * runs) / startsPerSecond; // twice what they need to begin
   const { lateMs } = await process.do({ type: "sleep", runs, inMs, withinMs: 1_000 });
   say(`${system.name}: ${runs} timers in one second: ${Math.round(percentile(lateMs, 0.99))} ms late (p99)`);
   return lateMs;
 }
 
 /** From the start of the next process until it has all results. */
-async function measureRecovery(system: SagaSystem, { scale }: Options): Promise<Recovery> {
+async function measureRecovery(system: SagaSystem, trial: Trial, { scale }: Options): Promise<Recovery> {
   const runs = Math.ceil(RECOVERED * scale);
-  await withProcess(system, true, (process) => process.do({ type: "hang", runs }));
+  await (await trial.process(system, true)).do({ type: "hang", runs });
+  await trial.endProcess(true);
   const beganMs = performance.now();
   const serversMs = cpuMsOf(system.servers());
-  const measured = await withProcess(system, false, async (process) => {
-    const startMs = performance.now() - beganMs;
-    await process.do({ type: "end", runs });
-    const cpuMs = cpuMsOf([process.pid]) + cpuMsOf(system.servers()) - serversMs;
-    return { ms: performance.now() - beganMs, startMs, cpuMs };
-  });
+  const process = await trial.process(system);
+  const readyMs = performance.now();
+  await process.do({ type: "end", runs });
+  const measured = {
+    ms: performance.now() - beganMs,
+    startMs: readyMs - beganMs,
+    cpuMs: cpuMsOf([process.pid]) + cpuMsOf(system.servers()) - serversMs,
+  };
   const [ms, startMs, cpuMs] = [measured.ms, measured.startMs, measured.cpuMs].map(Math.round);
   say(
     `${system.name}: ${runs} runs recovered in ${ms} ms, ${startMs} of them until the process was ready; ${cpuMs} ms CPU`,
@@ -230,60 +289,94 @@ async function measureRecovery(system: SagaSystem, { scale }: Options): Promise<
   return measured;
 }
 
+const MISSING = "–";
+const aims = [
+  {
+    name: "PostgreSQL, 64 at once: steps a second",
+    system: "postgres",
+    atOnce: 64,
+    what: "stepsPerSecond",
+    aim: "10 ×",
+  },
+  { name: "the same: processor time", system: "postgres", atOnce: 64, what: "cpuMsPerStep", aim: "1/10" },
+  {
+    name: "PostgreSQL, 1 at once: steps a second",
+    system: "postgres",
+    atOnce: 1,
+    what: "stepsPerSecond",
+    aim: "1.5 ×",
+  },
+  { name: "three nodes, 64 at once: steps a second", system: "nodes", atOnce: 64, what: "stepsPerSecond", aim: "5 ×" },
+] as const;
+
 function publish(results: readonly Result[], { rounds, scale, part }: Options, folder: string): void {
   if (part.length < parts.length) return say("Nothing is written: some parts are missing");
   const date = new Date().toISOString().slice(0, 10);
   const { cpu, cores, memoryGiB, kernel, disk, node } = hardware(folder);
   const row = (cells: readonly string[]): string => `| ${cells.join(" | ")} |`;
-  const table = (what: string, cellOf: (result: Result, load: string) => string): string =>
+  const table = (what: string, cellOf: (result: Result, load: string) => string | undefined): string =>
     [
       row([what, ...results.map(({ system }) => system.name)]),
       `|---|${results.map(() => "--:").join("|")}|`,
-      ...loads.map(({ name }) => row([name, ...results.map((result) => cellOf(result, name))])),
+      ...loads.map(({ name }) => row([name, ...results.map((result) => cellOf(result, name) ?? MISSING)])),
     ].join("\n");
-  const of = (result: Result, load: string, what: keyof Rate): number =>
-    median((result.rates.get(load) ?? []).map((rate) => rate[what]));
+  const of = (result: Result | undefined, load: string, what: keyof Rate): number | undefined => {
+    const rates = result?.rates.get(load);
+    return rates && median(rates.map((rate) => rate[what]));
+  };
   const whole = (value: number): string => Math.round(value).toLocaleString("en-US");
+  const each = (what: string, cellOf: (result: Result) => string | undefined): string =>
+    row([what, ...results.map((result) => cellOf(result) ?? MISSING)]);
   const ends = [
     row(["", ...results.map(({ system }) => system.name)]),
     `|---|${results.map(() => "--:").join("|")}|`,
-    row([
+    each(
       `${whole(RECOVERED * scale)} runs go on after \`kill -9\``,
-      ...results.map(({ recovery }) => `${((recovery?.ms ?? Number.NaN) / 1_000).toFixed(1)} s`),
-    ]),
-    row(["processor time of that", ...results.map(({ recovery }) => `${whole(recovery?.cpuMs ?? Number.NaN)} ms`)]),
-    row([
+      ({ recovery }) => recovery && `${(recovery.ms / 1_000).toFixed(1)} s`,
+    ),
+    each("processor time of that", ({ recovery }) => recovery && `${whole(recovery.cpuMs)} ms`),
+    each(
       `${whole(TIMERS * scale)} timers due in one second: late (p50)`,
-      ...results.map((it) => `${whole(percentile(it.lateMs, 0.5))} ms`),
-    ]),
-    row(["the same (p99)", ...results.map((it) => `${whole(percentile(it.lateMs, 0.99))} ms`)]),
-    row([
-      "a step at the beginning of a long run",
-      ...results.map(({ long }) => timesOf(long?.firstMs, long?.firstCpuMs)),
-    ]),
-    row([
-      `after ${whole(LONG * scale)} other steps`,
-      ...results.map(({ long }) => timesOf(long?.lastMs, long?.lastCpuMs)),
-    ]),
+      ({ lateMs }) => lateMs && `${whole(percentile(lateMs, 0.5))} ms`,
+    ),
+    each("the same (p99)", ({ lateMs }) => lateMs && `${whole(percentile(lateMs, 0.99))} ms`),
+    each("a step at the beginning of a long run", ({ long }) => long && timesOf(long.firstMs, long.firstCpuMs)),
+    each(`after ${whole(LONG * scale)} other steps`, ({ long }) => long && timesOf(long.lastMs, long.lastCpuMs)),
   ];
+  const named = (name: SystemName): Result | undefined => results.find(({ key }) => key === name);
+  const ratios = aims.map(({ name, system, atOnce, what, aim }) => {
+    const cells = sizes.map((size) => {
+      const [own, dbos] = [system, "dbos" as const].map((key) => of(named(key), loadOf(size, atOnce), what));
+      if (own === undefined || dbos === undefined) return MISSING;
+      return what === "stepsPerSecond" ? `${(own / dbos).toFixed(1)} ×` : `1/${(dbos / own).toFixed(0)}`;
+    });
+    return row([name, aim, ...cells]);
+  });
+  const failures = results.flatMap((result) => result.failures.map((failure) => `\n- ${failure}`)).join("");
   const page = `# Sagas, ${date}
 
-\`npm run bench saga\` on ${cpu}, ${cores} cores shared by all, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}.
+\`npm run bench saga -- --rounds ${rounds}\` on ${cpu}, ${cores} cores shared by all, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}.
 ${results.map(({ system }) => `${system.name}: version ${system.version}`).join("; ")}. Medians of ${rounds} rounds. Only ratios of one run compare.
+${failures === "" ? "" : `\nNot measured:\n${failures}\n`}
+## Beside DBOS
+
+| Althing | aim | 1 step | 3 steps | 10 steps |
+|---|--:|--:|--:|--:|
+${ratios.join("\n")}
 
 ## Steps a second
 
 Every step is on the disk before the next one begins. A step that is undone counts twice.
 
-${table("", (result, load) => whole(of(result, load, "stepsPerSecond")))}
+${table("", (result, load) => of(result, load, "stepsPerSecond")?.toLocaleString("en-US", { maximumFractionDigits: 0 }))}
 
 ## Processor time of a step, in milliseconds
 
 Of the servers and of the program together.
 
-${table("", (result, load) => of(result, load, "cpuMsPerStep").toFixed(2))}
+${table("", (result, load) => of(result, load, "cpuMsPerStep")?.toFixed(2))}
 
-At rest, for each second: ${results.map(({ system, restMs }) => `${system.name} ${restMs.toFixed(0)} ms`).join("; ")}. This is in the table too, so the
+At rest, for each second: ${results.map(({ system, restMs }) => `${system.name} ${restMs?.toFixed(0) ?? MISSING} ms`).join("; ")}. This is in the table too, so the
 slower the steps, the more of it each of them has.
 
 ## After a crash, many timers, and a long run
@@ -296,8 +389,7 @@ ${ends.join("\n")}
   say(`Written to bench/results/saga-${date}.md`);
 }
 
-const timesOf = (ms = Number.NaN, cpuMs = Number.NaN): string =>
-  `${ms.toFixed(1)} ms, ${cpuMs.toFixed(2)} ms CPU in the program`;
+const timesOf = (ms: number, cpuMs: number): string => `${ms.toFixed(1)} ms, ${cpuMs.toFixed(2)} ms CPU in the program`;
 
 function parse(args: readonly string[]): Options {
   const { values } = parseArgs({
@@ -307,12 +399,15 @@ function parse(args: readonly string[]): Options {
       only: { type: "string", multiple: true, default: Object.keys(systems) },
       part: { type: "string", multiple: true, default: [...parts] },
       quick: { type: "boolean", default: false },
+      limit: { type: "string", default: "90" },
       profile: { type: "string" },
       dir: { type: "string", default: tmpdir() },
     },
   });
   const rounds = Number(values.rounds);
   if (!Number.isSafeInteger(rounds) || rounds < 1) throw new Error("Cannot measure: --rounds is a number from 1");
+  const limitMs = 1_000 * Number(values.limit);
+  if (!(limitMs > 0)) throw new Error("Cannot measure: --limit is a number of seconds above 0");
   const only = values.only.filter(isSystem);
   if (only.length < values.only.length) {
     throw new Error(`Cannot measure: --only is one of ${Object.keys(systems).join(", ")}`);
@@ -322,7 +417,7 @@ function parse(args: readonly string[]): Options {
   const profiles = values.profile === undefined ? undefined : resolve(values.profile);
   const folder = resolve(values.dir);
   if (isInMemory(folder)) throw new Error(`Cannot measure in ${folder}: it is in memory, where fsync costs nothing`);
-  return { rounds, only, part, scale: values.quick ? 0.1 : 1, folder, profiles };
+  return { rounds, only, part, scale: values.quick ? 0.1 : 1, limitMs, folder, profiles };
 }
 
 function say(line: string): void {

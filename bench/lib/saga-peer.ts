@@ -44,8 +44,8 @@ export const peerNames = ["althing", "dbos", "restate"] as const;
 export type PeerName = (typeof peerNames)[number];
 
 export type SagaJob =
-  /** `atOnce` runs at the same time, `runs` in all. `size`: steps of one run. */
-  | { readonly type: "steps" | "undo" | "fan"; readonly size: number; readonly atOnce: number; readonly runs: number }
+  /** `atOnce` runs at the same time; new ones begin for `forMs`. `size`: steps of one run. */
+  | { readonly type: "steps" | "undo" | "fan"; readonly size: number; readonly atOnce: number; readonly forMs: number }
   | { readonly type: "long"; readonly alone: number; readonly together: number }
   /** Nothing happens for a while. */
   | { readonly type: "rest"; readonly forMs: number }
@@ -57,6 +57,8 @@ export type SagaJob =
 
 export interface SagaMeasure {
   readonly ms: number;
+  /** Runs of `steps`, `undo` or `fan` that have ended. */
+  readonly runs: number;
   /** Processor time of this process. */
   readonly cpuMs: number;
   /** For `sleep`: how late each run woke up. */

@@ -9,6 +9,7 @@ const lateMs: number[] = [];
 const steppedMs: number[] = [];
 const steppedCpuMs: number[] = [];
 let hanging = 0;
+let runs = 0;
 let changed = (): void => undefined;
 
 const [name, options = "{}"] = process.argv.slice(2);
@@ -53,7 +54,7 @@ async function answer(job: SagaJob): Promise<void> {
     const before = process.cpuUsage();
     await work(job);
     const cpuMs = cpuMsSince(before);
-    const measure: SagaMeasure = { ms: performance.now() - beganMs, cpuMs, lateMs, steppedMs, steppedCpuMs };
+    const measure: SagaMeasure = { ms: performance.now() - beganMs, runs, cpuMs, lateMs, steppedMs, steppedCpuMs };
     process.send?.({ type: "done", measure });
   } catch (error) {
     process.send?.({ type: "failed", why: error instanceof Error ? (error.stack ?? error.message) : String(error) });
@@ -64,9 +65,9 @@ async function work(job: SagaJob): Promise<void> {
   switch (job.type) {
     case "steps":
     case "fan":
-      return await spread(job.runs, job.atOnce, async () => expect(job.size, await peer[job.type](job.size)));
+      return await repeat(job.forMs, job.atOnce, async () => expect(job.size, await peer[job.type](job.size)));
     case "undo":
-      return await spread(job.runs, job.atOnce, async () => expect(UNDONE, await peer.undo()));
+      return await repeat(job.forMs, job.atOnce, async () => expect(UNDONE, await peer.undo()));
     case "long":
       steppedMs.length = 0;
       steppedCpuMs.length = 0;
@@ -84,14 +85,25 @@ async function work(job: SagaJob): Promise<void> {
 }
 
 /** If the machine was busy and the first runs were due before the last ones had begun, it begins anew with more time. */
-async function sleepAll(runs: number, withinMs: number, inMs: number): Promise<void> {
+async function sleepAll(count: number, withinMs: number, inMs: number): Promise<void> {
   lateMs.length = 0;
   const firstMs = Date.now() + inMs;
   const id = `sleep-${process.pid}-${inMs}`;
-  await spread(runs, STARTS, (i) => peer.sleep(`${id}-${i}`, firstMs + (i / runs) * withinMs));
-  const isLate = Date.now() > firstMs;
-  await until(() => lateMs.length === runs);
-  if (isLate) await sleepAll(runs, withinMs, 3 * inMs);
+  await spread(count, STARTS, (i) => peer.sleep(`${id}-${i}`, firstMs + (i / count) * withinMs));
+  const overMs = Date.now() - firstMs;
+  await until(() => lateMs.length >= count); // an engine may repeat what comes after the sleep
+  if (overMs > 0) await sleepAll(count, withinMs, 1.5 * (inMs + overMs));
+}
+
+async function repeat(forMs: number, atOnce: number, run: () => Promise<void>): Promise<void> {
+  runs = 0;
+  const endMs = performance.now() + forMs;
+  await spread(atOnce, atOnce, async () => {
+    do {
+      await run();
+      runs++;
+    } while (performance.now() < endMs);
+  });
 }
 
 async function until(isTrue: () => boolean): Promise<void> {

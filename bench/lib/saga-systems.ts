@@ -123,12 +123,15 @@ export class SagaProcess {
     this.#forget = atExit(() => child.kill("SIGKILL"));
   }
 
-  static async start(system: SagaSystem, isHanging = false): Promise<SagaProcess> {
+  /** `signal` kills it, and what waits for it fails. */
+  static async start(system: SagaSystem, isHanging: boolean, signal?: AbortSignal): Promise<SagaProcess> {
     const { peer, url, packages, port, profiles } = system;
     const options = JSON.stringify({ url, packages, port, isHanging });
     const env = { ...process.env, RESTATE_LOGGING: "ERROR" }; // else it writes two lines for each run
     const execArgv = profiles === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${profiles}`];
+    signal?.throwIfAborted();
     const child = fork(new URL("./saga-process.ts", import.meta.url), [peer, options], { env, execArgv });
+    signal?.addEventListener("abort", () => child.kill("SIGKILL"));
     const started = new SagaProcess(child);
     await started.#answer();
     return started;
@@ -139,8 +142,9 @@ export class SagaProcess {
   }
 
   async do(job: SagaJob): Promise<SagaMeasure> {
+    if (!this.#child.connected) throw endedError();
     const answer = this.#answer();
-    this.#child.send(job);
+    this.#child.send(job, () => undefined); // if it has just ended, the answer fails
     return await answer;
   }
 
@@ -164,7 +168,7 @@ export class SagaProcess {
 
   #answer(): Promise<SagaMeasure> {
     return new Promise((resolve, reject) => {
-      const ended = (): void => reject(new Error("Cannot use the run: the process of the sagas has ended"));
+      const ended = (): void => reject(endedError());
       this.#child.once("exit", ended);
       this.#child.once("message", (message: { readonly measure: SagaMeasure; readonly why?: string }) => {
         this.#child.off("exit", ended);
@@ -174,6 +178,8 @@ export class SagaProcess {
     });
   }
 }
+
+const endedError = (): Error => new Error("Cannot use the run: the process of the sagas has ended");
 
 /** User and system time of the processes and of all their children, also of those that have ended (proc(5), `stat`). */
 export function cpuMsOf(pids: readonly number[]): number {
