@@ -50,6 +50,16 @@ test("a run that one program starts is executed by another, and both learn its e
   expect(await starter.list()).toHaveLength(2);
 });
 
+test("an engine with an embedded node looks for a home, and a node that is alone needs none", async () => {
+  const nodes = vi.fn(node.keyspace.nodes);
+  const embedded = { db: node.db, keyspace: { ...node.keyspace, nodes }, status: () => node.status() };
+  const two = saga("two", async (ctx) => (await ctx.step("one", () => 1)) + (await ctx.step("one", () => 1)));
+  await using engine = await openEngine(embedded, { sagas: [two] });
+  expect(await (await engine.start(two, undefined)).result()).toBe(2);
+  expect(nodes).toHaveBeenCalled();
+  expect(await node.keyspace.tablets()).toHaveLength(1);
+});
+
 test("a journal that refuses writes is warned of once, and the runs go on when it takes them", async () => {
   const journal = new MemoryJournal();
   const refusal = new Error("permission denied for table entry");

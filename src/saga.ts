@@ -20,6 +20,7 @@
  * The guide is `docs/guide/sagas.md`.
  */
 import { AlthingError } from "./base/errors.ts";
+import type { NodeId } from "./base/ids.ts";
 import type { Database } from "./database/database.ts";
 import { checkKnownOptions } from "./database/database-errors.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
@@ -28,12 +29,14 @@ import { NodeProcesses } from "./host/node-processes.ts";
 import { NodeRandom } from "./host/node-random.ts";
 import { NodeOutbound, type NodeOutboundOptions } from "./host/outbound/node-outbound.ts";
 import { PgLink } from "./host/postgres/pg-link.ts";
+import type { Clock } from "./ports/clock.ts";
 import { type EngineSettings, KEEP_MS, type SagaEvent } from "./saga/engine/engine-options.ts";
 import { checkQueues } from "./saga/engine/queues.ts";
 import { SagaEngine } from "./saga/engine/saga-engine.ts";
 import { Participants } from "./saga/http/participants.ts";
 import type { Journal } from "./saga/journal.ts";
 import { DatabaseJournal } from "./saga/journals/database-journal.ts";
+import { type Home, type HomeKeyspace, NodeHome } from "./saga/journals/home.ts";
 import { PostgresJournal } from "./saga/journals/postgres/postgres-journal.ts";
 import { prepareTables } from "./saga/journals/postgres/tables.ts";
 
@@ -70,6 +73,12 @@ export type { TimelineRow } from "./saga/timeline.ts";
  * database with this URL (it needs the npm package `pg`), or in a journal of your own.
  */
 export type JournalSource = { readonly db: Database } | string | Journal;
+
+/** What an embedded node has, and a client has not. */
+interface Embedded {
+  readonly keyspace: HomeKeyspace;
+  status(): Promise<{ readonly id: NodeId }>;
+}
 
 export interface HttpSettings extends NodeOutboundOptions {
   /** Secrets that services know, by origin: requests to `https://bank.example` are signed with its own. */
@@ -112,8 +121,8 @@ export async function openEngine(source: JournalSource, settings: EngineOptions 
     throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: keepMs must be a number from 0");
   checkQueues(queues);
   const calendar = schedules.length === 0 ? undefined : (await import("./host/cron-calendar.ts")).cronCalendar;
-  const journal = await journalOf(source);
   const clock = new NodeClock({ keepsAlive: true });
+  const journal = await journalOf(source, sagas.length === 0 ? undefined : await homeOf(source, clock, onEvent));
   const services = {
     participants: new Participants(new NodeOutbound(http), clock, http.secrets),
     attempts: attemptScope,
@@ -129,8 +138,21 @@ export async function openEngine(source: JournalSource, settings: EngineOptions 
   }
 }
 
-async function journalOf(source: JournalSource): Promise<Journal> {
-  if (typeof source !== "string") return "db" in source ? new DatabaseJournal(source.db) : source;
+async function homeOf(
+  source: JournalSource,
+  clock: Clock,
+  tell: (event: SagaEvent) => void,
+): Promise<Home | undefined> {
+  if (!isEmbedded(source)) return undefined;
+  const failed = (error: unknown): void => tell({ type: "journal-failed", doing: "place its tablet", error });
+  return new NodeHome((await source.status()).id, source.keyspace, clock, failed);
+}
+
+const isEmbedded = (source: JournalSource): source is JournalSource & Embedded =>
+  typeof source !== "string" && "db" in source && "keyspace" in source && "status" in source;
+
+async function journalOf(source: JournalSource, home: Home | undefined): Promise<Journal> {
+  if (typeof source !== "string") return "db" in source ? new DatabaseJournal(source.db, home) : source;
   const link = await PgLink.open(source);
   try {
     await prepareTables(link);

@@ -140,7 +140,10 @@ function RunPage({ id }: { readonly id: string }): JSX.Element {
           <State tone={tones[run.status]}>{run.status}</State>
           {run.note !== undefined && `: ${run.note}`} · {run.saga}, version {run.version} · started{" "}
           {showTime(run.createdMs)}
-          {run.owner === "" && !hasEnded(run.status) && ` · waits for a process that has registered ${run.saga}`}
+          {run.owner === "" &&
+            run.status !== "parked" &&
+            !hasEnded(run.status) &&
+            ` · waits for a process that has registered ${run.saga}`}
         </p>
       </section>
       <section aria-label="Steps">

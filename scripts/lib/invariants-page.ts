@@ -153,6 +153,8 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "saga/engine/fork.ts": ["src/cli/commands/saga.test.ts"],
   "saga/rehearsal/replay.ts": ["src/cli/commands/saga.test.ts"],
   "saga/engine/queues.ts": ["src/saga/engine/locks.test.ts"],
+  "saga/engine/unserved.ts": ["src/saga/engine/unserved.test.ts"],
+  "saga/journals/home.ts": ["src/saga/journals/home.test.ts", "test/sim/saga-homes.test.ts"],
   "saga/http": ["src/saga/http/http.test.ts"],
   "saga/participant": ["src/saga/participant/barrier.test.ts", "src/saga/http/http.test.ts"],
   "saga/run/beginning.ts": ["src/saga/run/long-runs.test.ts"],

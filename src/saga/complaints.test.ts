@@ -63,7 +63,7 @@ it("an upgrade strands no waiting run, and neither does a changed line of code (
   await rig.until(first.close());
   const onlyNew = await rig.engine([next]);
   await rig.clock.advance(5_000);
-  expect(await rig.until(onlyNew.run(run.id).look())).toMatchObject({ status: "running", owner: "" }); // it waits
+  expect(await rig.until(onlyNew.run(run.id).look())).toMatchObject({ status: "parked", owner: "" });
   const both = await rig.engine([edited, next]);
   await rig.until(both.run(run.id).signal("paid", "yes"));
   expect(await rig.until(both.run(run.id).result())).toBe("yes");

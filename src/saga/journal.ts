@@ -7,7 +7,7 @@
  *
  * J1. `write` checks in the same transaction that the worker has not been ended. So each run has one owner that can write.
  * J2. A run leaves a worker only after the worker has been ended, or by the worker's own hand.
- * J3. A write is all or nothing, and repeating it has the effect of doing it once.
+ * J3. Of each run, a write is all or nothing, and repeating it has the effect of doing it once.
  * J4. A signal leaves the inbox in the write that records it. So it is received once.
  */
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
@@ -86,6 +86,11 @@ export interface Served {
   readonly version: number;
 }
 
+/** A free run. */
+export interface Waiting extends Served {
+  readonly id: string;
+}
+
 export interface WorkerView {
   readonly id: string;
   /** Changes with each beat. Negative: it owns no run, and beats seldom. */
@@ -120,7 +125,12 @@ export type Resumption = (rows: SharedRows, status: RunStatus) => Promise<Omit<R
 export interface Journal {
   /** Characters of an input, a result or a signal. */
   readonly payloadMax: number;
-  join(worker: string): Promise<void>;
+  /** `served`: what it has registered. Default: nothing. */
+  join(worker: string, served?: readonly Served[]): Promise<void>;
+  /** What the workers have registered that were not ended. Undefined or absent: nobody can tell. */
+  deployed?(): Promise<readonly Served[] | undefined>;
+  /** One for each version of a saga that has free runs. */
+  waiting?(): Promise<readonly Waiting[]>;
   /** `isBack`: it has rested, and others have to watch it again. */
   beat(worker: string, beat: number, isBack?: boolean): Promise<void>;
   survey(worker: string, served: readonly Served[], limit: number): Promise<Survey>;

@@ -216,18 +216,17 @@ describe("a step that begins another step", () => {
   });
 });
 
-it("whoever waits for a run that no process executes hears why, once", async () => {
+it("whoever waits for a run that no process has room for hears why, once", async () => {
   const rig = new SagaRig();
-  const known = saga("known", () => Promise.resolve(1));
-  const engine = await rig.engine([known]);
-  const run = await rig.until(
-    engine.start(
-      saga("unknown", { version: 2 }, () => Promise.resolve(1)),
-      undefined,
-    ),
-  );
+  const known = saga("known", (ctx) => ctx.signal("never"));
+  const engine = await rig.engine([known], { runsMax: 1 });
+  await rig.until(engine.start(known, undefined));
+  const run = await rig.until(engine.start(known, undefined));
   run.result().catch(() => undefined); // when the test ends
-  await rig.clock.advance(30_000);
-  const why = "no process has taken it that has registered unknown, version 2, and has room";
-  expect(rig.events).toEqual([{ type: "run-unserved", run: run.id, saga: "unknown", why }]);
+  await rig.clock.advance(90_000);
+  const why = "no process has taken it that has registered known, version 1, and has room";
+  expect(rig.events).toEqual([
+    { type: "worker-full", runs: 1 },
+    { type: "run-unserved", run: run.id, saga: "known", why },
+  ]);
 });

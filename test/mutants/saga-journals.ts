@@ -5,6 +5,7 @@ const keyspace = "src/saga/journals/database-journal.ts";
 const postgres = "src/saga/journals/postgres/statements.ts";
 const step = "src/saga/run/sql-step.ts";
 const ofJournals = "src/saga/journals/journals.test.ts";
+const ofHomes = "src/saga/journals/home.test.ts";
 const ofSteps = "src/saga/run/sql-step.test.ts";
 
 export const sagaJournalMutants: readonly Mutant[] = [
@@ -37,6 +38,22 @@ export const sagaJournalMutants: readonly Mutant[] = [
     test: ofJournals,
     edits: [{ file: keyspace, find: "Number(last) !== beat", replace: "Number(last) < beat" }],
     why: "the same on the other journal",
+  },
+  {
+    name: "ended-worker-writes-in-its-home",
+    engine: "unit",
+    invariant: "saga J1",
+    test: ofHomes,
+    edits: [{ file: keyspace, find: "tx.delete(homeFence(home, worker))", replace: "tx.delete(homeFence(0, worker))" }],
+    why: "a process that was asleep adds steps to a run that another one executes",
+  },
+  {
+    name: "claim-does-not-name-the-home",
+    engine: "unit",
+    invariant: "saga V1",
+    test: ofHomes,
+    edits: [{ file: keyspace, find: "homes: [...run.homes, home]", replace: "homes: run.homes" }],
+    why: "the third owner of a run does not find the steps of the second, and does them again",
   },
   {
     name: "repeated-write-takes-a-run-back",

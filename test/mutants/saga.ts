@@ -97,10 +97,7 @@ export const sagaMutants: readonly Mutant[] = [
     name: "silent-worker-still-writes",
     engine: "saga",
     invariant: "saga J1",
-    edits: [
-      { file: journal, find: "if (value !== LIVE) throw endedError();", replace: "" },
-      { file: journal, find: "if (fence !== LIVE) throw endedError(); // J1", replace: "" },
-    ],
+    edits: [{ file: journal, find: "if (fence !== LIVE) throw endedError();", replace: "" }],
     why: "a process that was asleep writes into runs that belong to others now",
   },
   {

@@ -122,11 +122,11 @@ test("executes a saga of a file, and starts one that others execute", async () =
   expect(await engine.run("p1").result()).toMatchObject({ ok: true, by: "Ann" });
 });
 
-test("says what a run waits for whose saga or version no process knows", async () => {
+test("shows a run as parked whose saga or version no process knows", async () => {
   expect((await run("start", "payout", "--saga-version", "7", "--id", "z1")).code).toBe(0);
-  const why = "it waits for a process that has registered payout, version 7";
-  expect((await run("ls", "--saga", "payout")).stdout).toContain(why);
-  expect((await run("show", "z1")).stdout).toContain(`running: ${why}`);
+  const why = "no process has registered payout, version 7, only version 1";
+  expect((await run("ls", "--status", "parked")).stdout).toContain(why);
+  expect((await run("show", "z1")).stdout).toContain(`parked: ${why}`);
 });
 
 test("pauses and resumes all runs that fit", async () => {
@@ -177,7 +177,7 @@ test("the trip of the README stops at Ctrl-C, and the same command goes on where
   await expect.poll(async () => (await engine.run("rome").timeline()).length, { timeout: 60_000 }).toBe(2);
   first.child.kill("SIGINT");
   expect((await first.done).code).toBe(130);
-  expect(await engine.run("rome").look()).toMatchObject({ status: "running", owner: "" });
+  expect(await engine.run("rome").look()).toMatchObject({ status: "parked", owner: "" });
   await engine.run("rome").cancel();
   expect(await startCli(command).done).toMatchObject({ code: 1, stdout: "the flight is given back\n" });
 }, 180_000);
@@ -188,8 +188,10 @@ whenInstalled(
   () => {
     test("a journal in PostgreSQL has its URL for an endpoint", async () => {
       const { url } = await sharedPostgres();
-      expect((await runHere(["saga", "start", "trip", "--id", "cli", "--endpoints", url])).stdout).toBe("cli\n");
-      expect((await runHere(["saga", "show", "cli", "--endpoints", url])).stdout).toContain("trip, version 1: running");
+      expect((await runHere(["saga", "start", "voyage", "--id", "cli", "--endpoints", url])).stdout).toBe("cli\n");
+      expect((await runHere(["saga", "show", "cli", "--endpoints", url])).stdout).toContain(
+        "voyage, version 1: parked",
+      );
     });
   },
 );

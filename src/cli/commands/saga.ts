@@ -279,7 +279,7 @@ function cellsOf({ path, beganMs, endedMs, state, failures, undo, why, untilMs }
   ];
 }
 
-/** A run of a saga that no process knows is not parked: it goes on as soon as one comes that does. */
+/** A run without an owner that is not parked: some process knows its saga, and has not taken it yet. */
 function noteOf({ saga, version, status, note, owner }: RunView): string {
   const isWaiting = owner === "" && (status === "running" || status === "compensating" || status === "stuck");
   const wait = isWaiting

@@ -20,7 +20,7 @@ export type SagaEvent =
       readonly status: RunStatus;
       readonly why: string | undefined;
     }
-  /** Somebody waits for the result of a run that no process executes. Told once for each version of a saga. */
+  /** No process executes the run, because none has registered its version, or has room. One run is named for all of that version. */
   | { readonly type: "run-unserved"; readonly run: string; readonly saga: string; readonly why: string }
   /** A schedule could not start this run, and goes on with its next time. */
   | { readonly type: "schedule-failed"; readonly run: string; readonly saga: string; readonly why: string }

@@ -4,10 +4,11 @@
  */
 import { Deferred } from "../../base/deferred.ts";
 import type { Timer } from "../../ports/clock.ts";
-import type { JournalNews, RunView } from "../journal.ts";
-import { hasEnded, isResting, unknownRunError } from "../journals/journal-rules.ts";
+import type { JournalNews, RunView, Served } from "../journal.ts";
+import { hasEnded, unknownRunError } from "../journals/journal-rules.ts";
 import type { StatusChange } from "../run/run-events.ts";
 import { type EnginePorts, PAGE, type SagaEvent } from "./engine-options.ts";
+import { isFree, nameOf, whyUnserved } from "./unserved.ts";
 
 /** Pauses between two looks at one run: each is twice the one before. */
 const LOOK_MS = 50;
@@ -15,18 +16,27 @@ const LOOK_MS_MAX = 1_000;
 const LOOK_MS_MAX_WITH_NEWS = 10_000;
 /** A run has no owner for so long: perhaps its saga is registered nowhere. */
 const UNSERVED_MS = 5_000;
+/** So long a caller waits for a version that no process has: a deployment may stop the old processes before it starts the new ones. */
+const DEPLOYMENT_MS = 60_000;
+
+export interface RunEnd extends StatusChange {
+  /** It is parked because no process has registered its version. */
+  readonly isUnserved?: boolean;
+}
 
 interface Awaited {
   readonly run: string;
-  readonly end: Deferred<StatusChange>;
+  readonly end: Deferred<RunEnd>;
   dueMs: number;
   pauseMs: number;
   /** The journal will tell of its end. */
   isAnnounced: boolean;
   /** The journal has just told something, so it is looked at before anything else is done. */
   hasNews: boolean;
-  /** Since when nobody executes it. Infinity: it has been told. */
+  /** Since when nobody executes it. */
   freeSinceMs: number | undefined;
+  /** Since when no process has its version. */
+  unservedSinceMs: number | undefined;
 }
 
 export class Results {
@@ -51,18 +61,18 @@ export class Results {
    * Resolves when the run has ended or is parked. Fails with AlthingError NOT_FOUND if there is no such run. Whatever else fails is tried again: who
    * waits for days can wait for an election.
    */
-  async of(run: string): Promise<StatusChange> {
+  async of(run: string): Promise<RunEnd> {
     let awaited = this.#awaited.get(run);
     if (awaited === undefined) {
       const look = { dueMs: 0, pauseMs: LOOK_MS, isAnnounced: false, hasNews: false };
-      awaited = { run, end: new Deferred(), ...look, freeSinceMs: undefined };
+      awaited = { run, end: new Deferred(), ...look, freeSinceMs: undefined, unservedSinceMs: undefined };
       this.#awaited.set(run, awaited);
     }
     this.#lookSoon(awaited);
     return await awaited.end.promise;
   }
 
-  ended(run: string, last: StatusChange): void {
+  ended(run: string, last: RunEnd): void {
     this.#awaited.get(run)?.end.resolve(last);
     this.#awaited.delete(run);
   }
@@ -154,6 +164,7 @@ export class Results {
       for (const awaited of unknown) awaited.isAnnounced = isAnnounced;
     }
     const views = await this.#views(due.map(({ run }) => run));
+    let deployed: Promise<readonly Served[] | undefined> | undefined;
     for (const [index, awaited] of due.entries()) {
       const { run, end } = awaited;
       const view = views[index];
@@ -162,29 +173,34 @@ export class Results {
         this.#awaited.delete(run);
         continue;
       }
-      this.#tellIfUnserved(awaited, view);
+      if (this.#isLeftAlone(awaited, view)) {
+        deployed ??= journal.deployed?.();
+        this.#leftAlone(awaited, view, whyUnserved(view, await deployed));
+      }
       if (!hasEnded(view.status) && view.status !== "parked") continue;
       const { id, status, data, note } = view;
       this.ended(id, { status, data, note });
     }
   }
 
-  /** Its caller would wait for ever and not know why. */
-  #tellIfUnserved(awaited: Awaited, { id: run, saga, version, status, owner }: RunView): void {
-    const isFree = owner === "" && !hasEnded(status) && !isResting(status);
+  #isLeftAlone(awaited: Awaited, view: RunView): boolean {
     const nowMs = this.#ports.clock.monotonicMs();
-    if (!isFree) awaited.freeSinceMs = undefined;
-    else awaited.freeSinceMs ??= nowMs;
-    if (awaited.freeSinceMs === undefined || nowMs - awaited.freeSinceMs < UNSERVED_MS) return;
-    awaited.freeSinceMs = Number.POSITIVE_INFINITY;
-    const served = `${saga}, version ${version}`;
-    if (this.#unserved.has(served)) return;
-    this.#unserved.add(served);
-    this.#tell({
-      type: "run-unserved",
-      run,
-      saga,
-      why: `no process has taken it that has registered ${served}, and has room`,
-    });
+    awaited.freeSinceMs = isFree(view) ? (awaited.freeSinceMs ?? nowMs) : undefined;
+    if (nowMs - (awaited.freeSinceMs ?? nowMs) >= UNSERVED_MS) return true;
+    awaited.unservedSinceMs = undefined;
+    return false;
+  }
+
+  /** Its caller would wait for ever and not know why. `note`: no process has its version. */
+  #leftAlone(awaited: Awaited, view: RunView, note: string | undefined): void {
+    const { id: run, saga } = view;
+    const name = nameOf(view);
+    const why = note ?? `no process has taken it that has registered ${name}, and has room`;
+    if (!this.#unserved.has(name)) this.#tell({ type: "run-unserved", run, saga, why });
+    this.#unserved.add(name);
+    const nowMs = this.#ports.clock.monotonicMs();
+    awaited.unservedSinceMs = note === undefined ? undefined : (awaited.unservedSinceMs ?? nowMs);
+    if (nowMs - (awaited.unservedSinceMs ?? nowMs) < DEPLOYMENT_MS) return;
+    this.ended(run, { status: "parked", data: undefined, note, isUnserved: true });
   }
 }

@@ -6,18 +6,19 @@ import { cut, type Failure, Mistake } from "../failure.ts";
 import type { InboxMessage, Journal, RunView } from "../journal.ts";
 import { isResting, unknownRunError } from "../journals/journal-rules.ts";
 import { beginningOf } from "../run/beginning.ts";
-import type { StatusChange } from "../run/run-events.ts";
 import { RunRecord } from "../run/run-record.ts";
 import { checkName } from "../saga.ts";
 import { type TimelineRow, timelineOf } from "../timeline.ts";
 import { byPerson, resumeToUndo } from "./queue-places.ts";
+import type { RunEnd } from "./results.ts";
+import { asShown, isFree } from "./unserved.ts";
 
 /** What a handle needs of its engine. */
 export interface RunAccess {
   readonly journal: Journal;
   /** The run that the calling code is a step of. */
   currentRun(): string | undefined;
-  ended(run: string): Promise<StatusChange>;
+  ended(run: string): Promise<RunEnd>;
   /** Something is in the inbox of the run, or it is free. */
   changed(run: string): void;
   newId(): string;
@@ -34,9 +35,9 @@ export class Run<O = unknown> {
   readonly id: string;
   readonly #access: RunAccess;
   /** Of a run that this process executes: its end comes without a question to the journal. */
-  readonly #end: Promise<StatusChange> | undefined;
+  readonly #end: Promise<RunEnd> | undefined;
 
-  constructor(id: string, access: RunAccess, end?: Promise<StatusChange>) {
+  constructor(id: string, access: RunAccess, end?: Promise<RunEnd>) {
     this.id = id;
     this.#access = access;
     this.#end = end;
@@ -45,23 +46,23 @@ export class Run<O = unknown> {
 
   /**
    * The result of the saga. Fails with AlthingError SAGA_ABORTED when it failed and everything was compensated, SAGA_PARKED when it waits for a
-   * person, NOT_FOUND.
+   * person or no process has had its version for a minute, NOT_FOUND.
    */
   async result(): Promise<O> {
     const current = this.#access.currentRun();
     if (current === this.id || current?.startsWith(`${this.id}/`) === true) {
       throw new Mistake(`a step of the run ${this.id} waits for the result of its own run, which would never come`);
     }
-    const { status, data, note } = await this.#ended();
+    const { status, data, note, isUnserved } = await this.#ended();
     if (status === "completed") return valueOf(data) as O; // its function returned it
     if (status === "aborted") throw abortedError(this.id, data);
-    const next = "repair the cause, then resume the run";
-    throw new AlthingError("SAGA_PARKED", `Cannot go on with the run ${this.id}: ${note ?? "it is parked"}; ${next}`, {
+    const next = isUnserved === true ? "" : "; repair the cause, then resume the run";
+    throw new AlthingError("SAGA_PARKED", `Cannot go on with the run ${this.id}: ${note ?? "it is parked"}${next}`, {
       details: { run: this.id },
     });
   }
 
-  async #ended(): Promise<StatusChange> {
+  async #ended(): Promise<RunEnd> {
     const first = await this.#end;
     if (first !== undefined && first.status !== "parked") return first;
     return await this.#access.ended(this.id); // somebody may have resumed it
@@ -92,7 +93,7 @@ export class Run<O = unknown> {
    */
   async cancel(reason = "it was cancelled"): Promise<void> {
     await this.#send("cancel", cut(reason), undefined, undefined);
-    const { status } = await this.look();
+    const { status } = await this.#stored();
     if (!isResting(status)) return;
     await resumeToUndo(this.#access.journal, this.id);
     this.#access.changed(this.id);
@@ -100,7 +101,7 @@ export class Run<O = unknown> {
 
   /** Stops the run until somebody resumes it. What an attempt under way does is done again then. Fails as `signal` does. */
   async pause(reason = "somebody has paused it"): Promise<void> {
-    const { status } = await this.look();
+    const { status } = await this.#stored();
     if (status === "paused" || status === "parked") return; // else it would stop again when it is resumed
     await this.#send("pause", cut(reason), undefined, undefined);
   }
@@ -122,7 +123,7 @@ export class Run<O = unknown> {
     const step = record.operations.get(path);
     const details = { run: this.id };
     if (step === undefined) {
-      await this.look();
+      await this.#stored();
       throw new AlthingError("NOT_FOUND", `Cannot find the step ${path} in the run ${this.id}`, { details });
     }
     if (!step.owes || !record.isUndone(path)) {
@@ -134,15 +135,28 @@ export class Run<O = unknown> {
 
   /**
    * Goes on with a run that is parked or paused. If it was started in a queue, it is the next one there. Fails with AlthingError NOT_FOUND, or CONFLICT if
-   * it is neither.
+   * it is neither, or no process has registered its version.
    */
   async resume(): Promise<void> {
+    const stored = await this.#stored();
+    const [shown] = await asShown(this.#access.journal, [stored]);
+    if (isFree(stored) && shown?.status === "parked") {
+      throw new AlthingError("CONFLICT", `Cannot resume the run ${this.id}: ${shown.note}`, {
+        details: { run: this.id, status: shown.status },
+      });
+    }
     await this.#access.journal.resume(this.id, byPerson(this.id, this.#access.newId()));
     this.#access.changed(this.id);
   }
 
   /** Fails with AlthingError NOT_FOUND. */
   async look(): Promise<RunView> {
+    const stored = await this.#stored();
+    const [shown = stored] = await asShown(this.#access.journal, [stored]);
+    return shown;
+  }
+
+  async #stored(): Promise<RunView> {
     const [view] = await this.#access.journal.look([this.id]);
     if (view === undefined) throw unknownRunError(this.id);
     return view;

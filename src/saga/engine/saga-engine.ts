@@ -27,6 +27,7 @@ import { Queues } from "./queues.ts";
 import { Results } from "./results.ts";
 import { Run, type RunAccess } from "./run-handle.ts";
 import { Schedules } from "./schedules.ts";
+import { asShown } from "./unserved.ts";
 import { Worker } from "./worker.ts";
 
 /** How long an engine that is opened waits for its journal. */
@@ -171,7 +172,8 @@ export class SagaEngine {
 
   /** Runs in the order of their ids, from after `from`. Inputs and results that are long may be missing: `run(id).look()` has them. */
   async list(options: { readonly from?: string; readonly limit?: number } = {}): Promise<readonly RunView[]> {
-    return await this.#ports.journal.list({ limit: 100, ...options });
+    const { journal } = this.#ports;
+    return await asShown(journal, await journal.list({ limit: 100, ...options }));
   }
 
   /** Attempts under way are aborted, and other processes go on with the runs at once. */

@@ -19,7 +19,7 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import { decodeEntries } from "../entry.ts";
 import { Mistake } from "../failure.ts";
-import type { ClaimedRun, InboxMessage, RunHeader, WorkerView } from "../journal.ts";
+import type { ClaimedRun, InboxMessage, RunHeader, Served, WorkerView } from "../journal.ts";
 import { isResting } from "../journals/journal-rules.ts";
 import { LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
 import type { Outcome } from "../run/outcome.ts";
@@ -37,6 +37,7 @@ import {
 } from "./engine-options.ts";
 import { isAtRest, Presence, silenceMs } from "./presence.ts";
 import { resumeToUndo } from "./queue-places.ts";
+import { UnservedAlarm } from "./unserved.ts";
 
 export interface WorkerHost {
   readonly services: RunServices;
@@ -68,6 +69,8 @@ export class Worker implements RunHost {
   readonly #ports: EnginePorts;
   readonly #settings: EngineSettings;
   readonly #host: WorkerHost;
+  readonly #served: readonly Served[];
+  readonly #alarm: UnservedAlarm;
   readonly #writer: BatchWriter;
   readonly #runs = new Map<string, LiveRun>();
   /** Headers that are not written yet. */
@@ -100,6 +103,8 @@ export class Worker implements RunHost {
     this.#ports = ports;
     this.#settings = settings;
     this.#host = host;
+    this.#served = settings.sagas.map(({ name: saga, version }) => ({ saga, version }));
+    this.#alarm = new UnservedAlarm(ports.journal, settings.onEvent);
     this.#timings = settings.timings ?? workerTimings;
     this.clock = ports.clock;
     this.random = ports.random;
@@ -125,7 +130,7 @@ export class Worker implements RunHost {
 
   async join(): Promise<void> {
     const beganMs = this.clock.monotonicMs();
-    await this.#ports.journal.join(this.id); // others see the beat 0
+    await this.#ports.journal.join(this.id, this.#served); // others see the beat 0
     this.#presence.begin(beganMs);
     this.#forgetLater();
     this.wake(); // runs may be waiting
@@ -269,7 +274,7 @@ export class Worker implements RunHost {
     this.#isAlone = false;
     this.#tellWhenFull();
     const { journal } = this.#ports;
-    const served = this.hasRoom ? this.#settings.sagas.map(({ name: saga, version }) => ({ saga, version })) : [];
+    const served = this.hasRoom ? this.#served : [];
     const { workers, mail, free } = await journal.survey(this.id, served, MOVED);
     if (this.#isOver) return false;
     for (const run of mail) this.#mail.add(run);
@@ -361,7 +366,7 @@ export class Worker implements RunHost {
     this.#seen.delete(worker);
   }
 
-  /** Deletes old runs. Several workers seldom begin at the same time. */
+  /** Deletes old runs, and looks for runs that no process can execute. Several workers seldom begin at the same time. */
   #forgetLater(): void {
     if (this.#isOver) return;
     const delayMs = this.#timings.forgetMs * (0.5 + this.random.unit());
@@ -370,7 +375,8 @@ export class Worker implements RunHost {
         const beforeMs = Math.floor(this.clock.wallMs()) - this.#settings.keepMs;
         while (!this.#isOver && (await this.#ports.journal.forget(beforeMs, PAGE)));
       };
-      void this.#guard("forget", forget).then(() => this.#forgetLater());
+      const looked = this.#guard("look for runs without a process", () => this.#alarm.look());
+      void Promise.all([looked, this.#guard("forget", forget)]).then(() => this.#forgetLater());
     });
   }
 

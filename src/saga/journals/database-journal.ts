@@ -6,6 +6,7 @@
  *     run, id                      the header
  *     state, id                    status, result, owner (`run-rows.ts`)
  *     history, id, entry, number   entries that were written together; the number is that of the first
+ *     at node, id, entry, number   the same in the home of an embedded node (`home.ts`)
  *     history, id, inbox, message  a signal that the program has not received yet
  *     history, id, mail, 0         it has had signals
  *     history, id, input, 0        a long input; history, id, data, 0: a long result (`journal-rows.ts`)
@@ -15,6 +16,8 @@
  *     desk, free, saga, version, id   runs that nobody owns
  *     desk, mail, worker, id       this run has something new in its inbox
  *     desk, worker, id             "live" or "ended": the fence, which every write of the worker reads (J1)
+ *     at node, "", worker, id      a copy of the fence, which writes in the home read instead. One transaction changes both
+ *     worker, id                   its home, and the sagas that it has registered, while it lives
  *     bell, letter                 changes when workers have something to do (`bells.ts`)
  *     once, id, path               the result of a step that was committed together with data of the program
  *     ended, time, id              ended runs, which are deleted some day (`old-rows.ts`)
@@ -39,17 +42,21 @@ import type {
   RunView,
   Served,
   Survey,
+  Waiting,
   WorkerView,
 } from "../journal.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { Bells, EVERYBODY } from "./bells.ts";
+import type { Home } from "./home.ts";
 import {
   ELSEWHERE,
   getText,
+  homePart,
   key,
   lastOf,
   leftPieces,
   messagesOf,
+  type Parts,
   pagesOf,
   putText,
   type Row,
@@ -74,7 +81,7 @@ import {
   unknownRunError,
 } from "./journal-rules.ts";
 import { forgetRuns, trimEntries } from "./old-rows.ts";
-import { readEntries, readHistories } from "./run-histories.ts";
+import { readEntries, readHistories, type Unread } from "./run-histories.ts";
 import { listEnded, listedIn, OwnedRuns } from "./run-lists.ts";
 import { putHeader, putState, readRuns, rowsOfRuns, runOf, runsIn, type StoredRun, setFree } from "./run-rows.ts";
 
@@ -95,12 +102,20 @@ const ENDED = "ended";
 interface Writer {
   /** J1, without a call for it. */
   readonly fenced: GuardedWrites<string>;
+  /** The same in its home. */
+  readonly atHome: GuardedWrites<string> | undefined;
   readonly owned: OwnedRuns;
+}
+
+interface Joined {
+  readonly home?: number;
+  readonly served: readonly Served[];
 }
 
 export class DatabaseJournal implements Journal {
   readonly payloadMax: number = PAYLOAD_CHARS_MAX;
   readonly #db: Database<string>;
+  readonly #home: Home | undefined;
   /** By worker: of an engine, and of each fork that it makes. */
   readonly #writers = new Map<string, Writer>();
   /** Of the states of runs. */
@@ -109,7 +124,9 @@ export class DatabaseJournal implements Journal {
   /** Whether the last survey was told that its worker will hear of work. */
   #isHeeding = false;
 
-  constructor(db: Pick<Database, "withValues">) {
+  /** The journal closes the home. */
+  constructor(db: Pick<Database, "withValues">, home?: Home) {
+    this.#home = home;
     this.#db = db.withValues(textValues);
     this.#bells = new Bells(this.#db);
   }
@@ -129,12 +146,30 @@ export class DatabaseJournal implements Journal {
     return (await this.#watch?.add(runs.map((run) => key("state", run)))) ?? false;
   }
 
-  async join(worker: string): Promise<void> {
+  async join(worker: string, served: readonly Served[] = []): Promise<void> {
+    const home = this.#home?.node;
     const join = (tx: Tx): void => {
       tx.put(key("desk", "worker", worker), LIVE);
+      tx.put(key("worker", worker), JSON.stringify({ home, served }));
+      if (home !== undefined) tx.put(homeFence(home, worker), LIVE);
       this.#bells.ringIn(tx, EVERYBODY);
     };
     await certain(() => this.#db.transaction(join));
+  }
+
+  async deployed(): Promise<readonly Served[]> {
+    return (await rowsOf(this.#db, ["worker"], WORKERS_MAX)).flatMap(([, text]) => joinedOf(text).served);
+  }
+
+  async waiting(): Promise<readonly Waiting[]> {
+    const found: Waiting[] = [];
+    for (let from = key("desk", "free"); ; ) {
+      const [first] = await scanned(this.#db, { from, to: key("desk", "free\u0000"), limit: 1, pageRows: 1 });
+      if (first === undefined) return found;
+      const [saga, version, id] = (first[0] as Parts).slice(-3) as [string, number, string]; // written by `setFree`
+      found.push({ saga, version, id });
+      from = key("desk", "free", saga, version + 1);
+    }
   }
 
   async beat(worker: string, beat: number, isBack = false): Promise<void> {
@@ -168,10 +203,17 @@ export class DatabaseJournal implements Journal {
   async end(worker: string, beat?: number): Promise<boolean> {
     this.#writers.delete(worker);
     return await this.#db.transaction(async (tx) => {
-      const [fence, last = 0] = await tx.getMany([key("desk", "worker", worker), key("desk", "beat", worker)]);
+      const [fence, last = 0, joined] = await tx.getMany([
+        key("desk", "worker", worker),
+        key("desk", "beat", worker),
+        key("worker", worker),
+      ]);
       if (fence !== LIVE) return true;
       if (beat !== undefined && Number(last) !== beat) return false;
       tx.put(key("desk", "worker", worker), ENDED);
+      tx.delete(key("worker", worker));
+      const home = joined === undefined ? undefined : joinedOf(joined).home;
+      if (home !== undefined) tx.delete(homeFence(home, worker));
       return true;
     });
   }
@@ -218,11 +260,12 @@ export class DatabaseJournal implements Journal {
     return [];
   }
 
-  async #claim(worker: string, runs: readonly string[]): Promise<readonly RunView[]> {
+  async #claim(worker: string, runs: readonly string[]): Promise<readonly Unread[]> {
+    const home = this.#home?.node;
     return await this.#db.transaction(async (tx) => {
       const [fence, ...texts] = await tx.getMany([key("desk", "worker", worker), ...rowsOfRuns(runs)]);
       checkLive(fence);
-      const mine: RunView[] = [];
+      const mine: Unread[] = [];
       for (const run of runsIn(texts)) {
         if (run === undefined || !isClaimable(run.state, worker)) continue;
         const { header, state } = run;
@@ -233,19 +276,42 @@ export class DatabaseJournal implements Journal {
           tx.put(key("owned", worker, id), "");
           tx.delete(key("desk", "free", header.saga, header.version, id));
         }
-        mine.push({ ...header, ...owned });
+        // The header names the home before any entry is written there.
+        if (home !== undefined && !run.homes.includes(home))
+          putHeader(tx, header, { owner: worker, homes: [...run.homes, home] });
+        mine.push({ run: { ...header, ...owned }, homes: run.homes });
       }
       return mine;
     });
   }
 
+  /** Runs that only get entries are written in the home, and the others beside their headers: two commits at the same time, each in one tablet. */
   async write(worker: string, changes: readonly JournalChange[], isRepeated = false): Promise<readonly string[]> {
+    const { atHome } = this.#writer(worker);
+    const home = this.#home;
+    if (atHome === undefined || home?.isPlaced !== true) return await this.#write(worker, changes, isRepeated);
+    const hasMore = ({ header, status, received }: JournalChange): boolean =>
+      header !== undefined || status !== undefined || received.length > 0;
+    const others = new Set(changes.filter(hasMore).map(({ id }) => id));
+    const steps = changes.filter(({ id }) => !others.has(id));
+    if (steps.length === 0) return await this.#write(worker, changes, isRepeated);
+    const written = atHome.write((tx) => {
+      for (const change of steps) putEntries(tx, homePart(home.node), change);
+    });
+    const rest = changes.filter(({ id }) => others.has(id));
+    const refused = rest.length === 0 ? Promise.resolve([]) : this.#write(worker, rest, isRepeated);
+    await Promise.allSettled([written, refused]); // a write is not repeated while a part of it is under way
+    await written;
+    return await refused;
+  }
+
+  async #write(worker: string, changes: readonly JournalChange[], isRepeated: boolean): Promise<readonly string[]> {
     const mayMeetOthers = ({ header, isNewId, releases }: JournalChange): boolean =>
       (header !== undefined && isNewId !== true) || (releases && isRepeated);
     const { fenced, owned } = this.#writer(worker);
     let committed: (() => void) | undefined;
     const writeAll = (tx: Tx, accepted: readonly JournalChange[], fresh: readonly JournalChange[]): void => {
-      for (const change of fresh) putChange(tx, worker, change);
+      for (const change of fresh) putChange(tx, worker, this.#home?.node, change);
       listEnded(tx, fresh);
       committed = owned.write(tx, accepted);
     };
@@ -266,14 +332,16 @@ export class DatabaseJournal implements Journal {
   #writer(worker: string): Writer {
     let writer = this.#writers.get(worker);
     if (writer === undefined) {
-      const fenced = this.#db.guarded({ key: key("desk", "worker", worker), check: checkLive });
-      writer = { fenced, owned: new OwnedRuns(worker) };
+      const guarded = (fence: Parts): GuardedWrites<string> => this.#db.guarded({ key: fence, check: checkLive });
+      const atHome = this.#home && guarded(homeFence(this.#home.node, worker));
+      writer = { fenced: guarded(key("desk", "worker", worker)), atHome, owned: new OwnedRuns(worker) };
       this.#writers.set(worker, writer);
     }
     return writer;
   }
 
   async close(): Promise<void> {
+    this.#home?.close();
     this.#watch?.close();
     await this.#bells.close();
   }
@@ -433,14 +501,24 @@ async function othersOf(
   return { refused: new Set(refused.map(({ id }) => id)), done: new Set(done) };
 }
 
-function putChange(tx: Tx, worker: string, change: JournalChange): void {
-  const { id, header, from, entries, received, status, endedMs, releases } = change;
+function putChange(tx: Tx, worker: string, home: number | undefined, change: JournalChange): void {
+  const { id, header, entries, received, status, endedMs, releases } = change;
   const isLast = status !== undefined && endedMs !== undefined && entries.length <= LAST_CHARS_MAX;
-  if (header !== undefined) putHeader(tx, header, { owner: worker });
-  if (entries !== "" && !isLast) putText(tx, key("history", id, "entry", from), entries);
+  if (header !== undefined)
+    putHeader(tx, header, home === undefined ? { owner: worker } : { owner: worker, homes: [home] });
+  if (!isLast) putEntries(tx, "history", change);
   for (const message of received) tx.delete(key("history", id, "inbox", message));
   if (status !== undefined) putState(tx, id, { ...status, owner: releases ? "" : worker }, isLast ? entries : "");
 }
+
+function putEntries(tx: Tx, part: string, { id, from, entries }: JournalChange): void {
+  if (entries !== "") putText(tx, key(part, id, "entry", from), entries);
+}
+
+/** No run has an empty id. */
+const homeFence = (node: number, worker: string): Parts => key(homePart(node), "", "worker", worker);
+
+const joinedOf = (text: string): Joined => JSON.parse(text) as Joined; // written by `join`
 
 const sharedRows = (tx: Tx): SharedRows => ({
   get: (name) => tx.get(key("shared", name)),

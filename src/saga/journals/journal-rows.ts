@@ -35,6 +35,15 @@ export type Stored<T> = { readonly [K in keyof T]: undefined extends T[K] ? Excl
 
 export const key = (...parts: Parts): Parts => [SPACE, ...parts];
 
+/** It stands for `history` in the keys of entries that lie in the home of a node (`home.ts`). Homes sort by their nodes. */
+export const homePart = (node: number): string => `at ${String(node).padStart(10, "0")}`;
+
+/** Where entries of a run with these homes may be. */
+export const entryParts = (homes: readonly number[]): readonly string[] => ["history", ...homes.map(homePart)];
+
+/** Of the first entry in a row of entries. */
+export const numberOf = (at: Key): number => Number(nameOf(at));
+
 const isLong = (text: string | undefined): text is string => text !== undefined && text.length > PIECE_CHARS;
 
 export function putText(tx: Tx, at: Parts, text: string): void {

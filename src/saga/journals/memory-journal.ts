@@ -12,6 +12,7 @@ import type {
   RunView,
   Served,
   Survey,
+  Waiting,
 } from "../journal.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import {
@@ -40,6 +41,7 @@ interface StoredRun {
 }
 
 interface StoredWorker {
+  readonly served: readonly Served[];
   beat: number;
   isEnded: boolean;
 }
@@ -56,9 +58,21 @@ export class MemoryJournal implements Journal {
     this.payloadMax = payloadMax;
   }
 
-  async join(worker: string): Promise<void> {
-    this.#workers.set(worker, { beat: 0, isEnded: false });
+  async join(worker: string, served: readonly Served[] = []): Promise<void> {
+    this.#workers.set(worker, { served, beat: 0, isEnded: false });
     await Promise.resolve();
+  }
+
+  async deployed(): Promise<readonly Served[]> {
+    await Promise.resolve();
+    return [...this.#workers.values()].flatMap(({ served, isEnded }) => (isEnded ? [] : served));
+  }
+
+  async waiting(): Promise<readonly Waiting[]> {
+    await Promise.resolve();
+    const free = [...this.#runs.values()].filter(({ state }) => isClaimable(state, "")).map(({ header }) => header);
+    const byVersion = Map.groupBy(free, ({ saga, version }) => `${saga}/${version}`);
+    return [...byVersion.values()].flatMap((runs) => runs.slice(0, 1));
   }
 
   async beat(worker: string, beat: number): Promise<void> {

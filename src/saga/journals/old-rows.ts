@@ -1,9 +1,9 @@
 /** Deletes what nobody needs any more from the journal in Althing's keyspace: entries before a checkpoint, and runs that ended long ago. */
 import type { Database } from "../../database/database.ts";
 import type { Key } from "../../database/database-key.ts";
-import { isFirst, key, pagesOf, type Row, scanned } from "./journal-rows.ts";
+import { entryParts, isFirst, key, numberOf, pagesOf, type Row, scanned } from "./journal-rows.ts";
 import { listedIn, putList } from "./run-lists.ts";
-import { rowsOfRuns } from "./run-rows.ts";
+import { readRuns, rowsOfRuns } from "./run-rows.ts";
 
 const TRIM_ROWS = 1_000;
 /** Rows that are deleted at once, for each run of a page. A run of ten steps has about so many. */
@@ -11,10 +11,13 @@ const FORGOTTEN_ROWS = 10;
 /** Histories of old runs that are read together. */
 const READ_TOGETHER = 16;
 
-/** As `Journal.trim`. */
+/** As `Journal.trim`. The oldest entries go first, wherever they lie: a first row that stayed would look like a whole history. */
 export async function trimEntries(db: Database<string>, run: string, before: number): Promise<void> {
-  const span = { from: key("history", run, "entry"), to: key("history", run, "entry", before + 1), limit: TRIM_ROWS };
-  const rows = (await scanned(db, span)).map(([row]) => row);
+  const [{ homes = [] } = {}] = await readRuns(db, [run]);
+  const oldest = (part: string): Promise<readonly Row[]> =>
+    scanned(db, { from: key(part, run, "entry"), to: key(part, run, "entry", before + 1), limit: TRIM_ROWS });
+  const found = (await Promise.all(entryParts(homes).map(oldest))).flat().map(([row]) => row);
+  const rows = found.toSorted((a, b) => numberOf(a) - numberOf(b)).slice(0, TRIM_ROWS);
   const old = rows.slice(0, Math.max(0, rows.findLastIndex(isFirst))); // the last one may have the checkpoint
   if (old.length === 0) return;
   await db.transaction((tx) => {
@@ -32,7 +35,9 @@ export async function forgetRuns(db: Database<string>, beforeMs: number, limit: 
   let count = 0;
   for (const group of pagesOf(old, READ_TOGETHER)) {
     if (count >= rowsMax) break;
-    const histories = await Promise.all(group.map(({ run }) => historyOf(db, run, rowsMax)));
+    const ids = group.map(({ run }) => run);
+    const runs = await readRuns(db, ids);
+    const histories = await Promise.all(ids.map((id, index) => historyOf(db, id, runs[index]?.homes ?? [], rowsMax)));
     for (const [index, { list, run }] of group.entries()) {
       if (count >= rowsMax) break;
       const history = histories[index] ?? [];
@@ -65,9 +70,14 @@ interface Gone {
   readonly isWhole: boolean;
 }
 
-async function historyOf(db: Database<string>, run: string, limit: number): Promise<readonly Key[]> {
+async function historyOf(
+  db: Database<string>,
+  run: string,
+  homes: readonly number[],
+  limit: number,
+): Promise<readonly Key[]> {
   const rows: Key[] = [];
-  for (const part of ["history", "once"]) {
+  for (const part of [...entryParts(homes), "once"]) {
     for await (const [row] of db.scan({ prefix: key(part, run), limit: limit - rows.length })) rows.push(row);
   }
   return rows;

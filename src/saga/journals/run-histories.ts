@@ -7,7 +7,7 @@
  *
  *     0   step a                 1   done a, step b           3   done b, step c         5   there is none: this is all
  *
- * Other histories are scanned, each by itself.
+ * Other histories are scanned, each by itself. Rows may lie in several homes (`home.ts`), and are put in order by their numbers.
  */
 import type { Database } from "../../database/database.ts";
 import type { Reader } from "../../database/database-transaction.ts";
@@ -15,9 +15,11 @@ import type { ClaimedRun, RunView } from "../journal.ts";
 import {
   countEntries,
   ELSEWHERE,
+  entryParts,
   isInPieces,
   key,
   messagesOf,
+  numberOf,
   pagesOf,
   type Row,
   scanned,
@@ -35,6 +37,12 @@ const FIRST_RUNS = 16;
 /** Rows of the first page of a scan. One may have 100,000 characters. */
 const PAGE_ROWS = 8;
 
+/** A run that was claimed, before its history is read. */
+export interface Unread {
+  readonly run: RunView;
+  readonly homes: readonly number[];
+}
+
 /** Characters that may still be read. */
 interface Room {
   left: number;
@@ -43,13 +51,13 @@ interface Room {
 /** The histories of some of the runs, at least of one, and about as many as have `charsMax` characters together. */
 export async function readHistories(
   db: Database<string>,
-  runs: readonly RunView[],
+  runs: readonly Unread[],
   charsMax: number,
 ): Promise<readonly ClaimedRun[]> {
   const room: Room = { left: charsMax };
-  const long: RunView[] = runs.filter(({ input }) => input === ELSEWHERE);
+  const long: Unread[] = runs.filter(({ run }) => run.input === ELSEWHERE);
   const short = await inGroups(
-    runs.filter(({ input }) => input !== ELSEWHERE),
+    runs.filter(({ run }) => run.input !== ELSEWHERE),
     room,
     async (group) => {
       const pages = pagesOf(group, READ_TOGETHER).map((page) => readShort(db, page, room));
@@ -76,16 +84,23 @@ export async function readHistories(
 
 /** As `Journal.entries`. */
 export async function readEntries(snapshot: Reader<string>, id: string): Promise<readonly string[]> {
-  const [{ last = "" } = {}] = await readRuns(snapshot, [id]);
-  const entries = wholeRows(await scanned(snapshot, { prefix: key("history", id, "entry") })).map(([, text]) => text);
+  const [{ homes = [], last = "" } = {}] = await readRuns(snapshot, [id]);
+  const parts = entryParts(homes).map((part) => scanned(snapshot, { prefix: key(part, id, "entry") }));
+  const entries = inOrder(wholeRows((await Promise.all(parts)).flat()));
   return last === "" ? entries : [...entries, last];
+}
+
+/** A write that was repeated may have left the same row in two places. */
+function inOrder(rows: readonly Row[]): readonly string[] {
+  const byNumber = new Map(rows.map(([row, text]) => [numberOf(row), text]));
+  return [...byNumber].toSorted(([a], [b]) => a - b).map(([, text]) => text);
 }
 
 /** Small groups first. The others are as large as the room allows, if their histories are as long as those before. */
 async function inGroups<T>(
-  runs: readonly RunView[],
+  runs: readonly Unread[],
   room: Room,
-  read: (group: readonly RunView[]) => Promise<readonly T[]>,
+  read: (group: readonly Unread[]) => Promise<readonly T[]>,
 ): Promise<readonly T[]> {
   const found: T[] = [];
   const before = room.left;
@@ -102,16 +117,23 @@ async function inGroups<T>(
 /** A run whose history is longer, or that has had signals, comes back as it is. */
 async function readShort(
   db: Database<string>,
-  runs: readonly RunView[],
+  runs: readonly Unread[],
   room: Room,
-): Promise<readonly (RunView | ClaimedRun)[]> {
-  const rows = runs.flatMap(({ id }) => [
+): Promise<readonly (Unread | ClaimedRun)[]> {
+  const numbers = Array.from({ length: FIRST_ENTRIES }, (_, number) => number);
+  const rows = runs.flatMap(({ run: { id }, homes }) => [
     key("history", id, "mail", 0),
-    ...Array.from({ length: FIRST_ENTRIES }, (_, number) => key("history", id, "entry", number)),
+    ...numbers.flatMap((number) => entryParts(homes).map((part) => key(part, id, "entry", number))),
   ]);
   const texts = await db.getMany(rows); // one snapshot: the last owner may still be deleting what came before a checkpoint
-  return runs.map((run, index) => {
-    const [mail, ...own] = texts.slice(index * (FIRST_ENTRIES + 1), (index + 1) * (FIRST_ENTRIES + 1));
+  let at = 0;
+  return runs.map((unread) => {
+    const mail = texts[at++];
+    const own = numbers.map(() => {
+      const from = at;
+      at += 1 + unread.homes.length;
+      return texts.slice(from, at).find((text) => text !== undefined);
+    });
     for (const text of own) room.left -= text?.length ?? 0;
     const entries: string[] = [];
     let next = 0;
@@ -121,26 +143,28 @@ async function readShort(
     }
     // Without a first row it has no entries, or begins with a checkpoint.
     const isWhole = mail === undefined && next > 0 && next < FIRST_ENTRIES && own[next] === undefined;
-    return isWhole ? { ...run, entries, messages: [] } : run;
+    return isWhole ? { ...unread.run, entries, messages: [] } : unread;
   });
 }
 
 /** Nothing if there is no room for it. `isNeeded`: it is read, however long it is. */
 async function readLong(
   db: Database<string>,
-  run: RunView,
+  { run, homes }: Unread,
   room: Room,
   isNeeded = false,
 ): Promise<readonly ClaimedRun[]> {
   const rows: Row[] = [];
-  for await (const row of db.scan({ prefix: key("history", run.id), pageRows: PAGE_ROWS })) {
-    room.left -= row[1].length;
-    if (room.left < 0 && !isNeeded) return [];
-    rows.push(row);
+  for (const part of entryParts(homes)) {
+    for await (const row of db.scan({ prefix: key(part, run.id), pageRows: PAGE_ROWS })) {
+      room.left -= row[1].length;
+      if (room.left < 0 && !isNeeded) return [];
+      rows.push(row);
+    }
   }
   const whole = wholeRows(rows);
-  const textsOf = (part: string): readonly string[] =>
-    whole.filter(([row]) => Array.isArray(row) && row.at(-2) === part).map(([, text]) => text);
-  const input = run.input === ELSEWHERE ? textsOf("input")[0] : run.input;
-  return [{ ...run, input, entries: textsOf("entry"), messages: messagesOf(textsOf("inbox")) }];
+  const rowsOf = (part: string): readonly Row[] => whole.filter(([row]) => Array.isArray(row) && row.at(-2) === part);
+  const input = run.input === ELSEWHERE ? rowsOf("input")[0]?.[1] : run.input;
+  const messages = messagesOf(rowsOf("inbox").map(([, text]) => text));
+  return [{ ...run, input, entries: inOrder(rowsOf("entry")), messages }];
 }

@@ -15,11 +15,14 @@ import { BRIEF_CHARS_MAX, begun } from "./journal-rules.ts";
 interface Whereabouts {
   /** The worker that began the run. */
   readonly owner?: string;
+  /** The nodes of all workers that have owned it. Its entries may lie in their homes. */
+  readonly homes?: readonly number[];
 }
 
 export interface StoredRun {
   readonly header: RunHeader;
   readonly state: RunState;
+  readonly homes: readonly number[];
   /** The entries that were written with its end; "": they have a row of their own. */
   readonly last: string;
 }
@@ -71,9 +74,9 @@ export async function readRuns(
 /** `stateText` undefined: the state that it began with. */
 export function runOf(headerText: string | undefined, stateText?: string): StoredRun | undefined {
   if (headerText === undefined) return undefined;
-  const { owner = "", ...stored } = JSON.parse(headerText) as Stored<RunHeader> & Whereabouts; // written by `putHeader`
+  const { owner = "", homes = [], ...stored } = JSON.parse(headerText) as Stored<RunHeader> & Whereabouts; // written by `putHeader`
   const header = { ...stored, input: stored.input ?? undefined, queue: stored.queue ?? undefined };
-  if (stateText === undefined) return { header, state: { ...begun, owner }, last: "" };
+  if (stateText === undefined) return { header, state: { ...begun, owner }, homes, last: "" };
   const { last = "", data, note, ...state } = JSON.parse(stateText) as StoredState; // written by `putState`
-  return { header, state: { ...state, data: data ?? undefined, note: note ?? undefined }, last };
+  return { header, state: { ...state, data: data ?? undefined, note: note ?? undefined }, homes, last };
 }

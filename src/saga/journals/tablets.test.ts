@@ -1,5 +1,5 @@
 /**
- * Why the journal has no tablet of its own: a step would not become cheaper, and `ctx.tx`, which commits data of the program together with a row of the
+ * Why the journal as a whole has no tablet of its own, but only the entries of embedded nodes (`home.ts`): a step would not become cheaper, and `ctx.tx`, which commits data of the program together with a row of the
  * journal, would need two-phase commit.
  */
 import { expect, it } from "vitest";

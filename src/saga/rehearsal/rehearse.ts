@@ -184,9 +184,9 @@ class Stage<I, O> {
 
   #mortal(worker: { id: string }): Journal {
     return replaced(this.#journal, {
-      join: async (id) => {
+      join: async (id, served) => {
         worker.id = id;
-        await this.#journal.join(id);
+        await this.#journal.join(id, served);
       },
       write: async (id, changes) => {
         const engine = this.#engine;

@@ -11,6 +11,7 @@ import { type EnginePorts, type EngineSettings, KEEP_MS, type SagaEvent } from "
 import { SagaEngine } from "../engine/saga-engine.ts";
 import type { Journal } from "../journal.ts";
 import { DatabaseJournal } from "../journals/database-journal.ts";
+import { type Home, homeRange } from "../journals/home.ts";
 import { MemoryJournal } from "../journals/memory-journal.ts";
 import { PostgresJournal } from "../journals/postgres/postgres-journal.ts";
 import type { AnySaga } from "../saga.ts";
@@ -22,6 +23,23 @@ const kinds: readonly JournalKind[] = ["memory", "database", "postgres"];
 export const journalKinds: readonly JournalKind[] = kinds.filter(
   (kind) => kind !== "postgres" || postgresFolder !== undefined,
 );
+
+/** Nodes 1 and 2 have a tablet each. */
+export const clusterWithHomes = (): MemoryCluster =>
+  new MemoryCluster([1, 2, 3].map((node) => String.fromCharCode(...homeRange(node).from)));
+
+/** 0: a client. A home is lost now and then, so that the entries of a run lie in all places. */
+function homeOf(node: number): Home | undefined {
+  if (node === 0) return undefined;
+  let writes = 0;
+  return {
+    node,
+    get isPlaced() {
+      return ++writes % 5 !== 0;
+    },
+    close: () => undefined,
+  };
+}
 
 export class SagaRig {
   readonly clock: ManualClock;
@@ -43,9 +61,10 @@ export class SagaRig {
       this.clock.outside = () => postgres.settled();
       this.openJournal = () => new PostgresJournal(postgres.newLink());
     } else {
-      const cluster = new MemoryCluster();
+      const cluster = clusterWithHomes();
+      let processes = seed;
       this.clock = cluster.link.clock;
-      this.openJournal = () => new DatabaseJournal(cluster.databaseOf(cluster.newGateway()));
+      this.openJournal = () => new DatabaseJournal(cluster.databaseOf(cluster.newGateway()), homeOf(processes++ % 3));
     }
   }
 

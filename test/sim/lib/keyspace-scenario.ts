@@ -458,7 +458,7 @@ function readNow(
 }
 
 /** Small limits, so that even a short run contains checkpoints, trimmed logs and snapshots. */
-function configOf(id: number, nodes: number, { consensus, readsNow = false }: KeyspaceRunOptions): NodeConfig {
+export function configOf(id: number, nodes: number, { consensus, readsNow = false }: KeyspaceRunOptions): NodeConfig {
   const address = (member: number): string => `node-${member}:7401`;
   return {
     ...nodeDefaults,

@@ -18,6 +18,7 @@ import type {
   RunView,
   Served,
   Survey,
+  Waiting,
 } from "../../journal.ts";
 import type { RunStatus } from "../../run/run-events.ts";
 import type { SharedRows } from "../../shared-rows.ts";
@@ -76,9 +77,20 @@ export class PostgresJournal implements Journal {
     return true;
   }
 
-  async join(worker: string): Promise<void> {
-    await this.#link.query(sql.join, [worker]);
+  async join(worker: string, served: readonly Served[] = []): Promise<void> {
+    await this.#link.query(sql.join, [worker, JSON.stringify(served)]);
     this.#tell(WORK);
+  }
+
+  async deployed(): Promise<readonly Served[] | undefined> {
+    const texts = (await this.#link.query(sql.deployed, [])).map((row) => textOrNone(row, "served"));
+    if (!texts.every((text) => text !== undefined)) return undefined;
+    return texts.flatMap((text) => JSON.parse(text) as readonly Served[]); // written by `join`
+  }
+
+  async waiting(): Promise<readonly Waiting[]> {
+    const rows = await this.#link.query(sql.waiting, []);
+    return rows.map((row) => ({ id: textOf(row, "id"), saga: textOf(row, "saga"), version: Number(row["version"]) }));
   }
 
   async beat(worker: string, beat: number, isBack = false): Promise<void> {

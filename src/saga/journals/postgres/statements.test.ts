@@ -26,7 +26,8 @@ async function scansOf(link: PgLink): Promise<readonly string[]> {
   for (const [name, { text }] of Object.entries(statements)) {
     const values = [...new Set(text.match(/\$\d/g))].map(() => "null");
     await link.script(`prepare tried as ${text}`); // one call at a time, so the link has one connection
-    const [row] = await link.query({ name: "", text: `explain (format json) execute tried (${values.join()})` }, []);
+    const given = values.length === 0 ? "" : `(${values.join()})`;
+    const [row] = await link.query({ name: "", text: `explain (format json) execute tried ${given}` }, []);
     await link.script("deallocate tried");
     const plans = row?.["QUERY PLAN"] as readonly { readonly Plan: Plan }[];
     scans.push(...plans.flatMap(({ Plan }) => scannedBy(Plan)).map((table) => `${name} reads ${table}`));

@@ -28,7 +28,15 @@ const open = `status in ('running', 'compensating', 'stuck')`;
 
 export const join: SqlStatement = statement(
   "join",
-  `insert into althing_saga.worker (id, beat) values ($1, 0) on conflict do nothing`,
+  `insert into althing_saga.worker (id, beat, served) values ($1, 0, $2) on conflict do nothing`,
+);
+
+export const deployed: SqlStatement = statement("deployed", `select distinct served from althing_saga.worker`);
+
+export const waiting: SqlStatement = statement(
+  "waiting",
+  `select distinct on (saga, version) saga, version, id from althing_saga.run
+where saga > '' and owner = '' and ${open} order by saga, version, id`,
 );
 
 export const beat: SqlStatement = statement(

@@ -103,6 +103,8 @@ end
 $sql$;
 `,
   },
+  // Null: an earlier version has joined, which does not say what it has registered.
+  { number: 4, oldestReader: 1, text: "alter table althing_saga.worker add column served text;" },
 ];
 
 const KNOWN = migrations.length;

@@ -1,0 +1,71 @@
+/**
+ * Runs whose saga, or whose version of it, no process has registered. They are parked until one has.
+ * Source  ADR 36.
+ *
+ * Y1. Nothing is written for that. In the journal such a run is free, and whoever looks at it compares that with what the workers have said when they joined. So
+ *     the first worker that knows the version takes it, and no deployment can come between parking and resuming.
+ *
+ *     process A has version 1, process B version 2      run 7, of version 1, is running in A
+ *     A is stopped                                      parked: no process has registered version 1, only version 2
+ *     process C starts with both                        running in C
+ */
+import type { Journal, RunView, Served } from "../journal.ts";
+import { isClaimable } from "../journals/journal-rules.ts";
+import type { SagaEvent } from "./engine-options.ts";
+
+/** Names of other sagas in a note. */
+const NAMED_MAX = 10;
+
+export const isFree = (run: RunView): boolean => isClaimable(run, "");
+
+export const nameOf = ({ saga, version }: Served): string => `${saga}, version ${version}`;
+
+/** The difference, and what to do. Undefined: a process has registered it, or nobody can tell. */
+export function whyUnserved(wanted: Served, deployed: readonly Served[] | undefined): string | undefined {
+  if (deployed === undefined) return undefined;
+  const versions = new Set(deployed.filter(({ saga }) => saga === wanted.saga).map(({ version }) => version));
+  if (versions.has(wanted.version)) return undefined;
+  const sagas = [...new Set(deployed.map(({ saga }) => saga))].toSorted();
+  const named = sagas.length > NAMED_MAX ? [...sagas.slice(0, NAMED_MAX), "…"] : sagas;
+  const others = versions.size > 0 ? `version ${[...versions].toSorted((a, b) => a - b).join(", ")}` : named.join(", ");
+  const difference = others === "" ? ", nor any other saga" : `, only ${others}`;
+  const next = "start one that has it among the sagas of openEngine, and the run goes on by itself";
+  return `no process has registered ${nameOf(wanted)}${difference}; ${next}`;
+}
+
+/** Y1: the runs as people see them. */
+export async function asShown(journal: Journal, runs: readonly RunView[]): Promise<readonly RunView[]> {
+  if (!runs.some(isFree)) return runs;
+  const deployed = await journal.deployed?.();
+  return runs.map((run) => {
+    const note = isFree(run) ? whyUnserved(run, deployed) : undefined;
+    return note === undefined ? run : { ...run, status: "parked", note };
+  });
+}
+
+/** Tells of versions that have runs and no process, once for each. Not before it has seen that twice, because a deployment may be under way. */
+export class UnservedAlarm {
+  readonly #journal: Journal;
+  readonly #tell: (event: SagaEvent) => void;
+  /** How often in a row. */
+  #seen: ReadonlyMap<string, number> = new Map();
+
+  constructor(journal: Journal, tell: (event: SagaEvent) => void) {
+    this.#journal = journal;
+    this.#tell = tell;
+  }
+
+  async look(): Promise<void> {
+    const waiting = (await this.#journal.waiting?.()) ?? [];
+    const deployed = waiting.length === 0 ? undefined : await this.#journal.deployed?.();
+    const seen = new Map<string, number>();
+    for (const first of waiting) {
+      const why = whyUnserved(first, deployed);
+      if (why === undefined) continue;
+      const count = (this.#seen.get(nameOf(first)) ?? 0) + 1;
+      seen.set(nameOf(first), count);
+      if (count === 2) this.#tell({ type: "run-unserved", run: first.id, saga: first.saga, why });
+    }
+    this.#seen = seen;
+  }
+}
