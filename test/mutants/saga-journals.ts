@@ -71,8 +71,8 @@ export const sagaJournalMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/gateway/gateway.ts",
-        find: "readBefore === undefined ? options : { ...options, readBefore }",
-        replace: "options",
+        find: "if (readBefore !== undefined) options = { ...options, readBefore };",
+        replace: "",
       },
     ],
     why: "a process that was ended while it stood still writes into runs that belong to others now",
