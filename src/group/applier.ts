@@ -6,7 +6,8 @@
  *
  * Example: entry 7 deletes 100,000 keys. Applied at once, it would keep the node silent for a quarter of a second, and
  * the others might elect another leader. So each turn of the event loop does a slice of it. Entry 8 waits; so does a
- * checkpoint, because it could save only half of entry 7.
+ * checkpoint, because it could save only half of entry 7. The checkpoint comes before entry 8: under a steady load of
+ * large entries, some entry is always half applied.
  */
 import { AssertionError } from "../base/assert.ts";
 import { BytesError } from "../base/bytes.ts";
@@ -42,6 +43,8 @@ export class Applier {
   /** The next slice belongs to a later turn. */
   #isResting = false;
   #isWhole = true;
+  /** Those who wait for the end of the entry that is half applied. */
+  readonly #awaitingEnd: (() => void)[] = [];
 
   constructor(port: ApplierPort) {
     this.#port = port;
@@ -62,6 +65,19 @@ export class Applier {
     return this.#port.replica.isMidEntry;
   }
 
+  /**
+   * Resolves after the last slice of the entry that is half applied; the next entry begins in a later turn. Resolves
+   * earlier if the state is being replaced, or the group is closed.
+   */
+  entryEnded(): Promise<void> {
+    if (!this.isMidEntry || !this.#isWhole || this.#port.isClosed()) return Promise.resolve();
+    return new Promise((resolve) => this.#awaitingEnd.push(resolve));
+  }
+
+  #endWaits(): void {
+    for (const resolve of this.#awaitingEnd.splice(0)) resolve();
+  }
+
   /** True while committed entries wait to be applied. */
   get isBehind(): boolean {
     return this.#waiting.length > 0;
@@ -76,6 +92,10 @@ export class Applier {
     if (!this.#isWhole || this.#waiting.length === 0 || this.#isResting) return;
     named(this.#port.clock, "apply", () => this.#applyWaiting());
     if (this.isMidEntry) this.#rest();
+    else if (this.#awaitingEnd.length > 0) {
+      this.#rest();
+      this.#endWaits();
+    }
     this.#port.advanced();
   }
 
@@ -89,6 +109,7 @@ export class Applier {
       if (!this.#apply(entry)) break;
       this.#port.applied(entry);
       done++;
+      if (this.#awaitingEnd.length > 0) break;
     }
     this.#waiting = done === this.#waiting.length ? [] : this.#waiting.slice(done);
   }
@@ -97,13 +118,15 @@ export class Applier {
     this.#isResting = true;
     this.#port.clock.laterTurn(() => {
       this.#isResting = false;
-      if (!this.#port.isClosed()) this.applySome();
+      if (this.#port.isClosed()) this.#endWaits();
+      else this.applySome();
     });
   }
 
   /** Applies nothing until `resume`, because the state is being replaced. */
   pause(): void {
     this.#isWhole = false;
+    this.#endWaits();
   }
 
   /** The machine's state is whole again, and may be newer than before. */

@@ -88,22 +88,35 @@ describe("an entry that takes long", () => {
   test("is applied in slices: until the last one it does not count, and the next entry and a checkpoint wait (A2)", async () => {
     const { rig, turn } = await open(3);
     await rig.commit(command(1, 10), command(2, 20));
-    let saved = false;
-    const checkpoint = rig.group.checkpoint().then(() => (saved = true));
+    const checkpoint = rig.group.checkpoint();
     const seen: unknown[] = [];
-    for (let i = 0; i < 4; i++) {
-      seen.push([rig.group.applied, rig.group.query(1), saved]);
+    for (let i = 0; i < 5; i++) {
+      seen.push([rig.group.applied, rig.group.query(1), rig.group.status().checkpoint]);
       await turn();
     }
     expect(seen).toEqual([
-      [0, [], false],
-      [0, [], false],
-      [1, [10], false],
-      [1, [10], false],
+      [0, [], 0],
+      [0, [], 0],
+      [1, [10], 1],
+      [1, [10], 1],
+      [1, [10], 1],
     ]);
-    await turn();
     await checkpoint;
     expect([rig.group.applied, rig.group.query(1), rig.fatal]).toEqual([2, [10, 20], []]);
+  });
+
+  test("and many more behind it keep neither a checkpoint that is due nor a snapshot waiting", async () => {
+    const { rig, turn } = await open(3);
+    await rig.commit(...Array.from({ length: 20 }, (_, i) => command(i + 1, i)));
+    for (let i = 0; i < 3; i++) await turn();
+    rig.wal.spareBytes = -1; // on a full disk a checkpoint is due after a second
+    await rig.clock.advance(1_200);
+    for (let i = 0; i < 3; i++) await turn();
+    expect(rig.observer.of("checkpoint")).toMatchObject([{ index: 2 }]);
+    rig.core.role = "leader";
+    await rig.lead({ events: [{ type: "need-snapshot", peer: nodeId(2) }] });
+    for (let i = 0; i < 3; i++) await turn();
+    expect([rig.observer.of("snapshot-sending"), rig.fatal]).toMatchObject([[{ index: 3 }], []]);
   });
 
   test("is dropped half-way when a snapshot brings a state that has it", async () => {

@@ -216,8 +216,8 @@ export class TabletStore implements MergeableTablet {
   }
 
   /**
-   * T1. Does `steps`, which read and write versions and rows. They see their own writes; between them all others see the state
-   * before the first. No checkpoint may begin meanwhile, and only `restore` may end them early.
+   * Does `steps`, which read and write versions and rows. They see their own writes; between them all others see the state
+   * before the first (T1). No checkpoint may begin meanwhile, and only `restore` may end them early.
    */
   *asOneWrite<T>(steps: Steps<T>): Steps<T> {
     const layersOf = this.#frozenLayers();
@@ -535,7 +535,7 @@ export class TabletStore implements MergeableTablet {
    */
   async measure(): Promise<Measure> {
     const { view, close } = this.#freeze();
-    const before = this.#sizeBytes;
+    const before = this.#before === undefined ? this.#sizeBytes : undefined; // the view lacks a write in slices
     try {
       const measure = await measureOf(view, this.#pause);
       if (this.#sizeBytes === before && this.#phase === "ready") this.#sizeBytes = measure.bytes;

@@ -21,6 +21,7 @@ import { type LogIndex, logIndex } from "../../base/ids.ts";
 import type { LogStart } from "../../consensus/contract/core.ts";
 import type { LogRecord } from "../../consensus/contract/record.ts";
 import { startRecord } from "../../consensus/contract/start-record.ts";
+import type { Applier } from "../applier.ts";
 import type { CoreDriver } from "../driver.ts";
 import { FULL_RETRY_MS, retryWhileDiskFull } from "../retry-while-disk-full.ts";
 import type { DurableState } from "../state-machine.ts";
@@ -32,7 +33,7 @@ const CHECKPOINT_IDLE_MS = 30_000;
 const CHECKPOINT_FULL_MS = 1_000;
 
 export interface CheckpointsPort {
-  readonly state: { readonly applied: LogIndex; readonly isWhole: boolean; readonly isMidEntry: boolean };
+  readonly state: Pick<Applier, "applied" | "isWhole" | "isMidEntry" | "entryEnded">;
   encodeMeta(start: LogStart): Uint8Array;
   /**
    * The index up to which the log may be trimmed, at most `wanted`: a follower that is getting a snapshot needs the
@@ -179,20 +180,16 @@ export class Checkpoints {
   }
 
   #isDue(nowMs: number): boolean {
-    const { isWhole, isMidEntry } = this.#port.state;
-    if (this.#writing !== undefined || !isWhole || isMidEntry || this.isUpToDate) return false;
+    if (this.#writing !== undefined || !this.#port.state.isWhole || this.isUpToDate) return false;
     const dirty = this.#durable.dirtyBytes();
     const idleMs = this.room.isFull ? CHECKPOINT_FULL_MS : CHECKPOINT_IDLE_MS;
     return dirty > this.#driver.settings.limits.dirtyBytesMax || nowMs - this.#lastMs > idleMs;
   }
 
   async #writeNow(): Promise<void> {
-    const { clock } = this.#driver.ports;
-    while (this.#port.state.isMidEntry && this.#port.state.isWhole) {
-      await new Promise<void>((resolve) => clock.laterTurn(resolve));
-    }
-    const { applied, isWhole } = this.#port.state;
-    if (!isWhole || this.isUpToDate) return;
+    if (this.#port.state.isMidEntry) await this.#port.state.entryEnded();
+    const { applied, isWhole, isMidEntry } = this.#port.state;
+    if (!isWhole || isMidEntry || this.isUpToDate) return;
     const { core, ports, settings } = this.#driver;
     const start = core.startAt(applied);
     assert(start !== undefined, "H2: the applied point is in the log", { applied });

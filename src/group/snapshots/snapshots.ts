@@ -135,8 +135,16 @@ export class Snapshots<Result> {
   /** The follower needs entries that are trimmed here. */
   send(peer: NodeId): void {
     if (this.#transfers.has(peer) || this.#driver.closed) return;
-    const { replica, members } = this.#port;
+    const { replica, applier, members } = this.#port;
     const { core, ports, settings } = this.#driver;
+    if (applier.isWhole && applier.isMidEntry) {
+      const maySend = (): boolean => this.#driver.isLeader || core.snapshotsFrom === "anyone";
+      applier
+        .entryEnded()
+        .then(() => (maySend() ? this.send(peer) : undefined))
+        .catch((error: unknown) => settings.fatal(error));
+      return;
+    }
     const snapshot = this.#openSnapshot(peer);
     if (snapshot === undefined) {
       const index = replica.applied;
@@ -172,7 +180,7 @@ export class Snapshots<Result> {
   #openSnapshot(peer: NodeId): MachineSnapshot | undefined {
     const { replica, applier } = this.#port;
     const { group, peers } = this.#driver.settings;
-    if (!applier.isWhole || applier.isMidEntry) return undefined; // this node's own state is being changed
+    if (!applier.isWhole) return undefined; // this node's own state is being replaced
     if (!peers.isConnected(peer)) return undefined; // X9
     if (!peers.snapshotSlots.acquire(peer, group)) return undefined; // X7
     try {

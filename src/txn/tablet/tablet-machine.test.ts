@@ -251,6 +251,8 @@ describe("TabletMachine", () => {
     const steps = behind.machine.applyInSlices(bytes, point(1), new SliceMeter(1));
     while (behind.store.sizeBytes === 0) steps.next();
     await expect(behind.checkpoint(0)).rejects.toThrow("T2");
+    await behind.store.measure();
+    expect(behind.store.sizeBytes, "a measure of the state before does not forget the part").toBeGreaterThan(0);
     const snapshot = ahead.machine.snapshot();
     await behind.machine.restore(snapshot.chunks());
     snapshot.close();
