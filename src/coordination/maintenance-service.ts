@@ -7,7 +7,7 @@ import { noMajorityText } from "../group/members/majority.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { EtcdError } from "./etcd-error.ts";
-import { ROW_SPACE_ALARM } from "./member-alarms.ts";
+import { isRowAlarm } from "./member-alarms.ts";
 import {
   AlarmAction,
   type AlarmMember,
@@ -57,7 +57,7 @@ export class MaintenanceService {
     const status = handle.status();
     const { fileBytes, usedBytes } = this.#size();
     const member = status.configuration.members.find((one) => one.id === handle.nodeId);
-    const alarms = local.alarms.filter(({ alarm }) => alarm !== ROW_SPACE_ALARM);
+    const alarms = local.alarms.filter(({ alarm }) => !isRowAlarm(alarm));
     const own = { memberId: BigInt(handle.nodeId), alarm: AlarmType.CORRUPT };
     if (local.damage !== undefined && !alarms.some((one) => one.alarm === own.alarm && one.memberId === own.memberId)) {
       alarms.push(own); // a damaged store applies nothing, so it does not contain its own alarm
@@ -139,7 +139,7 @@ export class MaintenanceService {
     if (request.action === AlarmAction.GET) {
       const { alarm } = request;
       const wanted = (one: AlarmMember): boolean =>
-        (alarm === AlarmType.NONE || one.alarm === alarm) && one.alarm !== ROW_SPACE_ALARM;
+        (alarm === AlarmType.NONE || one.alarm === alarm) && !isRowAlarm(one.alarm);
       return await this.#store.read(
         false,
         () => ({ header: undefined, alarms: this.#store.local.alarms.filter(wanted) }),

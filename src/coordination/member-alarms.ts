@@ -21,10 +21,12 @@ import type { StoreResult } from "./store/store-result.ts";
 const INTERVAL_MS = 200;
 
 /**
- * Not one of etcd's alarms, and not shown to its clients: this member has no room for rows of the database. Its tablets
- * have a file of their own, so it may have room for etcd's data.
+ * Not etcd's alarms, and not shown to its clients: this member lacks room for rows of the database (`node/tablets/full-disk.ts`).
+ * Its tablets have a file of their own, so it may have room for etcd's data.
  */
-export const ROW_SPACE_ALARM = 3;
+export const RowAlarm = { full: 3, exhausted: 4, garbage: 5 } as const;
+
+export const isRowAlarm = (alarm: number): boolean => alarm >= RowAlarm.full && alarm <= RowAlarm.garbage;
 
 export interface AlarmKind {
   readonly alarm: number;
@@ -32,6 +34,8 @@ export interface AlarmKind {
   readonly name: string;
   /** Whether this member has a reason for the alarm now. */
   readonly hasReason: (store: Store, status: GroupStatus) => boolean;
+  /** Called at each check while any member has the alarm. */
+  readonly whileRaised?: () => void;
 }
 
 const NOSPACE: AlarmKind = { alarm: AlarmType.NOSPACE, name: "space", hasReason: (_, status) => status.diskFull };
@@ -88,6 +92,7 @@ export class MemberAlarms {
     const { handle, local } = this.#store;
     const own = BigInt(handle.nodeId);
     const raised = local.alarms.filter((one) => one.alarm === kind.alarm).map((one) => one.memberId);
+    if (raised.length > 0) kind.whileRaised?.();
     const hasReason = kind.hasReason(local, handle.status());
     if (hasReason && !raised.includes(own)) this.#propose(kind, own, AlarmAction.ACTIVATE);
     else if (!hasReason && raised.includes(own)) this.#propose(kind, own, AlarmAction.DEACTIVATE);

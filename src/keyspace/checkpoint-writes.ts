@@ -7,11 +7,15 @@
  *     put     newest a     30
  *     put     older a@10   (it was the newest until now)
  *     put     older a@20
+ *
+ * A key whose newest version is a deletion at or below the horizon leaves the engine at once. That needs no room, so such
+ * a checkpoint can be written on a full disk.
  */
 
 import { compareBytes } from "../base/bytes.ts";
-import { TIMESTAMP_ZERO } from "../base/timestamp.ts";
+import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import type { EngineReader, EngineWrite } from "../storage/engine/engine.ts";
+import { containsKey, type KeyRange } from "./key-range.ts";
 import { type Memtable, rowsOf } from "./memtable.ts";
 import type { TabletKeys } from "./stored-keys.ts";
 import { isDeletion, timestampOf, withoutTimestamp } from "./stored-version.ts";
@@ -22,20 +26,37 @@ import type { VersionEntry } from "./version-chain.ts";
  * engine.
  */
 const BATCH = 512;
+/** A deleted key with more older versions in the engine is left to GC, which works in steps. */
+const REMOVED_VERSIONS_MAX = 16;
+/** For each deleted row, besides key and value: its deletion marker, which is stored twice. */
+const MARKER_BYTES = 64;
 
-/**
- * `pause` lets other work run in between. Until this function has returned, nobody may change the memtable or the
- * tablet's rows in the engine.
- */
+export interface CheckpointPort {
+  readonly engine: EngineReader;
+  readonly keys: TabletKeys;
+  /** Lets other work run in between. */
+  readonly pause: () => Promise<void>;
+  /** Of the checkpoint. The memtable may also have keys of a child, whose horizon is that of the time of the split. */
+  readonly range: KeyRange;
+  readonly horizon: Timestamp;
+}
+
+export interface CheckpointBatch {
+  readonly writes: EngineWrite[];
+  /** The room that is needed for deleted rows that can still be read: for their copies, and for the pages that they leave. */
+  keptBytes: number;
+  /** Of the deleted rows that leave the engine. */
+  removedBytes: number;
+}
+
+/** Adds to `batch`. Until this function has returned, nobody may change the memtable or the tablet's rows in the engine. */
 export async function checkpointWrites(
+  batch: CheckpointBatch,
   memtable: Memtable,
-  {
-    engine,
-    keys,
-    pause,
-  }: { readonly engine: EngineReader; readonly keys: TabletKeys; readonly pause: () => Promise<void> },
-): Promise<EngineWrite[]> {
-  const writes: EngineWrite[] = [];
+  port: CheckpointPort,
+): Promise<void> {
+  const { engine, keys, pause } = port;
+  const { writes } = batch;
   const isBlank = memtable.newestBelow === TIMESTAMP_ZERO; // the engine has no version of this piece
   const stored = new StoredVersions(engine, keys);
   let count = 0;
@@ -43,7 +64,8 @@ export async function checkpointWrites(
   for (; versions.current !== undefined; versions.advance()) {
     const { key } = versions.current;
     const before = isBlank ? undefined : stored.newest(key);
-    writeVersions(writes, versions.current, before, keys);
+    const isGone = isDeletion(versions.current.stored) && noteDeletion(batch, versions.current, before, port);
+    if (!isGone) writeVersions(writes, versions.current, before, keys);
     if (++count % BATCH === 0) await pause();
   }
   for (const space of ["intent", "record", "refusal"] as const) {
@@ -56,7 +78,29 @@ export async function checkpointWrites(
     }
   }
   for (const write of memtable.extras) writes.push(write);
-  return writes;
+}
+
+/** True: no read can see the key any more, and the batch removes all that the engine has of it. */
+function noteDeletion(
+  batch: CheckpointBatch,
+  { key, timestamp }: VersionEntry,
+  before: Uint8Array | undefined,
+  { engine, keys, range, horizon }: CheckpointPort,
+): boolean {
+  if (!containsKey(range, key) || (before !== undefined && timestampOf(before) > timestamp)) return false;
+  if (timestamp > horizon) {
+    if (before !== undefined) batch.keptBytes += 2 * (key.length + before.length) + MARKER_BYTES;
+    return false;
+  }
+  if (before === undefined) return true;
+  const span = { from: keys.older(key, TIMESTAMP_MAX), to: keys.older(key, TIMESTAMP_ZERO) };
+  const older = [...engine.range({ ...span, limit: REMOVED_VERSIONS_MAX + 1 })];
+  if (older.length > REMOVED_VERSIONS_MAX) return false;
+  for (const [stored, value] of [...older, [keys.newest(key), before] as const]) {
+    batch.writes.push({ type: "delete", key: stored });
+    batch.removedBytes += stored.length + value.length;
+  }
+  return true;
 }
 
 /** After so many new keys in a row, more of them are likely. */

@@ -22,6 +22,7 @@ import { ByteReader, BytesError, ByteWriter, compareBytes } from "../base/bytes.
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type GroupId, groupId } from "../base/ids.ts";
 import type { Engine, EngineRange, EngineReader, EngineSnapshot, EngineWrite } from "../storage/engine/engine.ts";
+import type { CheckpointBatch } from "./checkpoint-writes.ts";
 import { successor } from "./key-range.ts";
 import {
   type EngineSpan,
@@ -67,9 +68,18 @@ export class SharedEngine implements EngineReader {
   /** The durable tombstones, by their numbers. */
   readonly #tombstones = new Map<number, readonly EngineSpan[]>();
   #isCollecting = false;
+  /** Whether so many bytes may be written for rows that were deleted. */
+  readonly #hasRoomForDeleted: (bytes: number) => boolean;
+  /** Such bytes in the batches that are being written. */
+  #keptBytes = 0;
 
   /** The caller closes the engine. Nothing else may write to it. Throws DATA_CORRUPT, DATA_NEWER. */
-  constructor(engine: Engine, damaged: (error: AlthingError) => void = () => undefined) {
+  constructor(
+    engine: Engine,
+    damaged: (error: AlthingError) => void = () => undefined,
+    hasRoomForDeleted: (bytes: number) => boolean = () => true,
+  ) {
+    this.#hasRoomForDeleted = hasRoomForDeleted;
     this.#engine = engine;
     this.#damaged = damaged;
     for (const { storageId, more } of this.tablets())
@@ -195,6 +205,25 @@ export class SharedEngine implements EngineReader {
       end++;
     }
     return this.#queue.splice(0, end);
+  }
+
+  /**
+   * Writes a checkpoint, unless its copies of deleted rows would use up the disk: then it fails with DISK_FULL before it
+   * writes anything. It needs no copies once the horizon has passed the deletions.
+   */
+  async writeCheckpoint({ writes, keptBytes }: CheckpointBatch): Promise<void> {
+    if (keptBytes > 0 && !this.#hasRoomForDeleted(this.#keptBytes + keptBytes)) {
+      throw new AlthingError(
+        "DISK_FULL",
+        "Cannot write a checkpoint yet: no room for the old versions of deleted rows",
+      );
+    }
+    this.#keptBytes += keptBytes;
+    try {
+      await this.write(writes);
+    } finally {
+      this.#keptBytes -= keptBytes;
+    }
   }
 
   // Ranges that no tablet needs any more

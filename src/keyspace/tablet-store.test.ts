@@ -593,6 +593,7 @@ describe("TabletStore.gcStep()", () => {
     const store = open();
     for (let i = 1; i <= 3_000; i++) put(store, "a", i, "v");
     put(store, "a", 3_001);
+    await store.durable.checkpoint(meta);
     store.raiseHorizon(at(3_001));
     await store.durable.checkpoint(meta);
     let steps = 0;

@@ -29,14 +29,14 @@
  */
 import { assert } from "../base/assert.ts";
 import { compareBytes } from "../base/bytes.ts";
+import { hasCode } from "../base/errors.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { Steps } from "../base/slices.ts";
 import { TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import type { DurableState, MachineSnapshot } from "../group/state-machine.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
-import type { EngineWrite } from "../storage/engine/engine.ts";
-import { checkpointWrites } from "./checkpoint-writes.ts";
+import { type CheckpointBatch, checkpointWrites } from "./checkpoint-writes.ts";
 import { type HandedRange, type HandOver, packRange } from "./handed-range.ts";
 import { containsKey, containsRange, isEmptyRange, type KeyRange } from "./key-range.ts";
 import type { MemtableView } from "./memtable.ts";
@@ -127,6 +127,7 @@ export class TabletStore implements MergeableTablet {
   #meta: Uint8Array | undefined;
   #installed: Installed | undefined;
   #splits: PendingSplit[] = [];
+  #lacksRoom = false;
   /** Children that this replica has split off and that may not be opened yet. */
   readonly #pendingChildren = new Set<GroupId>();
 
@@ -163,6 +164,16 @@ export class TabletStore implements MergeableTablet {
   /** An estimate of the size of keys and values, garbage included. */
   get sizeBytes(): number {
     return this.#sizeBytes;
+  }
+
+  /** No version is later. */
+  get newest(): Timestamp {
+    return this.#pieces.head().newest;
+  }
+
+  /** The last checkpoint has found no room. */
+  get lacksRoom(): boolean {
+    return this.#lacksRoom;
   }
 
   /** False while a snapshot is being installed, and after `destroy`: then the tablet is neither read nor written. */
@@ -310,19 +321,20 @@ export class TabletStore implements MergeableTablet {
     const frozen = pieces.map((piece) => ({ memtable: piece.freeze(), keys: piece.keys }));
     this.#splits = [];
     this.#view = this.#newView();
+    const batch: CheckpointBatch = { writes: [], keptBytes: 0, removedBytes: 0 };
     try {
-      const writes: EngineWrite[] = [];
+      const { writes } = batch;
       for (const { memtable, keys } of frozen) {
-        const some = await checkpointWrites(memtable, { engine: this.#engine, keys, pause: this.#pause });
-        for (const write of some) writes.push(write);
+        await checkpointWrites(batch, memtable, { engine: this.#engine, keys, pause: this.#pause, range, horizon });
       }
       writes.push({ type: "put", key: headKey(this.tablet), value: headBytes });
       if (installed !== undefined && oldCopy !== undefined) {
         writes.push(this.#engine.tombstoneRemoval(installed.tombstone));
         for (const write of oldCopy.writes) writes.push(write);
       }
-      await this.#engine.write(writes);
+      await this.#engine.writeCheckpoint(batch);
     } catch (error) {
+      this.#lacksRoom = hasCode(error, "DISK_FULL");
       for (const piece of pieces) piece.thaw({ isSaved: false });
       this.#pieces.putBackLeaving(leaving);
       this.#splits = [...splits, ...this.#splits];
@@ -333,6 +345,8 @@ export class TabletStore implements MergeableTablet {
     for (const piece of pieces) piece.thaw({ isSaved: true });
     this.#view = this.#newView();
     this.#saved = saved;
+    this.#lacksRoom = false;
+    this.#sizeBytes = Math.max(0, this.#sizeBytes - batch.removedBytes);
     if (oldCopy !== undefined) {
       this.#engine.scheduleDeletion(oldCopy);
       this.#installed = undefined;

@@ -11,7 +11,6 @@ import type { AutoCompaction, NodeConfig } from "../config/node-config.ts";
 import type { AutoCompactionMode } from "../coordination/auto-compaction.ts";
 import type { Member } from "../consensus/contract/configuration.ts";
 import { Coordination } from "../coordination/coordination.ts";
-import { ROW_SPACE_ALARM } from "../coordination/member-alarms.ts";
 import { Store, type StoreAnswer, type StoreQuery } from "../coordination/store/store.ts";
 import type { StoreResult } from "../coordination/store/store-result.ts";
 import type { GroupHandle, GroupStatus } from "../group/handle.ts";
@@ -144,11 +143,11 @@ export class AlthingNode {
     let jobRuns: JobRuns | undefined;
     if (config.acceptor !== true) {
       users = scope.own(new StoredUsers({ directory, ports, clusterSecret: () => runtime.identity.key?.secret }));
-      const full = (): readonly number[] => membersWithoutRowSpace(store);
-      const parts = { runtime, engines, directory, timestamps, meta: group, full, ...tuning };
+      const alarmed = (alarm: number): readonly number[] => membersWithAlarm(store, alarm);
+      const parts = { runtime, engines, directory, timestamps, meta: group, alarmed, ...tuning };
       const opened = scope.own(await Keyspace.open(parts));
       keyspace = opened;
-      coordination.alarms.add({ alarm: ROW_SPACE_ALARM, name: "row-space", hasReason: () => opened.isFull });
+      for (const kind of opened.alarms) coordination.alarms.add(kind);
       const { calls, database } = opened;
       const members = (): readonly Member[] => group.members;
       const shared = { runtime, directory, members, calls, database, tuning: tuning.files ?? {} };
@@ -246,9 +245,9 @@ async function openMeta(
   }
 }
 
-function membersWithoutRowSpace(store: Store): readonly number[] {
+function membersWithAlarm(store: Store, wanted: number): readonly number[] {
   if (!store.isWhole || store.alarms.length === 0) return [];
-  return store.alarms.filter(({ alarm }) => alarm === ROW_SPACE_ALARM).map(({ memberId }) => Number(memberId));
+  return store.alarms.filter(({ alarm }) => alarm === wanted).map(({ memberId }) => Number(memberId));
 }
 
 const damageOf = (store: Store): DamageSource => ({

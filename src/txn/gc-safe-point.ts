@@ -54,10 +54,16 @@ export class GcSafePoint {
   /**
    * What to send to every tablet in this round. `now`: a new timestamp of the oracle. `nowMs`: the monotonic clock.
    * `held`: the oldest snapshot that somebody still reads (X4). undefined: the oracle was not asked yet `historyMs` ago.
+   * `historyMs` may be shorter in a round, to make room on a full disk.
    */
-  next(now: Timestamp, nowMs: number, held: Timestamp = TIMESTAMP_MAX): GcMarks | undefined {
+  next(
+    now: Timestamp,
+    nowMs: number,
+    held: Timestamp = TIMESTAMP_MAX,
+    historyMs: number = this.#historyMs,
+  ): GcMarks | undefined {
     this.#said.push({ atMs: nowMs, now });
-    const newest = this.#said.findLastIndex(({ atMs }) => atMs <= nowMs - this.#historyMs);
+    const newest = this.#said.findLastIndex(({ atMs }) => atMs <= nowMs - historyMs);
     if (newest > 0) this.#said.splice(0, newest);
     const said = newest < 0 ? undefined : this.#said[0];
     return said === undefined ? undefined : { horizon: said.now < held ? said.now : held, forget: this.#forget };

@@ -38,6 +38,8 @@ export interface TransactionService {
    * AlthingError, and means the same. Absent: nobody can wait here.
    */
   watch?(call: KeyWatchCall, signal?: AbortSignal): Promise<readonly Uint8Array[] | undefined>;
+  /** True while new rows are refused because a disk is full. Absent: nobody can tell here. */
+  isFull?(): boolean;
 }
 
 /** `at`: the timestamp of an earlier read of the same statement. Default: a new one. */

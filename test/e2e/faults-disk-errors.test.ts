@@ -7,6 +7,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { hasCode } from "../../src/base/errors.ts";
+import { connect } from "../../src/client.ts";
 import { althingSpec } from "./lib/althing-spec.ts";
 import { Cluster, type ClusterNode } from "./lib/cluster.ts";
 import { AdminClient } from "./lib/faults/admin-client.ts";
@@ -151,6 +153,36 @@ describeWithNeeds("a full disk", [root, loopDevices], () => {
       expect(cluster.nodes.every((node) => node.process.running)).toBe(true);
       kv.close();
     });
+  });
+
+  whenLong(() => {
+    it("by rows of the database: deleting them makes room, without a restart", async () => {
+      await onSmallDisks(async (cluster) => {
+        await using client = await connect((await cluster.ready()).endpoint);
+        const { db } = client;
+        const value = "x".repeat(1_000);
+        const write = (part: number, how: "put" | "delete"): Promise<unknown> =>
+          db
+            .transaction(async (tx) => {
+              for (let row = 0; row < 250; row++)
+                await (how === "put" ? tx.put([part, row], value) : tx.delete([part, row]));
+            })
+            .then(
+              () => "done",
+              (error: unknown) => error,
+            );
+        const insist = (part: number, how: "put" | "delete"): Promise<true> =>
+          until(`room to ${how}`, 120_000, async () => (await write(part, how)) === "done" || undefined, 500);
+        let parts = 0;
+        for (let before = -1; parts > before; await sleep(3_000)) {
+          before = parts; // the log gives some space back after a while
+          while (!hasCode(await write(parts, "put"), "DISK_FULL")) parts++;
+        }
+        for (let part = 0; part < parts; part++) await insist(part, "delete");
+        for (let part = 0; part < parts / 2; part++) await insist(parts + part, "put");
+        expect(cluster.nodes.every((node) => node.process.running)).toBe(true);
+      });
+    }, 600_000);
   });
 
   const fills: readonly (readonly [role: "leader" | "follower", how: string, leaveBytes: number])[] = [

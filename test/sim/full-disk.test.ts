@@ -12,6 +12,7 @@ import { hasCode } from "../../src/base/errors.ts";
 import { type KvSimNode, kvRun } from "../../src/cli/simulation/kv-scenario.ts";
 import { EtcdError } from "../../src/coordination/etcd-error.ts";
 import { CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest } from "../../src/coordination/messages.ts";
+import type { Database } from "../../src/database/database.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { upperLayerEngines } from "../../src/sim/testing/engines.ts";
@@ -24,6 +25,7 @@ type Node = KvSimNode["node"];
 const data = { key: utf8("data/"), rangeEnd: utf8("data0") };
 /** After the deletion. An election and a crashed node may come in between. */
 const RECOVERS_WITHIN_MS = 15_000;
+const ROWS_RECOVER_WITHIN_MS = 30_000;
 const seen = { refusals: 0, recoveries: 0, rowRecoveries: 0 };
 
 const isFull = (error: unknown): boolean => error instanceof EtcdError && error.code === "NO_SPACE";
@@ -100,6 +102,52 @@ async function overwriteRows(client: Client): Promise<void> {
     await client.sleep(client.random.below(120)); // the reserve is for two seconds of this, as with 30 MB/s and 64 MiB
   }
 }
+
+/** Fills the disks with rows that are all different, and deletes them. History is ten minutes. */
+async function fillAndDeleteRows(client: Client): Promise<void> {
+  const value = "x".repeat(4_000);
+  const attempt = async (work: (db: Database) => Promise<unknown>): Promise<"done" | "full" | "other"> => {
+    await client.sleep(client.random.below(80));
+    const result = await client.call(client.anyNode(), async ({ node: { keyspace } }) => {
+      assert(keyspace !== undefined, "a node with state has a database");
+      return await work(keyspace.database);
+    });
+    if (result.type === "answer") client.progress();
+    if (result.type === "answer") return "done";
+    return result.type === "error" && hasCode(result.error, "DISK_FULL") ? "full" : "other";
+  };
+  const untilDone = async (work: (db: Database) => Promise<unknown>): Promise<void> => {
+    const sinceMs = client.nowMs;
+    while (!client.stopping && (await attempt(work)) !== "done") {
+      assert(client.nowMs - sinceMs < ROWS_RECOVER_WITHIN_MS, "deleted rows make room on a full disk");
+      await client.sleep(500);
+    }
+  };
+  let rows = 0;
+  for (let before = -1; rows > before; await client.sleep(3_000)) {
+    before = rows; // the log gives some space back after a while
+    while (!client.stopping && (await attempt((db) => db.put(["row", rows], value))) !== "full") rows++;
+  }
+  await untilDone((db) =>
+    db.transaction(async (tx) => {
+      for (let row = 0; row < rows; row++) await tx.delete(["row", row]);
+    }),
+  );
+  for (let row = 0; row < rows / 2; row++) await untilDone((db) => db.put(["again", row], value));
+  assert(!client.stopping, "the run is long enough");
+  while (!client.stopping) await untilDone(async (db) => await db.get("more")).then(() => client.sleep(1_000));
+}
+
+test.each([1, 2])("disks filled by rows have room again when these are deleted, seed %i", async (seed) => {
+  const { scenario } = kvRun({ seed, nodes: 3, durationMs: 120_000, staleReads: false, faults: [], limits });
+  await runSimulation<KvSimNode>({
+    ...scenario,
+    isReady: (nodes) => nodes.some(({ node }) => node.group.isReadyLeader),
+    disk: { capacityBytes: (12 + 4 * seed) * 100_000 },
+    clients: 1,
+    client: fillAndDeleteRows,
+  });
+});
 
 describe.each(upperLayerEngines)("disks filled by the cluster on %s", (consensus) => {
   test.each([1, 2, 3, 4, 5])("have room again when the data is deleted, seed %i", async (seed) => {

@@ -1,9 +1,13 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { countKey, garbageKey } from "../../fs/objects/object-keys.ts";
+import { makesRoom } from "../../keyspace/making-room.ts";
+import { encodeTuple } from "../../keyspace/tuple.ts";
+import { CATALOG_STORAGE, storagePrefix } from "../../sql/storage/row-keys.ts";
 import type { PlainTransaction } from "../../txn/transaction-service.ts";
 import { refusingWrites } from "./full-disk.ts";
 
-test("refusingWrites() lets reads pass, and writes as soon as there is room", async () => {
+test("refusingWrites() lets reads pass, deletions while the reserve lasts, and writes as soon as there is room", async () => {
   const passed: string[] = [];
   const inner: PlainTransaction = {
     run: async (_, step) => {
@@ -17,20 +21,31 @@ test("refusingWrites() lets reads pass, and writes as soon as there is room", as
     giveUp: () => void passed.push("give up"),
   };
   let full: readonly number[] = [2, 3];
-  const transaction = refusingWrites(inner, () => full);
+  let exhausted: readonly number[] = [3];
+  const transaction = refusingWrites(inner, { full: () => full, exhausted: () => exhausted });
   const key = utf8("k");
   const refusal = {
     code: "DISK_FULL",
-    message: "Cannot write: the disks of nodes 2 and 3 are full; nothing was changed, and reads go on",
+    message: "Cannot write: the disks of nodes 2 and 3 are full; nothing was changed, and reads and deletions go on",
   };
   await transaction.run([], { type: "read", keys: [key] });
   await transaction.commit([]);
   await expect(transaction.run([{ key, value: key }], { type: "read", keys: [key] })).rejects.toMatchObject(refusal);
   await expect(transaction.run([], { type: "write", writes: [{ key, value: key }] })).rejects.toMatchObject(refusal);
-  await expect(transaction.commit([{ key, value: undefined }])).rejects.toMatchObject(refusal);
+  await expect(transaction.commit([{ key, value: undefined }])).rejects.toThrow(
+    "Cannot delete: the disk of node 3 is full",
+  );
   expect(passed).toEqual(["read", "commit"]);
+  exhausted = [];
+  await transaction.commit([{ key, value: undefined }]);
   full = [];
   await transaction.commit([{ key, value: key }]);
   transaction.giveUp();
-  expect(passed).toEqual(["read", "commit", "commit", "give up"]);
+  expect(passed).toEqual(["read", "commit", "commit", "commit", "give up"]);
+});
+
+test("makesRoom() knows the keys that SQL and the file system write when they delete", () => {
+  const keys = [storagePrefix(CATALOG_STORAGE), encodeTuple(countKey("b", "1")), encodeTuple(garbageKey("g"))];
+  const others = [storagePrefix(CATALOG_STORAGE + 1), encodeTuple(["fs", "n", "b"]), utf8("k")];
+  expect([...keys, ...others].filter((key) => makesRoom({ key, value: key }))).toEqual(keys);
 });

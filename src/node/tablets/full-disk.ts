@@ -1,25 +1,91 @@
 /**
- * What transactions may do while a node's disk has no room for new rows: read, and nothing else. This holds on all
- * nodes: a follower with a full disk could not keep up with the others. Deletions are refused too, because a deleted row
- * stays as an old version for a while, and is even written once more.
- * Source  etcd's alarm NOSPACE.
- * Owns    the error, which comes before anything is sent. A tablet's leader with a full disk refuses writes too, but its
- *         answer is `unavailable`, so the client would try again until its time is over.
- * Leaves  measuring to `storage/wal/free-space-monitor.ts`; which commands a tablet accepts then to
- *         `txn/tablet/tablet-command.ts`.
+ * What transactions may do while a node's disk has no room for new rows: read and delete. This holds on all nodes: a
+ * follower with a full disk could not keep up with the others.
+ * Source  etcd's alarm NOSPACE; ADR 39.
+ * Owns    this node's reasons for the alarms about rows, and the error, which comes before anything is sent. A tablet's
+ *         leader with a full disk refuses writes too, but its answer is `unavailable`, so the client would try again until
+ *         its time is over.
+ * Leaves  measuring to `storage/wal/free-space-monitor.ts`; which writes count as deletions to `keyspace/making-room.ts`.
+ *
+ * A deleted row stays as an old version, and a checkpoint writes it once more. So deleting needs room before it gives some:
+ *   1. A disk is full (`isFull`). New rows are refused. Deletions use up to half of the reserve.
+ *   2. Its node has rows that garbage collection has not passed (`hasGarbage`). The cluster now keeps only seconds of history.
+ *   3. If the half is used up (`isExhausted`), deletions are refused too, until the horizon has passed those that were made.
+ *   4. The old versions are removed. Their pages count as room, and the alarms end.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { listed } from "../../group/members/majority.ts";
+import { makesRoom } from "../../keyspace/making-room.ts";
+import type { WriteAheadLog } from "../../storage/wal/write-ahead-log.ts";
 import type { PlainTransaction, PlainWrite, TransactionStep } from "../../txn/transaction-service.ts";
+import type { TabletReplica } from "./tablet-replicas.ts";
 
-/** `full` is asked before each call, so a transaction goes on when there is room again. */
-export function refusingWrites(inner: PlainTransaction, full: () => readonly number[]): PlainTransaction {
-  const refusal = (writes: readonly PlainWrite[], step?: TransactionStep): AlthingError | undefined => {
-    const nodes = writes.length > 0 || step?.type === "write" ? full() : [];
-    if (nodes.length === 0) return undefined;
-    const disks = nodes.length === 1 ? `the disk of node ${nodes[0]} is` : `the disks of nodes ${listed(nodes)} are`;
-    const text = `Cannot write: ${disks} full; nothing was changed, and reads go on`;
-    return new AlthingError("DISK_FULL", text, { details: { nodes } });
+/** Space is short below this many times the reserve, besides the reserve itself. */
+const SHORT_RESERVES = 7;
+
+export interface RowRoomOptions {
+  readonly wal: Pick<WriteAheadLog, "hasRoom" | "hasRoomFor">;
+  readonly reserveBytes: number;
+  /** Room inside the file of the tablets. */
+  readonly reusableBytes: () => number;
+  readonly replicas: () => Iterable<TabletReplica>;
+}
+
+/** The room for rows on this node. */
+export class RowRoom {
+  readonly #options: RowRoomOptions;
+
+  constructor(options: RowRoomOptions) {
+    this.#options = options;
+  }
+
+  /** Neither the disk nor the file of the tablets has room for new rows, or a checkpoint found no space. */
+  get isFull(): boolean {
+    const { wal, reserveBytes, reusableBytes } = this.#options;
+    if (!wal.hasRoom && !wal.hasRoomFor(0, reusableBytes())) return true;
+    if (this.#some(({ store }) => store.lacksRoom)) return true;
+    if (wal.hasRoomFor(SHORT_RESERVES * reserveBytes, 0)) return false; // asking all groups takes time
+    return this.#some(({ group }) => group.status().diskFull);
+  }
+
+  /** There is no room for deletions either. The last quarter of the reserve is for the log and for garbage collection. */
+  get isExhausted(): boolean {
+    const { wal, reserveBytes, reusableBytes } = this.#options;
+    if (this.#some(({ store }) => store.lacksRoom)) return true;
+    return !wal.hasRoom && !wal.hasRoomFor(-0.75 * reserveBytes, reusableBytes());
+  }
+
+  /** The disk is full, and a higher horizon may make room. */
+  get hasGarbage(): boolean {
+    return this.isFull && this.#some(({ store }) => store.newest > store.horizon);
+  }
+
+  /** Whether checkpoints may write so many bytes for rows that were deleted. */
+  hasRoomForDeleted(bytes: number): boolean {
+    const { wal, reserveBytes, reusableBytes } = this.#options;
+    return bytes <= reusableBytes() || wal.hasRoomFor(bytes - reserveBytes / 2, reusableBytes());
+  }
+
+  #some(isSo: (replica: TabletReplica) => boolean): boolean {
+    for (const replica of this.#options.replicas()) if (isSo(replica)) return true;
+    return false;
+  }
+}
+
+/** The members that have raised each alarm. */
+export interface FullNodes {
+  readonly full: () => readonly number[];
+  readonly exhausted: () => readonly number[];
+}
+
+/** `nodes` are asked before each call, so a transaction goes on when there is room again. */
+export function refusingWrites(inner: PlainTransaction, nodes: FullNodes): PlainTransaction {
+  const refusal = (earlier: readonly PlainWrite[], step?: TransactionStep): AlthingError | undefined => {
+    const writes = step?.type === "write" ? [...earlier, ...step.writes] : earlier;
+    if (writes.length === 0) return undefined;
+    if (!writes.every(makesRoom)) return fullError("write", nodes.full(), "reads and deletions go on");
+    const next = "earlier deletions make room within half a minute; if there were none, free space on that disk";
+    return fullError("delete", nodes.exhausted(), next);
   };
   return {
     run: async (writes, step) => {
@@ -34,4 +100,11 @@ export function refusingWrites(inner: PlainTransaction, full: () => readonly num
     },
     giveUp: () => inner.giveUp(),
   };
+}
+
+function fullError(doing: string, nodes: readonly number[], next: string): AlthingError | undefined {
+  if (nodes.length === 0) return undefined;
+  const disks = nodes.length === 1 ? `the disk of node ${nodes[0]} is` : `the disks of nodes ${listed(nodes)} are`;
+  const text = `Cannot ${doing}: ${disks} full; nothing was changed, and ${next}`;
+  return new AlthingError("DISK_FULL", text, { details: { nodes } });
 }

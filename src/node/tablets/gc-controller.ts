@@ -32,6 +32,9 @@ const CALL_MS = 2_000;
 const ROUNDS = 2;
 /** The number of tablets that are called at the same time. */
 const TOGETHER = 16;
+/** While a full disk waits for garbage to be removed: the history that is kept, and the time between two rounds. */
+const HURRIED_HISTORY_MS = 10_000;
+const HURRIED_ROUND_MS = 1_000;
 
 export class GcController {
   readonly #options: GcControllerOptions;
@@ -40,6 +43,8 @@ export class GcController {
   #round: Promise<void> | undefined;
   /** Belongs to the present time as leader: a new leader begins with another one. */
   #safePoint: GcSafePoint | undefined;
+  /** The next round is for a full disk. */
+  #isHurried = false;
   #isClosed = false;
 
   constructor(options: GcControllerOptions) {
@@ -55,29 +60,41 @@ export class GcController {
     await this.#round;
   }
 
+  /** A full disk has rows that were deleted or overwritten lately. The next round comes soon, and keeps little history. */
+  hurry(): void {
+    if (this.#isHurried || this.#timer === undefined || this.#options.historyMs <= HURRIED_HISTORY_MS) return;
+    this.#isHurried = true;
+    this.#timer.cancel();
+    this.#timer = undefined;
+    this.#follow();
+  }
+
   #follow(): void {
     const { meta, ports, historyMs } = this.#options;
     if (!meta.isReadyLeader) {
       this.#safePoint = undefined;
+      this.#isHurried = false;
       this.#timer?.cancel();
       this.#timer = undefined;
       return;
     }
     if (this.#timer !== undefined || this.#isClosed) return;
-    this.#timer = ports.clock.timer(historyMs / ROUNDS, () => {
+    this.#timer = ports.clock.timer(this.#isHurried ? HURRIED_ROUND_MS : historyMs / ROUNDS, () => {
+      const keptMs = this.#isHurried ? HURRIED_HISTORY_MS : historyMs;
       this.#timer = undefined;
-      this.#round = this.#runRound().then(() => this.#follow());
+      this.#isHurried = false;
+      this.#round = this.#runRound(keptMs).then(() => this.#follow());
     });
   }
 
-  async #runRound(): Promise<void> {
+  async #runRound(keptMs: number): Promise<void> {
     const { map, meta, timestamps, historyMs, ports, held } = this.#options;
     if (!map().isBootstrapped || !meta.isReadyLeader) return;
     this.#safePoint ??= new GcSafePoint(historyMs);
     const safePoint = this.#safePoint;
     try {
       const now = await timestamps.next();
-      const marks = safePoint.next(now, ports.clock.monotonicMs(), await held?.());
+      const marks = safePoint.next(now, ports.clock.monotonicMs(), await held?.(), keptMs);
       if (marks !== undefined) safePoint.answered(await this.#callAll(marks));
     } catch (error) {
       if (!(error instanceof AlthingError)) throw error;

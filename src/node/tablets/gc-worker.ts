@@ -18,16 +18,19 @@ export interface GcWorkerOptions {
 }
 
 const PAUSE_MS = 5;
+const HURRIED_MS = 1_000;
 
 export class GcWorker {
   readonly #options: GcWorkerOptions;
   #timer: Timer | undefined;
   #round: Promise<void> | undefined;
+  /** `hurry` has nothing to do: a round is under way, or comes soon. */
+  #isSoon = false;
   #isClosed = false;
 
   constructor(options: GcWorkerOptions) {
     this.#options = options;
-    this.#schedule();
+    this.#schedule(options.everyMs);
   }
 
   async close(): Promise<void> {
@@ -36,10 +39,19 @@ export class GcWorker {
     await this.#round;
   }
 
-  #schedule(): void {
+  /** A disk is full: the next round comes soon. */
+  hurry(): void {
+    if (this.#isSoon) return;
+    this.#timer?.cancel();
+    this.#schedule(HURRIED_MS);
+  }
+
+  #schedule(delayMs: number): void {
     if (this.#isClosed) return;
-    this.#timer = this.#options.ports.clock.timer(this.#options.everyMs, () => {
-      this.#round = this.#collectAll().then(() => this.#schedule());
+    this.#isSoon = delayMs <= HURRIED_MS;
+    this.#timer = this.#options.ports.clock.timer(delayMs, () => {
+      this.#isSoon = true;
+      this.#round = this.#collectAll().then(() => this.#schedule(this.#options.everyMs));
     });
   }
 

@@ -13,6 +13,7 @@ import type { GroupId, NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
+import { type AlarmKind, RowAlarm } from "../../coordination/member-alarms.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { type Database, openDatabase } from "../../database/database.ts";
@@ -37,7 +38,7 @@ import type {
 import { defaultTxnLimits, type TxnLimits } from "../../txn/txn-limits.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { AdminService } from "./admin-service.ts";
-import { refusingWrites } from "./full-disk.ts";
+import { type FullNodes, RowRoom, refusingWrites } from "./full-disk.ts";
 import { newProcess } from "./gateway-process.ts";
 import { GcController } from "./gc-controller.ts";
 import { GcWorker } from "./gc-worker.ts";
@@ -79,13 +80,11 @@ export interface KeyspaceOptions extends KeyspaceTuning {
   readonly directory: Directory;
   readonly timestamps: Timestamps;
   readonly meta: MetaGroup;
-  /** The members whose disks have no room for rows, as far as this node has heard. */
-  readonly full: () => readonly number[];
+  /** The members that have raised one of `RowAlarm`, as far as this node has heard. */
+  readonly alarmed: (alarm: number) => readonly number[];
 }
 
 const BOOTSTRAP_RETRY_MS = 100;
-/** Space is short below this many times the reserve, besides the reserve itself. */
-const SHORT_RESERVES = 7;
 
 export class Keyspace {
   readonly admin: KeyspaceAdmin;
@@ -99,6 +98,13 @@ export class Keyspace {
   readonly #replicas: TabletReplicas<TabletService>;
   readonly #gateway: Gateway;
   readonly #holds: SnapshotHolds;
+  readonly #room: RowRoom;
+  readonly #gcController: GcController;
+  readonly #gcWorker: GcWorker;
+  readonly #fullNodes: FullNodes = {
+    full: () => this.#alarmed(RowAlarm.full, "isFull"),
+    exhausted: () => this.#alarmed(RowAlarm.exhausted, "isExhausted"),
+  };
   readonly #scope: Scope;
   #map: TabletMap;
   #bootstrap: Promise<void> | undefined;
@@ -128,10 +134,17 @@ export class Keyspace {
     const map = (): TabletMap => this.#map;
     const fail = (error: unknown): void => runtime.fail(error);
 
+    this.#room = new RowRoom({
+      wal: runtime.wal,
+      reserveBytes: config.limits.diskReserveBytes,
+      reusableBytes: () => this.#engine.opened?.reusableBytes() ?? 0,
+      replicas: () => this.#replicas.open,
+    });
     const engine = new TabletEngine(ports, {
       engines,
       hasLostLog: runtime.hasLostLog,
       isAlone: () => this.#holdsOnlyCopy(),
+      hasRoomForDeleted: (bytes) => this.#room.hasRoomForDeleted(bytes),
       fail,
     });
     this.#engine = engine;
@@ -186,8 +199,12 @@ export class Keyspace {
     scope.own(new PlacementController({ ports, directory, map, meta }));
     const { historyMs } = work.limits;
     const held = (): Promise<Timestamp | undefined> => this.#holds.oldest();
-    scope.own(new GcController({ ports, map, meta, timestamps, calls: tabletCalls, historyMs, held }));
-    scope.own(new GcWorker({ ports, engine, replicas: () => this.#replicas.open, everyMs: historyMs / 10 }));
+    this.#gcController = scope.own(
+      new GcController({ ports, map, meta, timestamps, calls: tabletCalls, historyMs, held }),
+    );
+    this.#gcWorker = scope.own(
+      new GcWorker({ ports, engine, replicas: () => this.#replicas.open, everyMs: historyMs / 10 }),
+    );
     const commit = { ...defaultCoordinatorOptions, form: options.commitForm ?? "staged" };
     const { pageRowsMax = defaultTransactionOptions.pageRowsMax } = options;
     const transaction = { limits, commit, pageRowsMax };
@@ -222,26 +239,39 @@ export class Keyspace {
       limits: { ...gateway.limits, ...pageLimit },
       begin: (options) => {
         const begun = this.#map.isBootstrapped ? gateway.begin(options) : this.#beginAfterBootstrap(options);
-        return this.#fullNodes().length > 0 ? refusingWrites(begun, () => this.#fullNodes()) : begun;
+        return this.#fullNodes.full().length > 0 ? refusingWrites(begun, this.#fullNodes) : begun;
       },
       readNow: (read) => gateway.readNow(read),
+      isFull: () => this.#fullNodes.full().length > 0,
       watch: async (call, signal) => (this.#map.isBootstrapped ? await gateway.watch(call, signal) : undefined),
     };
   }
 
-  /** Neither this node's disk nor the file of its tablets has room for new rows, or a checkpoint found no space. */
-  get isFull(): boolean {
-    const { wal, config } = this.#options.runtime;
-    if (!wal.hasRoom && !wal.hasRoomFor(0, this.#engine.opened?.reusableBytes() ?? 0)) return true;
-    if (wal.hasRoomFor(SHORT_RESERVES * config.limits.diskReserveBytes, 0)) return false; // asking all tablets takes time
-    return [...this.#replicas.open].some(({ group }) => group.status().diskFull);
+  /** The alarms that this node raises about its room for rows, and what it does about those of all members. */
+  get alarms(): readonly AlarmKind[] {
+    const room = this.#room;
+    return [
+      {
+        alarm: RowAlarm.full,
+        name: "row-space",
+        hasReason: () => room.isFull,
+        whileRaised: () => this.#gcWorker.hurry(),
+      },
+      { alarm: RowAlarm.exhausted, name: "row-reserve", hasReason: () => room.isExhausted },
+      {
+        alarm: RowAlarm.garbage,
+        name: "row-garbage",
+        hasReason: () => room.hasGarbage,
+        whileRaised: () => this.#gcController.hurry(),
+      },
+    ];
   }
 
-  #fullNodes(): readonly number[] {
-    const full = this.#options.full();
-    return full.length === 0 && !this.#options.runtime.wal.hasRoom && this.isFull
-      ? [this.#options.runtime.nodeId]
-      : full;
+  /** This node knows of its own disk before its alarm is in the log. */
+  #alarmed(alarm: number, isHere: "isFull" | "isExhausted"): readonly number[] {
+    const { alarmed, runtime } = this.#options;
+    const members = alarmed(alarm);
+    return members.length === 0 && !runtime.wal.hasRoom && this.#room[isHere] ? [runtime.nodeId] : members;
   }
 
   /** Bytes on disk and bytes in use, for all tablets of this node. */

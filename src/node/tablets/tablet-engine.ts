@@ -24,6 +24,7 @@ export interface TabletEngineOptions {
   readonly hasLostLog: boolean;
   /** This node has the only replica of some tablet. */
   readonly isAlone: () => boolean;
+  readonly hasRoomForDeleted: (bytes: number) => boolean;
   /** Stops the node. */
   readonly fail: (error: AlthingError) => void;
 }
@@ -100,7 +101,7 @@ export class TabletEngine implements DamageSource {
       let engine: Engine | undefined;
       try {
         engine = await engines.open(TABLET_ENGINE_FOLDER);
-        const share = new SharedEngine(engine, (error) => this.#damaged(error));
+        const share = new SharedEngine(engine, (error) => this.#damaged(error), this.#options.hasRoomForDeleted);
         this.#engine = engine;
         this.opened = share;
         this.readers = engine.startReader && new ReaderLane(engine.startReader, this.#ports);

@@ -45,6 +45,8 @@ export async function claimStorages(
 const ROWS_AT_ONCE = 100;
 /** Nobody waits for the space, but somebody may wait for the tablet. So cleaning rests this many times as long as each part has taken. */
 const REST = 19;
+/** On a full disk everybody waits for the space. */
+const ROWS_WHEN_FULL = 2_000;
 const PAUSE_MS = 20_000;
 
 export class StorageCleaner {
@@ -88,14 +90,15 @@ export class StorageCleaner {
       let next: Uint8Array | undefined;
       do {
         const startMs = this.#clock.monotonicMs();
-        next = await this.#cleanPart(key, next);
-        await sleep(this.#clock, 1 + REST * (this.#clock.monotonicMs() - startMs), signal);
+        const isFull = this.#service.isFull?.() === true;
+        next = await this.#cleanPart(key, next, isFull ? ROWS_WHEN_FULL : ROWS_AT_ONCE);
+        await sleep(this.#clock, isFull ? 1 : 1 + REST * (this.#clock.monotonicMs() - startMs), signal);
       } while (next !== undefined && !signal.aborted);
     }
   }
 
   /** Where the next part begins. undefined: there is none. */
-  async #cleanPart(key: Uint8Array, from: Uint8Array | undefined): Promise<Uint8Array | undefined> {
+  async #cleanPart(key: Uint8Array, from: Uint8Array | undefined, limit: number): Promise<Uint8Array | undefined> {
     const transaction = new SqlTransaction(this.#service, options);
     try {
       const statement = transaction.statement();
@@ -107,9 +110,9 @@ export class StorageCleaner {
       const all = storageRange(storage);
       const rest = { from: from ?? all.from, to: all.to };
       const rows: Uint8Array[] = [];
-      for await (const page of statement.scan(rest, { limit: ROWS_AT_ONCE })) for (const [row] of page) rows.push(row);
+      for await (const page of statement.scan(rest, { limit })) for (const [row] of page) rows.push(row);
       for (const row of rows) statement.remove(row);
-      const last = rows.length < ROWS_AT_ONCE ? undefined : rows.at(-1);
+      const last = rows.length < limit ? undefined : rows.at(-1);
       if (last === undefined) statement.remove(key);
       await statement.finish();
       await transaction.commit();

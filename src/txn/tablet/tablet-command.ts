@@ -9,6 +9,7 @@
 import type { GroupId, Term } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
+import { makesRoom } from "../../keyspace/making-room.ts";
 import type { SettledKeys } from "../gc-safe-point.ts";
 import type { Attempt, Decision, Refusal, TabletWork, TransactionId, Write } from "../tablet-protocol.ts";
 import type { StoredValue } from "./stored-value.ts";
@@ -177,15 +178,14 @@ export type TabletResult =
   | { readonly type: "refused"; readonly why: ChangeRefusal };
 
 /**
- * True if the command adds data. A deletion does so too: the old value stays as an older version, and a checkpoint
- * writes it once more. The others are carried out on a full disk: garbage collection makes room, and a transaction that
- * has begun to commit must end.
+ * True if the command adds data. The others are carried out on a full disk: deletions and garbage collection make room,
+ * and a transaction that has begun to commit must end.
  */
 export function addsData(command: TabletCommand<Write>): boolean {
   switch (command.type) {
     case "one-phase-commit":
     case "prepare":
-      return command.work.writes.length > 0;
+      return !command.work.writes.every(makesRoom);
     case "split":
     case "open-merge":
     case "merge-part":

@@ -1,0 +1,22 @@
+/**
+ * The writes that are allowed on a full disk: deletions, and the few small rows without which SQL and the file system
+ * cannot delete anything. `DROP TABLE` writes to the catalog, and the deletion of an object changes the count of its bucket.
+ * Source  ADR 39. The keys are those of `sql/storage/row-keys.ts` and `fs/objects/object-keys.ts`.
+ */
+import { containsKey, type KeyRange, prefixRange } from "./key-range.ts";
+import { tupleRange } from "./tuple.ts";
+
+const SQL_CATALOG: KeyRange = prefixRange(Uint8Array.of(0x60, 0, 0, 0, 0));
+const BUCKET_COUNTS: KeyRange = tupleRange(["fs", "c"]);
+const FILE_GARBAGE: KeyRange = tupleRange(["fs", "g"]);
+
+export function makesRoom({
+  key,
+  value,
+}: {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array | undefined;
+}): boolean {
+  if (value === undefined) return true;
+  return containsKey(SQL_CATALOG, key) || containsKey(BUCKET_COUNTS, key) || containsKey(FILE_GARBAGE, key);
+}
