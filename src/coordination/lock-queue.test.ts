@@ -151,8 +151,8 @@ describe("Lock", () => {
     const failing = expect(second).rejects.toMatchObject({ message: "mutex: session is expired" });
     await settle();
     await f.coordination.leases.revoke(LeaseRevokeRequest.make({ id: lease(2) }));
+    await failing; // at once: the holder still has the lock
     await unlock(f, 1);
-    await failing;
   });
 
   test("an unknown lease fails; without a lease a new one of sixty seconds is granted", async () => {

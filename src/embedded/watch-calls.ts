@@ -15,7 +15,7 @@ import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
 import { hasCode } from "../base/errors.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import { WatchRequest, WatchResponse } from "../coordination/messages.ts";
-import type { WatchListener, WatchStream } from "../coordination/watch/watch-hub.ts";
+import type { WatchListener, WatchStream } from "../coordination/watch/watch-stream.ts";
 import type { Caller, CallHandlers, ServedCall } from "./call-port.ts";
 import { tell } from "./tell.ts";
 

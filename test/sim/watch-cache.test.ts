@@ -14,7 +14,7 @@ import {
   WatchCreateRequest,
   type WatchResponse,
 } from "../../src/coordination/messages.ts";
-import type { WatchStream } from "../../src/coordination/watch/watch-hub.ts";
+import type { WatchStream } from "../../src/coordination/watch/watch-stream.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { upperLayerEngines } from "../../src/sim/testing/engines.ts";

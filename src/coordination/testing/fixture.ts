@@ -11,7 +11,7 @@ import { Coordination, type CoordinationOptions } from "../coordination.ts";
 import { PutRequest, RangeRequest, WatchCreateRequest, type WatchRequest, type WatchResponse } from "../messages.ts";
 import { Store, type StoreAnswer, type StoreQuery } from "../store/store.ts";
 import type { StoreResult } from "../store/store-result.ts";
-import type { WatchListener, WatchStream } from "../watch/watch-hub.ts";
+import type { WatchListener, WatchStream } from "../watch/watch-stream.ts";
 import { LocalGroup } from "./local-group.ts";
 import { MapEngine } from "./map-engine.ts";
 

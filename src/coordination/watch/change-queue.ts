@@ -1,7 +1,8 @@
 /** A watch as a queue of batches, for code that waits for changes with `await`: locks and elections. */
 import { EtcdError } from "../etcd-error.ts";
 import { type Event, type ResponseHeader, WatchCreateRequest } from "../messages.ts";
-import type { WatchHub, WatchStream } from "./watch-hub.ts";
+import type { WatchHub } from "./watch-hub.ts";
+import type { WatchStream } from "./watch-stream.ts";
 
 export interface ChangeBatch {
   readonly header: ResponseHeader | undefined;

@@ -1,8 +1,9 @@
 /**
- * Collects the events of one large revision, such as a deletion of 100,000 keys, in slices (W8 of `watch-hub.ts`). Watchers
+ * Serves the watchers of one large revision, such as a deletion of 100,000 keys, in slices (W8 of `watch-hub.ts`). Watchers
  * that want the same events get the same list, so that it is made and encoded once for all of them.
  */
-import { GLANCE_UNITS, ROW_UNITS, type Steps } from "../../base/slices.ts";
+import { hasCode } from "../../base/errors.ts";
+import { GLANCE_UNITS, ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import type { Event } from "../messages.ts";
 import type { KeyRange } from "../store/mvcc.ts";
 import { FOUND_BYTES_MAX } from "../store/range.ts";
@@ -20,8 +21,94 @@ export interface Interest {
   readonly fragment: boolean;
 }
 
+export interface LargeWatcher extends Interest {
+  /** The first revision that it has not received. */
+  next: number;
+  /** It is unsynced, and a job makes its response for the revision `next`. */
+  hasJob: boolean;
+  /** The last revision that it has met and that is large. 0: none. */
+  largeRevision: number;
+}
+
+type Parts = readonly (readonly Event[])[];
+
+export interface LargeRevisionsPort<W> {
+  /** False if the watcher is gone or cannot take a large response now. Then a later job begins again for it. */
+  waits(watcher: W): boolean;
+  /** The events of each response. */
+  partsOf(events: readonly Event[], interest: Interest): Parts;
+  /** What encodes the events for this watcher's stream. */
+  prepare(watcher: W): ((events: readonly Event[], meter: SliceMeter) => Steps<void>) | undefined;
+  /** `parts` undefined: they have more bytes than an answer may have. */
+  serve(watcher: W, revision: number, parts: Parts | undefined): void;
+  /** The revision could not be read. */
+  failed(error: unknown, watchers: readonly W[]): void;
+  /** A job has ended, in whatever way. */
+  ended(): void;
+}
+
+/** A response that is encoded already costs no more work than so many bytes. */
+const SENT_UNITS_MAX = 1024 * 1024;
+
+/** Runs a job of the background lane for each large revision that watchers have reached. */
+export class LargeRevisions<W extends LargeWatcher> {
+  readonly #store: Store;
+  readonly #port: LargeRevisionsPort<W>;
+
+  constructor(store: Store, port: LargeRevisionsPort<W>) {
+    this.#store = store;
+    this.#port = port;
+  }
+
+  /** Serves those of the candidates whose next revision is this large one. */
+  start(revision: number, candidates: readonly W[]): void {
+    const [store, port] = [this.#store, this.#port];
+    const reached = candidates.filter((watcher) => watcher.next === revision);
+    for (const watcher of reached) watcher.largeRevision = revision;
+    const watchers = reached.filter((watcher) => port.waits(watcher));
+    if (watchers.length === 0) return;
+    for (const watcher of watchers) watcher.hasJob = true;
+    const oldest = Math.max(revision - 1, store.compactRevision);
+    const { era } = store;
+    const release = store.mvcc.hold(oldest); // a compaction often follows a large deletion
+    // A snapshot may have replaced the state, and what was held, before the job has its first slice.
+    const steps = store.inSlices(() => this.#serveAll({ revision, oldest }, store.era === era ? watchers : []));
+    store.lane.run("watch", steps, (end) => {
+      release();
+      const left = watchers.filter((watcher) => watcher.hasJob && watcher.next === revision);
+      for (const watcher of left) watcher.hasJob = false;
+      if (end.type === "failed" && !hasCode(end.error, "CLOSED")) port.failed(end.error, left);
+      port.ended();
+    });
+  }
+
+  *#serveAll(at: { readonly revision: number; readonly oldest: number }, watchers: readonly W[]): Steps<void> {
+    for (const portion of audiencesOf(watchers)) {
+      const audiences = portion.filter((audience) => audience.watchers.some((watcher) => this.#port.waits(watcher)));
+      if (audiences.length > 0) yield* collectEvents(this.#store, at, audiences);
+      for (const audience of audiences) yield* this.#serve(audience, at.revision);
+    }
+  }
+
+  *#serve(audience: Audience<W>, revision: number): Steps<void> {
+    const port = this.#port;
+    const { meter } = this.#store.lane;
+    const { events } = audience;
+    audience.events = []; // the audience is kept until the job ends
+    const parts = events === undefined || events.length === 0 ? [] : port.partsOf(events, audience);
+    for (const watcher of audience.watchers) {
+      const prepare = port.prepare(watcher);
+      if (prepare !== undefined && port.waits(watcher)) for (const part of parts) yield* prepare(part, meter);
+      if (!port.waits(watcher)) continue;
+      watcher.hasJob = false;
+      port.serve(watcher, revision, events === undefined ? undefined : parts);
+      if (meter.spend(parts.length === 0 ? GLANCE_UNITS : ROW_UNITS + Math.min(audience.bytes, SENT_UNITS_MAX))) yield;
+    }
+  }
+}
+
 /** Watchers with the same interest, and their events. */
-export interface Audience<W> extends Interest {
+interface Audience<W> extends Interest {
   readonly watchers: W[];
   /** Undefined: they have more bytes than an answer may have. */
   events: Event[] | undefined;
@@ -32,7 +119,7 @@ export interface Audience<W> extends Interest {
 const SPANS_MAX = 16;
 
 /** The audiences, in the portions in which their events are collected. */
-export function audiencesOf<W extends Interest>(watchers: readonly W[]): readonly (readonly Audience<W>[])[] {
+function audiencesOf<W extends Interest>(watchers: readonly W[]): readonly (readonly Audience<W>[])[] {
   const alike = Map.groupBy(watchers, ({ keys, puts, deletes, prevKv, fragment }) =>
     JSON.stringify([keys, puts, deletes, prevKv, fragment]),
   );
@@ -52,7 +139,7 @@ export function audiencesOf<W extends Interest>(watchers: readonly W[]): readonl
 }
 
 /** Fills the `events` of the audiences. The caller holds the history from `oldest` on (M4 of `mvcc.ts`). */
-export function* collectEvents<W>(
+function* collectEvents<W>(
   store: Store,
   { revision, oldest }: { readonly revision: number; readonly oldest: number },
   audiences: readonly Audience<W>[],

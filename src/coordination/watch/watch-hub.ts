@@ -35,8 +35,7 @@
  * the client could reconnect with the start revision 1201, and would never see 1001 … 1200.
  */
 
-import { AlthingError, hasCode } from "../../base/errors.ts";
-import { GLANCE_UNITS, ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -46,36 +45,14 @@ import {
   type ResponseHeader,
   type WatchCreateRequest,
   WatchFilter,
-  type WatchRequest,
   type WatchResponse,
 } from "../messages.ts";
 import type { HistoryRecord } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
-import { type Audience, audiencesOf, collectEvents, type Interest } from "./large-revision.ts";
+import { type Interest, LargeRevisions } from "./large-revision.ts";
 import { emptyResponse, eventOf, previousOf, sizeOfEvent, splitEvents } from "./watch-response.ts";
+import { Stream, type Watcher, type WatchListener, type WatchStream } from "./watch-stream.ts";
 import { WatcherIndex } from "./watcher-index.ts";
-
-export interface WatchListener {
-  /** Called with each response, in order. It may pause or close the stream. */
-  readonly onResponse: (response: WatchResponse) => void;
-  /** The stream has ended with an error. Nothing follows. */
-  readonly onFailure: (error: unknown) => void;
-  /** W8. Does in slices what `onResponse` would have to do for these events. Many responses may have the same list. */
-  readonly prepare?: (events: readonly Event[], meter: SliceMeter) => Steps<void>;
-  /** W9. Whether there is memory for a response now. Default: always. */
-  readonly hasRoom?: (response: "small" | "large") => boolean;
-}
-
-/** The watchers that a client has on one connection. */
-export interface WatchStream {
-  /** Handles a request of the client. The response comes through `onResponse`. */
-  request(request: WatchRequest): void;
-  /** Stops the events until `resume`, because the client reads slowly. They wait in the store, not in memory. */
-  pause(): void;
-  resume(): void;
-  /** Removes all watchers. Nothing is delivered afterwards. */
-  close(): void;
-}
 
 export interface WatchHubOptions {
   readonly store: Store;
@@ -94,20 +71,6 @@ export interface WatchHubOptions {
   readonly smallChangesMax?: number | undefined;
   /** Returns an error if this node cannot serve watches now. Call `endIfRefused` when that may have changed. */
   readonly refusal?: () => AlthingError | undefined;
-}
-
-interface Watcher extends Interest {
-  readonly stream: Stream;
-  readonly id: number;
-  readonly progressNotify: boolean;
-  /** The first revision that it has not received. */
-  next: number;
-  /** It has received something since the last progress notifications. */
-  wasActive: boolean;
-  /** W8. It is unsynced, and a job makes its response for the revision `next`. */
-  hasJob: boolean;
-  /** The last revision that it has met and that is large. 0: none. */
-  largeRevision: number;
 }
 
 /** The events for one watcher in one turn. */
@@ -156,6 +119,7 @@ export class WatchHub {
   readonly #streams = new Set<Stream>();
   readonly #synced = new WatcherIndex<Watcher>();
   readonly #unsynced = new WatcherIndex<Watcher>();
+  readonly #large: LargeRevisions<Watcher>;
   readonly #stopListening: () => void;
   readonly #queueBytesMax: number;
   /** The synced watchers have received everything up to this revision. */
@@ -175,6 +139,14 @@ export class WatchHub {
     this.#store = options.store;
     this.#queueBytesMax = options.queueBytesMax ?? defaultLimits.watchQueueBytesMax;
     this.#published = options.store.publishedRevision;
+    this.#large = new LargeRevisions(options.store, {
+      waits: (watcher) => this.#unsynced.has(watcher) && this.#mayGet(watcher.stream, "large"),
+      partsOf: (events, interest) => this.#partsOf(events, interest),
+      prepare: ({ stream }) => stream.listener.prepare,
+      serve: (watcher, revision, parts) => this.#serveLarge(watcher, revision, parts),
+      failed: (error, watchers) => this.#endUnreadable(error, new Set(watchers.map(({ stream }) => stream))),
+      ended: () => this.scheduleCatchUp(),
+    });
     this.#stopListening = options.store.listen({
       published: (from, to) => this.#publish(from, to),
       replaced: () => this.#replaced(),
@@ -488,7 +460,7 @@ export class WatchHub {
       this.#endUnreadable(error, new Set(ready.map((watcher) => watcher.stream)));
       return;
     }
-    if (end < from && from <= this.#published) this.#startJob(from, watchers);
+    if (end < from && from <= this.#published) this.#large.start(from, watchers);
     else {
       for (const watcher of watchers) {
         if (!this.#unsynced.has(watcher) || watcher.next > end || !this.#mayGet(watcher.stream, "small")) continue;
@@ -510,62 +482,15 @@ export class WatchHub {
     this.#synced.add(watcher);
   }
 
-  /** W8. Serves those of the candidates whose next revision is this large one. */
-  #startJob(revision: number, candidates: readonly Watcher[]): void {
-    const store = this.#store;
-    const waiting = candidates.filter((watcher) => watcher.next === revision);
-    for (const watcher of waiting) watcher.largeRevision = revision;
-    const watchers = waiting.filter((watcher) => this.#mayGet(watcher.stream, "large"));
-    if (watchers.length === 0) return;
-    for (const watcher of watchers) watcher.hasJob = true;
-    const oldest = Math.max(revision - 1, store.compactRevision);
-    const { era } = store;
-    const release = store.mvcc.hold(oldest); // a compaction often follows a large deletion
-    // A snapshot may have replaced the state, and what was held, before the job has its first slice.
-    const steps = store.inSlices(() => this.#serveLarge({ revision, oldest }, store.era === era ? watchers : []));
-    store.lane.run("watch", steps, (end) => {
-      release();
-      const left = watchers.filter((watcher) => watcher.hasJob && watcher.next === revision);
-      for (const watcher of left) watcher.hasJob = false;
-      if (end.type === "failed" && !hasCode(end.error, "CLOSED")) {
-        this.#endUnreadable(end.error, new Set(left.map((watcher) => watcher.stream)));
-      }
-      this.scheduleCatchUp();
-    });
-  }
-
-  *#serveLarge(at: { readonly revision: number; readonly oldest: number }, watchers: readonly Watcher[]): Steps<void> {
-    for (const portion of audiencesOf(watchers)) {
-      const audiences = portion.filter((audience) => audience.watchers.some((watcher) => this.#waits(watcher)));
-      if (audiences.length > 0) yield* collectEvents(this.#store, at, audiences);
-      for (const audience of audiences) yield* this.#serveAudience(audience, at.revision);
+  /** W8. `parts` undefined: the events are too large for an answer. */
+  #serveLarge(watcher: Watcher, revision: number, parts: readonly (readonly Event[])[] | undefined): void {
+    if (parts === undefined) this.#cancelWith(watcher, { cancelReason: watchRefusals.tooLarge });
+    else {
+      this.#advance(watcher, revision);
+      if (parts.length > 0) this.#send(watcher, parts, revision);
     }
-  }
-
-  /** False if the watcher is gone or cannot take a large response now. Then a later job begins again for it. */
-  #waits(watcher: Watcher): boolean {
-    return this.#unsynced.has(watcher) && this.#mayGet(watcher.stream, "large");
-  }
-
-  *#serveAudience(audience: Audience<Watcher>, revision: number): Steps<void> {
-    const { meter } = this.#store.lane;
-    const { events } = audience;
-    audience.events = []; // the audience is kept until the job ends
-    const parts = events === undefined || events.length === 0 ? [] : this.#partsOf(events, audience);
-    for (const watcher of audience.watchers) {
-      const { prepare } = watcher.stream.listener;
-      if (prepare !== undefined && this.#waits(watcher)) for (const part of parts) yield* prepare(part, meter);
-      if (!this.#waits(watcher)) continue;
-      watcher.hasJob = false;
-      if (events === undefined) this.#cancelWith(watcher, { cancelReason: watchRefusals.tooLarge });
-      else {
-        this.#advance(watcher, revision);
-        if (parts.length > 0) this.#send(watcher, parts, revision);
-      }
-      watcher.stream.respondProgress();
-      this.scheduleCatchUp();
-      if (meter.spend(parts.length === 0 ? GLANCE_UNITS : ROW_UNITS + Math.min(audience.bytes, SLICE_BYTES))) yield;
-    }
+    watcher.stream.respondProgress();
+    this.scheduleCatchUp();
   }
 
   /**
@@ -644,81 +569,6 @@ export class WatchHub {
       }
     }
     if (wanted) this.#scheduleProgress();
-  }
-}
-
-class Stream implements WatchStream {
-  readonly #hub: WatchHub;
-  readonly listener: WatchListener;
-  readonly watchers = new Map<number, Watcher>();
-  /** Bytes of events that it got in the turn with the number `turn` (W6). */
-  turnBytes = 0;
-  turn = 0;
-  #state: "open" | "paused" | "closed" = "open";
-  #nextId = 0;
-  #progressRequested = false;
-
-  constructor(hub: WatchHub, listener: WatchListener) {
-    this.#hub = hub;
-    this.listener = listener;
-  }
-
-  get paused(): boolean {
-    return this.#state !== "open";
-  }
-
-  request(request: WatchRequest): void {
-    if (this.#state === "closed") return;
-    const { requestUnion } = request;
-    switch (requestUnion?.type) {
-      case "createRequest":
-        this.#hub.create(this, requestUnion.value);
-        return;
-      case "cancelRequest":
-        this.#hub.cancel(this, requestUnion.value.watchId);
-        return;
-      case "progressRequest":
-        this.#progressRequested = true;
-        this.respondProgress();
-        return;
-      case undefined:
-        return; // a request of a later protocol version, which etcd ignores too
-    }
-  }
-
-  pause(): void {
-    if (this.#state === "open") this.#state = "paused";
-  }
-
-  resume(): void {
-    if (this.#state !== "paused") return;
-    this.#state = "open";
-    this.respondProgress();
-    this.#hub.scheduleCatchUp();
-  }
-
-  close(): void {
-    if (this.#state === "closed") return;
-    this.#state = "closed";
-    this.#hub.removeStream(this);
-  }
-
-  /** Responses to requests are also sent while the stream is paused, because they are small and the client waits. */
-  send(response: WatchResponse): void {
-    if (this.#state !== "closed") this.listener.onResponse(response);
-  }
-
-  /** Responds to a progress request when that is possible (W5). */
-  respondProgress(): void {
-    if (!this.#progressRequested || this.#state !== "open" || !this.#hub.isSynced(this)) return;
-    this.#progressRequested = false;
-    this.#hub.sendProgress(this);
-  }
-
-  /** The next id that no watcher of the stream has. */
-  freeId(): number {
-    while (this.watchers.has(this.#nextId)) this.#nextId++;
-    return this.#nextId++;
   }
 }
 

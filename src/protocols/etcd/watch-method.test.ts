@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { Event, WatchResponse } from "../../coordination/messages.ts";
-import type { WatchListener } from "../../coordination/watch/watch-hub.ts";
+import type { WatchListener } from "../../coordination/watch/watch-stream.ts";
 import type { StreamCall } from "../grpc/method.ts";
 import { FRAME_HEADROOM } from "../grpc/method.ts";
 import { watchMethod } from "./watch-method.ts";

@@ -4,7 +4,7 @@
  */
 import { EtcdError } from "../../coordination/etcd-error.ts";
 import * as m from "../../coordination/messages.ts";
-import type { WatchListener, WatchStream } from "../../coordination/watch/watch-hub.ts";
+import type { WatchListener, WatchStream } from "../../coordination/watch/watch-stream.ts";
 import type { EtcdBackend } from "../etcd/services.ts";
 
 type Done = (error: unknown, response: Uint8Array | undefined) => void;

@@ -1,0 +1,119 @@
+/** The watchers that a client has on one connection, and its requests. W1 to W9 are in `watch-hub.ts`. */
+import type { SliceMeter, Steps } from "../../base/slices.ts";
+import type { Event, WatchCreateRequest, WatchRequest, WatchResponse } from "../messages.ts";
+import type { LargeWatcher } from "./large-revision.ts";
+
+export interface WatchListener {
+  /** Called with each response, in order. It may pause or close the stream. */
+  readonly onResponse: (response: WatchResponse) => void;
+  /** The stream has ended with an error. Nothing follows. */
+  readonly onFailure: (error: unknown) => void;
+  /** W8. Does in slices what `onResponse` would have to do for these events. Many responses may have the same list. */
+  readonly prepare?: (events: readonly Event[], meter: SliceMeter) => Steps<void>;
+  /** W9. Whether there is memory for a response now. Default: always. */
+  readonly hasRoom?: (response: "small" | "large") => boolean;
+}
+
+/** The watchers that a client has on one connection. */
+export interface WatchStream {
+  /** Handles a request of the client. The response comes through `onResponse`. */
+  request(request: WatchRequest): void;
+  /** Stops the events until `resume`, because the client reads slowly. They wait in the store, not in memory. */
+  pause(): void;
+  resume(): void;
+  /** Removes all watchers. Nothing is delivered afterwards. */
+  close(): void;
+}
+
+export interface Watcher extends LargeWatcher {
+  readonly stream: Stream;
+  readonly id: number;
+  readonly progressNotify: boolean;
+  /** It has received something since the last progress notifications. */
+  wasActive: boolean;
+}
+
+/** What a stream needs of `WatchHub`. */
+interface StreamHub {
+  create(stream: Stream, request: WatchCreateRequest): void;
+  cancel(stream: Stream, id: number): void;
+  removeStream(stream: Stream): void;
+  scheduleCatchUp(): void;
+  isSynced(stream: Stream): boolean;
+  sendProgress(stream: Stream): void;
+}
+
+export class Stream implements WatchStream {
+  readonly #hub: StreamHub;
+  readonly listener: WatchListener;
+  readonly watchers = new Map<number, Watcher>();
+  /** Bytes of events that it got in the turn with the number `turn` (W6). */
+  turnBytes = 0;
+  turn = 0;
+  #state: "open" | "paused" | "closed" = "open";
+  #nextId = 0;
+  #progressRequested = false;
+
+  constructor(hub: StreamHub, listener: WatchListener) {
+    this.#hub = hub;
+    this.listener = listener;
+  }
+
+  get paused(): boolean {
+    return this.#state !== "open";
+  }
+
+  request(request: WatchRequest): void {
+    if (this.#state === "closed") return;
+    const { requestUnion } = request;
+    switch (requestUnion?.type) {
+      case "createRequest":
+        this.#hub.create(this, requestUnion.value);
+        return;
+      case "cancelRequest":
+        this.#hub.cancel(this, requestUnion.value.watchId);
+        return;
+      case "progressRequest":
+        this.#progressRequested = true;
+        this.respondProgress();
+        return;
+      case undefined:
+        return; // a request of a later protocol version, which etcd ignores too
+    }
+  }
+
+  pause(): void {
+    if (this.#state === "open") this.#state = "paused";
+  }
+
+  resume(): void {
+    if (this.#state !== "paused") return;
+    this.#state = "open";
+    this.respondProgress();
+    this.#hub.scheduleCatchUp();
+  }
+
+  close(): void {
+    if (this.#state === "closed") return;
+    this.#state = "closed";
+    this.#hub.removeStream(this);
+  }
+
+  /** Responses to requests are also sent while the stream is paused, because they are small and the client waits. */
+  send(response: WatchResponse): void {
+    if (this.#state !== "closed") this.listener.onResponse(response);
+  }
+
+  /** Responds to a progress request when that is possible (W5). */
+  respondProgress(): void {
+    if (!this.#progressRequested || this.#state !== "open" || !this.#hub.isSynced(this)) return;
+    this.#progressRequested = false;
+    this.#hub.sendProgress(this);
+  }
+
+  /** The next id that no watcher of the stream has. */
+  freeId(): number {
+    while (this.watchers.has(this.#nextId)) this.#nextId++;
+    return this.#nextId++;
+  }
+}
