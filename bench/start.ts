@@ -1,14 +1,15 @@
 /**
  * `npm run bench start`: the CPU time of a new node from its first instruction until it is ready; with `--cluster` the time
- * until a cluster that lost all its nodes can write again. See `README.md`.
+ * until a cluster that lost all its nodes can write again; with `--memory` that of `start({ memory: true })`. See `README.md`.
  */
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
+import { root } from "../scripts/lib/repository.ts";
 import { nodeV8Flags } from "../src/cli/v8-flags.ts";
 import { althingSpec } from "../test/e2e/lib/althing-spec.ts";
 import { Cluster } from "../test/e2e/lib/cluster.ts";
@@ -26,13 +27,21 @@ const WRITE_TIMEOUT_MS = 60_000;
 export async function benchStart(args: readonly string[]): Promise<void> {
   const { values, positionals } = parseArgs({
     args: [...args],
-    options: { runs: { type: "string", default: "10" }, cluster: { type: "boolean", default: false } },
+    options: {
+      runs: { type: "string", default: "10" },
+      cluster: { type: "boolean", default: false },
+      memory: { type: "boolean", default: false },
+    },
     allowPositionals: true,
   });
   const runs = Number(values.runs);
   if (!(runs >= 1)) throw new Error("Cannot use --runs: a number above 0");
   if (values.cluster) {
     await benchClusterRestart(runs);
+    return;
+  }
+  if (values.memory) {
+    benchMemoryStart(runs);
     return;
   }
   const programs = positionals.length === 0 ? ["src/cli/main.ts"] : positionals;
@@ -49,6 +58,32 @@ export async function benchStart(args: readonly string[]): Promise<void> {
     process.stdout.write(
       `${program}: ${median(ready)} ms of CPU until ready (${ready.join(", ")}), ${median(written)} ms until the first write (${written.join(", ")})\n`,
     );
+  }
+}
+
+/** Prints the wall time of each step, as JSON. */
+const MEMORY_START = `
+  const times = [performance.now()];
+  const { start } = await import("althing");
+  times.push(performance.now());
+  const node = await start({ memory: true });
+  times.push(performance.now());
+  await node.kv.put("first", "1");
+  times.push(performance.now());
+  await node.close();
+  console.log(JSON.stringify(times.slice(1).map((time, i) => Math.round(time - times[i]))));
+`;
+
+/** The built package, each time in a new process. The first run fills the cache of the file system and does not count. */
+function benchMemoryStart(runs: number): void {
+  const run = (): readonly number[] =>
+    JSON.parse(
+      execFileSync(process.execPath, ["--input-type=module", "--eval", MEMORY_START], { cwd: root, encoding: "utf8" }),
+    ) as readonly number[]; // of the program above
+  const measured = Array.from({ length: runs + 1 }, run).slice(1);
+  for (const [i, step] of ['import "althing"', "start({ memory: true })", "the first put"].entries()) {
+    const times = measured.map((one) => one[i] ?? 0);
+    process.stdout.write(`${step}: ${median(times)} ms (${times.join(", ")})\n`);
   }
 }
 

@@ -236,6 +236,12 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   };
   const { observer, memory = false, thread = !memory } = options;
   if (thread) return new EmbeddedNode(await openNodeThread({ ...server, observer }));
-  const { openLocalNode } = await import("./embedded/local-node.ts"); // with a thread, only that loads the whole node
+  const { openLocalNode } = await localNodeModule(); // with a thread, only that loads the whole node
   return new EmbeddedNode(await openLocalNode({ ...server, observer: observer ?? silentObserver }));
+}
+
+/** The built package has the node's 600 modules in one file too, which loads several times as fast (`scripts/lib/bundle.ts`). */
+function localNodeModule(): Promise<typeof import("./embedded/local-node.ts")> {
+  if (import.meta.url.endsWith(".ts")) return import("./embedded/local-node.ts");
+  return import(new URL("./bundle/local-node.js", import.meta.url).href);
 }

@@ -1,14 +1,14 @@
 /**
  * Bundles the program into a few files, which `npm pack` puts beside the modules. A process that loads 600 modules needs
- * twice the CPU time until it is ready. Only the `althing` command starts from the bundle; programs import the modules
- * in `dist/`.
+ * twice the CPU time until it is ready. The `althing` command starts from the bundle. Programs import the modules
+ * in `dist/`, and get a node in their own thread from the bundle.
  *
  * A thread or a child process loads one file, which has only what it uses. The command has one file with what all commands
  * need, one with what the node shares with its clients, and one with the rest of the node. The modules of other commands stay
  * in small files, because each command needs only a few of them.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { build, type Plugin, type Rolldown } from "vite";
 import { root } from "./repository.ts";
 
@@ -30,6 +30,7 @@ export const bundleEntries: Readonly<Record<string, string>> = {
   "lmdb-check": "src/host/lmdb/lmdb-check.ts",
   "schema-mirror-main": "src/host/schema-mirror-main.ts",
   "statement-parser-thread": "src/host/statement-parser-thread.ts",
+  "local-node": "src/embedded/local-node.ts",
 };
 
 /**
@@ -43,14 +44,15 @@ export async function makeBundle(): Promise<void> {
   rmSync(join(root, bundleFolder), { recursive: true, force: true });
   const packages = new Set<string>();
   for (const [name, path] of Object.entries(bundleEntries)) {
-    const codeSplitting = name === "main" ? { groups: commandGroups() } : false;
+    const isLocalNode = name === "local-node";
+    const codeSplitting = name === "main" ? { groups: commandGroups() } : isLocalNode && { groups: localNodeGroups };
     await build({
       root,
       configFile: false,
       publicDir: false,
       logLevel: "warn",
       ssr: { noExternal: bundledPackages },
-      plugins: [builtinsWithoutImport, onlyAscii, collectPackages(packages)],
+      plugins: [builtinsWithoutImport, onlyAscii, collectPackages(packages), isLocalNode && publicModulesOutside()],
       build: {
         ssr: true,
         target: "node22",
@@ -58,6 +60,7 @@ export async function makeBundle(): Promise<void> {
         emptyOutDir: false,
         minify: false, // stack traces stay readable, and the compile cache makes up for the size
         rolldownOptions: {
+          makeAbsoluteExternalsRelative: false,
           input: { [name]: join(root, path) },
           output: {
             entryFileNames: "[name].js",
@@ -118,6 +121,32 @@ const builtinsWithoutImport: Plugin = {
     }),
 };
 
+/**
+ * What `import "althing"` has loaded already stays outside of the bundle. A second copy would have its own classes, and
+ * `error instanceof AlthingError` would be false.
+ */
+function publicModulesOutside(): Plugin {
+  const loaded = new Set([join(root, "dist/althing.js")]);
+  for (const file of loaded) {
+    // tsc writes each import on one line, and leaves out those of types.
+    for (const [, path = ""] of readFileSync(file, "utf8").matchAll(/^(?:import|export) [^"\n]*"(\.[^"]+)";$/gm)) {
+      loaded.add(join(dirname(file), path));
+    }
+  }
+  return {
+    name: "public-modules-outside",
+    enforce: "pre",
+    resolveId: (path, importer) => {
+      if (importer === undefined || !path.startsWith(".")) return null;
+      const built = join(root, "dist", relative(join(root, "src"), join(dirname(importer), path))).replace(
+        /\.ts$/,
+        ".js",
+      );
+      return loaded.has(built) ? { id: relative(join(root, bundleFolder), built), external: true } : null;
+    },
+  };
+}
+
 /** V8 keeps a file with a single other character as UTF-16, which takes twice the memory. */
 const onlyAscii: Plugin = {
   name: "only-ascii",
@@ -134,6 +163,9 @@ const onlyAscii: Plugin = {
 
 type Groups = NonNullable<Exclude<Rolldown.OutputOptions["codeSplitting"], boolean | undefined>["groups"]>;
 type ModuleGraph = (id: string) => Rolldown.ModuleInfo | null;
+
+/** One file with all that a start needs. SQL is loaded later. */
+const localNodeGroups: Groups = [{ name: "local-start", tags: ["$initial"] }];
 
 /** A module goes to the first group that names it. Those without a group are divided by who imports them. */
 function commandGroups(): Groups {

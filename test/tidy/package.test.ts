@@ -91,6 +91,24 @@ describe("the bundle", () => {
     expect(filesOf(node[0] ?? "").size).toBeLessThanOrEqual(4); // the fifth is main.js
   });
 
+  it("gives a program a node in memory, whose errors are of the classes that the program has imported", () => {
+    const program = `
+      import { AlthingError, EtcdError, SqlError, start } from "althing";
+      const node = await start({ memory: true });
+      const calls = [node.files.text("no/file"), node.kv.put("", ""), node.sql\`select * from nothing\`];
+      const errors = await Promise.all(calls.map((call) => call.catch((error) => error)));
+      await node.close();
+      console.log([AlthingError, EtcdError, SqlError].map((type, i) => errors[i] instanceof type).join());
+    `;
+    const done = spawnSync(process.execPath, ["--input-type=module", "--eval", program], {
+      cwd: root,
+      encoding: "utf8",
+    });
+    expect(done.stdout, done.stderr).toBe("true,true,true\n");
+    const own = readFileSync(join(root, bundleFolder, "local-node.js"), "utf8");
+    expect(own).not.toMatch(/\bclass AlthingError\b|\bAlthingError = class\b/);
+  }, 120_000);
+
   it.each([`${bundleFolder}/main.js`, "src/cli/main.ts"])(
     "%s answers --version, and runs a node with its threads",
     async (path) => {
