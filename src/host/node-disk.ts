@@ -45,7 +45,8 @@ const SYNC_WRITE_BYTES_MAX = 128 * 1024;
 const SLOW_WRITE_MS = 10;
 const THROTTLED_MS = 10_000;
 const FOLDER_MODE = 0o700;
-const ZEROES = new Uint8Array(1024 * 1024);
+/** Linux caches a file in blocks as large as the writes that made it, and looks at the whole block for each small write and sync. */
+const ZEROES = new Uint8Array(64 * 1024);
 
 const openFd = promisify(open);
 const closeFd = promisify(close);
