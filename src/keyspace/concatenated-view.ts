@@ -32,8 +32,8 @@ export class ConcatenatedView implements ContentView {
     return this.#of(key).get(key, at);
   }
 
-  latest(key: Uint8Array): Version | undefined {
-    return this.#of(key).latest(key);
+  latest(key: Uint8Array, from?: Timestamp): Version | undefined {
+    return this.#of(key).latest(key, from);
   }
 
   *scan(

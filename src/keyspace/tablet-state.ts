@@ -48,8 +48,8 @@ export interface VersionReader {
    * no version. `at` is not below the horizon.
    */
   get(key: Uint8Array, at: Timestamp): Version | undefined;
-  /** The newest version of all. */
-  latest(key: Uint8Array): Version | undefined;
+  /** The newest version of all. `from`: the caller wants it only if it is that new; an older one may count as none. */
+  latest(key: Uint8Array, from?: Timestamp): Version | undefined;
   /**
    * The keys of `range` with their versions at `at`, in key order or against it, and without deleted ones if it is not said otherwise. The caller reads
    * the result to its end before it writes anything.

@@ -189,8 +189,8 @@ export class TabletStore implements MergeableTablet {
     return this.#shown.get(key, at);
   }
 
-  latest(key: Uint8Array): Version | undefined {
-    return this.#shown.latest(key);
+  latest(key: Uint8Array, from?: Timestamp): Version | undefined {
+    return this.#shown.latest(key, from);
   }
 
   scan(range: KeyRange, options: ScanOptions): Iterable<readonly [key: Uint8Array, version: Version]> {

@@ -131,8 +131,17 @@ export class TabletView implements ContentView {
     return stored;
   }
 
-  latest(key: Uint8Array): Version | undefined {
-    return this.get(key, TIMESTAMP_MAX);
+  latest(key: Uint8Array, from?: Timestamp): Version | undefined {
+    return from === undefined || this.#mayHave(key, from) ? this.get(key, TIMESTAMP_MAX) : undefined;
+  }
+
+  /** False: the key has no version from `from` on. It needs no lookup in the engine. */
+  #mayHave(key: Uint8Array, from: Timestamp): boolean {
+    if (this.#newestStored >= from) return true;
+    for (const { newest, versions } of this.#layers) {
+      if (newest >= from && versions.get(this.#latin1(key)) !== undefined) return true;
+    }
+    return false;
   }
 
   *scan(

@@ -185,6 +185,8 @@ export function compare({ store, naive }: Replica, prng: Prng): void {
       continue;
     const one = (state: TabletState): unknown => [state.get(key, at), state.latest(key), state.row("intent", key)];
     assertSame(one(store), one(naive));
+    const newest = naive.latest(key);
+    if (newest !== undefined) assertSame(store.latest(key, newest.timestamp), newest);
   }
 }
 

@@ -8,6 +8,7 @@
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
+import { firstNotBelow } from "../sorted-keys.ts";
 import type { Write } from "../tablet-protocol.ts";
 
 interface Entry extends Write {
@@ -62,7 +63,7 @@ export class WriteBuffer {
   #add(write: Write): void {
     const name = keyName(write.key);
     const before = this.#last.get(name) ?? -1;
-    this.#log.push({ ...write, name, before });
+    this.#log.push({ key: write.key, value: write.value, strength: write.strength, name, before });
     this.#last.set(name, this.#log.length - 1);
     this.#bytes += sizeOf(write);
     if (before < 0) this.#sorted = undefined;
@@ -102,10 +103,12 @@ export class WriteBuffer {
    */
   writes(): readonly Write[] {
     if (this.#rising !== undefined) return this.#rising.slice();
-    return this.#names().flatMap((name) => {
+    const writes: Write[] = [];
+    for (const name of this.#names()) {
       const entry = this.#entry(name);
-      return entry === undefined ? [] : [this.#strongest(entry)];
-    });
+      if (entry !== undefined) writes.push(this.#strongest(entry));
+    }
+    return writes;
   }
 
   /** `position`: as the buffer was then. */
@@ -146,27 +149,12 @@ export class WriteBuffer {
   }
 
   #names(): readonly string[] {
-    this.#sorted ??= [...this.#last.keys()].sort(compareNames);
+    this.#sorted ??= [...this.#last.keys()].sort(); // by code units, as the bytes
     return this.#sorted;
   }
 }
 
-const compareNames = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
-
 const sizeOf = ({ key, value }: Write): number => key.length + (value?.length ?? 0);
-
-/** The first index whose key is `key` or above. */
-function firstNotBelow(writes: readonly Write[], key: Uint8Array): number {
-  let low = 0;
-  let high = writes.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (compareBytes((writes[middle] as Write).key, key) < 0)
-      low = middle + 1; // below the length
-    else high = middle;
-  }
-  return low;
-}
 
 /** The first index whose name is `from` or above. */
 function firstFrom(names: readonly string[], from: string): number {

@@ -11,6 +11,8 @@
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
+import { keyOfName } from "../key-name.ts";
+import { firstNotBelow } from "../sorted-keys.ts";
 import type { TransactionId, Write } from "../tablet-protocol.ts";
 
 export interface InFlightWrite {
@@ -25,6 +27,7 @@ export interface InFlightEntry {
   readonly transaction: TransactionId;
   readonly type: "one-phase-commit" | "prepare";
   readonly at: Timestamp;
+  /** In the order of their keys. */
   readonly writes: readonly InFlightWrite[];
 }
 
@@ -58,13 +61,15 @@ export class InFlightWrites {
 
   /** The strength of the write in flight of this key; undefined: there is none. */
   strengthOn(name: string): Write["strength"] | undefined {
-    return this.#byName.get(name)?.writes.find((write) => write.name === name)?.strength;
+    const writes = this.#byName.get(name)?.writes;
+    return writes?.[firstNotBelow(writes, keyOfName(name))]?.strength;
   }
 
-  /** Entries that write in `range`, in the order of proposals. */
+  /** Entries that write in `range`, in the order of proposals, each with the first such key. */
   *within(range: KeyRange): Iterable<readonly [flight: InFlightEntry, key: Uint8Array]> {
     for (const entry of this.#byTransaction.values()) {
-      for (const { key } of entry.writes) if (containsKey(range, key)) yield [entry, key];
+      const first = entry.writes[firstNotBelow(entry.writes, range.from)];
+      if (first !== undefined && containsKey(range, first.key)) yield [entry, first.key];
     }
   }
 

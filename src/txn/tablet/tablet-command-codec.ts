@@ -204,11 +204,23 @@ function decodeKeys(input: ByteReader): readonly Uint8Array[] {
   return keys;
 }
 
+const encodedAhead = new WeakMap<TabletWork, Uint8Array>();
+
+/** Does most of what `encodeCommand` will do for this work, so that a large one is not checked and encoded in one turn. */
+export function encodeAhead(work: TabletWork): void {
+  const out = new ByteWriter(sizeOfWork(work));
+  encodeWork(out, work);
+  encodedAhead.set(work, out.finish());
+}
+
 /**
  * The strength of a write is one byte before its value, as in the version: so the bytes in the log are stored
  * unchanged.
  */
-function encodeWork(out: ByteWriter, { writes, locks, absent, reads, snapshot }: TabletWork): void {
+function encodeWork(out: ByteWriter, work: TabletWork): void {
+  const ahead = encodedAhead.get(work);
+  if (ahead !== undefined) return void out.raw(ahead);
+  const { writes, locks, absent, reads, snapshot } = work;
   out.varint(writes.length);
   for (const write of writes) {
     out.bytes(write.key);
@@ -267,7 +279,10 @@ function sizeOf(command: TabletCommand<Write>): number {
   if (command.type === "split") return 64 + command.meta.length + command.at.length;
   if (command.type === "merge-part") return 32 + command.bytes.length;
   if (command.type !== "one-phase-commit" && command.type !== "prepare") return 128;
-  const { writes, locks, reads, absent } = command.work;
+  return sizeOfWork(command.work);
+}
+
+function sizeOfWork({ writes, locks, reads, absent }: TabletWork): number {
   let size = 80 + 64 * (locks.length + reads.length + absent.length);
   for (const { key, value } of writes) size += key.length + 12 + (value?.length ?? 0);
   return size;

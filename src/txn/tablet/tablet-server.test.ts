@@ -166,6 +166,38 @@ describe.each(upperLayerEngines)("TabletServer on %s", (consensus) => {
     );
   });
 
+  test("takes large work in turns: a newer read does not overtake it, and work that is cancelled meanwhile is dropped", async () => {
+    const large = (prefix: string): TabletWork => ({
+      ...NO_WORK,
+      writes: Array.from({ length: 20 }, (_, i) => writing(`${prefix}${10 + i}`, prefix).writes).flat(),
+    });
+    await story(
+      async (teller) => {
+        await teller.lead(1);
+        await teller.put("a", "1");
+        const answers = await teller.on(1, async (node) => {
+          const told: string[] = [];
+          const commit = (name: string, work: TabletWork): (() => void) => {
+            const request = { type: "one-phase-commit", transaction: teller.begin(), at: teller.now(), work } as const;
+            return node.replica("a").server.handle(request, 1_000, ({ type }) => void told.push(`${name}: ${type}`));
+          };
+          await new Promise<void>((resolve) => {
+            commit("cancelled", large("b"))();
+            commit("large", large("c"));
+            const read = teller.readOf("c29");
+            node
+              .replica("a")
+              .server.handle(read, 1_000, (answer) => resolve(void told.push(`read: ${textOf(answer)}`)));
+          });
+          return told;
+        });
+        expect(await teller.get("b10")).toBeUndefined();
+        expect(answers.toSorted()).toEqual(["large: yes", "read: c"]);
+      },
+      { consensus },
+    );
+  });
+
   test("H1, trap 4: a leader that was suspended during an election does not serve stale reads", async () => {
     await story(
       async (teller) => {

@@ -22,6 +22,7 @@
 
 import type { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId, Term } from "../../base/ids.ts";
+import { ROW_UNITS } from "../../base/slices.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import type { CallOptions, GroupHandle } from "../../group/handle.ts";
 import type { Outcome, RejectReason } from "../../group/outcome.ts";
@@ -32,7 +33,15 @@ import { BLOCKED_MS } from "../deadlock.ts";
 import { keyOfName } from "../key-name.ts";
 import { RecoveryDriver } from "../recovery/recovery-driver.ts";
 import type { TabletLink } from "../tablet-link.ts";
-import type { Decision, ReadRequest, TabletAnswer, TabletRequest, TransactionId, Write } from "../tablet-protocol.ts";
+import type {
+  Decision,
+  ReadRequest,
+  TabletAnswer,
+  TabletRequest,
+  TabletWork,
+  TransactionId,
+  Write,
+} from "../tablet-protocol.ts";
 import { processOf, transactionId } from "../transaction-id.ts";
 import { defaultTxnLimits, type TxnLimits } from "../txn-limits.ts";
 import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
@@ -40,11 +49,12 @@ import { type FreshTimestamps, LeaderLifecycle } from "./leader-lifecycle.ts";
 import { type PendingRequest, PendingRequests } from "./pending-requests.ts";
 import { StuckTransactions } from "./stuck-transactions.ts";
 import { addsData, type TabletCommand, type TabletResult } from "./tablet-command.ts";
-import { encodeCommand } from "./tablet-command-codec.ts";
+import { encodeAhead, encodeCommand } from "./tablet-command-codec.ts";
 import { TabletLeader } from "./tablet-leader.ts";
 import type { TabletMachine, TabletQuery, TabletReport } from "./tablet-machine.ts";
 import { ABORTED } from "./transaction-records.ts";
 import { type SeenTransaction, surveyTransactions, type TransactionSurvey } from "./transaction-survey.ts";
+import { rowsOfWork } from "./validation.ts";
 
 export interface TabletServerOptions {
   readonly tablet: GroupId;
@@ -92,6 +102,8 @@ const CLOSED: TabletAnswer = { type: "unavailable", why: "the tablet is closed o
 const BUSY: TabletAnswer = { type: "unavailable", why: "too many requests wait for the tablet's new leader" };
 const NOT_BEGUN: TabletAnswer = { type: "unavailable", why: "the tablet's new leader was not ready in time" };
 const UNKNOWN: TabletAnswer = { type: "unknown" };
+/** Work for more slices than this is large. */
+const LARGE_SLICES = 8;
 /** An id that belongs to no transaction. */
 const NOBODY: TransactionId = transactionId({ start: TIMESTAMP_ZERO, process: 0, counter: 0 });
 
@@ -106,6 +118,8 @@ export class TabletServer {
   readonly #calls = new PendingRequests();
   /** Calls that wait for a leader, in the order in which they came. */
   readonly #queue = new Set<PendingRequest>();
+  /** Calls that came after a large one that is not checked yet. Undefined: there is no such one. */
+  #behindLarge: PendingRequest[] | undefined;
   /** Proposals without an end. */
   #proposalsInFlight = 0;
   /** The fence that this node has sent: see `#proposeFence`. */
@@ -156,14 +170,47 @@ export class TabletServer {
     const nowMs = this.#options.clock.monotonicMs();
     const call = this.#calls.open(request, timeoutMs, done, nowMs);
     this.#lastRequestMs = nowMs;
+    this.#accept(call, nowMs);
+    return () => this.#cancel(call);
+  }
+
+  #accept(call: PendingRequest, nowMs: number): void {
+    const { request } = call;
+    const largeUnits = LARGE_SLICES * this.#options.clock.sliceUnits;
+    if (this.#behindLarge !== undefined) this.#behindLarge.push(call);
+    else if ("work" in request && rowsOfWork(request.work) * ROW_UNITS > largeUnits)
+      this.#takeInTurns(call, request.work);
+    else this.#take(call, nowMs);
+  }
+
+  #take(call: PendingRequest, nowMs: number): void {
     const { leader } = this.#lifecycle;
     if (leader === undefined) this.#queueForLeader(call);
     else this.#evaluate(leader, call, nowMs);
-    return () => this.#cancel(call);
+  }
+
+  /**
+   * This turn has gathered or decoded the work. The next one encodes it for the log, and the third checks it. The rest of the
+   * node goes on in between, but not this tablet: a read with a newer timestamp would make the commit begin again, each time.
+   */
+  #takeInTurns(call: PendingRequest, work: TabletWork): void {
+    const { clock } = this.#options;
+    const behind: PendingRequest[] = [];
+    this.#behindLarge = behind;
+    clock.laterTurn(() => {
+      encodeAhead(work);
+      clock.laterTurn(() => {
+        const nowMs = clock.monotonicMs();
+        this.#behindLarge = undefined;
+        if (!call.isCancelled) this.#take(call, nowMs);
+        for (const next of behind) if (!next.isCancelled) this.#accept(next, nowMs);
+      });
+    });
   }
 
   /** H5. */
   readNow(request: ReadRequest): TabletAnswer | undefined {
+    if (this.#behindLarge !== undefined) return undefined;
     const answer = this.#lifecycle.leader?.readNow(request);
     if (answer === undefined || !this.#options.group.mayReadNow()) return undefined;
     this.#lastRequestMs = this.#options.clock.monotonicMs();

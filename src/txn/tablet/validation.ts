@@ -217,7 +217,7 @@ function checkWrites(
 ): TabletResult | undefined {
   let later: Timestamp | undefined;
   for (let i = 0; i < writes.length; i++) {
-    const newest = i === 0 ? first : state.latest((writes[i] as KeyedWrite).key); // by the bound
+    const newest = i === 0 ? first : state.latest((writes[i] as KeyedWrite).key, at); // by the bound
     if (newest === undefined || newest.timestamp < at) continue;
     if (later === undefined || newest.timestamp > later) later = newest.timestamp;
   }
