@@ -1,4 +1,7 @@
-/** Searches lists that are in the order of their keys, as the writes of a transaction are. */
+/**
+ * Searches lists that are in the order of their keys, as the writes of a transaction are.
+ * Source  binary search: Knuth 1998, volume 3, section 6.2.1.
+ */
 import { compareBytes } from "../base/bytes.ts";
 
 type Keyed = { readonly key: Uint8Array };

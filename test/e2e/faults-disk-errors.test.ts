@@ -164,8 +164,10 @@ describeWithNeeds("a full disk", [root, loopDevices], () => {
         const write = (part: number, how: "put" | "delete"): Promise<unknown> =>
           db
             .transaction(async (tx) => {
-              for (let row = 0; row < 250; row++)
-                await (how === "put" ? tx.put([part, row], value) : tx.delete([part, row]));
+              for (let row = 0; row < 250; row++) {
+                if (how === "put") tx.put([part, row], value);
+                else tx.delete([part, row]);
+              }
             })
             .then(
               () => "done",

@@ -14,9 +14,9 @@ export const keyspaceMutants: readonly Mutant[] = [
     edits: [
       {
         file: store,
-        find: "await this.#engine.write(writes);\n    } catch (error) {\n      for (const piece of pieces)",
+        find: "await this.#engine.writeCheckpoint(batch);",
         replace:
-          "const written = this.#engine.write(writes);\n      for (const piece of pieces) piece.thaw({ isSaved: true });\n      this.#view = this.#newView();\n      await written;\n    } catch (error) {\n      for (const piece of pieces)",
+          "const written = this.#engine.writeCheckpoint(batch);\n      for (const piece of pieces) piece.thaw({ isSaved: true });\n      this.#view = this.#newView();\n      await written;",
       },
     ],
     why: "for the time of a checkpoint's write its rows are nowhere",

@@ -130,7 +130,7 @@ async function fillAndDeleteRows(client: Client): Promise<void> {
   }
   await untilDone((db) =>
     db.transaction(async (tx) => {
-      for (let row = 0; row < rows; row++) await tx.delete(["row", row]);
+      for (let row = 0; row < rows; row++) tx.delete(["row", row]);
     }),
   );
   for (let row = 0; row < rows / 2; row++) await untilDone((db) => db.put(["again", row], value));
