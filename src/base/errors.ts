@@ -89,3 +89,5 @@ export class AlthingError extends Error {
 export function hasCode(error: unknown, code: ErrorCode): error is AlthingError {
   return error instanceof AlthingError && error.code === code;
 }
+
+export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

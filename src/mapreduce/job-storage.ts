@@ -4,9 +4,8 @@
  * S1. A published folder appears at once, and only if nothing was there.
  */
 
-import type { Key } from "../database/database-key.ts";
+import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import type { Holding } from "../database/held-snapshot.ts";
-import type { JsonCompatible } from "../database/value-codec.ts";
 
 export interface StoredFile {
   readonly path: string;
@@ -20,6 +19,9 @@ export interface BlockPlace {
   readonly to: number;
   readonly nodes: readonly number[];
 }
+
+/** Runs `work` in a transaction of the keyspace, and again if nobody can tell whether it was committed. */
+export type Transact = <T>(work: (tx: DatabaseTransaction<string>) => Promise<T>) => Promise<T>;
 
 export interface JobStorage {
   /**
@@ -45,7 +47,7 @@ export interface JobStorage {
   renameFolder(from: string, to: string): Promise<void>;
   removeFolder(path: string): Promise<void>;
   /** Absent: it has files, and no rows. */
-  putRows?(rows: readonly (readonly [key: Key, value: JsonCompatible])[]): Promise<void>;
+  readonly transact?: Transact;
   close(): void;
 }
 

@@ -3,21 +3,49 @@
  * there, they become rows.
  *
  * Y1. No row is written before every record was seen to fit into one.
- * Y2. Writing them again changes nothing, so a master can go on where another one has died.
- * Y3. They are written in many transactions, so a job that fails meanwhile may leave some. Then its reason says so.
+ * Y2. Each transaction reads the job's receipt, a row that says how far it is. So a master can go on where another one has died, and no job writes among
+ *     the rows of somebody else.
+ * Y3. The rows appear in one transaction. More than fit into one are refused, unless the job has a pointer: a row that gets their prefix with the last of them.
+ * Y4. A job that fails removes the rows that it has written, or says that it could not.
+ *
+ * Example for Y2: the answer to the last transaction is lost, and so are the answers to all that repeat it. The job gives up and wants to remove its rows. The
+ * receipt says that readers may have seen all of them, so they stay and the job is done.
  */
 import { fromUtf8 } from "../base/bytes.ts";
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, messageOf } from "../base/errors.ts";
 import { defaultLimits } from "../config/limits.ts";
 import { encodeKey, type Key } from "../database/database-key.ts";
-import type { JsonCompatible } from "../database/value-codec.ts";
-import type { JobStorage } from "./job-storage.ts";
+import type { DatabaseTransaction } from "../database/database-transaction.ts";
+import { byteValues, type JsonCompatible, jsonValues } from "../database/value-codec.ts";
+import { key as jobKey } from "./cluster/job-rows.ts";
+import type { JobStorage, Transact } from "./job-storage.ts";
 
-export type OutputRow = readonly [key: Key, value: JsonCompatible];
+export interface RowTarget {
+  readonly job: string;
+  /** Both as people write keys. */
+  readonly prefix: string;
+  readonly pointer: string | undefined;
+}
 
-/** Rows and bytes of one transaction. */
-const BATCH_ROWS = 500;
-const BATCH_BYTES = 1024 * 1024;
+interface Batch {
+  readonly rows: readonly (readonly [key: Key, value: JsonCompatible])[];
+  readonly isLast: boolean;
+}
+
+interface BatchSize {
+  readonly rows: number;
+  readonly bytes: number;
+}
+
+/** Y3. Below the limits of a transaction, which also count the receipt and what it has read. */
+const WHOLE: BatchSize = { rows: 49_000, bytes: 12 * 1024 * 1024 };
+/** If there are several transactions anyway, short ones hold up nobody. */
+const PART: BatchSize = { rows: 500, bytes: 1024 * 1024 };
+
+/** What a receipt says. */
+const WRITING = "writing";
+const DONE = "done";
+const REMOVED = "removed";
 
 /** The beginning of keys, as people write it: `["user"]`. Fails with REQUEST_INVALID. */
 export function keyPrefix(text: string): Exclude<Key, string | Uint8Array> {
@@ -33,67 +61,135 @@ export function keyPrefix(text: string): Exclude<Key, string | Uint8Array> {
   );
 }
 
-/** Makes rows below `prefix` out of all files in the folder. Fails with REQUEST_INVALID or REQUEST_TOO_LARGE, and then has written none; or as `put` does. */
+/** Before the job begins. Fails with REQUEST_INVALID. */
+export function checkPointer(pointer: string, prefix: string): void {
+  const [row, first] = [keyPrefix(pointer), keyPrefix(prefix)];
+  encodeKey("use the pointer", row, defaultLimits.keyBytesMax);
+  if (row.length === 0 || JSON.stringify(row.slice(0, first.length)) === JSON.stringify(first))
+    throw new AlthingError("REQUEST_INVALID", `Cannot use the pointer ${pointer}: name a row outside of ${prefix}`);
+}
+
+/** Makes rows out of all files in the folder. May be repeated. If it fails, the caller repeats it or calls `withdrawRows`. */
 export async function storeRows(
   storage: JobStorage,
   folder: string,
-  prefix: string,
-  put: (rows: readonly OutputRow[]) => Promise<void>,
+  target: RowTarget,
+  transact: Transact,
 ): Promise<void> {
-  for await (const _ of batchesIn(storage, folder, prefix)); // Y1
-  for await (const rows of batchesIn(storage, folder, prefix)) await put(rows);
+  const { prefix, pointer } = target;
+  let isWhole = true;
+  for await (const { isLast } of batchesIn(storage, folder, prefix, WHOLE)) {
+    if (!isLast && pointer === undefined) throw tooMany(prefix);
+    isWhole &&= isLast; // Y1: it goes on to the end
+  }
+  for await (const batch of batchesIn(storage, folder, prefix, isWhole ? WHOLE : PART)) {
+    if (await transact((tx) => putBatch(tx, target, batch))) return;
+  }
 }
 
-/** Y3. Why `storeRows` has failed, and what is left. It looks, because a master before may have written rows, and so may a call whose answer was lost. */
-export async function reasonWithRows(
+/** Y2. Resolves with whether all rows are there now. */
+async function putBatch(tx: DatabaseTransaction<string>, target: RowTarget, batch: Batch): Promise<boolean> {
+  const { job, prefix, pointer } = target;
+  const receipt = await tx.get(receiptOf(job));
+  if (receipt === DONE) return true;
+  if (receipt !== WRITING && (await keysBelow(tx, prefix, 1)).length > 0)
+    throw new AlthingError(
+      "KEY_EXISTS",
+      `Cannot write keyspace:${prefix}: it has rows by now, and a job replaces nothing`,
+    );
+  const plain = tx.withValues(jsonValues);
+  for (const [key, value] of batch.rows) plain.put(key, value);
+  if (batch.isLast && pointer !== undefined) plain.put(keyPrefix(pointer), keyPrefix(prefix) as JsonCompatible); // it was JSON
+  if (batch.isLast || receipt !== WRITING) tx.put(receiptOf(job), batch.isLast ? DONE : WRITING);
+  return batch.isLast;
+}
+
+/** Y4. `error`: of `storeRows`. Resolves with why the job has failed, or with undefined if all rows are there after all. */
+export async function withdrawRows(
   error: unknown,
-  keyspace: Pick<JobStorage, "exists">,
-  prefix: string,
-): Promise<string> {
-  const why = error instanceof Error ? error.message : String(error);
-  const isLeft = await keyspace.exists(prefix).catch(() => undefined);
-  if (isLeft === false) return `${why}. No row was written`;
-  const left = `A part of the output ${isLeft === true ? "is" : "may be"} in keyspace:${prefix}`;
-  return `${why}. ${left}: do not use it, and remove it with althing db delete --prefix '${prefix}' before you run the job again`;
+  { job, prefix }: RowTarget,
+  transact: Transact,
+): Promise<string | undefined> {
+  const why = messageOf(error);
+  const removeSome = async (tx: DatabaseTransaction<string>): Promise<string> => {
+    const receipt = await tx.get(receiptOf(job));
+    if (receipt === DONE) return DONE;
+    const keys = receipt === WRITING ? await keysBelow(tx, prefix, PART.rows + 1) : [];
+    for (const key of keys.slice(0, PART.rows)) tx.delete(key);
+    if (keys.length > PART.rows) return WRITING;
+    tx.put(receiptOf(job), REMOVED); // with the last row, because from then on the prefix may be another job's
+    return REMOVED;
+  };
+  try {
+    let receipt = WRITING;
+    while (receipt === WRITING) receipt = await transact(removeSome);
+    return receipt === DONE ? undefined : `${why}. None of its rows is there`;
+  } catch (second) {
+    const left = `Rows may be left in keyspace:${prefix} (${messageOf(second)})`;
+    return `${why}. ${left}: remove them with althing db delete --prefix '${prefix}' before you run the job again`;
+  }
 }
 
+/** The row of Y2. Whoever ends the job deletes it. */
+export const receiptOf = (job: string): Key => jobKey("receipt", job);
+
+async function keysBelow(tx: DatabaseTransaction<string>, prefix: string, limit: number): Promise<readonly Key[]> {
+  const keys: Key[] = [];
+  for await (const [key] of tx.withValues(byteValues).scan({ prefix: keyPrefix(prefix), limit })) keys.push(key);
+  return keys;
+}
+
+const tooMany = (prefix: string): AlthingError =>
+  new AlthingError(
+    "REQUEST_TOO_LARGE",
+    `Cannot write keyspace:${prefix} at once: there are more than ${WHOLE.rows} rows or ${WHOLE.bytes / 2 ** 20} MiB. ` +
+      `With --pointer '["current"]' they are written in parts, and that row names them when all are there`,
+  );
+
+/** At least one. */
 async function* batchesIn(
   storage: JobStorage,
   folder: string,
   prefix: string,
-): AsyncGenerator<readonly OutputRow[], void, undefined> {
+  most: BatchSize,
+): AsyncGenerator<Batch, void, undefined> {
   const first = keyPrefix(prefix);
-  let rows: OutputRow[] = [];
+  let rows: (readonly [Key, JsonCompatible])[] = [];
   let bytes = 0;
   for (const file of await storage.list(folder)) {
     for await (const line of linesOf(storage.read(file, 0))) {
-      if (rows.length >= BATCH_ROWS || (rows.length > 0 && bytes + line.length > BATCH_BYTES)) {
-        yield rows;
+      const { key, value, size } = rowOf(first, line);
+      if (rows.length >= most.rows || (rows.length > 0 && bytes + size > most.bytes)) {
+        yield { rows, isLast: false };
         rows = [];
         bytes = 0;
       }
-      rows.push(rowOf(first, line));
-      bytes += line.length;
+      rows.push([key, value]);
+      bytes += size;
     }
   }
-  yield rows;
+  yield { rows, isLast: true };
 }
 
-function rowOf(prefix: Exclude<Key, string | Uint8Array>, line: Uint8Array): OutputRow {
+function rowOf(
+  prefix: Exclude<Key, string | Uint8Array>,
+  line: Uint8Array,
+): { readonly key: Key; readonly value: JsonCompatible; readonly size: number } {
   const text = fromUtf8(line);
   const record: unknown = JSON.parse(text);
   if (typeof record !== "object" || record === null || !("key" in record)) {
     throw new AlthingError("REQUEST_INVALID", `Cannot make a row of ${text.slice(0, 100)}: the record has no key`);
   }
   const key = [...prefix, ...[record.key].flat()] as Exclude<Key, string | Uint8Array>; // the next line checks it
-  encodeKey("store a row", key, defaultLimits.keyBytesMax);
+  const keyBytes = encodeKey("store a row", key, defaultLimits.keyBytesMax);
   if (line.length > defaultLimits.valueBytesMax) {
     throw new AlthingError(
       "REQUEST_TOO_LARGE",
       `Cannot make a row of ${text.slice(0, 100)}: it has ${line.length} bytes`,
     );
   }
-  return [key, "value" in record ? (record.value as JsonCompatible) : null];
+  const value = "value" in record ? (record.value as JsonCompatible) : null;
+  return { key, value, size: keyBytes.length + line.length };
 }
 
 async function* linesOf(pages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {

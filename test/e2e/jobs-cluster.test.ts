@@ -1,13 +1,18 @@
 /** Jobs on the nodes of a cluster, with real processes: what they count, and what is left after a node was killed. */
 import { spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { jsonLines, runCli, startCli } from "../../src/cli/testing/run-cli.ts";
 import { openHttpFiles } from "../../src/client/http-files.ts";
+import { withJobBook } from "../../src/client/jobs/cluster/submitted-job.ts";
+import { runJobFile } from "../../src/client/jobs/run-job.ts";
 import type { Files } from "../../src/fs/files/files.ts";
 import { althingSpec } from "./lib/althing-spec.ts";
 import { Cluster } from "./lib/cluster.ts";
@@ -112,6 +117,33 @@ it("makes rows of the output", async () => {
   expect(events.at(-1)).toMatchObject({ event: "done", output: rows });
   const found = await runCli(["db", "get", '["counts","a"]', ...endpoints()]);
   expect(found.stdout.trim()).toBe("2");
+});
+
+it("runs programs with their files on the nodes, over an S3 whose key was sent", async () => {
+  await writeFile(join(folder, "split.sh"), `#!/bin/sh\ntr "$(cat separator)" '\\n'\n`, { mode: 0o755 });
+  await writeFile(join(folder, "separator"), " ");
+  const keys: unknown[] = [];
+  const s3 = createServer(({ url = "", headers }, response) => {
+    keys.push(/Credential=(\w+)/.exec(headers.authorization ?? "")?.[1]);
+    const object = "<Contents><Key>a</Key><Size>6</Size><ETag>1</ETag></Contents>";
+    response.end(url.includes("list-type") ? `<ListBucketResult>${object}</ListBucketResult>` : "b a b\n");
+  }).listen(0, "127.0.0.1");
+  await once(s3, "listening");
+  onTestFinished(() => void s3.close());
+  const endpoint = `http://127.0.0.1:${(s3.address() as AddressInfo).port}`;
+  const commands = { mapper: "./split.sh", reducer: "uniq -c", folder, files: ["separator"] };
+  const options = {
+    input: "s3://other/a",
+    output: "books/streamed",
+    endpoints: cluster.endpoints,
+    s3: { endpoint, accessKey: { id: "mine", secret: "secret" } },
+    where: "nodes",
+  } as const;
+  await expect(runJobFile(commands, options)).rejects.toThrow("only with --send-key");
+  const { job = "" } = await runJobFile(commands, { ...options, sendKey: true });
+  expect(await files.text("books/streamed/part-00000")).toMatch(/^ *1 a\t\n *2 b\t\n$/);
+  expect([...new Set(keys)]).toEqual(["mine"]);
+  expect(await withJobBook(cluster.endpoints, (book) => book.s3Of(job)), "the key is deleted").toBeUndefined();
 });
 
 it("runs a job that nobody waits for, and cancels it", async () => {

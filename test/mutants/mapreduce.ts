@@ -196,8 +196,8 @@ export const mapreduceMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/mapreduce/row-output.ts",
-        find: "for await (const _ of batchesIn(storage, folder, prefix)); // Y1",
-        replace: "",
+        find: "isWhole &&= isLast; // Y1: it goes on to the end",
+        replace: "isWhole = isLast;\n    break;",
       },
     ],
     why: "a job fails because of its last record, and leaves half of its rows",

@@ -99,12 +99,12 @@ it("Y1 Y2 rows of the output are those of one run, although masters die while th
   }
 });
 
-it("Y3 M3 a job that fails among its rows says what is left, also if its master dies when it has removed the files", async () => {
+it("Y4 M3 a job that fails among its rows leaves none, also if its master dies when it has removed the files", async () => {
   const world = new JobNodes(1);
   const first = world.start("1");
-  const { files } = world;
-  const { staging } = await world.submit("a", 1, '["counts"]');
-  const many = Array.from({ length: 501 }, (_, key) => `${JSON.stringify({ key })}\n`).join("");
+  const { files, cluster } = world;
+  const { staging } = await world.submit("a", 1, '["counts"]', { pointer: '["current"]' });
+  const many = Array.from({ length: 14 }, (_, key) => `${JSON.stringify({ key, value: "x".repeat(1e6) })}\n`).join("");
   let reads = 0;
   files.onRead = (path) => {
     if (path.endsWith("0")) files.write(path, many);
@@ -118,10 +118,11 @@ it("Y3 M3 a job that fails among its rows says what is left, also if its master 
   };
   const { state } = await world.ended("a");
   expect(state.status).toBe("failed");
-  expect(state.reason).toMatch(/^Cannot read it. A part of the output is in keyspace:\["counts"\].*db delete/);
+  expect(state.reason).toBe("Cannot read it. None of its rows is there");
+  expect(await cluster.until(cluster.db.getMany([["counts", 0], ["current"]]))).toEqual([undefined, undefined]);
 });
 
-it("Y3 a job that is cancelled among its rows writes all of them", async () => {
+it("Y2 a job that is cancelled among its rows writes all of them", async () => {
   const world = new JobNodes(1);
   const first = world.start("1");
   await world.submit("a", 1, '["counts"]');

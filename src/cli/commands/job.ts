@@ -14,6 +14,10 @@ export interface JobRunOptions extends GlobalOptions {
   readonly mapper?: string;
   readonly reducer?: string;
   readonly combiner?: string;
+  readonly file?: readonly string[];
+  readonly pointer?: string;
+  readonly sendKey?: boolean;
+  readonly fresh?: boolean;
   readonly partitions?: number;
   /** MiB. */
   readonly split?: number;
@@ -51,6 +55,9 @@ export async function run(
     where: options.here === true ? "here" : "auto",
     detach: options.detach === true,
     compress: options.compress === true,
+    sendKey: options.sendKey === true,
+    fresh: options.fresh === true,
+    ...(options.pointer === undefined ? {} : { pointer: options.pointer }),
     ...(accessKey === undefined ? {} : { accessKey }),
     ...(input === undefined ? {} : { input }),
     ...(options.output === undefined ? {} : { output: options.output }),
@@ -105,10 +112,10 @@ function s3AccessOf(env: CommandContext["env"]): S3Access {
 }
 
 function programOf(file: string | undefined, options: JobRunOptions): string | StreamingCommands {
-  const { mapper, reducer, combiner } = options;
-  if (file !== undefined && (mapper ?? reducer ?? combiner) === undefined) return file;
+  const { mapper, reducer, combiner, file: files } = options;
+  if (file !== undefined && (mapper ?? reducer ?? combiner ?? files) === undefined) return file;
   if (file === undefined && mapper !== undefined) {
-    return { mapper, reducer: reducer === "NONE" ? undefined : reducer, combiner, folder: process.cwd() };
+    return { mapper, reducer: reducer === "NONE" ? undefined : reducer, combiner, files, folder: process.cwd() };
   }
   throw new CliFailure("usage", "Cannot run the job: name a file, or a --mapper with or without a --reducer");
 }
@@ -130,6 +137,8 @@ class ProgressLine {
     switch (event.type) {
       case "submitted":
         return `job ${event.job} runs on the nodes`;
+      case "resumed":
+        return `goes on with a run that was killed: ${event.tasks} of its tasks are done`;
       case "line":
       case "warning":
         return event.text;

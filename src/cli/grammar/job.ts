@@ -19,9 +19,11 @@ export function defineJob(program: Command): void {
       collect,
     )
     .option("--output <folder>", "the folder for the result; it must not exist")
+    .option("--pointer <key>", "for rows of any number: the row that names them when all are there")
     .option("--mapper <command>", "instead of a file: a program that gets lines and prints key, TAB, value")
     .option("--reducer <command>", "with --mapper: a program that gets those lines, sorted")
     .option("--combiner <command>", "with --reducer: a program that gets the sorted lines of one map, and prints fewer")
+    .option("--file <path>", "with --mapper: a file or folder that the programs need; may be repeated", collect)
     .option(
       "--partitions <count>",
       "reduce tasks, and so output files, if the job does not say it",
@@ -37,6 +39,8 @@ export function defineJob(program: Command): void {
     .option("--priority <number>", "on nodes: with 3 it gets three times as many slots as with 1", wholeNumber(1, 100))
     .option("--compress", "pack what maps emit: for networks of 1 Gbit/s and less")
     .option("--detach", "with all input and output in the cluster: print the job's id, and do not wait")
+    .option("--send-key", "let the nodes have the key for s3:// until the job ends, so that they can run it")
+    .option("--fresh", "do not go on with the tasks of a run that was killed")
     .option("--here", "run the tasks on this machine, also if the nodes could")
     .action((file: string | undefined, options: JobRunOptions) =>
       oneShot(options, async (context) => (await import("../commands/job.ts")).run(context, file, options)),

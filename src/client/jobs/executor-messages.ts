@@ -1,19 +1,14 @@
 /** What a process with the functions of a job is told and reports: its first order, and then those of `mapreduce/master/task-messages.ts`. */
 import type { RunKeeping } from "./kept-runs.ts";
 import type { StageDescription, TaskOrder, TaskReport } from "../../mapreduce/master/task-messages.ts";
+import type { PackedProgram, StreamingCommands } from "./shipped-commands.ts";
 import type { ShippedProgram } from "./shipped-program.ts";
 import type { ClusterAccess } from "./storages.ts";
 
-/** Two programs instead of a module. */
-export interface StreamingCommands {
-  readonly mapper: string;
-  /** Undefined: what the mappers print is the output. */
-  readonly reducer: string | undefined;
-  /** Gets the sorted lines of one map, and prints fewer. */
-  readonly combiner?: string | undefined;
-  /** Where the programs run, so that `./map.py` means what it does in the shell. */
-  readonly folder: string;
-}
+export type { StreamingCommands };
+
+/** Below the folder of a job that runs on this machine: the folders of its attempts, and all else that outlives its processes. */
+export const WORK = "work";
 
 export interface LoadOrder {
   readonly type: "load";
@@ -35,7 +30,7 @@ export interface ReadyReport {
   /** Of the job's file, if it is one of this machine: somebody may edit it while the job runs. */
   readonly fileHash: string | undefined;
   /** The text of `ImportRecorder.pack`, or why there is none. Undefined: nobody has asked for it. */
-  readonly packed: { readonly text: string } | { readonly refusal: string } | undefined;
+  readonly packed: PackedProgram | undefined;
 }
 
 export type ExecutorReport = ReadyReport | TaskReport;

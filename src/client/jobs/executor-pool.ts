@@ -6,7 +6,7 @@ import type { ExecutorReport, LoadOrder, ReadyReport } from "./executor-messages
 import { ExecutorProcess } from "./executor-process.ts";
 
 export interface PoolOptions extends Pick<LoadOrder, "program" | "folder" | "access" | "keeping"> {
-  /** Whether the modules of the job are wanted for other machines: then `packed` has them. */
+  /** Whether the modules of the job are wanted: then `packed` has them. */
   readonly packs?: boolean;
   readonly heapMb: number;
   /** The processes give way to everything else on the machine. */
@@ -84,7 +84,8 @@ export class ExecutorPool implements Executors {
 
   #start(): void {
     const name = `executor-${this.#count++}`;
-    const { program, access, keeping, heapMb, isNice = false, packs = false, onLine } = this.#options;
+    const { program, access, keeping, heapMb, isNice = false, onLine } = this.#options;
+    const packs = this.#options.packs === true && this.#packed === undefined;
     const folder = join(this.#options.folder, name);
     const executor = new ExecutorProcess(
       { name, folder, heapMb, isNice },
@@ -107,7 +108,7 @@ export class ExecutorPool implements Executors {
     } else if (report.type === "ready") {
       this.#fileHash = report.fileHash;
       this.#stages = report.stages;
-      this.#packed = report.packed;
+      this.#packed ??= report.packed;
       this.#ready.add(name);
       this.#earlyEnds = 0;
       this.#user?.onJoined(name, HERE);

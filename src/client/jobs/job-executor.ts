@@ -39,7 +39,14 @@ import {
   storedBytes,
   type TaskOrder,
 } from "../../mapreduce/master/task-messages.ts";
-import type { ExecutorOrder, ExecutorReport, LoadOrder, ReadyReport, StreamingCommands } from "./executor-messages.ts";
+import {
+  type ExecutorOrder,
+  type ExecutorReport,
+  type LoadOrder,
+  type ReadyReport,
+  type StreamingCommands,
+  WORK,
+} from "./executor-messages.ts";
 import { pagesOf } from "./input-pages.ts";
 import { Pulse } from "./pulse.ts";
 import { recordStarts } from "./record-starts.ts";
@@ -319,7 +326,7 @@ class Executor {
     const { attempt, memoryBytes } = order;
     const codec = zstdCodec(order.type === "map" && order.compress);
     // E2: whoever started this process removes its own folder when it has ended.
-    const folder = join(this.#keeping === undefined ? this.#folder : ownFolder, attempt);
+    const folder = join(this.#keeping === undefined ? join(this.#folder, WORK) : ownFolder, attempt);
     const disk = new TaskDisk(this.#folder, this.#keeping?.reserveBytes ?? 0);
     const store = new DiskRunStore(folder, disk, () => pulse.beatNow());
     const files = new AttemptFiles(folder, disk);

@@ -6,18 +6,19 @@ import * as v from "valibot";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { certain } from "../../database/certain.ts";
 import { type Database, openDatabase } from "../../database/database.ts";
 import { decodeKey, encodeSpan } from "../../database/database-key.ts";
 import { type HeldSnapshot, type Holding, holdSnapshot, keepHolding, rowsAt } from "../../database/held-snapshot.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
-import { decodeValue, jsonValues } from "../../database/value-codec.ts";
+import { decodeValue, jsonValues, textValues } from "../../database/value-codec.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { nodeTimeZones } from "../../host/node-time-zones.ts";
-import { keyPrefix, type OutputRow } from "../../mapreduce/row-output.ts";
+import { keyPrefix } from "../../mapreduce/row-output.ts";
 import { intersectRanges, isEmptyRange, type KeyRange } from "../../keyspace/key-range.ts";
-import { type JobStorage, type StoredFile, TABLE } from "../../mapreduce/job-storage.ts";
+import { type JobStorage, type StoredFile, TABLE, type Transact } from "../../mapreduce/job-storage.ts";
 import { boundary } from "../../protocols/api/fields.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
@@ -137,12 +138,10 @@ export class KeyspaceStorage implements JobStorage {
     return false;
   }
 
-  async putRows(rows: readonly OutputRow[]): Promise<void> {
+  readonly transact: Transact = async (work) => {
     const { db } = await this.#database();
-    await db.transaction((tx) => {
-      for (const [key, value] of rows) tx.put(key, value);
-    });
-  }
+    return await certain(() => db.withValues(textValues).transaction(work));
+  };
 
   put(): Promise<void> {
     return Promise.reject(noFiles());

@@ -1,27 +1,40 @@
 /**
  * Runs the job in a file: reads what it is, plans its tasks, runs its stages one after the other, and removes what is left. The functions of the job run in
  * other processes, so this one loads none of the user's code.
+ *
+ * R1. A run goes on with the tasks of one that was killed only if program, parameters and input are the same. So its output is that of one run.
  */
 import { randomBytes } from "node:crypto";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, rm, statfs, writeFile } from "node:fs/promises";
 import { availableParallelism, tmpdir } from "node:os";
-import { basename, dirname, join, resolve } from "node:path";
-import { AlthingError, hasCode } from "../../base/errors.ts";
+import { join, resolve } from "node:path";
+import { assert } from "../../base/assert.ts";
+import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import type { Counters } from "../../mapreduce/engine/task.ts";
 import type { Place } from "../../mapreduce/job-storage.ts";
+import type { JobOutcome } from "../../mapreduce/master/job-events.ts";
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
-import { claimFolder } from "./abandoned-folders.ts";
-import { askExecutor, InputHold, type PlannerOptions, planStage } from "../../mapreduce/master/stage-planner.ts";
+import { claimFolder, isKept } from "./abandoned-folders.ts";
+import {
+  askExecutor,
+  InputHold,
+  type PlannedStage,
+  type PlannerOptions,
+  planStage,
+} from "../../mapreduce/master/stage-planner.ts";
 import { namedPlaceOf, type StagePlan, type StageProgress, StageRun } from "../../mapreduce/master/stage-run.ts";
 import type { StageDescription } from "../../mapreduce/master/task-messages.ts";
-import { reasonWithRows, storeRows } from "../../mapreduce/row-output.ts";
+import { receiptOf, storeRows, withdrawRows } from "../../mapreduce/row-output.ts";
 import type { AccessKey } from "../request-signer.ts";
 import { RunsFolder } from "./cluster/runs-folder.ts";
-import type { ReadyReport, StreamingCommands } from "./executor-messages.ts";
+import { WORK } from "./executor-messages.ts";
 import { ExecutorPool } from "./executor-pool.ts";
-import { lastAsRows, outputPlace, placesOf } from "./job-places.ts";
+import { JobJournal } from "./job-journal.ts";
+import { checkFree, inputsOf, type JobInputs, lastAsRows, outputPlace } from "./job-places.ts";
 import type { S3Access } from "./s3-storage.ts";
+import { type PackedProgram, packCommands, type StreamingCommands } from "./shipped-commands.ts";
+import { hashOf } from "./shipped-program.ts";
 import { withSideFiles } from "./side-files.ts";
 import { KEYSPACE, Storages } from "./storages.ts";
 
@@ -30,12 +43,18 @@ export interface RunJobOptions {
   readonly input?: string | readonly string[];
   /** A folder that does not exist yet, if the job names none. */
   readonly output?: string;
+  /** For an output of rows: the key of a row, as in `["current"]`. Then there may be any number of them, and this row gets their prefix when all are there. */
+  readonly pointer?: string;
   /** Nodes of a cluster. Then paths that begin with one of its buckets are there. */
   readonly endpoints?: readonly string[];
   /** For the files of a cluster on other machines. */
   readonly accessKey?: AccessKey;
-  /** For input that begins with `s3://`. Such a job runs on this machine, so the key stays here. */
+  /** For input that begins with `s3://`. If it has a key, the job runs on this machine, so that the key stays here. */
   readonly s3?: S3Access;
+  /** The nodes may have the key of `s3` until the job ends, so they can run it. */
+  readonly sendKey?: boolean;
+  /** Do not go on with the tasks of a run that was killed: for functions that read what has changed since, and that is neither input nor side file. */
+  readonly fresh?: boolean;
   /** It is no error if the cluster does not run, as long as no path needs it. */
   readonly clusterMayBeDown?: boolean;
   readonly params?: Readonly<Record<string, string>>;
@@ -58,7 +77,7 @@ export interface RunJobOptions {
   readonly where?: "auto" | "here" | "nodes";
   /** On nodes: with 3 the job gets three times as many slots as one with 1, which is the default. */
   readonly priority?: number;
-  /** Pack what maps emit. It pays if the network between the nodes, or the disk here, has less than some 100 MB/s. */
+  /** Pack what maps emit. It pays if the network between the nodes, or the disk here, has less than some 100 MB/s. Here it is done anyway if the disk may get full. */
   readonly compress?: boolean;
   /** Return when the nodes have the job, and do not wait for its end. */
   readonly detach?: boolean;
@@ -79,6 +98,8 @@ export type JobRunEvent =
   | ({ readonly type: "progress"; readonly stage: number; readonly inputBytes: number } & StageProgress)
   /** The nodes of the cluster have the job. It goes on if this process ends. */
   | { readonly type: "submitted"; readonly job: string }
+  /** A run with the same output was killed, and so many of its tasks are not done again. */
+  | { readonly type: "resumed"; readonly tasks: number }
   /** A line that a function has printed. */
   | { readonly type: "line"; readonly text: string }
   | { readonly type: "retry"; readonly task: string; readonly reason: string }
@@ -94,12 +115,22 @@ export interface JobResult {
   readonly job?: string;
 }
 
+/** A job as its file and its caller describe it. */
+interface LoadedJob {
+  readonly stages: readonly StageDescription[];
+  readonly inputs: JobInputs;
+  readonly output: Place;
+  readonly packed: PackedProgram;
+}
+
 const PROGRESS_MS = 200;
 const TEMPORARY = "althing-job-";
 const STAGING = ".althing-job-";
 const EXECUTORS_MAX = 64;
 /** For the output of a map, before it is written to the disk. */
 const MEMORY_BYTES = 64 * 1024 * 1024;
+/** A job that keeps all it reads, as a sort does, writes so many times its input: runs and output. */
+const DISK_FACTOR = 2.1;
 
 /** Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, KEY_EXISTS for the output, or ABORTED. Then there is no output, but for rows that the message names. */
 export async function runJobFile(program: string | StreamingCommands, options: RunJobOptions = {}): Promise<JobResult> {
@@ -117,13 +148,13 @@ export async function runJobFile(program: string | StreamingCommands, options: R
     program: typeof program === "string" ? resolve(program) : program,
     folder,
     access,
-    packs: typeof program === "string" && endpoints.length > 0 && options.where !== "here",
+    packs: typeof program === "string",
     heapMb: memoryMb,
     onLine: (text) => onEvent({ type: "line", text }),
     onStuck: (why) => stuck.abort(new AlthingError("JOB_FAILED", `Cannot start another process for the job: ${why}`)),
   });
   try {
-    return await new JobRun(pool, storages, folder, { ...options, endpoints, signal }).run();
+    return await new JobRun(pool, storages, folder, { ...options, endpoints, signal }).run(program);
   } catch (error) {
     throw stuck.signal.aborted && hasCode(error, "ABORTED") ? stuck.signal.reason : error;
   } finally {
@@ -140,7 +171,6 @@ class JobRun {
   readonly #options: RunJobOptions;
   readonly #planning: PlannerOptions;
   readonly #clock = new NodeClock({ keepsAlive: true });
-  readonly #id = randomBytes(6).toString("hex");
 
   constructor(pool: ExecutorPool, storages: Storages, folder: string, options: RunJobOptions) {
     this.#pool = pool;
@@ -159,100 +189,165 @@ class JobRun {
     };
   }
 
-  async run(): Promise<JobResult> {
+  async run(program: string | StreamingCommands): Promise<JobResult> {
+    const job = await this.#load(program);
+    const journal = new JobJournal(this.#folder, JSON.stringify(job.output));
+    const fingerprint = this.#fingerprintOf(job);
+    const earlier = await this.#takeOver(job, journal, fingerprint);
+    if (earlier === undefined) {
+      await checkFree(this.#storages, job.output);
+      const submitted = await this.#submit(job);
+      if (submitted !== undefined) return submitted;
+    }
+    const id = earlier ?? randomBytes(6).toString("hex");
+    const { target, staging } = this.#placesOf(job.output, id);
+    const release = await this.#claim(staging, id);
+    const hold = new InputHold(this.#storages);
+    try {
+      if (fingerprint !== undefined) journal.begin({ id, fingerprint }, staging.type === "local" ? [staging.path] : []);
+      const counters = await this.#runStages(job, { target, staging: staging.path }, journal, hold);
+      if (job.output.type !== "keyspace") return { output: job.output.path, counters };
+      await this.#storeRows(target, job.output, id, journal);
+      return { output: `${KEYSPACE}${job.output.path}`, counters };
+    } finally {
+      journal.end();
+      this.#pool.close(); // nobody may write into the folder while it is being removed
+      await hold.end();
+      await release(await this.#remove(staging));
+    }
+  }
+
+  async #load(program: string | StreamingCommands): Promise<LoadedJob> {
     this.#pool.resize(1);
     const loaded = await askExecutor({ executors: this.#pool, clock: this.#clock }, undefined, this.#planning);
     if (loaded.type === "lost") throw new AlthingError("JOB_FAILED", `Cannot load the job: ${loaded.reason}`);
-    const { packed } = this.#pool;
+    const packed = typeof program === "string" ? this.#pool.packed : packCommands(program);
+    assert(packed !== undefined, "the first executor packs the modules of a job");
     const stages = await withSideFiles(this.#storages, this.#pool.stages);
-    const output = await outputPlace(this.#storages, stages, this.#options.output);
-    const submitted = await this.#submit(stages, output, packed);
-    if (submitted !== undefined) return submitted;
-    const isRows = output.type === "keyspace";
-    const target: Place = isRows ? { type: "local", path: join(this.#folder, "rows") } : output;
-    // Beside the output, so that it can be renamed. Jobs that list the folder leave it out, because its name begins with a dot.
-    const staging = target.path.replace(/[^/]*$/, `${STAGING}${this.#id}`);
-    const storage = await this.#storages.at(target.type);
-    const release = await this.#claim(target.type, staging);
-    const hold = new InputHold(this.#storages);
-    try {
-      let before: Place | undefined;
-      let counters: Counters = {};
-      for (const [stage, description] of lastAsRows(stages, isRows).entries()) {
-        const isLast = stage === stages.length - 1;
-        const place: Place = isLast ? target : { ...target, path: `${staging}/stage-${stage}` };
-        const named = namedPlaceOf(stages, stage, staging);
-        const plan = { stage, description, output: place, staging: `${staging}/work-${stage}`, named };
-        try {
-          counters = await this.#stage(plan, before, hold);
-        } finally {
-          // What its maps have emitted would otherwise stay until the last stage has ended.
-          await new RunsFolder(dirname(this.#folder)).removeStages(basename(this.#folder), stage + 1);
-        }
-        before = place;
-      }
-      if (!isRows) return { output: output.path, counters };
-      const rows = await this.#storages.at(output.type);
-      try {
-        await storeRows(storage, target.path, output.path, async (batch) => await rows.putRows?.(batch));
-      } catch (cause) {
-        throw new AlthingError("JOB_FAILED", await reasonWithRows(cause, rows, output.path), { cause });
-      }
-      return { output: `${KEYSPACE}${output.path}`, counters };
-    } finally {
-      this.#pool.close(); // nobody may write into the folder while it is being removed
-      await hold.end();
-      await storage.removeFolder(staging);
-      await release();
-    }
+    const output = await outputPlace(this.#storages, stages, this.#options);
+    return { stages, output, packed, inputs: await inputsOf(this.#storages, stages, this.#options.input) };
   }
 
-  /** If this process is killed, somebody else removes the folder: the next job here, or a worker of the cluster. */
-  async #claim(type: Place["type"], staging: string): Promise<() => Promise<void>> {
+  /** `target`: where the last stage writes. */
+  #placesOf(output: Place, id: string): { readonly target: Place; readonly staging: Place } {
+    const target: Place =
+      output.type === "keyspace" ? { type: "local", path: join(this.#folder, WORK, "rows") } : output;
+    // Beside the output, so that it can be renamed. Jobs that list the folder leave it out, because its name begins with a dot.
+    return { target, staging: { ...target, path: target.path.replace(/[^/]*$/, `${STAGING}${id}`) } };
+  }
+
+  /** R1. Undefined: nobody could tell whether the next run is the same. Rows never are, because each run reads them in a snapshot of its own. */
+  #fingerprintOf({ stages, inputs, packed }: LoadedJob): string | undefined {
+    if ("refusal" in packed || inputs.flat(2).some((place) => place?.type === "keyspace")) return undefined;
+    const { params, partitions, splitMb, pointer } = this.#options;
+    return hashOf(JSON.stringify([packed.text, stages, inputs, params ?? {}, partitions, splitMb, pointer]));
+  }
+
+  /** Resolves with the id of the run with which this one goes on. If one was killed and is of no use, what it has left is removed. */
+  async #takeOver(job: LoadedJob, journal: JobJournal, fingerprint: string | undefined): Promise<string | undefined> {
+    const head = await journal.takeOver(TEMPORARY);
+    if (head === undefined) return undefined;
+    const { fresh = false, detach = false, where, onEvent } = this.#options;
+    const isWanted = !fresh && !detach && where !== "nodes" && head.fingerprint === fingerprint;
+    const { staging } = this.#placesOf(job.output, head.id);
+    if (isWanted && (await this.#isUnchanged(job, journal)) && (await this.#isThere(staging, head.id))) {
+      const entries = job.stages.flatMap((_, stage) => journal.logOf(stage).entries);
+      const revoked = entries.flatMap((entry) => (entry.type === "revoked" ? entry.attempts : []));
+      onEvent?.({ type: "resumed", tasks: entries.filter(({ type }) => type === "winner").length - revoked.length });
+      return head.id;
+    }
+    await journal.clear();
+    await this.#remove(staging);
+    return undefined;
+  }
+
+  /** R1. Whether the input and the output are as the earlier run has left them, and it had neither failed nor ended. */
+  async #isUnchanged({ stages, inputs, output }: LoadedJob, journal: JobJournal): Promise<boolean> {
+    const outcomes = stages.map((_, stage) => outcomeOf(journal, stage));
+    if (outcomes.some((outcome) => outcome !== undefined && outcome.type !== "done")) return false;
+    const hasRun = outcomes.at(-1) !== undefined;
+    if (hasRun ? output.type !== "keyspace" : await (await this.#storages.at(output.type)).exists(output.path))
+      return false;
+    for (const [stage, ofStage] of inputs.entries()) {
+      const splits = journal.planOf(stage)?.splits.flat();
+      for (const [input, places] of ofStage.entries()) {
+        if (splits === undefined || places === null) continue;
+        const before = splits.filter((split) => split.input === input && split.start === 0).map(({ file }) => file);
+        const now = await Promise.all(places.map(async ({ type, path }) => (await this.#storages.at(type)).list(path)));
+        if (JSON.stringify(now.flat()) !== JSON.stringify(before)) return false;
+      }
+    }
+    return true;
+  }
+
+  /** Whether nobody has removed what an earlier run has written for the output, and nobody will. */
+  async #isThere({ type, path }: Place, id: string): Promise<boolean> {
+    if (type === "local") return await isKept(path);
+    const { withJobBook } = await import("./cluster/submitted-job.ts");
+    const isRenewed = await withJobBook(this.#options.endpoints ?? [], (book) => book.renewUpload(id, Date.now()));
+    return isRenewed && (await (await this.#storages.at(type)).exists(path));
+  }
+
+  /**
+   * If this process is killed, somebody else removes the folder: the next job here, or a worker of the cluster. Resolves with how to let it go, which they
+   * also do if it could not be removed.
+   */
+  async #claim({ type, path }: Place, id: string): Promise<(isRemoved: boolean) => Promise<void>> {
     if (type === "local") {
-      await claimFolder(staging, STAGING);
+      await claimFolder(path, STAGING);
       return () => Promise.resolve();
     }
     const { holdStaging } = await import("./cluster/submitted-job.ts");
-    return await holdStaging(this.#options.endpoints ?? [], { id: this.#id, staging });
+    const release = await holdStaging(this.#options.endpoints ?? [], { id, staging: path });
+    try {
+      // For `#isThere`: a folder of the cluster exists only with a file in it.
+      const empty = join(this.#folder, "begun");
+      await writeFile(empty, "");
+      await (await this.#storages.at(type)).put(empty, `${path}/begun`);
+      return release;
+    } catch (error) {
+      await release(false);
+      throw error;
+    }
+  }
+
+  /** What is left changes nothing in how the job has ended. */
+  async #remove({ type, path }: Place): Promise<boolean> {
+    try {
+      await (await this.#storages.at(type)).removeFolder(path);
+      return true;
+    } catch (error) {
+      this.#options.onEvent?.({ type: "warning", text: `${path} is left: ${messageOf(error)}` });
+      return false;
+    }
   }
 
   /** Undefined: the tasks run here. */
-  async #submit(
-    stages: readonly StageDescription[],
-    output: Place,
-    packed: ReadyReport["packed"],
-  ): Promise<JobResult | undefined> {
-    const { where = "auto", detach = false, endpoints = [], input, signal, onEvent = () => undefined } = this.#options;
-    const isNeeded = where === "nodes" || detach;
-    const inputs = await Promise.all(
-      stages.map(async (stage, i) => {
-        const places = await placesOf(this.#storages, stage, input, i === 0 ? undefined : output);
-        return places.map((named) => (named[0] === output ? null : named));
-      }),
-    );
+  async #submit({ stages, inputs, output, packed }: LoadedJob): Promise<JobResult | undefined> {
+    const { where = "auto", detach = false, endpoints = [], signal, onEvent = () => undefined } = this.#options;
     const local = [output, ...inputs.flat(2)].find((place) => place?.type === "local");
     const refuse = (why: string): undefined => {
-      if (isNeeded) throw new AlthingError("REQUEST_INVALID", `Cannot run the job on the nodes: ${why}`);
+      if (where === "nodes" || detach)
+        throw new AlthingError("REQUEST_INVALID", `Cannot run the job on the nodes: ${why}`);
+      if (where === "auto" && local === undefined) onEvent({ type: "warning", text: `the job runs here: ${why}` });
     };
-    if (packed === undefined) return refuse("no cluster is named, or it is no file with a job");
-    if ("refusal" in packed) return refuse(packed.refusal);
+    if (endpoints.length === 0) return refuse("no cluster is named");
+    if (where === "here") return refuse("it shall run here");
     if (local !== undefined && local !== null)
       return refuse(`${local.path} is on this machine, and not in the cluster`);
+    if ("refusal" in packed) return refuse(packed.refusal);
     const sides = stages.flatMap(({ sideFiles }) => Object.values(sideFiles));
-    if ([...inputs.flat(2), ...sides].some((place) => place?.type === "s3"))
-      return refuse("it reads from s3://, and the key for that stays on this machine");
-    const bucket = inputs
-      .flat(2)
-      .find((place) => place?.type === "cluster")
-      ?.path.split("/")[0];
-    if (output.type === "keyspace" && bucket === undefined)
-      return refuse("neither input nor output is in a bucket, where they could keep files meanwhile");
+    const readsS3 = [...inputs.flat(2), ...sides].some((place) => place?.type === "s3");
+    const s3 = readsS3 ? (this.#options.s3 ?? {}) : undefined;
+    if ((s3?.accessKey ?? s3?.sessionToken) !== undefined && this.#options.sendKey !== true)
+      return refuse("it reads from s3://, and the nodes get the key for that only with --send-key");
+    if (output.type === "keyspace" && !inputs.flat(2).some((place) => place?.type === "cluster"))
+      return refuse("neither input nor output is in a bucket, where the nodes could keep files meanwhile");
     const { areJobsRun, followJob, submitJob, withJobBook } = await import("./cluster/submitted-job.ts");
     return await withJobBook(endpoints, async (book) => {
-      if (!(await areJobsRun(endpoints))) return refuse("none of them runs jobs; start them with --job-slots");
+      if (!(await areJobsRun(endpoints))) return refuse("no node runs jobs; start them with --job-slots");
       const storage = await this.#storages.at("cluster");
-      const job = await submitJob(book, storage, { stages, inputs, output, program: packed.text }, this.#options);
+      const job = await submitJob(book, storage, { stages, inputs, output, program: packed.text, s3 }, this.#options);
       this.#pool.close();
       onEvent({ type: "submitted", job });
       if (detach) return { output: output.path, counters: {}, job };
@@ -260,29 +355,74 @@ class JobRun {
     });
   }
 
-  async #stage(
-    plan: Pick<StagePlan, "stage" | "description" | "output" | "staging" | "named">,
-    before: Place | undefined,
+  async #runStages(
+    { stages, inputs, output }: LoadedJob,
+    { target, staging }: { readonly target: Place; readonly staging: string },
+    journal: JobJournal,
     hold: InputHold,
   ): Promise<Counters> {
-    const { stage, description, output } = plan;
-    const { onEvent = () => undefined, signal, input } = this.#options;
-    const { executorCount, params, attemptsMax, silenceMs } = this.#planning;
-    const places = await placesOf(this.#storages, description, input, before);
     const ports = { executors: this.#pool, storages: this.#storages, clock: this.#clock, hold };
-    const { splits, spread, inputBytes } = await planStage(ports, stage, description, places, this.#planning);
+    let before: readonly Place[] = [];
+    let counters: Counters = {};
+    for (const [stage, description] of lastAsRows(stages, output.type === "keyspace").entries()) {
+      const place: Place = stage === stages.length - 1 ? target : { ...target, path: `${staging}/stage-${stage}` };
+      const places = (inputs[stage] ?? []).map((named) => named ?? before);
+      before = [place];
+      const ended = outcomeOf(journal, stage);
+      if (ended?.type === "done") {
+        counters = ended.counters;
+        continue;
+      }
+      let planned = journal.planOf(stage);
+      if (planned === undefined) {
+        planned = await planStage(ports, stage, description, places, this.#planning);
+        journal.putPlan(stage, planned);
+      }
+      const named = namedPlaceOf(stages, stage, staging);
+      const plan = { ...planned, stage, description, output: place, staging: `${staging}/work-${stage}`, named };
+      counters = await this.#stage(plan, journal);
+      // What its maps have emitted would otherwise stay until the last stage has ended.
+      await new RunsFolder(this.#folder).removeStages(WORK, stage + 1);
+    }
+    return counters;
+  }
+
+  async #storeRows(from: Place, { path: prefix }: Place, job: string, journal: JobJournal): Promise<void> {
+    const keyspace = await this.#storages.at("keyspace");
+    const { transact } = keyspace;
+    assert(transact !== undefined, "the keyspace has transactions");
+    const target = { job, prefix, pointer: this.#options.pointer };
+    const forget = (): Promise<void> => transact((tx) => Promise.resolve(tx.delete(receiptOf(job))));
+    if (!(await keyspace.exists(prefix))) await forget(); // somebody may have removed the rows of a run that was killed
+    try {
+      await storeRows(await this.#storages.at(from.type), from.path, target, transact);
+    } catch (cause) {
+      const reason = await withdrawRows(cause, target, transact);
+      if (reason !== undefined) throw new AlthingError("JOB_FAILED", reason, { cause });
+    } finally {
+      journal.end();
+      await forget().catch(() => undefined); // a receipt that is left misleads nobody
+    }
+  }
+
+  async #stage(plan: StagePlan & PlannedStage, journal: JobJournal): Promise<Counters> {
+    const { stage, description, output, splits, inputBytes } = plan;
+    const { onEvent = () => undefined, signal } = this.#options;
+    const { executorCount, params, attemptsMax, silenceMs } = this.#planning;
+    const { bavail, bsize } = await statfs(this.#folder);
     const run = new StageRun(
-      { ...plan, splits, spread },
+      plan,
       {
         params,
         signal,
         memoryBytes: MEMORY_BYTES,
         runsAt: "here",
-        compress: this.#options.compress === true,
+        compress: this.#options.compress === true || bavail * bsize < DISK_FACTOR * inputBytes,
+        log: journal.logOf(stage),
         rules: { ...defaultJobRules, attemptsMax, silenceMs, badRecordsMax: description.badRecordsMax },
         onRetry: (task, reason) => onEvent({ type: "retry", task, reason }),
         onWarning: (text) => onEvent({ type: "warning", text }),
-        discard: (attempt) => void rm(join(this.#folder, attempt), { recursive: true, force: true }),
+        discard: (attempt) => void new RunsFolder(this.#folder).remove(WORK, attempt),
       },
       this.#pool,
       { storage: await this.#storages.at(output.type), clock: this.#clock },
@@ -302,3 +442,7 @@ class JobRun {
     }
   }
 }
+
+/** How the stage has ended in an earlier run. */
+const outcomeOf = (journal: JobJournal, stage: number): JobOutcome | undefined =>
+  journal.logOf(stage).entries.find((entry) => entry.type === "ended")?.outcome;

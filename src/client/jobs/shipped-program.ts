@@ -12,6 +12,7 @@ import { registerHooks } from "node:module";
 import { basename, dirname, extname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { AlthingError } from "../../base/errors.ts";
+import { PROGRAM_BYTES_MAX, type ShippedCommands, type StreamingCommands, unpackCommands } from "./shipped-commands.ts";
 
 /** Where the modules lie that `unpackProgram` has written. */
 export interface ShippedProgram {
@@ -25,7 +26,6 @@ interface ShippedModule {
   readonly imports: Readonly<Record<string, number | null>>;
 }
 
-const PROGRAM_BYTES_MAX = 32 * 1024 * 1024;
 const TABLE = "modules.json";
 
 /** Notes what modules import, from now on. */
@@ -80,10 +80,11 @@ export class ImportRecorder {
 
 export const hashOf = (program: string): string => createHash("sha256").update(program).digest("hex");
 
-/** Writes the modules of `ImportRecorder.pack` into a folder, each into one of its own, so that stacks show their names. Fails with DATA_CORRUPT. */
-export function unpackProgram(text: string, hash: string, folder: string): ShippedProgram {
+/** Writes the modules of `ImportRecorder.pack` into a folder, each into one of its own, so that stacks show their names; or the files of `packCommands`. Fails with DATA_CORRUPT. */
+export function unpackProgram(text: string, hash: string, folder: string): ShippedProgram | StreamingCommands {
   if (hashOf(text) !== hash) throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program was changed"); // D1
-  const modules = JSON.parse(text) as readonly ShippedModule[]; // written by `pack`
+  const modules = JSON.parse(text) as readonly ShippedModule[] | ShippedCommands; // written by one of them
+  if ("commands" in modules) return unpackCommands(modules, folder);
   const files = modules.map(({ name }, i) => join(folder, String(i), basename(name)));
   const table: Record<string, Record<string, string | null>> = {};
   for (const [i, { source, imports }] of modules.entries()) {

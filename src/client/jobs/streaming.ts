@@ -36,7 +36,7 @@ const PIECE_BYTES = 64 * 1024;
 /** Why a program cannot be started. */
 const startErrors: ReadonlyMap<string, string> = new Map([
   ["EACCES", "it is not executable. Next: chmod +x FILE"],
-  ["ENOENT", "there is no such program, or the one that its first line names is missing"],
+  ["ENOENT", "there is no such program where the task runs, or the one that its first line names is missing"],
 ]);
 
 /** The job around the programs. Its map is never called. */

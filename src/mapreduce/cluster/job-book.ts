@@ -57,6 +57,18 @@ export class JobBook {
     await certain(() => this.#db.put(key("upload", id), pack(upload)));
   }
 
+  /** K2. Its folder is kept as if it began now. Resolves with false if it is too late for that. */
+  async renewUpload(id: string, nowMs: number): Promise<boolean> {
+    return await certain(() =>
+      this.#db.transaction(async (tx) => {
+        const text = await tx.get(key("upload", id));
+        if (text === undefined || unpack<Upload>(text).isAbandoned) return false;
+        tx.put(key("upload", id), pack({ ...unpack<Upload>(text), createdMs: nowMs }));
+        return true;
+      }),
+    );
+  }
+
   /** K2. Uploads from before this time. They cannot become jobs any more, and the caller removes their folders. */
   async abandoned(beforeMs: number): Promise<readonly { readonly id: string; readonly staging: string }[]> {
     const rows = await this.#db.snapshot((snapshot) => rowsBelow(snapshot, ["upload"], PAGE));
@@ -68,7 +80,7 @@ export class JobBook {
       const isOurs =
         isAbandoned ||
         (await this.#db.transaction(async (tx) => {
-          if ((await tx.get(key("upload", id))) === undefined) return false; // it has just become a job
+          if ((await tx.get(key("upload", id))) !== value) return false; // it has just become a job, or was renewed
           tx.put(key("upload", id), pack({ staging, createdMs, isAbandoned: true }));
           return true;
         }));
@@ -81,8 +93,8 @@ export class JobBook {
     await certain(() => this.#db.transaction((tx) => tx.delete(key("upload", id))));
   }
 
-  /** K1 */
-  async submit(header: JobHeader): Promise<void> {
+  /** K1. `s3`: how the job reaches `s3://`. It is kept apart from what people are shown, and deleted when the job ends. */
+  async submit(header: JobHeader, s3?: string): Promise<void> {
     const state: JobState = { status: "running", owner: "", epoch: 0, reason: null, counters: {}, endedMs: null };
     await certain(() =>
       this.#db.transaction(async (tx) => {
@@ -97,8 +109,14 @@ export class JobBook {
         tx.put(key("job", header.id), pack(header));
         tx.put(key("state", header.id), pack(state));
         tx.put(key("open", header.id), "");
+        if (s3 !== undefined) tx.put(key("s3", header.id), s3);
       }),
     );
+  }
+
+  /** Undefined: it reads no `s3://`, or has ended. */
+  async s3Of(id: string): Promise<string | undefined> {
+    return await this.#db.get(key("s3", id));
   }
 
   async look(id: string): Promise<JobView | undefined> {

@@ -14,15 +14,15 @@
  * said nothing for minutes, and would remove the output of a winner.
  */
 import { assert } from "../../base/assert.ts";
-import { AlthingError, type ErrorCode, hasCode } from "../../base/errors.ts";
+import { AlthingError, type ErrorCode, hasCode, messageOf } from "../../base/errors.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
-import type { JobStorage, Place } from "../job-storage.ts";
+import type { JobStorage, Place, Transact } from "../job-storage.ts";
 import type { JobEntry, JobOutcome, RunningTask } from "../master/job-events.ts";
 import { defaultJobRules } from "../master/job-machine.ts";
 import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "../master/stage-planner.ts";
 import { namedPlaceOf, type StageLog, StageRun } from "../master/stage-run.ts";
 import type { Executors, ExecutorUser, TaskOrder } from "../master/task-messages.ts";
-import { reasonWithRows, storeRows } from "../row-output.ts";
+import { storeRows, withdrawRows } from "../row-output.ts";
 import type { JobSummary } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
 import { type ClaimedJob, type ExecutorRow, isReplaced, type MailRow, type WorkBoard } from "./work-board.ts";
@@ -30,7 +30,8 @@ import { type ClaimedJob, type ExecutorRow, isReplaced, type MailRow, type WorkB
 export interface MasterPorts {
   readonly board: WorkBoard;
   readonly clock: Clock;
-  readonly storages: { at(type: Place["type"]): Promise<JobStorage> };
+  /** `job`: each has its own way to `s3://`. */
+  readonly storages: { at(type: Place["type"], job?: string): Promise<JobStorage> };
   readonly timings: JobTimings;
   /** Tasks that all nodes together run at once. */
   readonly slots: () => number;
@@ -72,9 +73,10 @@ export class JobMaster implements Executors {
   readonly #heard = new Set<string>();
 
   constructor(ports: MasterPorts, claimed: ClaimedJob) {
-    this.#ports = ports;
+    const storages = { at: (type: Place["type"]) => ports.storages.at(type, claimed.header.id) };
+    this.#ports = { ...ports, storages };
     this.#claimed = claimed;
-    this.#hold = new InputHold(ports.storages);
+    this.#hold = new InputHold(storages);
   }
 
   /** Resolves when the job has ended, or when this is not its master any more. Fails only because of a bug. */
@@ -123,20 +125,23 @@ export class JobMaster implements Executors {
     }
   }
 
-  /** Y2 and Y3 of `row-output.ts`. It is not cancelled, which would leave a part. M3: in the log it is a stage behind the last one. */
+  /** Y2 of `row-output.ts`. It is not cancelled: a master before may have written the last row. M3: in the log it is a stage behind the last one. */
   async #storeRows(storage: JobStorage, ofStages: JobOutcome): Promise<JobOutcome> {
     const { header, mastership, logs } = this.#claimed;
     const { rows: prefix, output, stages } = header;
     if (ofStages.type !== "done" || prefix === null) return ofStages;
     const ended = logs[stages.length]?.find((entry) => entry.type === "ended");
     if (ended !== undefined) return ended.outcome;
-    const { board, storages } = this.#ports;
+    const { board } = this.#ports;
+    const target = { job: header.id, prefix, pointer: header.pointer };
+    const transact: Transact = (work) => this.#insist(() => board.putRows(mastership, work));
     let outcome: JobOutcome = ofStages;
     try {
-      await this.#insist(() => storeRows(storage, output.path, prefix, (rows) => board.putRows(mastership, rows)));
+      await this.#insist(() => storeRows(storage, output.path, target, transact));
     } catch (error) {
       if (isReplaced(error) || this.#over.signal.aborted) throw error;
-      outcome = { type: "failed", reason: await reasonWithRows(error, await storages.at("keyspace"), prefix) };
+      const reason = await withdrawRows(error, target, transact); // if this is not the master any more, the next write fails too
+      if (reason !== undefined) outcome = { type: "failed", reason };
     }
     await this.#insist(() => board.append(mastership, stages.length, 0, [{ type: "ended", outcome }]));
     return outcome;
@@ -461,5 +466,3 @@ export async function removeAll(storage: JobStorage, folder: string): Promise<vo
     if (!hasCode(error, "NOT_FOUND")) throw error;
   }
 }
-
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -15,6 +15,8 @@
  *     task, id, worker, name         the same in full, which can be long
  *     progress, id, worker, name     how far that is
  *     mail, id, worker, number       reports that the master has not heard yet
+ *     receipt, id                    how far the rows of its output are written (`row-output.ts`)
+ *     s3, id                         how it reaches `s3://`, with the key; there until it ends
  *     upload, id                     a job whose program is on its way: a folder that somebody must remove if it never comes
  *     worker, id                     a process of a node that starts executors and may be master, with its slots: its fence
  *     beat, id                       a number that changes
@@ -37,6 +39,8 @@ export interface JobHeader {
   readonly output: Place;
   /** The records of the output become rows whose keys begin so. Null: the output stays where it is. */
   readonly rows: string | null;
+  /** The key of the row that names them when all are there. Absent: they are written at once. */
+  readonly pointer?: string;
   /** A folder beside the output, for everything until the end. It has the program in it. */
   readonly staging: string;
   /** The SHA-256 of the program. Whoever may write to the bucket must not be able to change what nodes run. */

@@ -20,9 +20,8 @@ import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
-import type { JobStorage, Place } from "../job-storage.ts";
 import type { JobBook } from "./job-book.ts";
-import { JobMaster, removeAll } from "./job-master.ts";
+import { JobMaster, type MasterPorts, removeAll } from "./job-master.ts";
 import type { JobHeader, JobView } from "./job-rows.ts";
 import { type JobProcesses, JobTasks } from "./job-tasks.ts";
 import type { JobTimings } from "./job-timings.ts";
@@ -34,7 +33,7 @@ export interface WorkerPorts {
   readonly book: JobBook;
   readonly clock: Clock;
   readonly random: Random;
-  readonly storages: { at(type: Place["type"]): Promise<JobStorage> };
+  readonly storages: MasterPorts["storages"];
   readonly runs: NodeRuns;
   /** Fetches the functions of the job, and prepares processes that run them. */
   readonly openProcesses: (job: JobHeader, print: (line: string) => void) => Promise<JobProcesses>;

@@ -13,11 +13,10 @@ import { AlthingError } from "../../base/errors.ts";
 import { certain } from "../../database/certain.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
-import { jsonValues, textValues } from "../../database/value-codec.ts";
+import { textValues } from "../../database/value-codec.ts";
 import type { JobEntry, RunningTask } from "../master/job-events.ts";
 import type { PlannedStage } from "../master/stage-planner.ts";
 import type { TaskOrder, TaskReport } from "../master/task-messages.ts";
-import type { OutputRow } from "../row-output.ts";
 import { unknownJob, viewOf } from "./job-book.ts";
 import {
   type JobHeader,
@@ -385,13 +384,12 @@ export class WorkBoard {
     );
   }
 
-  /** Rows of the user, as the output of the job. A master that was replaced writes none: somebody may have changed them since. */
-  async putRows(master: Mastership, rows: readonly OutputRow[]): Promise<void> {
-    await certain(() =>
+  /** For rows of the user, as the output of the job. A master that was replaced writes none: somebody may have changed them since. */
+  async putRows<T>(master: Mastership, work: (tx: Tx) => Promise<T>): Promise<T> {
+    return await certain(() =>
       this.#db.transaction(async (tx) => {
         await checkMaster(tx, master);
-        const plain = tx.withValues(jsonValues);
-        for (const [row, value] of rows) plain.put(row, value);
+        return await work(tx);
       }),
     );
   }
@@ -414,8 +412,7 @@ export class WorkBoard {
         if (state.status !== "running") return;
         if (!isMaster(state, master)) throw replacedError(job);
         tx.put(key("state", job), pack({ ...state, ...end }));
-        tx.delete(key("open", job));
-        tx.delete(key("cancel", job));
+        for (const part of ["open", "cancel", "receipt", "s3"]) tx.delete(key(part, job));
         tx.put(key("ended", end.endedMs, job), "");
       }),
     );

@@ -78,7 +78,7 @@ export interface StageSettings {
   readonly onWarning: (text: string) => void;
   /** Removes what an attempt has left beside the storage of the output. */
   readonly discard: (attempt: string) => void;
-  /** Absent: the job ends with this process, and its memory is the log. */
+  /** Absent: its memory is the log. */
   readonly log?: StageLog;
 }
 

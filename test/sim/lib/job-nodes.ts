@@ -225,6 +225,7 @@ export class JobNodes implements ProcessWorld {
       priority = 1,
       dies = false,
       readsRows = false,
+      pointer,
     }: {
       readonly attemptsMax?: number;
       readonly sorted?: number;
@@ -233,6 +234,7 @@ export class JobNodes implements ProcessWorld {
       readonly dies?: boolean;
       /** Each stage, instead of files. */
       readonly readsRows?: boolean;
+      readonly pointer?: string;
     } = {},
   ): Promise<JobHeader> {
     const staging = `out/.althing-job-${id}`;
@@ -250,6 +252,7 @@ export class JobNodes implements ProcessWorld {
       ]),
       output: { type: "cluster", path: rows === null ? `out/${id}` : `${staging}/rows` },
       rows,
+      ...(pointer === undefined ? {} : { pointer }),
       staging,
       programHash: "",
       params: {},

@@ -10,7 +10,7 @@ import { API_PREFIX, LIMITS_NAME } from "../../../database/remote/api-path.ts";
 import { NodeClock } from "../../../host/node-clock.ts";
 import { NodeRandom } from "../../../host/node-random.ts";
 import { JobBook, unknownJob } from "../../../mapreduce/cluster/job-book.ts";
-import { type JobHeader, type JobView, outputOf } from "../../../mapreduce/cluster/job-rows.ts";
+import { type JobHeader, type JobView, outputOf, pack } from "../../../mapreduce/cluster/job-rows.ts";
 import type { JobStorage, Place } from "../../../mapreduce/job-storage.ts";
 import { defaultJobRules } from "../../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../../mapreduce/master/task-messages.ts";
@@ -18,16 +18,18 @@ import { urlsOf } from "../../endpoint-url.ts";
 import { fieldOf } from "../../node-answer.ts";
 import { openRemoteTransactions } from "../../remote-database.ts";
 import type { JobResult, JobRunEvent, RunJobOptions } from "../run-job.ts";
-import { lastAsRows } from "../job-places.ts";
+import { type JobInputs, lastAsRows } from "../job-places.ts";
+import type { S3Access } from "../s3-storage.ts";
 import { hashOf } from "../shipped-program.ts";
 
 export interface JobToSubmit {
   readonly stages: readonly StageDescription[];
-  /** For each stage, what each of its inputs reads. Null: the output of the stage before. */
-  readonly inputs: readonly (readonly (readonly Place[] | null)[])[];
+  readonly inputs: JobInputs;
   readonly output: Place;
-  /** Its modules, as text. */
+  /** Its modules or commands, as text. */
   readonly program: string;
+  /** Undefined: it reads no `s3://`. */
+  readonly s3: S3Access | undefined;
 }
 
 const LOOK_MS = 250;
@@ -50,11 +52,11 @@ export async function withJobBook<T>(endpoints: readonly string[], work: (book: 
   }
 }
 
-/** For a job that runs here and writes to the cluster (K2 of `job-book.ts`). Resolves with how to let the folder go, when it is removed. */
+/** For a job that runs here and writes to the cluster (K2 of `job-book.ts`). Resolves with how to let the folder go. */
 export async function holdStaging(
   endpoints: readonly string[],
   { id, staging }: Pick<JobHeader, "id" | "staging">,
-): Promise<() => Promise<void>> {
+): Promise<(isRemoved: boolean) => Promise<void>> {
   const transactions = await openRemoteTransactions(urlsOf(endpoints));
   const ports = { clock: new NodeClock(), random: new NodeRandom() };
   const book = new JobBook(openDatabase(transactions, ports));
@@ -62,9 +64,9 @@ export async function holdStaging(
   await renew();
   const timer = setInterval(() => void renew().catch(() => undefined), RENEW_MS); // a later one may succeed
   timer.unref();
-  return async () => {
+  return async (isRemoved) => {
     clearInterval(timer);
-    await book.forgetUpload(id).catch(() => undefined); // then a worker finds nothing to remove
+    if (isRemoved) await book.forgetUpload(id).catch(() => undefined); // then a worker finds nothing to remove
     transactions.close();
   };
 }
@@ -84,11 +86,11 @@ export async function areJobsRun(endpoints: readonly string[]): Promise<boolean>
 export async function submitJob(
   book: JobBook,
   storage: JobStorage,
-  { stages, inputs, output, program }: JobToSubmit,
+  { stages, inputs, output, program, s3 }: JobToSubmit,
   options: RunJobOptions,
 ): Promise<string> {
   const { params = {}, partitions, splitMb, memoryMb = 512, attempts, taskTimeoutMs } = options;
-  const { priority = 1, compress = false } = options;
+  const { priority = 1, compress = false, pointer } = options;
   if (!(priority >= 1 && priority <= PRIORITY_MAX))
     throw new AlthingError("REQUEST_INVALID", `Cannot submit the job: its priority must be from 1 to ${PRIORITY_MAX}`);
   const id = randomBytes(6).toString("hex");
@@ -107,6 +109,7 @@ export async function submitJob(
     inputs,
     output: isRows ? { type: "cluster", path: `${staging}/rows` } : output,
     rows: isRows ? output.path : null,
+    ...(pointer === undefined ? {} : { pointer }),
     staging,
     programHash: hashOf(program),
     params,
@@ -125,7 +128,7 @@ export async function submitJob(
     await book.beginUpload(header);
     const own = { ...header, stages: await uploadSideFiles(storage, header) };
     await storage.put(file, programPath(staging));
-    await book.submit(own);
+    await book.submit(own, s3 && pack(s3));
     return id;
   } catch (error) {
     // The first error counts, and what is left now is removed by a worker (K2 of `job-book.ts`).
@@ -155,7 +158,7 @@ async function uploadSideFiles(
       const [file] = side.type === "local" ? await storage.list(path) : [side.file];
       if (file === undefined)
         throw new AlthingError("NOT_FOUND", `Cannot submit the job: ${path} was removed meanwhile`);
-      sideFiles[name] = { type: "cluster", file };
+      sideFiles[name] = { type: side.type === "local" ? "cluster" : side.type, file };
     }
     sent.push({ ...stage, sideFiles });
   }

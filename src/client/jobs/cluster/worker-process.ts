@@ -8,14 +8,16 @@ import { join } from "node:path";
 import { openDatabase } from "../../../database/database.ts";
 import { NodeClock } from "../../../host/node-clock.ts";
 import { NodeRandom } from "../../../host/node-random.ts";
-import { JobBook } from "../../../mapreduce/cluster/job-book.ts";
-import type { JobHeader } from "../../../mapreduce/cluster/job-rows.ts";
+import { JobBook, unknownJob } from "../../../mapreduce/cluster/job-book.ts";
+import { type JobHeader, unpack } from "../../../mapreduce/cluster/job-rows.ts";
 import type { JobProcesses } from "../../../mapreduce/cluster/job-tasks.ts";
 import { jobTimings } from "../../../mapreduce/cluster/job-timings.ts";
 import { JobWorker } from "../../../mapreduce/cluster/job-worker.ts";
 import { WorkBoard } from "../../../mapreduce/cluster/work-board.ts";
+import type { JobStorage, Place } from "../../../mapreduce/job-storage.ts";
 import { openRemoteTransactions } from "../../remote-database.ts";
 import { ExecutorPool } from "../executor-pool.ts";
+import type { S3Access } from "../s3-storage.ts";
 import { unpackProgram } from "../shipped-program.ts";
 import { Storages } from "../storages.ts";
 import type { WorkerStart } from "./job-host.ts";
@@ -32,12 +34,23 @@ async function work({ node, slots, url, folder, runsFolder, reserveBytes }: Work
   const db = openDatabase(transactions, { clock, random });
   const storages = new Storages(access);
   const runs = new RunsFolder(runsFolder);
+  const book = new JobBook(db);
+  const s3Of = async (job: string): Promise<S3Access | undefined> => {
+    const text = await book.s3Of(job);
+    return text === undefined ? undefined : unpack<S3Access>(text);
+  };
+  const at = async (type: Place["type"], job = ""): Promise<JobStorage> => {
+    if (type !== "s3") return await storages.at(type);
+    const s3 = await s3Of(job);
+    if (s3 === undefined) throw unknownJob(job);
+    return await new Storages({ urls: [], s3 }).at(type); // a master only lists, and the server closes what is idle
+  };
   const openProcesses = async (job: JobHeader, print: (line: string) => void): Promise<JobProcesses> => {
     const own = join(folder, job.id);
     const program = unpackProgram(await storages.text(programPath(job.staging)), job.programHash, join(own, "program"));
     const keeping = { job: job.id, node, folder: join(runsFolder, job.id), url, reserveBytes };
-    const heapMb = job.memoryMb;
-    const pool = new ExecutorPool({ program, folder: own, access, keeping, heapMb, isNice: true, onLine: print });
+    const common = { program, folder: own, keeping, heapMb: job.memoryMb, isNice: true, onLine: print };
+    const pool = new ExecutorPool({ ...common, access: { ...access, s3: await s3Of(job.id) } });
     return {
       use: (user) => pool.use(user),
       send: (executor, order) => pool.send(executor, order),
@@ -50,7 +63,7 @@ async function work({ node, slots, url, folder, runsFolder, reserveBytes }: Work
     };
   };
   const worker = new JobWorker(
-    { board: new WorkBoard(db), book: new JobBook(db), clock, random, storages, runs, openProcesses },
+    { board: new WorkBoard(db), book, clock, random, storages: { at }, runs, openProcesses },
     { node, slots, timings: jobTimings, keepMs: KEEP_MS },
   );
   process.on("disconnect", () => {

@@ -1,0 +1,133 @@
+/** Jobs whose command is killed, and is run again. The job itself kills it, so that it happens at a known task. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, utimes, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { claimFolder, keepFolder, keptFolders, machine } from "./abandoned-folders.ts";
+import { JobJournal } from "./job-journal.ts";
+import { type RunJobOptions, runJobFile } from "./run-job.ts";
+
+/** Each job starts processes, which takes long on a busy machine. */
+const SLOW_MS = 180_000;
+/** No system has such a process. */
+const DEAD = 2 ** 30;
+
+let folder = "";
+const path = (name: string): string => join(folder, name);
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), "althing-journal-"));
+  for (const name of ["temporary", "outputs"]) await mkdir(path(name));
+  vi.stubEnv("TMPDIR", path("temporary"));
+});
+afterEach(async () => {
+  vi.unstubAllEnvs();
+  await rm(folder, { recursive: true, force: true, maxRetries: 5 });
+});
+
+const program =
+  (): string => `import { appendFileSync, readFileSync } from "node:fs"; import { job, lines } from "althing/mapreduce";
+  let last;
+  function note({ taskKey }) {
+    if (taskKey !== last) appendFileSync(${JSON.stringify(path("begun"))}, taskKey + " ");
+    last = taskKey;
+    if (readFileSync(${JSON.stringify(path("deadly"))}, "utf8") !== taskKey) return;
+    for (const pid of [process.ppid, process.pid]) process.kill(pid, "SIGKILL");
+  }
+  const stage = job({ input: lines(), partitions: 1,
+    map(line, emit, context) { note(context); emit(line.split("\\t")[0], 1); },
+    reduce(key, values, emit, context) { note(context); emit(key, [...values].length); } });
+  export default [stage, stage];`;
+
+const options = (): RunJobOptions => ({
+  input: [path("a"), path("b")],
+  output: path("outputs/result"),
+  executors: 1,
+  splitMb: 0.01,
+});
+
+/** Runs the command, which is killed by that task. Returns the tasks that it has begun. */
+async function runUntil(deadly: string): Promise<string> {
+  await writeFile(path("deadly"), deadly);
+  await writeFile(path("begun"), "");
+  const code = `import { runJobFile } from ${JSON.stringify(import.meta.resolve("./run-job.ts"))};
+    await runJobFile(${JSON.stringify(path("job.ts"))}, ${JSON.stringify(options())});`;
+  if (deadly === "") await runJobFile(path("job.ts"), options());
+  else {
+    const command = spawn(process.execPath, ["--input-type=module", "-e", code], { stdio: "inherit" });
+    expect(await once(command, "exit")).toEqual([null, "SIGKILL"]);
+  }
+  return (await readFile(path("begun"), "utf8")).trim();
+}
+
+async function prepare(): Promise<void> {
+  await writeFile(path("job.ts"), program());
+  await writeFile(path("a"), "x\ny\n");
+  await writeFile(path("b"), "y\nz\n");
+}
+
+async function expectOnly(output: string): Promise<void> {
+  expect(await readFile(path("outputs/result/part-00000"), "utf8")).toBe(output);
+  expect(await readdir(path("outputs"))).toEqual(["result"]);
+  expect((await readdir(path("temporary"))).filter((name) => name.startsWith("althing"))).toEqual([]);
+}
+
+test(
+  "R1 L1 a job that is killed again and again does no finished task twice",
+  async () => {
+    await prepare();
+    expect(await runUntil("0/map-00001")).toBe("0/map-00000 0/map-00001");
+    expect(await runUntil("1/reduce-00000")).toBe("0/map-00001 0/reduce-00000 1/map-00000 1/reduce-00000");
+    expect(await runUntil("")).toBe("1/reduce-00000");
+    await expectOnly("x\t1\ny\t1\nz\t1\n");
+  },
+  SLOW_MS,
+);
+
+test(
+  "R1 it begins again if its program or its input has changed, or its folder beside the output is gone",
+  async () => {
+    await prepare();
+    const both = "0/map-00000 0/map-00001";
+    await runUntil("0/map-00001");
+    await appendFile(path("job.ts"), "\n");
+    expect(await runUntil("0/map-00001")).toBe(both);
+    await rm(path("outputs"), { recursive: true });
+    expect(await runUntil("0/map-00001")).toBe(both);
+    await writeFile(path("a"), "w\n");
+    expect(await runUntil("")).toContain(both);
+    await expectOnly("w\t1\ny\t1\nz\t1\n");
+  },
+  SLOW_MS,
+);
+
+/** A folder with a journal, of a process that is gone. */
+async function leave(name: string): Promise<JobJournal> {
+  await mkdir(path(name));
+  await writeFile(join(path(name), ".process"), `${DEAD} ${await machine()}`);
+  const journal = new JobJournal(path(name), "output");
+  journal.begin({ id: "a", fingerprint: "f" }, []);
+  return journal;
+}
+
+test("L1 L2 one of two processes gets a journal, without the line that is not whole", async () => {
+  const entry = { type: "master", epoch: 1 } as const;
+  await (await leave("job-dead")).logOf(0).append([entry]);
+  await appendFile(path("job-dead/work/journal"), '{"type":"entr');
+  for (const name of ["one", "two"]) await mkdir(path(name));
+  expect(await new JobJournal(path("one"), "another output").takeOver("job-")).toBeUndefined();
+  const journals = ["one", "two"].map((name) => new JobJournal(path(name), "output"));
+  await Promise.all(journals.map((journal) => journal.takeOver("job-")));
+  expect(journals.flatMap((journal) => journal.logOf(0).entries)).toEqual([entry]);
+});
+
+test("A2 L3 a folder with a journal is kept from other jobs, but not for ever", async () => {
+  for (const name of ["job-new", "job-old", "job-used"]) await leave(name);
+  for (const name of ["job-old", "job-used"]) await utimes(join(path(name), ".kept"), 1, 1);
+  keepFolder(path("job-used"), "output");
+  expect((await keptFolders(folder, "job-", "output")).toSorted()).toEqual([path("job-new"), path("job-used")]);
+  await claimFolder(path("job-own"), "job-");
+  const left = (await readdir(folder)).filter((name) => name.startsWith("job-"));
+  expect(left.sort()).toEqual(["job-new", "job-own", "job-used"]);
+});

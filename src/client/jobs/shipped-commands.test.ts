@@ -1,0 +1,26 @@
+import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { packCommands } from "./shipped-commands.ts";
+import { hashOf, unpackProgram } from "./shipped-program.ts";
+
+test("programs travel with the files that they name and with those that are added, and with no others", async () => {
+  const root = await mkdtemp(join(tmpdir(), "althing-commands-"));
+  onTestFinished(() => rm(root, { recursive: true, force: true }));
+  const [folder, node] = [join(root, "user"), join(root, "node")];
+  await mkdir(join(folder, "lib"), { recursive: true });
+  for (const name of ["map.py", "stop words", "sum.awk", "lib/a.py", "secret", "../outside"])
+    await writeFile(join(folder, name), name, { mode: 0o700 });
+  const commands = { mapper: `./map.py --stop="stop words"`, reducer: "/bin/sh -c 'awk -f sum.awk|cat'", folder };
+  const packed = packCommands({ ...commands, files: ["lib"] });
+  const text = "text" in packed ? packed.text : expect.unreachable(packed.refusal);
+  expect(unpackProgram(text, hashOf(text), node)).toEqual({ ...commands, folder: node });
+  const names = await readdir(node, { recursive: true });
+  expect(names.sort()).toEqual(["lib", "lib/a.py", "map.py", "stop words", "sum.awk"]);
+  expect((await stat(join(node, "map.py"))).mode & 0o100).toBe(0o100);
+  expect(packCommands({ ...commands, combiner: "../outside" })).toEqual({
+    refusal: "it needs ../outside, which is outside of this folder",
+  });
+  expect(() => packCommands({ ...commands, files: ["missing"] })).toThrow("Cannot send missing");
+});
