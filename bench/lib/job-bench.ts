@@ -6,11 +6,12 @@ import { fileURLToPath } from "node:url";
 import { checkSorted, sumOfRecords, writeRecords } from "../../examples/sort-data.ts";
 import { type RunJobOptions, runJobFile } from "../../src/client/jobs/run-job.ts";
 import { writeSales, writeText } from "./job-data.ts";
+import { measureShuffle } from "./job-shuffle.ts";
 import { installPackages } from "./npm-packages.ts";
 import { type Cost, childrenOf, costOf, peakBytesOf } from "./process-cost.ts";
 import { median } from "./stats.ts";
 
-export const jobBenchParts = ["words", "sort", "group", "start", "kill", "large"] as const;
+export const jobBenchParts = ["words", "sort", "group", "start", "kill", "shuffle", "large"] as const;
 export type JobBenchPart = (typeof jobBenchParts)[number];
 
 export interface Measurement extends Cost {
@@ -65,6 +66,8 @@ export class JobBench {
         return await this.#start();
       case "kill":
         return await this.#kill();
+      case "shuffle":
+        return await this.#shuffle();
       case "large":
         return await this.#large();
     }
@@ -161,6 +164,14 @@ export class JobBench {
     if (!isDone) throw new Error("Cannot use the run: no executor was killed");
     this.#mustBe(this.#sorted(`${whole}/*`), this.#sorted(`${output}/*`), "the words after a kill");
     unlinkSync(text);
+  }
+
+  /** As much as a reduce gets if the job does not say it. */
+  async #shuffle(): Promise<void> {
+    const megabytes = Math.min(256, this.#options.megabytes);
+    await measureShuffle({ ...this.#options, megabytes }, (what, who, cost) =>
+      this.#note({ what, who, megabytes, ...cost }),
+    );
   }
 
   async #large(): Promise<void> {

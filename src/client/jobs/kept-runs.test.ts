@@ -1,11 +1,14 @@
 /** Runs on the disk of a node, from a map to a reduce beside it. Other nodes: `test/e2e/jobs-cluster.test.ts`. */
+import { once } from "node:events";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
-import { RunCursor, RunWriter } from "../../mapreduce/engine/run-file.ts";
+import { type Run, RunCursor, RunWriter } from "../../mapreduce/engine/run-file.ts";
 import { DiskRunStore, OutputFile } from "./disk-run-store.ts";
 import { gatherRuns, keepRuns } from "./kept-runs.ts";
 import { RunFetcher } from "./run-fetcher.ts";
@@ -47,6 +50,55 @@ test("D1 a reduce finds its part of what a map has left, or says whose run is go
   expect(await keysOf(1)).toEqual(["k01", "k11"]);
   rmSync(index);
   await expect(keysOf(1)).rejects.toMatchObject({ code: "DATA_CORRUPT", details: { name: attempt } });
+});
+
+test("a reduce fetches the parts of many maps in few requests, which may break off, and says whose run is gone", async () => {
+  const there = { ...keeping, node: "2", folder: join(folder, "there") };
+  const disk = new TaskDisk(folder, 0);
+  const host = { runs: new DiskRunStore(join(folder, "maps"), disk), crc32 };
+  const kept = Array.from({ length: 70 }, (_, i) => {
+    const written = [0, 1].map((run) => {
+      const writer = new RunWriter(host, `map-${i}/run-${run}`);
+      for (const partition of [0, 1]) writer.add(partition, Uint8Array.of(i, run, partition), 0, 3, 3);
+      return writer.finish();
+    });
+    const place = i === 5 ? keeping : there;
+    return { attempt: `map-${i}`, node: place.node, runs: keepRuns(place, `map-${i}`, written, 2) };
+  });
+  let requests = 0;
+  const node = createServer(({ url = "" }, response) => {
+    const ranges = url
+      .replace(/.*=/, "")
+      .split(",")
+      .map((range) => range.split("/"));
+    try {
+      const bytes = Buffer.concat(
+        ranges.map(([map = "", file = "", from, to]) =>
+          readFileSync(join(there.folder, map, file)).subarray(Number(from), Number(to)),
+        ),
+      );
+      response.end(++requests === 3 ? bytes.subarray(0, 33) : bytes);
+    } catch {
+      response.writeHead(404).end(JSON.stringify({ error: { code: "NOT_FOUND", message: "It is gone" } }));
+    }
+  }).listen(0, "127.0.0.1");
+  await once(node, "listening");
+  const remote = new RunFetcher(`http://127.0.0.1:${(node.address() as AddressInfo).port}`, "a", () => undefined);
+  onTestFinished(() => {
+    remote.close();
+    node.close();
+    host.runs.close();
+  });
+  const gather = (): Promise<readonly Run[]> => gatherRuns(keeping, { fetcher: remote, disk, folder }, kept, 1);
+  const keys = (await gather()).map((run) => {
+    const cursor = new RunCursor(host, run, 1);
+    cursor.next();
+    return [...cursor.bytes.subarray(cursor.keyAt, cursor.keyEnd)];
+  });
+  expect(keys).toEqual(kept.flatMap((_, i) => [0, 1].map((run) => [i, run, 1])));
+  expect(requests).toBeLessThan(8);
+  rmSync(join(there.folder, "map-3/run-1"));
+  await expect(gather()).rejects.toMatchObject({ code: "DATA_CORRUPT", details: { name: "map-3" } });
 });
 
 test("a store reads more runs than it has open", () => {

@@ -7,6 +7,8 @@
 import { closeSync, mkdirSync, openSync, readSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
+import { RUN_RANGES_MAX } from "../../database/remote/api-path.ts";
+import { Arena } from "../../mapreduce/engine/arena.ts";
 import type { Run, RunPart } from "../../mapreduce/engine/run-file.ts";
 import {
   decodeEntry,
@@ -18,7 +20,7 @@ import {
 } from "../../mapreduce/engine/run-index.ts";
 import { OutputFile } from "./disk-run-store.ts";
 import { codeOf } from "./local-storage.ts";
-import type { RunFetcher } from "./run-fetcher.ts";
+import type { RunFetcher, WantedRange } from "./run-fetcher.ts";
 import type { TaskDisk } from "./task-disk.ts";
 
 /** Where the node beside a task keeps the runs of its job. */
@@ -39,7 +41,7 @@ export interface GatherPorts {
   readonly folder: string;
 }
 
-/** Parts that a reduce fetches at the same time. Each has credit of its own at the node. */
+/** Requests of a reduce at the same time. Each has credit of its own at the node. */
 const FETCHES_MAX = 4;
 
 /** Moves the runs to where the node keeps them. Returns their names. */
@@ -65,49 +67,77 @@ export async function gatherRuns(
   kept: readonly KeptRuns[],
   partition: number,
 ): Promise<readonly Run[]> {
-  const found: (readonly Run[])[] = [];
-  const rest = kept.entries();
+  const found = new Map<KeptRuns, readonly Run[]>();
+  const batches: (readonly KeptRuns[])[] = [];
+  for (const [other, maps] of Map.groupBy(kept, (one) => one.node)) {
+    if (other !== node) {
+      for (let at = 0; at < maps.length; at += RUN_RANGES_MAX) batches.push(maps.slice(at, at + RUN_RANGES_MAX));
+      continue;
+    }
+    for (const one of maps) {
+      const parts = decodeEntry(crc32, one, partition, indexHere(here, one, partition));
+      found.set(
+        one,
+        runsOf(one, parts, (part, file) => ({ file: join(here, one.attempt, file), parts: [part] })),
+      );
+    }
+  }
+  const rest = batches.values();
   const work = async (worker: number): Promise<void> => {
     let target: OutputFile | undefined;
     try {
-      for (const [i, one] of rest) {
-        const names = one.runs.map((name) => `${one.attempt}/${name}`);
-        if (one.node === node) {
-          const parts = decodeEntry(crc32, one, partition, indexHere(here, one, partition));
-          found[i] = runsOf(names, parts, (part, name) => ({ file: join(here, name), part }));
-          continue;
-        }
-        const parts = decodeEntry(crc32, one, partition, await fetcher.entry(one, partition));
-        const offsets: number[] = [];
-        for (const [run, part] of parts.entries()) {
-          if (part === undefined) continue;
-          target ??= new OutputFile(join(folder, `fetched-${worker}`), disk);
-          offsets[run] = target.length;
-          await fetcher.copy(one, run, part, target);
-        }
-        found[i] = runsOf(names, parts, (part, _, run) => ({
-          file: target?.path ?? "",
-          part: { ...part, offset: offsets[run] ?? 0 },
-        }));
+      for (const batch of rest) {
+        target ??= new OutputFile(join(folder, `fetched-${worker}`), disk);
+        for (const [one, runs] of await fetchRuns(fetcher, batch, partition, target)) found.set(one, runs);
       }
     } finally {
       target?.close();
     }
   };
   await Promise.all(Array.from({ length: FETCHES_MAX }, (_, worker) => work(worker)));
-  return found.flat();
+  return kept.flatMap((one) => found.get(one) ?? []);
+}
+
+/** Of maps of one node: first where the partition lies in all their runs, and then those bytes. */
+async function fetchRuns(
+  fetcher: RunFetcher,
+  maps: readonly KeptRuns[],
+  partition: number,
+  target: OutputFile,
+): Promise<readonly (readonly [KeptRuns, readonly Run[]])[]> {
+  const node = maps[0]?.node ?? "";
+  const entries = new Arena();
+  const indexes = maps.map(({ attempt, runs }) => ({
+    attempt,
+    file: INDEX_FILE,
+    ...entryRange(partition, runs.length),
+  }));
+  await fetcher.copy(node, indexes, { append: (piece) => entries.append(piece, 0, piece.length) });
+  const wanted: WantedRange[] = [];
+  let [at, end] = [0, target.length];
+  const found = maps.map((one) => {
+    const { from, to } = entryRange(partition, one.runs.length);
+    const parts = decodeEntry(crc32, one, partition, entries.bytes.subarray(at, (at += to - from)));
+    const runs = runsOf(one, parts, (part, file) => {
+      const offset = end;
+      end += part.byteCount;
+      wanted.push({ attempt: one.attempt, file, from: part.offset, to: part.offset + part.byteCount });
+      return { file: target.path, parts: [{ ...part, offset }] };
+    });
+    return [one, runs] as const;
+  });
+  await fetcher.copy(node, wanted, target);
+  return found;
 }
 
 function runsOf(
-  names: readonly string[],
+  { attempt, runs }: KeptRuns,
   parts: readonly (RunPart | undefined)[],
-  placeOf: (part: RunPart, name: string, run: number) => { readonly file: string; readonly part: RunPart },
+  placeOf: (part: RunPart, file: string) => Omit<Run, "name">,
 ): readonly Run[] {
-  return names.flatMap((name, run) => {
-    const wanted = parts[run];
-    if (wanted === undefined) return [];
-    const { file, part } = placeOf(wanted, name, run);
-    return { file, name, parts: [part] };
+  return runs.flatMap((file, run) => {
+    const part = parts[run];
+    return part === undefined ? [] : { ...placeOf(part, file), name: `${attempt}/${file}` };
   });
 }
 

@@ -1,11 +1,18 @@
 /** Reads what maps have left on other nodes, through the node beside this process. */
 import { setTimeout as pause } from "node:timers/promises";
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { NODE_AWAY, RUNS_PATH } from "../../database/remote/api-path.ts";
-import type { RunPart } from "../../mapreduce/engine/run-file.ts";
-import { entryRange, INDEX_FILE, type KeptRuns, lostRuns } from "../../mapreduce/engine/run-index.ts";
+import { NODE_AWAY, RUN_RANGES_MAX, RUNS_PATH } from "../../database/remote/api-path.ts";
+import { lostRuns } from "../../mapreduce/engine/run-index.ts";
 import type { ByteTarget } from "../../mapreduce/engine/task.ts";
 import { HttpExchange } from "../http-exchange.ts";
+
+/** The bytes `[from, to)` of a file that an attempt has left. */
+export interface WantedRange {
+  readonly attempt: string;
+  readonly file: string;
+  readonly from: number;
+  readonly to: number;
+}
 
 /** The node waits for another one for a while before it answers. */
 const SILENCE_MS = 60_000;
@@ -25,54 +32,52 @@ export class RunFetcher {
     this.#pulse = pulse;
   }
 
-  /** From the index of the attempt. */
-  async entry(kept: KeptRuns, partition: number): Promise<Uint8Array> {
-    const { from, to } = entryRange(partition, kept.runs.length);
-    const entry = new Uint8Array(to - from);
-    let length = 0;
-    await this.#read(kept, INDEX_FILE, from, to, (piece) => {
-      entry.set(piece, length);
-      length += piece.length;
-    });
-    return entry;
-  }
-
-  async copy(kept: KeptRuns, run: number, { offset, byteCount }: RunPart, target: ByteTarget): Promise<void> {
-    await this.#read(kept, kept.runs[run] ?? "", offset, offset + byteCount, (piece) => target.append(piece));
-  }
-
   close(): void {
     this.#exchange.close();
   }
 
-  /** A broken connection goes on behind the last piece. Fails with DATA_CORRUPT if the run is gone, or its node. */
-  async #read(
-    { node, attempt }: KeptRuns,
-    file: string,
-    from: number,
-    to: number,
-    take: (piece: Uint8Array) => void,
-  ): Promise<void> {
-    let at = from;
-    for (let tries = 1; at < to; ) {
-      const path = `${RUNS_PATH}${node}/${this.#job}/${attempt}/${file}?from=${at}&to=${to}`;
+  /** Appends the ranges, one after the other. A broken connection goes on behind the last piece. Fails with DATA_CORRUPT if a run is gone, or its node. */
+  async copy(node: string, ranges: readonly WantedRange[], target: ByteTarget): Promise<void> {
+    let left = behind(ranges, 0);
+    let most = RUN_RANGES_MAX;
+    for (let tries = 1; left[0] !== undefined; ) {
+      const [{ attempt }, asked] = [left[0], left.slice(0, most)];
+      const named = asked.map((range) => `${range.attempt}/${range.file}/${range.from}/${range.to}`);
+      const path = `${RUNS_PATH}${node}/${this.#job}?ranges=${named.join()}`;
+      let length = 0;
       try {
         const response = await this.#exchange.send(this.#url, { method: "GET", path });
         if (response.statusCode !== 200) await this.#exchange.whole(response); // fails with the node's error
         for await (const piece of this.#exchange.pieces(response)) {
-          take(piece);
-          at += piece.length;
+          target.append(piece);
+          length += piece.length;
           tries = 1;
           this.#pulse();
         }
-        if (at < to) throw new Error("the answer is too short");
+        if (behind(asked, length).length > 0) throw new Error("the answer is too short");
       } catch (error) {
-        if (hasCode(error, "NOT_FOUND")) throw lostRuns(attempt, error.message, error);
+        if (hasCode(error, "NOT_FOUND")) {
+          if (asked.length === 1) throw lostRuns(attempt, error.message, error);
+          most = 1; // the master must hear whose run it is
+          continue;
+        }
         if (hasCode(error, "UNREACHABLE") && error.details["reason"] === NODE_AWAY)
           throw new AlthingError("DATA_CORRUPT", error.message, { details: { node }, cause: error });
         if (tries++ === TRIES_MAX) throw error;
         await pause(PAUSE_MS);
+      } finally {
+        left = behind(left, length);
       }
     }
   }
+}
+
+/** What is left of the ranges when so many bytes are there. */
+function behind(ranges: readonly WantedRange[], length: number): readonly WantedRange[] {
+  let rest = length;
+  return ranges.flatMap((range) => {
+    const done = Math.min(rest, range.to - range.from);
+    rest -= done;
+    return range.from + done < range.to ? { ...range, from: range.from + done } : [];
+  });
 }

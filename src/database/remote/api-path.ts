@@ -9,5 +9,7 @@ export const LIMITS_NAME = "limits";
 export const CALLS_PATH: string = `${API_PREFIX}calls`;
 /** What maps of jobs have emitted (`protocols/api/run-copy.ts`). */
 export const RUNS_PATH: string = `${API_PREFIX}runs/`;
+/** So many ranges of runs are asked for at once. */
+export const RUN_RANGES_MAX = 64;
 /** `details.reason` of an UNREACHABLE from there: not this node, but the one that has the run does not answer. */
 export const NODE_AWAY = "node-away";

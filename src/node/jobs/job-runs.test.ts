@@ -59,7 +59,7 @@ test("U1 U2 a reader gets its part in order, and a slow one has few pieces under
     reads++;
     return open(name, options);
   };
-  const pieces = runs.read(TWO, run, 100, 5 * MIB - 100);
+  const pieces = runs.read(TWO, [{ ...run, from: 100, to: 5 * MIB - 100 }]);
   const first = pieces.next();
   await clock.advance(1_000);
   const { value } = await first;
@@ -70,14 +70,29 @@ test("U1 U2 a reader gets its part in order, and a slow one has few pieces under
   expect(got.equals(bytes.subarray(100, 5 * MIB - 100))).toBe(true);
 });
 
+test("U2 ranges of several runs come one after the other, wherever a call ends among them", async () => {
+  const files = [0, 1, 2].map((file) => Uint8Array.from({ length: MIB }, (_, i) => file + i + (i >> 8)));
+  for (const [i, bytes] of files.entries()) disk.files.set(path.replace("run-0", `run-${i}`), bytes);
+  const ranges = [7, MIB / 2 - 7, 300_000, 900_000, 1].map((size, i) => ({
+    ...run,
+    file: `run-${i % 3}`,
+    from: i,
+    to: i + size,
+  }));
+  const read = all(runs.read(TWO, ranges));
+  await clock.advance(1_000);
+  const expected = Buffer.concat(ranges.map(({ from, to }, i) => files[i % 3]?.subarray(from, to) ?? Buffer.of()));
+  expect(expected.equals((await read) as Uint8Array)).toBe(true); // a string would throw
+});
+
 test("U2 a node that comes back is waited for, and one that does not is away", async () => {
   disk.files.set(path, new Uint8Array(100).fill(7));
   for (const { connection } of network.dialled) connection.close();
-  const read = all(runs.read(TWO, run, 0, 100));
+  const read = all(runs.read(TWO, [{ ...run, from: 0, to: 100 }]));
   await clock.advance(5_000); // the peers connect again
   expect(await read).toHaveLength(100);
 
-  const away = all(runs.read(nodeId(3), run, 0, 100));
+  const away = all(runs.read(nodeId(3), [{ ...run, from: 0, to: 100 }]));
   await clock.advance(9_000);
   expect(await Promise.race([away, Promise.resolve("waiting")])).toBe("waiting");
   await clock.advance(2_000);
@@ -86,7 +101,7 @@ test("U2 a node that comes back is waited for, and one that does not is away", a
 
 test("U2 U3 a run that is gone, cut or on a bad disk is not waited for", async () => {
   const read = async (from: number, to: number, name = run): Promise<Uint8Array | string> => {
-    const read = all(runs.read(TWO, name, from, to));
+    const read = all(runs.read(TWO, [{ ...name, from, to }]));
     await clock.advance(1);
     return await Promise.race([read, Promise.resolve("waiting")]);
   };

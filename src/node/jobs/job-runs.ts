@@ -14,17 +14,19 @@ import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { ByteGate } from "../../fs/contents/byte-gate.ts";
-import { NODE_AWAY } from "../../database/remote/api-path.ts";
+import { NODE_AWAY, RUN_RANGES_MAX } from "../../database/remote/api-path.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
 import { RUNS_FOLDER } from "./job-folders.ts";
 
-/** A file that a map has left. */
-export interface RunName {
+/** The bytes `[from, to)` of a file that a map has left. */
+export interface RunRange {
   readonly job: string;
   readonly attempt: string;
   readonly file: string;
+  readonly from: number;
+  readonly to: number;
 }
 
 export interface JobRunsOptions {
@@ -46,20 +48,22 @@ export class JobRuns {
 
   constructor(options: JobRunsOptions) {
     this.#options = options;
-    options.calls.handle(CallService.jobRuns, (bytes) => this.#answer(bytes));
+    options.calls.handle(CallService.jobRuns, async (bytes) => await this.#readHere(decodeRequest(bytes)));
   }
 
-  /** U1, U2. The bytes `[from, to)` of a file on that node, which may be this one. */
-  async *read(node: NodeId, run: RunName, from: number, to: number): AsyncGenerator<Uint8Array, void, undefined> {
-    checkName(run);
+  /** U1, U2. The ranges one after the other, from that node, which may be this one. Short ones travel together. */
+  async *read(node: NodeId, ranges: readonly RunRange[]): AsyncGenerator<Uint8Array, void, undefined> {
+    checkRanges(ranges);
+    const pieces = piecesOf(ranges);
     const ahead: { readonly size: number; readonly bytes: Promise<Uint8Array> }[] = [];
     try {
-      for (let at = from; at < to || ahead.length > 0; ) {
-        for (; at < to && ahead.length < AHEAD; at += PIECE_BYTES) {
-          const end = Math.min(to, at + PIECE_BYTES);
-          const bytes = this.#piece(node, run, at, end);
+      for (;;) {
+        while (ahead.length < AHEAD) {
+          const piece = pieces.next();
+          if (piece.done === true) break;
+          const bytes = this.#piece(node, piece.value);
           bytes.catch(() => undefined); // whoever gets there hears of it
-          ahead.push({ size: end - at, bytes });
+          ahead.push({ size: sizeOf(piece.value), bytes });
         }
         const next = ahead[0];
         if (next === undefined) return;
@@ -76,15 +80,15 @@ export class JobRuns {
   }
 
   /** Its memory is given back by the reader. */
-  async #piece(node: NodeId, run: RunName, from: number, to: number): Promise<Uint8Array> {
-    await this.#memory.take(to - from);
+  async #piece(node: NodeId, ranges: readonly RunRange[]): Promise<Uint8Array> {
+    await this.#memory.take(sizeOf(ranges));
     const { self, calls, clock } = this.#options;
-    if (node === self) return await this.#readHere(run, from, to);
+    if (node === self) return await this.#readHere(ranges);
     const untilMs = clock.monotonicMs() + PATIENCE_MS;
     for (;;) {
       try {
-        const bytes = await calls.call(node, CallService.jobRuns, encodeRequest(run, from, to));
-        if (bytes.length !== to - from) throw gone(run, `node ${node} has sent ${bytes.length} bytes`);
+        const bytes = await calls.call(node, CallService.jobRuns, encodeRequest(ranges));
+        if (bytes.length !== sizeOf(ranges)) throw gone(ranges, `node ${node} has sent ${bytes.length} bytes`);
         return bytes;
       } catch (error) {
         if (!(error instanceof AlthingError) || !mayPass.has(error.code)) throw error;
@@ -93,7 +97,7 @@ export class JobRuns {
           continue;
         }
         const why = `node ${node} has not answered for ${PATIENCE_MS / 1_000} s`;
-        throw new AlthingError("UNREACHABLE", `Cannot read ${nameOf(run)}: ${why}`, {
+        throw new AlthingError("UNREACHABLE", `Cannot read ${namesOf(ranges)}: ${why}`, {
           details: { reason: NODE_AWAY },
           cause: error,
         });
@@ -101,29 +105,29 @@ export class JobRuns {
     }
   }
 
-  async #answer(request: Uint8Array): Promise<Uint8Array> {
-    const { run, from, to } = decodeRequest(request);
-    return await this.#readHere(run, from, to);
+  async #readHere(ranges: readonly RunRange[]): Promise<Uint8Array> {
+    const bytes = new Uint8Array(sizeOf(ranges));
+    let at = 0;
+    await Promise.all(ranges.map((run) => this.#fill(bytes.subarray(at, (at += run.to - run.from)), run)));
+    return bytes;
   }
 
   /** U3 */
-  async #readHere(run: RunName, from: number, to: number): Promise<Uint8Array> {
-    const bytes = new Uint8Array(to - from);
+  async #fill(bytes: Uint8Array, run: RunRange): Promise<void> {
     let length = 0;
     try {
       const file = await this.#options.disk.open(`${RUNS_FOLDER}/${nameOf(run)}`, { create: false });
-      if (file === undefined) throw gone(run, "it is not there");
+      if (file === undefined) throw gone([run], "it is not there");
       try {
-        length = await file.read(bytes, from);
+        length = await file.read(bytes, run.from);
       } finally {
         await file.close();
       }
     } catch (error) {
       if (error instanceof AssertionError || (error instanceof AlthingError && error.code === "NOT_FOUND")) throw error;
-      throw gone(run, error instanceof Error ? error.message : String(error));
+      throw gone([run], error instanceof Error ? error.message : String(error));
     }
-    if (length < bytes.length) throw gone(run, "it is shorter than it should be");
-    return bytes;
+    if (length < bytes.length) throw gone([run], "it is shorter than it should be");
   }
 }
 
@@ -136,30 +140,60 @@ const mayPass: ReadonlySet<ErrorCode> = new Set([
   "CLOSED",
 ]);
 
-const nameOf = ({ job, attempt, file }: RunName): string => `${job}/${attempt}/${file}`;
+const nameOf = ({ job, attempt, file }: RunRange): string => `${job}/${attempt}/${file}`;
 
-const gone = (run: RunName, why: string): AlthingError =>
-  new AlthingError("NOT_FOUND", `Cannot read ${nameOf(run)}: ${why}`);
+const namesOf = ([first, ...others]: readonly RunRange[]): string =>
+  `${first === undefined ? "" : nameOf(first)}${others.length === 0 ? "" : " and other runs"}`;
+
+const sizeOf = (ranges: readonly RunRange[]): number => ranges.reduce((sum, { from, to }) => sum + to - from, 0);
+
+const gone = (ranges: readonly RunRange[], why: string): AlthingError =>
+  new AlthingError("NOT_FOUND", `Cannot read ${namesOf(ranges)}: ${why}`);
+
+/** What each call asks for. */
+function* piecesOf(ranges: readonly RunRange[]): Generator<readonly RunRange[], void, undefined> {
+  let piece: RunRange[] = [];
+  let room = PIECE_BYTES;
+  for (const range of ranges) {
+    for (let { from } = range; from < range.to; ) {
+      const to = Math.min(range.to, from + room);
+      piece.push({ ...range, from, to });
+      room -= to - from;
+      from = to;
+      if (room > 0) continue;
+      yield piece;
+      [piece, room] = [[], PIECE_BYTES];
+    }
+  }
+  if (piece.length > 0) yield piece;
+}
 
 /** Names become paths. A part that begins with a letter or a digit is never `..`. */
-function checkName({ job, attempt, file }: RunName): void {
-  for (const part of [job, attempt, file]) {
+function checkRanges(ranges: readonly RunRange[]): void {
+  if (ranges.length > RUN_RANGES_MAX || ranges.some(({ from, to }) => to <= from))
+    throw new AlthingError("REQUEST_INVALID", "Cannot read a run: there is no such part, or too many are named");
+  for (const part of ranges.flatMap(({ job, attempt, file }) => [job, attempt, file])) {
     if (!/^[a-z0-9][a-z0-9.-]{0,99}$/.test(part)) {
       throw new AlthingError("REQUEST_INVALID", `Cannot read a run: "${part.slice(0, 100)}" is no name of a run`);
     }
   }
 }
 
-const encodeRequest = ({ job, attempt, file }: RunName, from: number, to: number): Uint8Array =>
-  new ByteWriter(64).text(job).text(attempt).text(file).varint(from).varint(to).finish();
+function encodeRequest(ranges: readonly RunRange[]): Uint8Array {
+  const out = new ByteWriter(64 * ranges.length);
+  for (const { job, attempt, file, from, to } of ranges) out.text(job).text(attempt).text(file).varint(from).varint(to);
+  return out.finish();
+}
 
 /** Throws `BytesError`. */
-function decodeRequest(bytes: Uint8Array): { readonly run: RunName; readonly from: number; readonly to: number } {
+function decodeRequest(bytes: Uint8Array): readonly RunRange[] {
   const input = new ByteReader(bytes);
-  const run = { job: input.text(), attempt: input.text(), file: input.text() };
-  const [from, to] = [input.varint(), input.varint()];
-  input.end();
-  checkName(run);
-  if (to < from || to - from > PIECE_BYTES) throw new BytesError("a part of a run that is too long");
-  return { run, from, to };
+  const ranges: RunRange[] = [];
+  while (input.remaining > 0 && ranges.length <= RUN_RANGES_MAX) {
+    const [job, attempt, file] = [input.text(), input.text(), input.text()];
+    ranges.push({ job, attempt, file, from: input.varint(), to: input.varint() });
+  }
+  checkRanges(ranges);
+  if (sizeOf(ranges) > PIECE_BYTES) throw new BytesError("a part of a run that is too long");
+  return ranges;
 }

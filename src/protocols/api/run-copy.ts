@@ -1,7 +1,7 @@
 /**
  * What maps have emitted, for the tasks that reduce it. They ask the node beside them, whichever node has it (`node/jobs/job-runs.ts`).
  *
- *     GET /_althing/v1/runs/2/3f2a9c01b7de/map-00003.0.1.7/run-0?from=0&to=262144
+ *     GET /_althing/v1/runs/2/3f2a9c01b7de?ranges=map-00003.0.1.7/run-0/0/262144,map-00005.0.1.9/run-0/0/1000
  *
  * M1. An answer that fails half-way ends with a broken connection, so that nobody takes it for complete.
  * M2. Only administrators may read all that jobs have emitted, and whoever is on the node's machine, as `file-guard.ts` has it.
@@ -31,9 +31,7 @@ export interface RunCopySource {
 /** False: it is not a request for these. */
 export function serveRunCopy(source: RunCopySource, request: IncomingMessage, response: ServerResponse): boolean {
   const { url = "" } = request;
-  const found = /^(\d{1,9})\/([^/?]+)\/([^/?]+)\/([^/?]+)\?from=(\d{1,15})&to=(\d{1,15})$/.exec(
-    url.slice(RUNS_PATH.length),
-  );
+  const found = /^(\d{1,9})\/([^/?]+)\?ranges=(.+)$/.exec(url.slice(RUNS_PATH.length));
   if (request.method !== "GET" || found === null) return false;
   request.resume();
   send(source, request, response, found).catch((error: unknown) => {
@@ -53,19 +51,22 @@ async function send(
   { runs, guard }: RunCopySource,
   request: IncomingMessage,
   response: ServerResponse,
-  [, node = "", job = "", attempt = "", file = "", first = "", end = ""]: readonly string[],
+  [, node = "", job = "", named = ""]: readonly string[],
 ): Promise<void> {
   guard?.checkAll(request); // M2
-  const [from, to] = [Number(first), Number(end)];
-  if (to <= from || Number(node) === 0)
-    throw new AlthingError("REQUEST_INVALID", "Cannot read a run: there is no such part");
-  const pieces = runs.read(nodeId(Number(node)), { job, attempt, file }, from, to);
+  if (Number(node) === 0) throw new AlthingError("REQUEST_INVALID", "Cannot read a run: there is no node 0");
+  const ranges = named.split(",").map((range) => {
+    const [, attempt = "", file = "", from = 0, to = 0] =
+      /^([^/]+)\/([^/]+)\/(\d{1,15})\/(\d{1,15})$/.exec(range) ?? [];
+    return { job, attempt, file, from: Number(from), to: Number(to) }; // `read` refuses what is empty
+  });
+  const pieces = runs.read(nodeId(Number(node)), ranges);
   try {
     const piece = await pieces.next(); // before the status, so that a run that is gone gets an error
     response.setTimeout(STALL_MS, () => response.destroy());
     response.writeHead(200, {
       "content-type": "application/octet-stream",
-      "content-length": to - from,
+      "content-length": ranges.reduce((sum, { from, to }) => sum + to - from, 0),
       "x-content-type-options": "nosniff",
     });
     if (piece.done === true) {
