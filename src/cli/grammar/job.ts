@@ -29,7 +29,7 @@ export function defineJob(program: Command): void {
       "reduce tasks, and so output files, if the job does not say it",
       wholeNumber(1, 10_000),
     )
-    .option("--split <mib>", "input for each map, in MiB (default: 8 to 64)", wholeNumber(1, 65_536))
+    .option("--split <mib>", "input for each map, in MiB (default: 8 to 128)", wholeNumber(1, 65_536))
     .option("--param <name=value>", "a parameter for the job's functions; may be repeated", collect)
     .option("--endpoints <list>", "a cluster: paths that begin with one of its buckets are there")
     .addOption(new Option("--endpoint <list>").hideHelp())

@@ -60,7 +60,7 @@ export interface RunJobOptions {
   readonly params?: Readonly<Record<string, string>>;
   /** The number of reduce tasks, and so of output files, if the job does not say it. */
   readonly partitions?: number;
-  /** So much input for each map, in MiB. Default: 8 to 64, so that each executor gets some. */
+  /** So much input for each map, in MiB. Default: 8 to 128, so that each executor gets some. */
   readonly splitMb?: number;
   /** So many tasks run at once. Default: one for each processor. */
   readonly executors?: number;

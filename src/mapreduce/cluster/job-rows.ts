@@ -105,8 +105,9 @@ export const pack = (value: unknown): string =>
   JSON.stringify(value, (_, field: unknown) => (field instanceof Uint8Array ? { $bytes: toBase64(field) } : field));
 
 /** The caller says what was packed. */
-export const unpack = <T>(text: string): T =>
-  JSON.parse(text, (_, field: unknown) => (isBytes(field) ? fromBase64(field.$bytes) : field)) as T;
+export const unpack = <T>(text: string): T => JSON.parse(text, text.includes("$bytes") ? withBytes : undefined) as T; // few rows have bytes, and looking at each field is slow
+
+const withBytes = (_: string, field: unknown): unknown => (isBytes(field) ? fromBase64(field.$bytes) : field);
 
 const isBytes = (field: unknown): field is { readonly $bytes: string } =>
   typeof field === "object" && field !== null && "$bytes" in field && typeof field.$bytes === "string";

@@ -8,7 +8,7 @@ import { narrow } from "./merge.ts";
 import { NumberTable } from "./number-table.ts";
 import type { Partitioner } from "./partitioner.ts";
 import { type MapBuffer, RecordBuffer } from "./record-buffer.ts";
-import { type EngineHost, type Run, RunWriter } from "./run-file.ts";
+import { BLOCK_BYTES, type EngineHost, type Run, RunWriter } from "./run-file.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
@@ -16,7 +16,7 @@ export interface EngineOptions {
   /** For the buffer of a map task. When it is full, it is written to the disk. */
   readonly memoryBytes: number;
   readonly blockBytes: number;
-  /** So many runs are merged at once. */
+  /** So many runs are merged at once, or fewer if their records are large. */
   readonly fanIn: number;
   /** Called after each record and each group, so that whoever waits for a task can tell a slow one from one that hangs. */
   readonly pulse?: () => void;
@@ -24,12 +24,14 @@ export interface EngineOptions {
 
 export const defaultEngineOptions: EngineOptions = {
   memoryBytes: 64 * 1024 * 1024,
-  blockBytes: 256 * 1024,
-  fanIn: 64,
+  blockBytes: BLOCK_BYTES,
+  fanIn: 1_024,
 };
 
 /** A task leaves at most so many runs. */
 const RUNS_LEFT = 4;
+/** With fewer, merging would take too many passes. */
+const FAN_IN_MIN = 64;
 
 export class MapOutput {
   readonly #host: EngineHost;
@@ -69,11 +71,11 @@ export class MapOutput {
   finish(): readonly Run[] {
     if (!this.#buffer.isEmpty) this.#spill();
     this.#buffer.close();
-    const { blockBytes, fanIn } = this.#options;
+    const { blockBytes } = this.#options;
     if (this.#runs.length <= RUNS_LEFT) return this.#runs;
     const write = (records: SortedRecords, writer: RunWriter): void => writeCombined(records, this.#plan, writer);
     return narrow(this.#host, this.#runs, {
-      fanIn: Math.max(2, Math.min(fanIn, this.#runs.length)),
+      fanIn: fanInFor(this.#runs, this.#options),
       runsMax: RUNS_LEFT,
       blockBytes,
       name: this.#name,
@@ -94,6 +96,16 @@ export class MapOutput {
       this.#buffer = new RecordBuffer(this.#plan, this.#partitioner, this.#options.memoryBytes);
     } else this.#buffer.clear();
   }
+}
+
+/** Each run of a merge has a block in memory, or a record that is larger. */
+export function fanInFor(runs: readonly Run[], { fanIn, blockBytes, memoryBytes }: EngineOptions): number {
+  const parts = runs.flatMap((run) => run.parts);
+  const runBytes = parts.reduce(
+    (most, { byteCount, recordCount }) => Math.max(most, byteCount / recordCount),
+    blockBytes,
+  );
+  return Math.max(2, Math.min(fanIn, Math.max(FAN_IN_MIN, Math.floor(memoryBytes / runBytes))));
 }
 
 function writeAll(records: SortedRecords, writer: RunWriter): void {

@@ -8,6 +8,8 @@ import { compareRanges, viewOf } from "./arena.ts";
 import { type EngineHost, type Run, RunCursor, RunWriter } from "./run-file.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
+const AT_END = Number.POSITIVE_INFINITY;
+
 export class Merge implements SortedRecords {
   partition = -1;
   bytes: Uint8Array = new Uint8Array(0);
@@ -17,14 +19,15 @@ export class Merge implements SortedRecords {
   valueEnd = 0;
 
   readonly #cursors: readonly RunCursor[];
-  readonly #isAtEnd: boolean[];
+  /** For each run its partition and the prefix of its key as one number, or infinity at its end. Most comparisons need no more. */
+  readonly #heads: Float64Array;
   /** Node i has the run that lost there. Its children are 2i and 2i + 1, and the runs are the leaves behind the last node. */
   readonly #losers: Int32Array;
   #winner = -1;
 
   constructor(cursors: readonly RunCursor[]) {
     this.#cursors = cursors;
-    this.#isAtEnd = cursors.map(() => false);
+    this.#heads = new Float64Array(cursors.length);
     this.#losers = new Int32Array(Math.max(1, cursors.length));
   }
 
@@ -32,14 +35,14 @@ export class Merge implements SortedRecords {
     const { length } = this.#cursors;
     if (length === 0) return false;
     if (this.#winner === -1) {
-      for (let i = 0; i < length; i++) this.#isAtEnd[i] = this.#cursors[i]?.next() === false;
+      for (let i = 0; i < length; i++) this.#advance(i);
       this.#winner = length === 1 ? 0 : this.#play(1);
     } else {
-      this.#isAtEnd[this.#winner] = this.#cursors[this.#winner]?.next() === false;
+      this.#advance(this.#winner);
       this.#replay();
     }
     const cursor = this.#cursors[this.#winner];
-    if (cursor === undefined || this.#isAtEnd[this.#winner] === true) return false;
+    if (cursor === undefined || this.#heads[this.#winner] === AT_END) return false;
     this.partition = cursor.partition;
     this.bytes = cursor.bytes;
     this.view = cursor.view;
@@ -47,6 +50,11 @@ export class Merge implements SortedRecords {
     this.keyEnd = cursor.keyEnd;
     this.valueEnd = cursor.valueEnd;
     return true;
+  }
+
+  #advance(run: number): void {
+    const cursor = this.#cursors[run] as RunCursor; // it is a run of the tree
+    this.#heads[run] = cursor.next() ? cursor.partition * 2 ** 32 + cursor.prefix : AT_END;
   }
 
   /** The first tournament. Returns the winner below `node`. */
@@ -62,24 +70,27 @@ export class Merge implements SortedRecords {
 
   /** Only the path of the last winner has changed. */
   #replay(): void {
+    const heads = this.#heads;
+    const losers = this.#losers;
     let winner = this.#winner;
-    for (let node = (winner + this.#cursors.length) >> 1; node >= 1; node >>= 1) {
-      const loser = this.#losers[node] as number; // there is one at each node
-      if (this.#isBefore(loser, winner)) {
-        this.#losers[node] = winner;
-        winner = loser;
-      }
+    for (let node = (winner + heads.length) >> 1; node >= 1; node >>= 1) {
+      const loser = losers[node] as number; // there is one at each node, and a head for each run
+      const theirs = heads[loser] as number;
+      const ours = heads[winner] as number;
+      // They change places without a branch, which the processor would guess wrong every second time.
+      const wins = theirs === ours ? Number(this.#isBefore(loser, winner)) : Number(theirs < ours);
+      const change = (loser ^ winner) & (0 - wins);
+      losers[node] = loser ^ change;
+      winner ^= change;
     }
     this.#winner = winner;
   }
 
   #isBefore(a: number, b: number): boolean {
-    if (this.#isAtEnd[a] === true || this.#isAtEnd[b] === true)
-      return this.#isAtEnd[b] === true && this.#isAtEnd[a] !== true;
+    const heads = this.#heads;
+    if (heads[a] !== heads[b] || heads[a] === AT_END) return (heads[a] as number) < (heads[b] as number);
     const left = this.#cursors[a] as RunCursor; // both are runs of the tree
     const right = this.#cursors[b] as RunCursor;
-    if (left.partition !== right.partition) return left.partition < right.partition;
-    if (left.prefix !== right.prefix) return left.prefix < right.prefix;
     const keys = compareRanges(left.bytes, left.keyAt, left.keyEnd, right.bytes, right.keyAt, right.keyEnd);
     return keys !== 0 ? keys < 0 : a < b;
   }

@@ -83,11 +83,12 @@ export class NumberTable implements MapBuffer, SumOwner {
 
   add(key: unknown, value: unknown): void {
     const number = this.#numberOf(value);
+    // First, because asking what kind the key is would fetch it from memory.
+    if (this.#countsWords && this.#countWord(key, number)) return;
     if (key instanceof Slice) {
       this.#add(key.bytes, key.from, key.to, key, number);
       return;
     }
-    if (this.#countsWords && this.#countWord(key as string, number)) return; // the key's codec is for text
     const scratch = this.#scratch;
     scratch.length = 0;
     this.#plan.key.write(scratch, key, true);
@@ -130,7 +131,7 @@ export class NumberTable implements MapBuffer, SumOwner {
   }
 
   /** `number` may be the first one that is not whole. */
-  #countWord(word: string, number: number): boolean {
+  #countWord(word: unknown, number: number): boolean {
     if ((number | 0) !== number) {
       this.#countsWords = false;
       this.takeSums();
@@ -168,7 +169,7 @@ export class NumberTable implements MapBuffer, SumOwner {
       f64.write(arena, keys.floats[keys.numberAt(row)] as number, true); // each row has one
       const partition =
         this.#partitions[row] ?? partitionOf(this.#plan, this.#partitioner, keys.bytes, from, to, undefined);
-      records.add(keyAt, keyEnd, arena.length, partition);
+      records.add(arena.bytes, keyAt, keyEnd, arena.length, partition);
     }
     return records.sorted(arena, this.#partitioner.count);
   }

@@ -4,7 +4,7 @@
  * P1. Keys of one group have one partition: only the bytes of the group decide.
  */
 import { AlthingError } from "../../base/errors.ts";
-import { compareRanges } from "./arena.ts";
+import { compareRanges, prefixAt } from "./arena.ts";
 import { hashOf } from "./hash.ts";
 
 export interface Partitioner {
@@ -26,17 +26,24 @@ export function hashPartitioner(count: number): Partitioner {
 
 /** Partition i has the keys from `bounds[i - 1]` on and below `bounds[i]`, so that the outputs are in order one after the other. */
 export function rangePartitioner(bounds: readonly Uint8Array[]): Partitioner {
+  const prefixes = Uint32Array.from(bounds, (bound) => prefixAt(bound, 0, bound.length));
   return {
     count: bounds.length + 1,
     needsKey: false,
     partitionOf(bytes, from, to) {
+      const prefix = prefixAt(bytes, from, to);
       let low = 0;
-      let high = bounds.length;
-      while (low < high) {
-        const middle = (low + high) >> 1;
-        const bound = bounds[middle] as Uint8Array; // low <= middle < high
-        if (compareRanges(bytes, from, to, bound, 0, bound.length) < 0) high = middle;
-        else low = middle + 1;
+      // The steps do not depend on the key, and its prefix decides without a branch, which the processor would guess wrong every second time.
+      for (let left = bounds.length + 1; left > 1; ) {
+        const half = left >> 1;
+        const bound = bounds[low + half - 1] as Uint8Array; // `low + left` is at most the number of partitions
+        const theirs = prefixes[low + half - 1] as number;
+        const isBehind =
+          prefix === theirs
+            ? Number(compareRanges(bytes, from, to, bound, 0, bound.length) >= 0)
+            : Number(prefix > theirs);
+        low += half * isBehind;
+        left -= half;
       }
       return low;
     },

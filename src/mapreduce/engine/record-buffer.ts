@@ -59,6 +59,7 @@ export class RecordBuffer implements MapBuffer {
       const keyEnd = arena.length;
       plan.value.write(arena, plan.start === undefined ? value : plan.start(value), true);
       this.#rows.add(
+        arena.bytes,
         keyAt,
         keyEnd,
         arena.length,

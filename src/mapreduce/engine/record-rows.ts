@@ -1,29 +1,31 @@
 /** Columns that say where records lie in an arena, and the records in order. */
-import type { Arena } from "./arena.ts";
+import { type Arena, prefixAt } from "./arena.ts";
 import { END, KEY_AT, KEY_LENGTH, PARTITION, sortRecords } from "./sort.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
 /** What the columns and the sort need for a record, besides its bytes. */
-export const ROW_BYTES = 40;
+export const ROW_BYTES = 44;
 
 export class RecordRows {
   /** What `sort.ts` says. */
   cells: Uint32Array;
+  prefixes: Uint32Array;
   count = 0;
 
   constructor(capacity = 1024) {
     this.cells = new Uint32Array(4 * Math.max(1, capacity));
+    this.prefixes = new Uint32Array(Math.max(1, capacity));
   }
 
   /** Returns the number of the record. */
-  add(keyAt: number, keyEnd: number, end: number, partition: number): number {
+  add(bytes: Uint8Array, keyAt: number, keyEnd: number, end: number, partition: number): number {
     const row = this.count++;
     const at = row * 4;
     if (at === this.cells.length) {
-      const cells = new Uint32Array(at * 2);
-      cells.set(this.cells);
-      this.cells = cells;
+      this.cells = doubled(this.cells);
+      this.prefixes = doubled(this.prefixes);
     }
+    this.prefixes[row] = prefixAt(bytes, keyAt, keyEnd);
     const { cells } = this;
     cells[at + KEY_AT] = keyAt;
     cells[at + KEY_LENGTH] = keyEnd - keyAt;
@@ -33,8 +35,14 @@ export class RecordRows {
   }
 
   sorted(arena: Arena, partitionCount: number): SortedRecords {
-    return new OrderedRows(arena, this.cells, sortRecords(arena.bytes, this.cells, this.count, partitionCount));
+    return new OrderedRows(arena, this.cells, sortRecords(arena.bytes, this, partitionCount));
   }
+}
+
+function doubled(column: Uint32Array): Uint32Array {
+  const longer = new Uint32Array(column.length * 2);
+  longer.set(column);
+  return longer;
 }
 
 /** So many records are looked up at once. */
@@ -96,7 +104,9 @@ class OrderedRows implements SortedRecords {
     }
     let touched = 0;
     for (let i = 0; i < count * 4; i += 4) {
-      touched ^= (bytes[ahead[i] as number] as number) ^ (bytes[(ahead[i + END] as number) - 1] as number);
+      const first = ahead[i] as number;
+      const last = (ahead[i + END] as number) - 1;
+      touched ^= (bytes[first] as number) ^ (bytes[(first + last) >>> 1] as number) ^ (bytes[last] as number);
     }
     this.touched = touched;
   }

@@ -5,9 +5,9 @@ import { bytes as bytesCodec } from "../codecs.ts";
 import { identityReduce } from "../identity-reduce.ts";
 import type { AnyJob, TaskContext } from "../job.ts";
 import { slice } from "../slice.ts";
-import { compareRanges, copyRange } from "./arena.ts";
+import { Arena, compareRanges } from "./arena.ts";
 import { GroupReader } from "./groups.ts";
-import { type EngineOptions, writeCombined } from "./map-output.ts";
+import { type EngineOptions, fanInFor, writeCombined } from "./map-output.ts";
 import { Merge, narrow } from "./merge.ts";
 import { NamedOutputs, type OutputOptions } from "./named-outputs.ts";
 import { type EngineHost, type Run, RunCursor } from "./run-file.ts";
@@ -55,13 +55,14 @@ export function openMerge(
   plan: ShufflePlan,
   { runs, partition }: ReduceInput,
   name: string,
-  { fanIn, blockBytes }: EngineOptions,
+  options: EngineOptions,
 ): { readonly records: SortedRecords; readonly close: () => void } {
   const ours = runs.filter((run) => run.parts.some((part) => part.partition === partition));
+  const fanIn = fanInFor(ours, options);
   const few = narrow(host, ours, {
-    fanIn: Math.max(2, fanIn),
-    runsMax: Math.max(2, fanIn),
-    blockBytes,
+    fanIn,
+    runsMax: fanIn,
+    blockBytes: options.blockBytes,
     name,
     partition,
     isOwned: false,
@@ -145,15 +146,13 @@ const arePlain = ({ key, value }: ShufflePlan): boolean =>
 /** What `identityReduce` does with them, without an object for each record. Returns the number of groups. */
 function* copyRecords(records: SortedRecords, output: OutputWriter, pulse: EngineOptions["pulse"]): Steps<number> {
   let groupCount = 0;
-  let key = new Uint8Array(64);
-  let keyLength = -1;
+  const key = new Arena(64);
   for (let count = 1; records.next(); count++) {
     const { bytes, view, keyAt, keyEnd, valueEnd } = records;
-    if (keyLength === -1 || compareRanges(bytes, keyAt, keyEnd, key, 0, keyLength) !== 0) {
+    if (count === 1 || compareRanges(bytes, keyAt, keyEnd, key.bytes, 0, key.length) !== 0) {
       groupCount++;
-      keyLength = keyEnd - keyAt;
-      if (keyLength > key.length) key = new Uint8Array(2 * keyLength);
-      copyRange(key, 0, bytes, keyAt, keyEnd);
+      key.length = 0;
+      key.appendWords(view, keyAt, keyEnd);
     }
     output.copy(view, keyAt, valueEnd);
     if (count % RECORDS_PER_STEP !== 0) continue;

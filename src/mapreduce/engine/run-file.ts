@@ -57,7 +57,7 @@ const LENGTH_BYTES = 4;
 /** Less is not worth the time of unpacking. */
 const PACKED_PART_MAX = 0.8;
 const HEADER_BYTES = 20;
-export const BLOCK_BYTES: number = 256 * 1024;
+export const BLOCK_BYTES: number = 64 * 1024;
 
 export class RunWriter {
   readonly #host: EngineHost;

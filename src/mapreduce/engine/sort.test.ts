@@ -20,13 +20,13 @@ test("O1 records are sorted by partition, by all bytes of the key, and then by a
       for (const [i, one] of records.entries()) {
         const at = arena.length;
         arena.append(one.key, 0, one.key.length);
-        rows.add(at, arena.length, arena.length, partitionOf(i));
+        rows.add(arena.bytes, at, arena.length, arena.length, partitionOf(i));
       }
       const keyOf = (i: number): Uint8Array => records[i]?.key ?? new Uint8Array(0);
       const expected = [...records.keys()].sort((a, b) =>
         compare(partitionOf(a) - partitionOf(b), compareBytes(keyOf(a), keyOf(b)), a - b),
       );
-      expect([...sortRecords(arena.bytes, rows.cells, records.length, isOne ? 1 : 3)]).toEqual(expected);
+      expect([...sortRecords(arena.bytes, rows, isOne ? 1 : 3)]).toEqual(expected);
     }),
     { numRuns: 150 },
   );
@@ -40,8 +40,8 @@ test("keys that each begin with the one before need no more stack than others", 
   for (let i = 1; i <= count; i++) {
     const at = arena.length;
     arena.append(text, 0, i * 4);
-    rows.add(at, arena.length, arena.length, 0);
+    rows.add(arena.bytes, at, arena.length, arena.length, 0);
   }
-  const order = sortRecords(arena.bytes, rows.cells, count, 1);
+  const order = sortRecords(arena.bytes, rows, 1);
   expect(order.every((row, i) => row === i)).toBe(true);
 });

@@ -23,27 +23,76 @@ const SHORT = 24;
 /** Up to so many are no work for the radix sort. */
 const FEW = 1_024;
 
-/** The numbers of the first `count` records, in order. `cells` are those of `RecordRows`. */
-export function sortRecords(bytes: Uint8Array, cells: Uint32Array, count: number, partitionCount: number): Uint32Array {
-  const order = new Uint32Array(count);
-  const sorter = new Sorter(bytes, cells, order);
-  if (partitionCount === 1) {
-    for (let i = 0; i < count; i++) order[i] = i;
-    sorter.sort(0, count, 0);
-    return order;
-  }
+/** The columns of `RecordRows`. */
+export interface SortedColumns {
+  readonly cells: Uint32Array;
+  /** The first four bytes of each key, noted while it was in the processor's cache. */
+  readonly prefixes: Uint32Array;
+  readonly count: number;
+}
+
+/** The numbers of the records, in order. */
+export function sortRecords(bytes: Uint8Array, columns: SortedColumns, partitionCount: number): Uint32Array {
+  const { cells, count } = columns;
+  const [order, prefix] = [new Uint32Array(count), new Uint32Array(count)];
   // By partition first, with one counting pass, and then each partition for itself.
-  const ends = new Uint32Array(partitionCount + 1);
-  for (let i = 0; i < count; i++) (ends[(cells[i * 4 + PARTITION] as number) + 1] as number) += 1;
-  for (let p = 1; p <= partitionCount; p++) (ends[p] as number) += ends[p - 1] as number;
-  const next = ends.slice();
-  for (let i = 0; i < count; i++) {
-    const p = cells[i * 4 + PARTITION] as number;
-    order[next[p] as number] = i;
-    (next[p] as number) += 1;
-  }
-  for (let p = 0; p < partitionCount; p++) sorter.sort(ends[p] as number, ends[p + 1] as number, 0);
+  const places = new Uint32Array(partitionCount);
+  countPartitions(cells, count, places);
+  toStarts(places, 0);
+  spread(columns, places, order, prefix);
+  const sorter = new Sorter(bytes, cells, order, prefix);
+  for (const [p, end] of places.entries()) sorter.sortPartition(places[p - 1] ?? 0, end);
   return order;
+}
+
+// Each long loop is a function of its own. Node.js compiles a function in the middle of its first loop, and would do it again for each further one.
+
+function countPartitions(cells: Uint32Array, count: number, counts: Uint32Array): void {
+  for (let i = 0; i < count; i++) (counts[cells[i * 4 + PARTITION] as number] as number) += 1;
+}
+
+/** Makes of each count the place where its records begin. */
+function toStarts(counts: Uint32Array, first: number): void {
+  for (let i = 0, at = first; i < counts.length; i++) {
+    const count = counts[i] as number;
+    counts[i] = at;
+    at += count;
+  }
+}
+
+/** Afterwards `places` has the end of each partition. */
+function spread(
+  { cells, prefixes, count }: SortedColumns,
+  places: Uint32Array,
+  order: Uint32Array,
+  prefix: Uint32Array,
+): void {
+  for (let i = 0; i < count; i++) {
+    const target = (places[cells[i * 4 + PARTITION] as number] as number)++;
+    order[target] = i;
+    prefix[target] = prefixes[i] as number;
+  }
+}
+
+function countDigits(prefix: Uint32Array, from: number, to: number, shift: number, counts: Uint32Array): void {
+  for (let i = from; i < to; i++) (counts[((prefix[i] as number) >>> shift) & (DIGITS - 1)] as number) += 1;
+}
+
+/** Numbers of records, and the four bytes by which they are sorted at the moment. Those move with the numbers, because looking them up would miss the cache. */
+interface Lane {
+  readonly order: Uint32Array;
+  readonly prefix: Uint32Array;
+}
+
+function moveByDigit(source: Lane, target: Lane, from: number, to: number, shift: number, places: Uint32Array): void {
+  const { order, prefix } = source;
+  const { order: orderTarget, prefix: prefixTarget } = target;
+  for (let i = from; i < to; i++) {
+    const value = prefix[i] as number;
+    const place = (places[(value >>> shift) & (DIGITS - 1)] as number)++;
+    prefixTarget[place] = value;
+    orderTarget[place] = order[i] as number;
+  }
 }
 
 /** All indexes are in range: they come from `order`, and loops go over what their caller has counted. */
@@ -51,20 +100,23 @@ class Sorter {
   readonly #bytes: Uint8Array;
   readonly #cells: Uint32Array;
   readonly #order: Uint32Array;
-  /** The four bytes by which a range is sorted at the moment. They move with the numbers, because looking them up would cost a miss of the cache. */
   readonly #prefix: Uint32Array;
-  readonly #orderScratch: Uint32Array;
-  readonly #prefixScratch: Uint32Array;
+  readonly #scratch: Lane;
   readonly #counts = new Uint32Array(DIGITS);
   readonly #few = new Float64Array(FEW);
 
-  constructor(bytes: Uint8Array, cells: Uint32Array, order: Uint32Array) {
+  constructor(bytes: Uint8Array, cells: Uint32Array, order: Uint32Array, prefix: Uint32Array) {
     this.#bytes = bytes;
     this.#cells = cells;
     this.#order = order;
-    this.#prefix = new Uint32Array(order.length);
-    this.#orderScratch = new Uint32Array(order.length);
-    this.#prefixScratch = new Uint32Array(order.length);
+    this.#prefix = prefix;
+    this.#scratch = { order: new Uint32Array(order.length), prefix: new Uint32Array(order.length) };
+  }
+
+  /** Its prefixes are there already. */
+  sortPartition(from: number, to: number): void {
+    this.#radix(from, to);
+    this.sort(...this.#ranges(from, to, 0), 4);
   }
 
   /** Sorts `order[from, to)`, whose keys are equal in their first `depth` bytes. */
@@ -131,7 +183,7 @@ class Sorter {
     const few = this.#few.subarray(0, to - from);
     const order = this.#order;
     const prefix = this.#prefix;
-    const scratch = this.#orderScratch;
+    const scratch = this.#scratch.order;
     for (let i = from; i < to; i++) {
       few[i - from] = (prefix[i] as number) * FEW + i - from; // 42 bits: exact
       scratch[i] = order[i] as number;
@@ -148,32 +200,16 @@ class Sorter {
   #radix(from: number, to: number): void {
     if (to - from <= FEW) return this.#sortFew(from, to);
     const counts = this.#counts;
-    let [order, prefix] = [this.#order, this.#prefix];
-    let [orderTarget, prefixTarget] = [this.#orderScratch, this.#prefixScratch];
+    let source: Lane = { order: this.#order, prefix: this.#prefix };
+    let target = this.#scratch;
     for (let shift = 0; shift < 32; shift += DIGIT_BITS) {
-      counts.fill(0);
-      for (let i = from; i < to; i++) {
-        const digit = ((prefix[i] as number) >>> shift) & (DIGITS - 1);
-        (counts[digit] as number) += 1;
-      }
-      if (counts[((prefix[from] as number) >>> shift) & (DIGITS - 1)] === to - from) continue; // all have the same digit
-      let at = from;
-      for (let digit = 0; digit < DIGITS; digit++) {
-        const count = counts[digit] as number;
-        counts[digit] = at;
-        at += count;
-      }
-      for (let i = from; i < to; i++) {
-        const value = prefix[i] as number;
-        const digit = (value >>> shift) & (DIGITS - 1);
-        const target = counts[digit] as number;
-        counts[digit] = target + 1;
-        prefixTarget[target] = value;
-        orderTarget[target] = order[i] as number;
-      }
-      [order, orderTarget] = [orderTarget, order];
-      [prefix, prefixTarget] = [prefixTarget, prefix];
+      countDigits(source.prefix, from, to, shift, counts.fill(0));
+      if (counts[((source.prefix[from] as number) >>> shift) & (DIGITS - 1)] === to - from) continue; // all have the same digit
+      toStarts(counts, from);
+      moveByDigit(source, target, from, to, shift, counts);
+      [source, target] = [target, source];
     }
+    const { order, prefix } = source;
     if (order === this.#order) return;
     this.#order.set(order.subarray(from, to), from);
     this.#prefix.set(prefix.subarray(from, to), from);

@@ -46,8 +46,6 @@ class TextWords {
   readonly #table = KeyTable.take();
   /** X1 */
   turn = 0;
-  /** Only there so that a loop that fetches memory is not optimized away. */
-  touched = 0;
   /** Of the latest piece: where it ends in its text, and what makes a place in the text of one in the table. */
   end = 0;
   shift = 0;
@@ -125,12 +123,12 @@ class TextWords {
   }
 
   /** Adds a number to the sum of a word that `find` has just returned. Undefined: it is another text. Otherwise whether the word had no sum before. */
-  count(text: string, number: number, owner: SumOwner): boolean | undefined {
+  count(text: unknown, number: number, owner: SumOwner): boolean | undefined {
     const next = this.#next;
     const end = Math.min(next + AHEAD, this.#count);
     for (let i = next; i < end; i++) {
       const row = this.#rows[i] as number; // there is one for each word
-      if (this.#strings[row] !== text) continue;
+      if (!Object.is(this.#strings[row], text)) continue; // `===` would fetch the string to see that it is no NaN
       this.#next = i + 1;
       if (owner !== this.#owner) {
         this.#owner?.takeSums();
@@ -187,10 +185,6 @@ class TextWords {
       this.#rows[found.length] = row;
       found.push(strings[row] as string);
     }
-    // Whoever emits a word looks at it first. Here the processor fetches all of them together.
-    let touched = 0;
-    for (let i = found.length - count; i < found.length; i++) touched += (found[i] as string).length;
-    this.touched = touched;
   }
 
   /** Of its own: a part of the line would keep the whole page in memory. */

@@ -9,7 +9,10 @@ export interface InputFile {
 }
 
 const MIB = 1024 * 1024;
-const SPLIT_BYTES_MAX = 64 * MIB;
+/** Each map sorts all keys that it has seen, so one that counts does less for each byte if it is longer. */
+const SPLIT_BYTES_MAX = 128 * MIB;
+/** Of the input, for each reduce. Input of less than a quarter of it has one. */
+const REDUCE_BYTES = 256 * MIB;
 /** Less is done before another process has started and its functions have become fast. */
 const SPLIT_BYTES_MIN = 8 * MIB;
 /** Tasks that are over at different times keep all executors busy until the end. */
@@ -55,5 +58,5 @@ export function planSplits(
 
 /** How many reduce tasks a job gets if it does not say. */
 export function partitionCountFor(totalBytes: number, executorCount: number): number {
-  return totalBytes < SPLIT_BYTES_MAX ? 1 : Math.max(executorCount, Math.ceil(totalBytes / (4 * SPLIT_BYTES_MAX)));
+  return totalBytes < REDUCE_BYTES / 4 ? 1 : Math.max(executorCount, Math.ceil(totalBytes / REDUCE_BYTES));
 }
