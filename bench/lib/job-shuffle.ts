@@ -24,8 +24,8 @@ import { Cluster } from "../../test/e2e/lib/cluster.ts";
 import { freePorts } from "../../test/e2e/lib/free-ports.ts";
 import { type Cost, treeCpuMs } from "./process-cost.ts";
 
-/** The first one warms up. A job over 1 GB has 16 maps, one over 20 GB has 300, and none has more than 2,000. */
-const MAPS = [100, 16, 300, 2_000];
+/** Each leaves one run here. The first number warms up. A sort of 1 GB has 24 runs, and one of 20 GB has 450. No job has more than 2,000 maps. */
+const MAPS = [100, 24, 450, 2_000];
 const NODES = 3;
 const RECORD_BYTES = 100;
 const plan = shufflePlan(sortJob as unknown as AnyJob);
