@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, rm, stat, utimes, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -22,5 +22,9 @@ test("programs travel with the files that they name and with those that are adde
   expect(packCommands({ ...commands, combiner: "../outside" })).toEqual({
     refusal: "it needs ../outside, which is outside of this folder",
   });
+  const absolute = { ...commands, combiner: join(root, "outside") };
+  const before = packCommands(absolute);
+  await utimes(absolute.combiner, 1, 1);
+  expect(packCommands(absolute), "R1 of `run-job.ts`").not.toEqual(before);
   expect(() => packCommands({ ...commands, files: ["missing"] })).toThrow("Cannot send missing");
 });

@@ -25,6 +25,8 @@ export type PackedProgram = { readonly text: string } | { readonly refusal: stri
 export interface ShippedCommands {
   readonly commands: Pick<StreamingCommands, "mapper" | "reducer" | "combiner">;
   readonly files: readonly { readonly name: string; readonly mode: number; readonly base64: string }[];
+  /** When the files with absolute paths were changed. They do not travel, but a job that was killed must not go on with others. */
+  readonly installed: readonly number[];
 }
 
 export const PROGRAM_BYTES_MAX: number = 32 * 1024 * 1024;
@@ -50,7 +52,8 @@ export function packCommands(streaming: StreamingCommands): PackedProgram {
     mode: stats.mode & 0o777,
     base64: readFileSync(join(folder, name), "base64"),
   }));
-  const shipped: ShippedCommands = { commands: { mapper, reducer, combiner }, files };
+  const installed = words.filter((word) => isAbsolute(word) && isFile(word)).map((path) => statSync(path).mtimeMs);
+  const shipped: ShippedCommands = { commands: { mapper, reducer, combiner }, files, installed };
   return { text: JSON.stringify(shipped) };
 }
 
