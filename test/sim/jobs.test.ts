@@ -33,6 +33,8 @@ async function runJob(seed: number, faults: readonly Fault[], seen?: JobNodes["s
   expect(Object.values(state.counters), "only winners are counted").toEqual(Object.values(state.counters).map(() => 1));
   expect(world.violations).toEqual([]);
   await world.cluster.pass(3_000);
+  // A node removes nothing while it stands still, and may do so several times after the end of the job (seed 9456).
+  while (world.rig.clock.monotonicMs() < world.awakeMs + 1_000) await world.cluster.pass(100);
   expect(files.below("out/.althing-job-a"), "P1: nothing else is left").toEqual([]);
   expect(
     [...world.disks.values()].flatMap((disk) => [...disk]),

@@ -72,6 +72,8 @@ export class JobNodes implements ProcessWorld {
   /** What no fault may cause. */
   readonly violations: string[] = [];
   points = 0;
+  /** When the last pause of a node ends. */
+  awakeMs = 0;
   /** Sees each order when it arrives. A number: the task tells that it has so many bytes to read. If it answers "hangs", the task tells once that it works, and then nothing; "floods": it counts more than fits into a row. */
   onOrder: (order: TaskOrder) => "hangs" | "floods" | number | undefined = () => undefined;
   /** For each node, what maps have left on its disk: `job/attempt`. */
@@ -210,7 +212,10 @@ export class JobNodes implements ProcessWorld {
       process.die();
       this.rig.clock.timer(80, () => void this.start(this.#nodes.get(process) ?? ""));
     }
-    if (fault?.type === "pause") process.pause(fault.forMs);
+    if (fault?.type === "pause") {
+      process.pause(fault.forMs);
+      this.awakeMs = Math.max(this.awakeMs, this.rig.clock.monotonicMs() + fault.forMs);
+    }
     await process.awake();
   }
 
