@@ -1,6 +1,8 @@
 /** A frame whose CRC-32 is known. Large data are summed when they arrive, and then go to several nodes. */
 export interface SummedFrame extends Uint8Array {
-  readonly crc32?: number;
+  readonly crc32?: number | undefined;
+  /** Called at most once, when the connection reads the frame no more. So its memory can be used for another one. */
+  readonly release?: () => void;
 }
 
 /**

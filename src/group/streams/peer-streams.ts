@@ -26,16 +26,14 @@
 import { BytesError } from "../../base/bytes.ts";
 import type { GroupId } from "../../base/ids.ts";
 import { STREAMS_PER_PEER_MAX } from "../../config/limits.ts";
-import { DATA_OVERHEAD_BYTES, decodeStreamFrame, encodeStreamFrame, type StreamFrame } from "./stream-frames.ts";
+import { DATA_FRAME_BYTES_MAX, DATA_OVERHEAD_BYTES } from "./frame-buffers.ts";
+import { decodeStreamFrame, encodeStreamFrame, type StreamFrame } from "./stream-frames.ts";
 import { StreamReader } from "./stream-reader.ts";
 import { StreamWriter } from "./stream-writer.ts";
 
 /** What a stream is for. Never change a number, because nodes of different versions open streams to each other. */
 export const StreamKind = { snapshots: 1, blobs: 2 } as const;
 export type StreamKind = (typeof StreamKind)[keyof typeof StreamKind];
-
-/** With 64 KiB of data. Larger frames would only make others wait. */
-const FRAME_BYTES_MAX = 64 * 1024 + DATA_OVERHEAD_BYTES;
 
 export interface StreamsPort {
   /** Sends a small frame. It may overtake data. */
@@ -120,7 +118,7 @@ export class PeerStreams {
         const [writer] = this.#ready;
         if (writer === undefined) return;
         this.#ready.delete(writer);
-        const bytesMax = Math.min(FRAME_BYTES_MAX, this.#port.frameBytes()) - DATA_OVERHEAD_BYTES;
+        const bytesMax = Math.min(DATA_FRAME_BYTES_MAX, this.#port.frameBytes()) - DATA_OVERHEAD_BYTES;
         const frame = writer.next(bytesMax);
         if (frame !== undefined) this.#port.sendData(frame);
         if (writer.isReady) this.#ready.add(writer);

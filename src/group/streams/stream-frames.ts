@@ -6,10 +6,11 @@
  *
  * Each side numbers the streams that it opens from 1. The type of a frame says who opened the stream that it means.
  */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import { ByteReader, BytesError, ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
 import { CRC32_POLYNOMIAL, crc32With, joinCrc32 } from "../../base/crc.ts";
 import { type GroupId, groupId } from "../../base/ids.ts";
 import type { SummedFrame } from "../../ports/network.ts";
+import { DATA_OVERHEAD_BYTES, takeFrame } from "./frame-buffers.ts";
 
 /** First byte of these frames. The kinds of others are in `peers/frames.ts` and `peers/frame-pieces.ts`. */
 export const STREAM = 248;
@@ -46,8 +47,6 @@ const crc32Of = crc32With(CRC32_POLYNOMIAL);
 /** A header may not be longer. */
 export const STREAM_HEADER_BYTES_MAX = 1_024;
 const REASON_CHARACTERS_MAX = 200;
-/** The bytes of a data frame besides its data, at most. */
-export const DATA_OVERHEAD_BYTES = 16;
 
 export function encodeStreamFrame(frame: StreamFrame): Uint8Array {
   const length = frame.type === "data" ? frame.bytes.length + DATA_OVERHEAD_BYTES : 64;
@@ -74,20 +73,19 @@ export interface DataPart {
   readonly crc32?: number | undefined;
 }
 
-/** A data frame with a part whose checksum is known. So the frame's own costs nothing. */
-export function encodeSummedData(id: number, { bytes, crc32 }: DataPart & { readonly crc32: number }): SummedFrame {
-  const frame = encodeStreamData(id, [bytes]);
-  const header = crc32Of(frame.subarray(0, frame.length - bytes.length));
-  return Object.assign(frame, { crc32: joinCrc32(header, crc32, bytes.length) });
-}
-
-/** A data frame out of several parts, which are copied once. */
-export function encodeStreamData(id: number, parts: readonly Uint8Array[]): Uint8Array {
-  let length = DATA_OVERHEAD_BYTES;
+/** A data frame out of several parts, which are copied once. `crc32`: of all of them, if it is known. Then the frame's own costs nothing. */
+export function encodeStreamData(id: number, parts: readonly Uint8Array[], crc32?: number): SummedFrame {
+  const head = encodeStreamFrame({ type: "data", id, bytes: EMPTY_BYTES });
+  let length = 0;
   for (const part of parts) length += part.length;
-  const out = new ByteWriter(length).u8(STREAM).u8(types.indexOf("data")).varint(id);
-  for (const part of parts) out.raw(part);
-  return out.finish();
+  const sum = crc32 === undefined ? undefined : joinCrc32(crc32Of(head), crc32, length);
+  const frame = takeFrame(head.length + length, sum);
+  let at = 0;
+  for (const part of [head, ...parts]) {
+    frame.set(part, at);
+    at += part.length;
+  }
+  return frame;
 }
 
 /** Throws `BytesError`. Data and headers are views of `bytes`, not copies. */

@@ -14,7 +14,7 @@
 import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
 import { STREAM_WINDOW_BYTES } from "../../config/limits.ts";
-import { type DataPart, encodeStreamData, encodeStreamFrame, encodeSummedData } from "./stream-frames.ts";
+import { type DataPart, encodeStreamData, encodeStreamFrame } from "./stream-frames.ts";
 
 /** `aborted`: the other end gave up. `broken`: the connection between the nodes has ended. */
 export type StreamEnd =
@@ -120,7 +120,7 @@ export class StreamWriter {
     this.#waitingBytes -= length;
     if (first?.crc32 === undefined || length < first.bytes.length) return encodeStreamData(id, this.#take(length));
     this.#waiting.shift();
-    return encodeSummedData(id, { bytes: first.bytes, crc32: first.crc32 });
+    return encodeStreamData(id, [first.bytes], first.crc32);
   }
 
   tellDrained(): void {

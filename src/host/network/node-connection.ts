@@ -10,7 +10,7 @@
  */
 import type { Socket } from "node:net";
 import { assert } from "../../base/assert.ts";
-import type { Connection } from "../../ports/network.ts";
+import type { Connection, SummedFrame } from "../../ports/network.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { EventLoopTurn } from "../event-loop-turn.ts";
 import { encodeFrames, FRAME_BYTES_MAX, FRAME_HEADER_BYTES } from "./frame.ts";
@@ -39,7 +39,7 @@ export class NodeConnection implements Connection {
   readonly #frameBytesMax: number;
   readonly #bufferedBytesMax: number;
   #state: "open" | "closed" = "open";
-  #queue: Uint8Array[] = [];
+  #queue: SummedFrame[] = [];
   #queuedBytes = 0;
   #frameHandler: ((frame: Uint8Array) => void) | undefined;
   #closeHandler: ((reason: string) => void) | undefined;
@@ -120,7 +120,7 @@ export class NodeConnection implements Connection {
   }
 
   /** The frame must not be changed until it is written. Asserts that it is not larger than the limit. */
-  send(frame: Uint8Array): void {
+  send(frame: SummedFrame): void {
     if (this.#state !== "open") return;
     assert(frame.length <= this.#frameBytesMax, "a frame is over the limit", { length: frame.length });
     const bytes = frame.length + FRAME_HEADER_BYTES;
@@ -151,8 +151,11 @@ export class NodeConnection implements Connection {
       this.#socket.write(only);
       return;
     }
+    const written = (error?: Error | null): void => {
+      if (!error) for (const frame of frames) frame.release?.();
+    };
     this.#socket.cork();
-    for (const piece of pieces) this.#socket.write(piece);
+    pieces.forEach((piece, i) => void this.#socket.write(piece, i === pieces.length - 1 ? written : undefined));
     this.#socket.uncork(); // one writev
   }
 

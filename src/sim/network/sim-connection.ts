@@ -7,7 +7,7 @@
  * N2. `onClose` is called exactly once for every end that a living process got, and no frame comes after it.
  * N3. A dead process receives and sends nothing.
  */
-import type { Connection } from "../../ports/network.ts";
+import type { Connection, SummedFrame } from "../../ports/network.ts";
 import { hashBytes } from "../rolling-hash.ts";
 import type { SimProcess } from "../sim-process.ts";
 import { EventKind, type World } from "../world.ts";
@@ -70,7 +70,7 @@ export class SimConnection implements Connection {
   #peer: SimConnection | undefined;
   #state: State = "open";
   /** Frames sent in this turn that the kernel does not have yet. */
-  #unsent: Uint8Array[] = [];
+  #unsent: SummedFrame[] = [];
   #unsentBytes = 0;
   /** Frames that are travelling to this end. */
   readonly #incoming: Item[] = [];
@@ -168,7 +168,7 @@ export class SimConnection implements Connection {
     if (late) this.#fabric.world.schedule(this.process, 0, EventKind.close, 0, () => this.#tellClosed());
   }
 
-  send(frame: Uint8Array): void {
+  send(frame: SummedFrame): void {
     if (this.#state !== "open" || !this.process.alive) return;
     if (this.#unsent.length === 0) this.#fabric.world.atTurnEnd(() => this.#flush());
     this.#unsent.push(frame);
@@ -237,6 +237,7 @@ export class SimConnection implements Connection {
     let stream: Uint8Array[] = [];
     for (const frame of unsent) {
       const copy = copyFrame(frame);
+      frame.release?.();
       const fate = this.#framesSent++ < this.#fabric.reliableFrames ? "pass" : this.#fabric.drawFrame(copy);
       if (fate === "pass" || fate === "duplicate") stream.push(copy);
       if (fate === "duplicate" || fate === "reorder") peer.#arriveAlone(fate === "duplicate" ? copy.slice() : copy);
