@@ -11,6 +11,9 @@ import { assert } from "./assert.ts";
  */
 export const RETURNED_BYTES: number = 33 * 1024 * 1024;
 
+/** The garbage collector is cheaper for less. */
+const CHUNK_BYTES_LEAST: number = 16 * 1024;
+
 const sole = new WeakSet<object>();
 
 /** `bytes` must begin their memory. Small buffers of Node.js share theirs. */
@@ -21,6 +24,14 @@ export function noteSole(bytes: Uint8Array): void {
 
 export function isSole({ buffer }: Uint8Array): boolean {
   return sole.has(buffer);
+}
+
+/**
+ * Frees what a socket has read, when nobody reads it any more. Node.js makes memory of its own for each read. Bytes that are only a part of theirs
+ * are left alone, because others may have the rest.
+ */
+export function freeChunk(chunk: Uint8Array): void {
+  if (chunk.length >= CHUNK_BYTES_LEAST && chunk.length === chunk.buffer.byteLength) freeMemory(chunk);
 }
 
 /**

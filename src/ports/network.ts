@@ -24,6 +24,11 @@ export interface Connection {
    * implementation's own limit, which applies from the beginning.
    */
   limitFrames(bytesMax: number | undefined): void;
+  /**
+   * From now on a frame is only lent: when `onFrame` returns, its memory is used for other frames, or freed. Absent: the implementation has no use for
+   * that.
+   */
+  lendFrames?(): void;
   /** Called once, also after a local `close`. No frame comes after it. */
   onClose: (reason: string) => void;
   close(): void;

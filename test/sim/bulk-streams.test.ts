@@ -32,6 +32,8 @@ interface Load {
   readonly storeMsMax: number;
   readonly abortChance: number;
   readonly pauseMs: number;
+  /** The streams go over bulk connections, as those of files do. */
+  readonly isBulk: boolean;
 }
 
 /** Opens streams between random nodes, and checks what arrives. */
@@ -93,7 +95,12 @@ class StreamLoad {
   #write(node: GroupNode, to: number, number: number, random: Prng): void {
     const { bytesMax, abortChance } = this.#load;
     const header = Uint8Array.of(number & 255, number >> 8);
-    const writer = node.runtime.peers.openStream(nodeId(to), GROUP, StreamKind.snapshots, header);
+    const { peers } = node.runtime;
+    const bulk = this.#load.isBulk ? peers.bulk.to(nodeId(to)) : undefined;
+    const writer =
+      bulk === undefined
+        ? peers.openStream(nodeId(to), GROUP, StreamKind.snapshots, header)
+        : bulk.streams?.open(GROUP, StreamKind.snapshots, header);
     const stream: Followed = { written: 0, read: 0, used: 0, writerEnd: undefined, readerEnd: undefined };
     this.streams.push(stream);
     if (writer === undefined) {
@@ -132,7 +139,8 @@ class StreamLoad {
 test.each(isLong ? [1, 2, 3, 4, 5, 6, 7, 8] : [1, 2])(
   "streams are whole or end with a reason, whatever fails, seed %i",
   async (seed) => {
-    const load = new StreamLoad({ bytesMax: 5_000_000, storeMsMax: 30, abortChance: 0.3, pauseMs: 200 });
+    const isBulk = seed % 2 === 0;
+    const load = new StreamLoad({ bytesMax: 5_000_000, storeMsMax: 30, abortChance: 0.3, pauseMs: 200, isBulk });
     const run = await runGroup(seed, {
       durationMs: 8_000,
       clients: 2,
@@ -147,23 +155,29 @@ test.each(isLong ? [1, 2, 3, 4, 5, 6, 7, 8] : [1, 2])(
       check: () => load.check(),
     });
     expect(run.result.trace.counts.get("peer-frame-bad") ?? 0).toBe(0);
+    expect(run.result.trace.counts.has("bulk-connected")).toBe(isBulk);
     for (const end of ["complete", "aborted", "broken"]) expect([end, load.count(end)]).not.toEqual([end, 0]);
   },
 );
 
-test("as many streams as are allowed, with more than the links can carry, cost no leader its office", async () => {
-  const load = new StreamLoad({ bytesMax: 20_000_000, storeMsMax: 5, abortChance: 0, pauseMs: 20 });
-  const link = { delayLeastMs: 1, delayMeanMs: 0.5, bytesPerMs: 2_000, lossChance: 0, retransmitMs: 200 };
-  const run = await runGroup(1, {
-    durationMs: 3_000,
-    clients: 2,
-    faults: [],
-    network: { datagram: undefined, resetChance: 0, corruptChance: 0, link },
-    operator: load.run,
-    check: () => load.check(),
-  });
-  const elected = run.events.filter(({ event }) => event.type === "role" && event["role"] === "leader");
-  const lost = run.events.filter(({ event }) => event.type === "peer-lost" && event["reason"] !== "closed by peer");
-  expect([elected.length, lost]).toEqual([1, []]);
-  expect(load.streams.length).toBeGreaterThan(60);
-});
+test.each([false, true])(
+  "as many streams as are allowed, with more than the links can carry, cost no leader its office; bulk: %s",
+  async (isBulk) => {
+    const load = new StreamLoad({ bytesMax: 20_000_000, storeMsMax: 5, abortChance: 0, pauseMs: 20, isBulk });
+    const link = { delayLeastMs: 1, delayMeanMs: 0.5, bytesPerMs: 2_000, lossChance: 0, retransmitMs: 200 };
+    const run = await runGroup(1, {
+      durationMs: 3_000,
+      clients: 2,
+      faults: [],
+      network: { datagram: undefined, resetChance: 0, corruptChance: 0, link },
+      operator: load.run,
+      check: () => load.check(),
+    });
+    const elected = run.events.filter(({ event }) => event.type === "role" && event["role"] === "leader");
+    const lost = run.events.filter(
+      ({ event }) => /^(peer|bulk)-lost$/.test(event.type) && event["reason"] !== "closed by peer",
+    );
+    expect([elected.length, lost]).toEqual([1, []]);
+    expect(load.streams.length).toBeGreaterThan(60);
+  },
+);

@@ -66,7 +66,14 @@ export interface HandshakeParts {
 }
 
 export type HandshakeResult =
-  | { readonly type: "accepted"; readonly process: RemoteProcess; readonly knownAs: number; readonly isProven: boolean }
+  | {
+      readonly type: "accepted";
+      readonly process: RemoteProcess;
+      readonly knownAs: number;
+      readonly isProven: boolean;
+      /** The other side has dialled a bulk connection. */
+      readonly isBulk: boolean;
+    }
   | { readonly type: "refused"; readonly why: string }
   /** One of the two has no key yet. The one that has a key, or will draw it, invites the other. */
   | { readonly type: "not-enrolled" }
@@ -95,9 +102,9 @@ export class Handshake {
   }
 
   /** The dialler begins. */
-  begin(to: NodeId): void {
+  begin(to: NodeId, isBulk = false): void {
     const { membership } = this.#parts;
-    const sent = this.#hello(to, membership.cookieFor(to));
+    const sent = this.#hello(to, membership.cookieFor(to), isBulk);
     this.#state = { type: "greeting", sent, key: membership.key };
     this.#parts.send(sent);
   }
@@ -172,10 +179,10 @@ export class Handshake {
     return { type: "not-enrolled" };
   }
 
-  #hello(to: NodeId, cookie: Uint8Array = new Uint8Array(COOKIE_BYTES)): Uint8Array {
+  #hello(to: NodeId, cookie: Uint8Array = new Uint8Array(COOKIE_BYTES), isBulk = false): Uint8Array {
     const { self, bootId, membership, random, knownAs } = this.#parts;
     const { key, isOld, hasMembers } = membership;
-    const part = { identity: key?.identity, isOld, hasMembers, nonce: random.bytes(NONCE_BYTES), cookie };
+    const part = { identity: key?.identity, isOld, hasMembers, isBulk, nonce: random.bytes(NONCE_BYTES), cookie };
     return encodeHello(self, { id: to, knownAs: knownAs(to), bootId }, part);
   }
 
@@ -194,6 +201,6 @@ export class Handshake {
 
 const wrongSecret = ({ process }: Hello): string => `node ${process.id} does not know the cluster's secret`;
 
-function accepted({ process, knownAs }: Hello, isProven: boolean): HandshakeResult {
-  return { type: "accepted", process, knownAs, isProven };
+function accepted({ process, knownAs, membership }: Hello, isProven: boolean): HandshakeResult {
+  return { type: "accepted", process, knownAs, isProven, isBulk: membership?.isBulk === true };
 }

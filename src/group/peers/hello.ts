@@ -45,6 +45,8 @@ export interface MembershipPart {
   readonly isOld: boolean;
   /** It has a list of members, and takes a key only from one that it has dialled (K3 of `enrolment.ts`). */
   readonly hasMembers: boolean;
+  /** It has dialled this connection for bulk data. */
+  readonly isBulk?: boolean;
   /** Random, so that no two handshakes are alike. */
   readonly nonce: Uint8Array;
   /** Shows an invitation to be from the node that was dialled (K3 of `enrolment.ts`). Zeros in an answer. */
@@ -70,9 +72,9 @@ const MAGIC = 0x414c_5448; // "ALTH"
 const VERSION = 1;
 /**
  * 2: the node reads frames in pieces (`frame-multiplexer.ts`). 3: it reads streams (`streams/peer-streams.ts`). 4: it reads blobs with their checksums
- * (`node/files/peer-blobs.ts`).
+ * (`node/files/peer-blobs.ts`). 5: it takes bulk connections (`bulk-connections.ts`).
  */
-export const HELLO_VERSION = 4;
+export const HELLO_VERSION = 5;
 export const HELLO = 0;
 const REFUSED = 255;
 export const NONCE_BYTES = 16;
@@ -90,10 +92,10 @@ export function encodeHello(
   const out = new ByteWriter(192).u8(HELLO).u32(MAGIC).u8(VERSION).u53(self.clusterId).varint(self.nodeId);
   out.u53(self.incarnation).varint(to.id).u53(to.bootId).u8(consensusEngines.indexOf(self.consensus));
   out.text(self.bootstrap?.() ?? "").u53(to.knownAs);
-  const { identity, isOld, hasMembers, nonce, cookie } = membership;
+  const { identity, isOld, hasMembers, isBulk = false, nonce, cookie } = membership;
   out
     .u8(self.helloVersion ?? HELLO_VERSION)
-    .u8((identity === undefined ? 0 : 1) | (isOld ? 2 : 0) | (hasMembers ? 4 : 0));
+    .u8((identity === undefined ? 0 : 1) | (isOld ? 2 : 0) | (hasMembers ? 4 : 0) | (isBulk ? 8 : 0));
   out
     .raw(identity ?? new Uint8Array(IDENTITY_BYTES))
     .raw(nonce)
@@ -163,6 +165,7 @@ function readMembership(input: ByteReader): MembershipPart {
     identity: (flags & 1) === 0 ? undefined : identity,
     isOld: (flags & 2) !== 0,
     hasMembers: (flags & 4) !== 0,
+    isBulk: (flags & 8) !== 0,
     nonce,
     cookie,
     proof,

@@ -1,5 +1,5 @@
 /**
- * Calls between nodes that belong to no group. They use the connections that the groups have.
+ * Calls between nodes that belong to no group. They use the connections that the groups have, or a bulk connection.
  * Owns    which service handles a call; calls of a node to itself; deadlines; the limits on queued bytes.
  * Leaves  connections to `peers.ts`; ids, errors on the wire and broken connections (L1) to `pending-calls.ts`.
  * Source  Birrell & Nelson 1984, section 3: a call is carried out at most once, and after a broken connection the
@@ -22,6 +22,7 @@ import type { CallOptions } from "../handle.ts";
 import type { PeerFrame } from "./frames.ts";
 import type { StreamKind } from "../streams/peer-streams.ts";
 import type { StreamWriter } from "../streams/stream-writer.ts";
+import type { PeerLink } from "./peer-link.ts";
 import type { Peers, StreamHandler } from "./peers.ts";
 import { PendingCalls } from "./pending-calls.ts";
 
@@ -88,6 +89,8 @@ export class PeerCalls implements NodeCalls {
   readonly #callTimeoutMs: number;
   readonly #members: () => readonly Member[];
   readonly #pendingCalls: PendingCalls;
+  /** Calls on bulk connections. They have numbers of their own, and end with those connections. */
+  readonly #bulkCalls: PendingCalls;
   readonly #handlers = new Map<number, CallHandler>();
   /** Bytes of large replies that are sent in this turn. */
   readonly #leavingBytes = new Map<NodeId, number>();
@@ -103,6 +106,16 @@ export class PeerCalls implements NodeCalls {
     this.#callTimeoutMs = callTimeoutMs;
     this.#members = members;
     this.#pendingCalls = new PendingCalls((to, frame) => this.#send(to, frame));
+    this.#bulkCalls = new PendingCalls((to, frame) => {
+      const link = frame.type === "reply" ? peers.bulk.linksOf(to)?.accepted : peers.bulk.linksOf(to)?.dialled;
+      return !this.#isStranger(to) && link?.send(CALLS_GROUP, frame) === true;
+    });
+    peers.bulk.listener = {
+      frame: (from, frame) => {
+        if (!this.#isStranger(from)) this.#received(from, frame, this.#bulkCalls);
+      },
+      disconnected: (peer) => this.#bulkCalls.connectionLost(peer),
+    };
     peers.register(CALLS_GROUP, {
       frame: (from, frame) => {
         if (!this.#isStranger(from)) this.#received(from, frame);
@@ -116,23 +129,26 @@ export class PeerCalls implements NodeCalls {
     });
   }
 
+  /** `isBulk`: the request or its reply has the bytes of a file, so it goes over a bulk connection if there is one. */
   async call(
     to: NodeId,
     service: CallService,
     request: Uint8Array,
-    { signal, timeoutMs = this.#callTimeoutMs }: CallOptions = {},
+    { signal, timeoutMs = this.#callTimeoutMs, isBulk = false }: CallOptions & { readonly isBulk?: boolean } = {},
   ): Promise<Uint8Array> {
     if (this.#isClosed) throw closing("call");
     if (signal?.aborted === true) throw new AlthingError("ABORTED", "Cannot start the call: the caller gave up");
     if (request.length > CALL_BYTES_MAX) throw tooLarge("call", request.length);
-    if (this.#peers.bufferedBytes(to) > UNSENT_BYTES_MAX) {
+    const bulk = isBulk ? this.#peers.bulk.to(to) : undefined;
+    if (this.#bufferedBytes(to, bulk) > UNSENT_BYTES_MAX) {
       throw new AlthingError(
         "GROUP_OVERLOADED",
         `Cannot call node ${to}: too many bytes wait for its connection; the request was not sent`,
       );
     }
     const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
-    const answer = this.#pendingCalls.call(to, withService(service, request), { control: false, deadlineMs, signal });
+    const calls = bulk === undefined ? this.#pendingCalls : this.#bulkCalls;
+    const answer = calls.call(to, withService(service, request), { control: false, deadlineMs, signal });
     this.#expireAt(signal === undefined ? deadlineMs : 0);
     return await answer;
   }
@@ -146,9 +162,11 @@ export class PeerCalls implements NodeCalls {
     this.#handlers.set(service, handler);
   }
 
-  /** As `Peers.openStream`, for what belongs to no group. */
+  /** As `Peers.openStream`, for what belongs to no group. It goes over a bulk connection if there is one. */
   openStream(to: NodeId, kind: StreamKind, header: Uint8Array): StreamWriter | undefined {
     if (this.#isClosed || this.#isStranger(to)) return undefined;
+    const bulk = this.#peers.bulk.to(to);
+    if (bulk !== undefined) return bulk.streams?.open(CALLS_GROUP, kind, header);
     return this.#peers.openStream(to, CALLS_GROUP, kind, header);
   }
 
@@ -157,6 +175,7 @@ export class PeerCalls implements NodeCalls {
     return this.#peers.helloVersionOf(id);
   }
 
+  /** The header and the bytes of such a stream are only lent: the handler copies what it keeps (V4 of `bulk-connections.ts`). */
   onStream(kind: StreamKind, handler: StreamHandler): void {
     this.#peers.onStream(CALLS_GROUP, kind, (from, reader) => {
       if (this.#isClosed || this.#isStranger(from)) reader.abort("this node does not take streams now");
@@ -170,6 +189,7 @@ export class PeerCalls implements NodeCalls {
     this.#expiry?.timer.cancel();
     this.#expiry = undefined;
     this.#pendingCalls.close();
+    this.#bulkCalls.close();
   }
 
   /** True: the frame was sent. */
@@ -181,17 +201,18 @@ export class PeerCalls implements NodeCalls {
     return !this.#isStranger(to) && this.#peers.send(to, CALLS_GROUP, frame);
   }
 
-  #received(from: NodeId, frame: PeerFrame): void {
-    if (frame.type === "reply") return this.#pendingCalls.onReply(frame);
+  #received(from: NodeId, frame: PeerFrame, calls = this.#pendingCalls): void {
+    if (frame.type === "reply") return calls.onReply(frame);
     if (frame.type !== "call") return;
-    const work = this.#execute(from, frame.request.slice());
-    if (frame.id !== NO_REPLY) return this.#pendingCalls.reply(from, frame.id, work);
+    const bulk = calls === this.#bulkCalls ? this.#peers.bulk.linksOf(from)?.accepted : undefined;
+    const work = this.#execute(from, frame.request.slice(), bulk);
+    if (frame.id !== NO_REPLY) return calls.reply(from, frame.id, work);
     work.catch((error: unknown) => {
       if (error instanceof AssertionError) throw error; // a bug in this node's code stops this node
     });
   }
 
-  async #execute(from: NodeId, asked: Uint8Array): Promise<Uint8Array> {
+  async #execute(from: NodeId, asked: Uint8Array, bulk: PeerLink | undefined): Promise<Uint8Array> {
     if (this.#isClosed) throw closing("reply");
     const input = new ByteReader(asked);
     const service = input.varint();
@@ -204,19 +225,26 @@ export class PeerCalls implements NodeCalls {
     }
     const answer = await handler(input.raw(input.remaining), from);
     if (answer.length > CALL_BYTES_MAX) throw tooLarge("reply", answer.length);
-    if (answer.length > LARGE_BYTES) await this.#waitToReply(from, answer.length);
+    if (answer.length > LARGE_BYTES) await this.#waitToReply(from, answer.length, bulk);
     return answer;
   }
 
   /** C4. */
-  async #waitToReply(to: NodeId, bytes: number): Promise<void> {
+  async #waitToReply(to: NodeId, bytes: number, bulk: PeerLink | undefined): Promise<void> {
     const leaving = (): number => this.#leavingBytes.get(to) ?? 0;
-    while (!this.#isClosed && this.#peers.bufferedBytes(to) + leaving() > UNSENT_REPLIES_MAX) {
+    while (!this.#isClosed && this.#bufferedBytes(to, bulk) + leaving() > UNSENT_REPLIES_MAX) {
       await sleep(this.#clock, POLL_MS);
     }
     this.#leavingBytes.set(to, leaving() + bytes);
     // Then it is in the connection's queue.
     this.#clock.afterTurn(() => void this.#leavingBytes.set(to, leaving() - bytes));
+  }
+
+  /** What waits on the bulk connection, or without one on the usual connection. Nothing waits on one that has ended. */
+  #bufferedBytes(to: NodeId, bulk: PeerLink | undefined): number {
+    if (bulk === undefined) return this.#peers.bufferedBytes(to);
+    const links = this.#peers.bulk.linksOf(to);
+    return bulk === links?.dialled || bulk === links?.accepted ? (bulk.frames?.bufferedBytes ?? 0) : 0;
   }
 
   /** C3. */
@@ -233,7 +261,8 @@ export class PeerCalls implements NodeCalls {
     this.#expiry?.timer.cancel();
     const timer = this.#clock.timer(atMs - nowMs, () => {
       this.#expiry = undefined;
-      this.#expireAt(this.#pendingCalls.expire(this.#clock.monotonicMs()));
+      const expiredMs = this.#clock.monotonicMs();
+      this.#expireAt(Math.min(this.#pendingCalls.expire(expiredMs), this.#bulkCalls.expire(expiredMs)));
     });
     this.#expiry = { timer, atMs };
   }

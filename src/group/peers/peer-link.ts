@@ -14,6 +14,7 @@ import type { StreamReader } from "../streams/stream-reader.ts";
 import { ConnectionActivity } from "./connection-heartbeats.ts";
 import type { Enrolment, HeldConnection } from "./enrolment.ts";
 import { FrameMultiplexer, STREAMS_LINE } from "./frame-multiplexer.ts";
+import { encodePeerFrame, lineOf, type PeerFrame } from "./frames.ts";
 import { Handshake, type HandshakeParts } from "./handshake.ts";
 import type { RemoteProcess } from "./hello.ts";
 import { isInvite } from "./invitation-frames.ts";
@@ -52,6 +53,7 @@ export class PeerLink {
   #timeout: Timer | undefined;
   #peer: RemoteProcess | undefined;
   #isProven = false;
+  #isBulk = false;
   #frames: FrameMultiplexer | undefined;
   #streams: PeerStreams | undefined;
   /** The other side has invited this node to its cluster. */
@@ -92,9 +94,23 @@ export class PeerLink {
     return this.#peer !== undefined && !this.#isProven;
   }
 
+  /** True for a connection of `bulk-connections.ts`. The acceptor learns it in the handshake. */
+  get isBulk(): boolean {
+    return this.#isBulk;
+  }
+
   /** This node has dialled the connection, so it speaks first. */
-  greet(to: NodeId): void {
-    this.#handshake.begin(to);
+  greet(to: NodeId, isBulk = false): void {
+    this.#isBulk = isBulk;
+    this.#handshake.begin(to, isBulk);
+  }
+
+  /** Sends a frame of a group. False: it was not queued. */
+  send(group: GroupId, frame: PeerFrame): boolean {
+    if (this.#frames === undefined) return false;
+    const bytes = encodePeerFrame(group, frame);
+    this.activity.sentBytes += bytes.length;
+    return this.#frames.send(bytes, lineOf(group, frame));
   }
 
   /** The connection is closed. */
@@ -140,6 +156,8 @@ export class PeerLink {
     if (result.type === "accepted") {
       this.#peer = result.process;
       this.#isProven = result.isProven;
+      this.#isBulk ||= result.isBulk;
+      if (this.#isBulk) this.connection.lendFrames?.();
       this.#frames = new FrameMultiplexer(this.connection, this.#parts.clock, result.process);
       if (result.process.helloVersion >= READS_STREAMS) this.#streams = this.#openStreams(result.process, this.#frames);
       this.#settled();

@@ -3,7 +3,8 @@
  * Owns    dialling with back-off; who is at the other end; reporting that a connection broke.
  * Leaves  the meaning of frames to the groups; framing, checksums and batching of writes to the Network port; the
  *         handshake to `handshake.ts`, and giving the cluster's key to nodes that have none to `enrolment.ts`; what each
- *         group knows about a node to `peer-references.ts`; silence to `connection-heartbeats.ts`.
+ *         group knows about a node to `peer-references.ts`; silence to `connection-heartbeats.ts`; the connections
+ *         for the bytes of files to `bulk-connections.ts`.
  *
  * Every node dials every other one. A frame is sent on the connection that this node dialled, or else on the one that
  * the peer dialled. Frames for a peer that cannot be reached are dropped, because every protocol above repeats what
@@ -38,9 +39,10 @@ import { SnapshotLimiter } from "../snapshots/snapshot-limiter.ts";
 import type { StreamKind } from "../streams/peer-streams.ts";
 import type { StreamReader } from "../streams/stream-reader.ts";
 import type { StreamWriter } from "../streams/stream-writer.ts";
+import { BulkConnections } from "./bulk-connections.ts";
 import { type ConnectionActivity, ConnectionHeartbeats, type HeartbeatTiming } from "./connection-heartbeats.ts";
 import { Enrolment, type EnrolmentOptions } from "./enrolment.ts";
-import { decodePeerFrame, encodePeerFrame, type Line, lineNumber, lineOf, type PeerFrame } from "./frames.ts";
+import { decodePeerFrame, type Line, lineNumber, type PeerFrame } from "./frames.ts";
 import { HandshakeFailures } from "./handshake-failures.ts";
 import { type HandshakeIdentity, ofCluster, type RemoteProcess } from "./hello.ts";
 import type { PeerAddress } from "./peer-address.ts";
@@ -89,6 +91,8 @@ interface Peer {
   bootId: number;
   dialled: PeerLink | undefined;
   accepted: PeerLink | undefined;
+  /** The address at which the peer has answered last. */
+  reachedAt: string | undefined;
   dialling: boolean;
   retry: Timer | undefined;
   backoffMs: number;
@@ -115,6 +119,7 @@ export class Peers {
   readonly #heartbeats: ConnectionHeartbeats | undefined;
   /** It is here because all groups share the connections. */
   readonly snapshotSlots: SnapshotLimiter = new SnapshotLimiter();
+  readonly bulk: BulkConnections;
   /** Called when a frame comes for a group that is not on this node. */
   onUnknown: ((group: GroupId, from: NodeId) => void) | undefined;
   #listener: Listener | undefined;
@@ -138,6 +143,13 @@ export class Peers {
       unproven: new UnprovenConnections(),
       handshake: { self, bootId: this.#bootId, kernels: ports.kernels, random: ports.random, knownAs },
     };
+    this.bulk = new BulkConnections(ports, {
+      usualLink: (id) => this.#peers.get(id)?.dialled ?? this.#peers.get(id)?.accepted,
+      reachedAt: (id) => this.#peers.get(id)?.reachedAt,
+      dial: (address) => ports.network.dial(address, { signal: this.#abort.signal, timeoutMs: DIAL_MS }),
+      link: (connection, welcome, address) => this.#link(connection, welcome, address),
+      drop: (link, reason) => this.#drop(link, reason),
+    });
     if (self.heartbeats !== undefined)
       this.#heartbeats = new ConnectionHeartbeats(ports.clock, self.heartbeats, {
         connections: () => this.#openConnections(),
@@ -209,11 +221,7 @@ export class Peers {
   /** True if there is a connection and the frame was queued on it. */
   send(to: NodeId, group: GroupId, frame: PeerFrame): boolean {
     const peer = this.#peers.get(to);
-    const link = peer?.dialled ?? peer?.accepted;
-    if (link?.frames === undefined) return false;
-    const bytes = encodePeerFrame(group, frame);
-    link.activity.sentBytes += bytes.length;
-    return link.frames.send(bytes, lineOf(group, frame));
+    return (peer?.dialled ?? peer?.accepted)?.send(group, frame) ?? false;
   }
 
   /**
@@ -269,6 +277,7 @@ export class Peers {
     this.#abort.abort(new Error("closing"));
     this.#heartbeats?.close();
     this.#enrolment.close();
+    this.bulk.stop();
     for (const peer of this.#peers.values()) peer.retry?.cancel();
     for (const link of [...this.#links]) link.connection.close();
     await this.#listener?.close();
@@ -303,6 +312,7 @@ export class Peers {
             this.#dropOlderProcess(peer, from);
             if (peer.dialled !== undefined) return connection.close();
             peer.dialled = link;
+            peer.reachedAt = address;
             peer.backoffMs = BACKOFF_MIN_MS;
             this.#connected(peer, from.incarnation);
           },
@@ -339,6 +349,7 @@ export class Peers {
     if (this.#closed) return connection.close();
     this.#linkParts.unproven.add(connection)?.close(); // K5
     const link = this.#link(connection, (from) => {
+      if (link.isBulk) return this.bulk.accept(link, from);
       const peer = this.#peer(from.id);
       this.#dropOlderProcess(peer, from);
       if (peer.accepted !== undefined) this.#abandon(peer.accepted, "the peer has dialled again");
@@ -359,7 +370,7 @@ export class Peers {
         this.#heartbeats?.begin();
       },
       refused: (why) => this.#reportFailure(called === undefined ? why : `${why}; ${this.#whoCalled(called)}`),
-      frame: (from, bytes) => this.#deliver(from, bytes, connection),
+      frame: (from, bytes) => this.#deliver(from, bytes, link),
       stream: (from, group, reader) => {
         const handler = this.#streamHandlers.get(group)?.get(reader.kind);
         handler?.(from.id, reader);
@@ -376,11 +387,13 @@ export class Peers {
   #drop(link: PeerLink, reason: string): void {
     link.ended(reason);
     if (!this.#links.delete(link) || link.peer === undefined) return;
+    if (link.isBulk) return this.bulk.ended(link, reason);
     const peer = this.#peers.get(link.peer.id);
     if (peer === undefined) return;
     if (peer.dialled === link) peer.dialled = undefined;
     else if (peer.accepted === link) peer.accepted = undefined;
     else return; // replaced by a newer one
+    this.bulk.close(peer.id, reason); // V2 of `bulk-connections.ts`
     if (this.#closed) return;
     this.#ports.observer.observe({ type: "peer-lost", peer: peer.id, reason });
     for (const listener of this.#groups.values()) listener.disconnected(peer.id);
@@ -423,8 +436,8 @@ export class Peers {
     }
   }
 
-  #deliver(from: RemoteProcess, bytes: Uint8Array, connection: Connection): void {
-    if (bytes.length === 1 && bytes[0] === PING[0]) return connection.send(PONG);
+  #deliver(from: RemoteProcess, bytes: Uint8Array, link: PeerLink): void {
+    if (bytes.length === 1 && bytes[0] === PING[0]) return link.connection.send(PONG);
     if (bytes.length === 1 && bytes[0] === PONG[0]) return; // its arrival is its whole meaning
     const decoded = decodePeerFrame(bytes);
     if (decoded === undefined) {
@@ -432,6 +445,7 @@ export class Peers {
       return;
     }
     const { group, frame } = decoded;
+    if (link.isBulk) return this.bulk.listener?.frame(from.id, frame);
     const listener = this.#groups.get(group);
     if (listener === undefined) return this.onUnknown?.(group, from.id);
     const expected = this.#peers.get(from.id)?.references.folderFor(group) ?? 0;
@@ -446,9 +460,10 @@ export class Peers {
     close(silentMs: number): void;
   }> {
     for (const peer of this.#peers.values()) {
-      for (const link of [peer.dialled, peer.accepted]) {
+      const bulk = this.bulk.linksOf(peer.id);
+      for (const link of [peer.dialled, peer.accepted, bulk?.dialled, bulk?.accepted]) {
         if (link === undefined) continue;
-        const isSending = link === (peer.dialled ?? peer.accepted);
+        const isSending = link === (peer.dialled ?? peer.accepted) || link === bulk?.dialled;
         const { receivedBytes } = link.connection;
         if (receivedBytes > link.activity.receivedBytes) link.activity.hasReceived = true; // U2
         link.activity.receivedBytes = receivedBytes;
@@ -475,6 +490,7 @@ export class Peers {
         bootId: 0,
         dialled: undefined,
         accepted: undefined,
+        reachedAt: undefined,
         dialling: false,
         retry: undefined,
         backoffMs: BACKOFF_MIN_MS,

@@ -26,6 +26,19 @@ const frame = fc.oneof(
 );
 
 describe("FrameParser.push()", () => {
+  test("P4: lends the same frames, although they share one buffer", () => {
+    fc.assert(
+      fc.property(fc.array(frame, { maxLength: 8 }), fc.array(fc.nat(), { maxLength: 30 }), (sent, places) => {
+        const seen: string[] = [];
+        const parser = new FrameParser((lent) => void seen.push(lent.join()));
+        parser.isLending = true;
+        for (const chunk of cut(concatBytes(encodeFrames(sent)), places)) expect(parser.push(chunk)).toBeUndefined();
+        expect(seen).toEqual(sent.map((bytes) => bytes.join()));
+      }),
+      { numRuns: 100 },
+    );
+  });
+
   test("returns what encodeFrames() encoded, however the stream is cut", () => {
     fc.assert(
       fc.property(fc.array(frame, { maxLength: 8 }), fc.array(fc.nat(), { maxLength: 30 }), (sent, places) => {

@@ -5,8 +5,10 @@
  * P2. The length is checked before anything is stored. Memory grows with the bytes that have arrived, not with the
  *     length that the header announces.
  * P3. After a fault no more frames are returned, because the beginning of the next frame cannot be found.
+ * P4. Only a parser that lends its frames uses their memory again. It keeps one buffer of at most `FIRST_BUFFER_BYTES`.
  */
 import { crc32 } from "node:zlib";
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES } from "./frame.ts";
 
 export type FrameFault =
@@ -20,13 +22,15 @@ export class FrameParser {
   readonly #onFrame: (frame: Uint8Array) => void;
   /** May change between two frames. */
   frameBytesMax: number;
+  /** P4: nobody reads a frame after `onFrame` has returned. */
+  isLending = false;
   readonly #header = new Uint8Array(FRAME_HEADER_BYTES);
   readonly #headerView = new DataView(this.#header.buffer);
   #headerFilled = 0;
   /** The length of the expected body. Undefined while the header is incomplete. */
   #length: number | undefined;
   #crc = 0;
-  #body: Uint8Array = this.#header.subarray(0, 0);
+  #body: Uint8Array = EMPTY_BYTES;
   #bodyFilled = 0;
   #fault: FrameFault | undefined;
 
@@ -64,7 +68,7 @@ export class FrameParser {
         this.#body.set(chunk.subarray(at, at + taken), this.#bodyFilled);
         this.#bodyFilled += taken;
         at += taken;
-        if (this.#bodyFilled === this.#length) this.#finish(this.#body);
+        if (this.#bodyFilled === this.#length) this.#finish(this.#body.subarray(0, this.#length));
       }
     }
     return this.#fault;
@@ -96,7 +100,7 @@ export class FrameParser {
 
   #finish(frame: Uint8Array): void {
     this.#length = undefined;
-    this.#body = this.#header.subarray(0, 0);
+    if (!this.isLending || this.#body.length > FIRST_BUFFER_BYTES) this.#body = EMPTY_BYTES;
     this.#bodyFilled = 0;
     if (crc32(frame) !== this.#crc) this.#fault = { type: "damaged", length: frame.length };
     else this.#onFrame(frame);

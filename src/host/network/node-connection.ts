@@ -10,6 +10,7 @@
  */
 import type { Socket } from "node:net";
 import { assert } from "../../base/assert.ts";
+import { freeChunk } from "../../base/sole-memory.ts";
 import type { Connection, SummedFrame } from "../../ports/network.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { EventLoopTurn } from "../event-loop-turn.ts";
@@ -97,8 +98,9 @@ export class NodeConnection implements Connection {
       if (this.#state !== "open") return; // the connection is closed and only waits for its last write
       const isFirst = this.#receivedBytes === 0;
       this.#receivedBytes += chunk.length;
+      const { isLending } = this.#parser; // before the chunk: one of its frames may begin the lending
       const fault = this.#parser.push(chunk);
-      if (fault === undefined) return;
+      if (fault === undefined) return isLending ? freeChunk(chunk) : undefined;
       const answer = isFirst ? answerToClient(chunk) : undefined;
       if (answer === undefined) this.#refuse(describeFault(fault));
       else this.#redirect(answer);
@@ -107,6 +109,10 @@ export class NodeConnection implements Connection {
 
   limitFrames(bytesMax: number | undefined): void {
     this.#parser.frameBytesMax = Math.min(bytesMax ?? this.#frameBytesMax, this.#frameBytesMax);
+  }
+
+  lendFrames(): void {
+    this.#parser.isLending = true;
   }
 
   get onClose(): (reason: string) => void {

@@ -1,4 +1,5 @@
 import { connect as rawConnect, createServer as rawServer, type Socket } from "node:net";
+import { crc32 } from "node:zlib";
 import { afterEach, describe, expect, test } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
@@ -51,6 +52,29 @@ async function raw(address: string): Promise<Socket> {
 }
 
 describe("NodeNetwork", () => {
+  test("a frame is released when the socket has taken it, and a lent one is whole until its handler returns", async () => {
+    const { network, listener, accepted } = await serve();
+    const connection = await dial(network, listener.address);
+    await until(() => accepted.length === 1);
+    const [far] = accepted;
+    if (far === undefined) throw new Error("not accepted");
+    const sums: number[] = [];
+    far.lendFrames?.();
+    far.onFrame = (frame) => void sums.push(crc32(frame));
+    let released = 0;
+    const sent = Array.from({ length: 200 }, (_, i) => {
+      const frame = new Uint8Array(20_000 + 500 * i).fill(i); // more than the sockets hold
+      const release = (): void => {
+        released++;
+        frame.fill(255);
+      };
+      connection.send(Object.assign(frame, { release }));
+      return crc32(frame);
+    });
+    await expect.poll(() => [sums.length, released], { timeout: 60_000 }).toEqual([sent.length, sent.length]);
+    expect(sums).toEqual(sent);
+  });
+
   test("frames arrive whole, in order and unchanged in both directions, also the large ones", async () => {
     const received: Uint8Array[] = [];
     const network = new NodeNetwork();

@@ -146,7 +146,7 @@ function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void
       return refuse(new AlthingError("REQUEST_INVALID", "Cannot store a blob: it is longer than announced"));
     }
     if (hasMemory) keep(bytes);
-    else early.push(bytes);
+    else early.push(bytes.slice()); // they are only lent
     goOn();
   };
   reader.onEnd = end;

@@ -1,6 +1,6 @@
 /**
  * The blobs of all nodes, as `fs/contents/` uses them: this node's disk directly, the others over their connections.
- * Source  ADR 19 (streams), and `group/peers/node-calls.ts`.
+ * Source  ADR 19 (streams), ADR 34 (bulk connections), and `group/peers/node-calls.ts`.
  * Owns    the choice between a call and a stream, and taking turns for streams.
  *
  * Q1. A put has succeeded only if the blob is synced there: the other node answers a call, or uses up the last byte of a stream, after its
@@ -108,7 +108,8 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes {
   }
 
   #ask(node: NodeId, request: BlobRequest, signal?: AbortSignal): Promise<Uint8Array> {
-    const options = signal === undefined ? {} : { signal };
+    const isBulk = request.type === "put" || request.type === "read";
+    const options = signal === undefined ? { isBulk } : { isBulk, signal };
     return this.#options.calls.call(node, CallService.blobs, encodeRequest(request), options);
   }
 

@@ -83,6 +83,7 @@ export class SimConnection implements Connection {
   /** The bytes of all received frames. */
   receivedBytes = 0;
   #frameBytesMax = Number.POSITIVE_INFINITY;
+  #isLending = false;
   #kept: Uint8Array[] = [];
   #closeReason: string | undefined;
   #frameHandler: ((frame: Uint8Array) => void) | undefined;
@@ -156,6 +157,10 @@ export class SimConnection implements Connection {
 
   limitFrames(bytesMax: number | undefined): void {
     this.#frameBytesMax = bytesMax ?? Number.POSITIVE_INFINITY;
+  }
+
+  lendFrames(): void {
+    this.#isLending = true;
   }
 
   get onClose(): (reason: string) => void {
@@ -326,8 +331,11 @@ export class SimConnection implements Connection {
       return;
     }
     this.receivedBytes += frame.length;
-    if (frame.length > this.#frameBytesMax) this.close();
-    else this.#frameHandler(frame);
+    if (frame.length > this.#frameBytesMax) return this.close();
+    if (!this.#isLending) return this.#frameHandler(frame);
+    const lent = frame.slice(); // a trace may keep the frame
+    this.#frameHandler(lent);
+    lent.fill(0xdd); // so that whoever has kept it is found out
   }
 
   #handKept(): void {

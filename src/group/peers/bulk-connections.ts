@@ -1,0 +1,136 @@
+/**
+ * Connections for the bytes of files, beside the usual ones that the groups share (ADR 34). A lost packet of a file then delays no vote, and a log entry does
+ * not take turns with a blob.
+ * Owns    when such a connection is made, to which process, and when it ends.
+ * Leaves  the handshake with the cluster's secret, the send window and streams to `peer-link.ts`, as for every connection; silence to `peers.ts`; what goes
+ *         over it to `node-calls.ts`.
+ *
+ * V1. A node dials a bulk connection when it first has bulk data for a peer. Until that stands, and to a peer of an earlier version, the data go over the usual
+ *     connection. So nothing depends on a bulk connection.
+ * V2. A bulk connection leads to the same process as the usual ones, and ends when one of them ends. So N1 and N2 of `peers.ts` hold for it too.
+ * V3. If a bulk connection ends, the one in the other direction ends too, with all streams and calls on them. The groups notice nothing.
+ * V4. Its frames are only lent (`Connection.lendFrames`).
+ *
+ * Calls and streams begin at the node that has dialled. Replies and credit come back on the same connection.
+ */
+import type { NodeId } from "../../base/ids.ts";
+import type { Connection } from "../../ports/network.ts";
+import type { Ports } from "../../ports/ports.ts";
+import type { PeerFrame } from "./frames.ts";
+import type { RemoteProcess } from "./hello.ts";
+import type { PeerLink } from "./peer-link.ts";
+
+/** From this version of the hello on. An earlier one would take such a connection for a usual one. */
+const TAKES_BULK = 5;
+/** From one attempt to dial to the next. */
+const PAUSE_MS = 1_000;
+
+/** What `peers.ts` does for these connections. */
+export interface BulkPort {
+  usualLink(id: NodeId): PeerLink | undefined;
+  /** The address at which the peer has answered last. */
+  reachedAt(id: NodeId): string | undefined;
+  dial(address: string): Promise<Connection>;
+  /** `welcome` is called after the handshake. */
+  link(connection: Connection, welcome: (from: RemoteProcess) => void, address: string): PeerLink;
+  /** Ends the link's streams, and calls `ended`. */
+  drop(link: PeerLink, reason: string): void;
+}
+
+export interface BulkListener {
+  frame(from: NodeId, frame: PeerFrame): void;
+  /** V3 */
+  disconnected(peer: NodeId): void;
+}
+
+export interface BulkLinks {
+  readonly dialled?: PeerLink;
+  readonly accepted?: PeerLink;
+}
+
+export class BulkConnections {
+  readonly #ports: Pick<Ports, "clock" | "observer">;
+  readonly #port: BulkPort;
+  /** Those whose handshake is done. */
+  readonly #links = new Map<NodeId, BulkLinks>();
+  /** When each peer may be dialled again. Infinity: an attempt is under way, or has succeeded. */
+  readonly #dialsAtMs = new Map<NodeId, number>();
+  #isStopped = false;
+  listener: BulkListener | undefined;
+
+  constructor(ports: Pick<Ports, "clock" | "observer">, port: BulkPort) {
+    this.#ports = ports;
+    this.#port = port;
+  }
+
+  /** The connection for bulk data to a peer. Undefined: there is none yet (V1). */
+  to(id: NodeId): PeerLink | undefined {
+    const link = this.#links.get(id)?.dialled;
+    if (link === undefined) this.#dial(id);
+    return link;
+  }
+
+  linksOf(id: NodeId): BulkLinks | undefined {
+    return this.#links.get(id);
+  }
+
+  /** A peer has dialled one. */
+  accept(link: PeerLink, from: RemoteProcess): void {
+    if (this.#links.get(from.id)?.accepted !== undefined) this.close(from.id, "the peer has dialled again");
+    this.#add(link, from, "accepted");
+  }
+
+  /** A link has ended, which may be one that was never used. */
+  ended(link: PeerLink, reason: string): void {
+    const id = link.peer?.id;
+    const links = id === undefined ? undefined : this.#links.get(id);
+    if (id !== undefined && (link === links?.dialled || link === links?.accepted)) this.close(id, reason);
+  }
+
+  /** The node shuts down. `peers.ts` closes the connections. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** V3 */
+  close(id: NodeId, reason: string): void {
+    const links = this.#links.get(id);
+    if (links === undefined) return;
+    this.#links.delete(id);
+    if (!this.#isStopped) this.#ports.observer.observe({ type: "bulk-lost", peer: id, reason });
+    for (const link of [links.dialled, links.accepted]) if (link !== undefined) this.#abandon(link, reason);
+    this.listener?.disconnected(id);
+  }
+
+  #dial(id: NodeId): void {
+    const { clock } = this.#ports;
+    const version = this.#port.usualLink(id)?.peer?.helloVersion ?? 0;
+    const address = this.#port.reachedAt(id);
+    if (version < TAKES_BULK || address === undefined || clock.monotonicMs() < (this.#dialsAtMs.get(id) ?? 0)) return;
+    this.#dialsAtMs.set(id, Number.POSITIVE_INFINITY);
+    const nextMs = clock.monotonicMs() + PAUSE_MS;
+    const over = (): void => void this.#dialsAtMs.set(id, nextMs);
+    this.#port.dial(address).then((connection) => {
+      if (this.#isStopped) return connection.close();
+      const link = this.#port.link(connection, (from) => this.#add(link, from, "dialled"), address);
+      connection.onClose = (reason) => {
+        over();
+        this.#port.drop(link, reason);
+      };
+      link.greet(id, true);
+    }, over);
+  }
+
+  #add(link: PeerLink, { id, bootId }: RemoteProcess, side: keyof BulkLinks): void {
+    if (this.#port.usualLink(id)?.peer?.bootId !== bootId) {
+      return this.#abandon(link, "there is no usual connection with that process"); // V2
+    }
+    this.#links.set(id, { ...this.#links.get(id), [side]: link });
+    this.#ports.observer.observe({ type: "bulk-connected", peer: id });
+  }
+
+  #abandon(link: PeerLink, reason: string): void {
+    this.#port.drop(link, reason);
+    link.connection.close();
+  }
+}
