@@ -54,7 +54,7 @@ export class NodeDigest implements Digest {
 
   update(bytes: Uint8Array): void {
     if (this.#object === undefined && this.#short === undefined && bytes.length <= SHORT_BYTES_MAX) {
-      this.#short = bytes.slice(); // the caller may use its memory again
+      this.#short = Buffer.from(bytes); // the caller may use its memory again, and a slice of a Buffer is no copy
       return;
     }
     this.#object ??= createHash(this.#algorithm);

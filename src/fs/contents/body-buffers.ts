@@ -42,16 +42,26 @@ export class BodyBuffers {
   }
 }
 
+export interface PagedBodyOptions {
+  /** The body sums its pages while they come, and not all at the end. */
+  readonly crc32?: Crc32 | undefined;
+  /** Default: `page.set(bytes, at)`. */
+  readonly copy?: (bytes: Uint8Array, page: Uint8Array, at: number) => void;
+}
+
+const setBytes = (bytes: Uint8Array, page: Uint8Array, at: number): void => page.set(bytes, at);
+
 /** The bytes of one blob, which come in pieces. */
 export class PagedBody {
   readonly pages: Uint8Array[] = [];
   readonly #crc32: Crc32 | undefined;
+  readonly #copy: typeof setBytes;
   readonly #checksums: number[] = [];
   #byteCount = 0;
   #room = 0;
 
-  /** `crc32`: the body sums its pages while they come, and not all at the end. */
-  constructor(crc32?: Crc32) {
+  constructor({ crc32, copy = setBytes }: PagedBodyOptions = {}) {
+    this.#copy = copy;
     this.#crc32 = crc32;
   }
 
@@ -75,7 +85,7 @@ export class PagedBody {
     const page = this.pages.at(-1);
     if (page === undefined) return 0;
     const taken = bytes.length <= this.#room ? bytes : bytes.subarray(0, this.#room);
-    page.set(taken, page.length - this.#room);
+    this.#copy(taken, page, page.length - this.#room);
     this.#room -= taken.length;
     this.#byteCount += taken.length;
     if (this.#room === 0 && this.#crc32 !== undefined) this.#checksums.push(this.#crc32(page));

@@ -60,7 +60,7 @@ export interface ContentStore {
 
 export interface ContentWriter {
   /**
-   * Takes the next bytes, which must not change afterwards. Resolves when more may come: a slow disk slows the writer down. Fails with DISK_FULL,
+   * Takes the next bytes, which must not change until it resolves. Resolves when more may come: a slow disk slows the writer down. Fails with DISK_FULL,
    * UNREACHABLE (too few nodes can take a copy), GROUP_OVERLOADED, CLOSED; the writer is then abandoned.
    */
   write(bytes: Uint8Array): Promise<void>;

@@ -33,7 +33,7 @@ export interface ContentWriterParts {
 
 /** One blob is written to the disk while the next one travels. */
 const UNDER_WAY_MAX = 2;
-/** A content that is small enough for the metadata stays in the pieces in which it came, if they are few: each has its own cost. */
+/** A content that is small enough for the metadata stays in copies of the pieces in which it came, if they are few: each has its own cost. */
 const PIECES_MAX = 16;
 
 export class BlobContentWriter implements ContentWriter {
@@ -65,7 +65,7 @@ export class BlobContentWriter implements ContentWriter {
     this.#demandOpen();
     const isFirst = this.#body === undefined && this.#sentBytes === 0;
     if (isFirst && this.#pieces.length < PIECES_MAX && this.#pieceBytes + bytes.length <= this.#parts.inlineBytesMax) {
-      this.#pieces.push(bytes);
+      this.#pieces.push(new Uint8Array(bytes));
       this.#pieceBytes += bytes.length;
       return;
     }
@@ -77,7 +77,9 @@ export class BlobContentWriter implements ContentWriter {
     this.#demandOpen();
     const byteCount = this.#sentBytes + this.#pieceBytes + (this.#body?.byteCount ?? 0);
     if (byteCount <= this.#parts.inlineBytesMax && this.#sentBytes === 0) {
-      const bytes = concatBytes(this.#body?.parts() ?? this.#pieces);
+      const [only, second] = this.#pieces;
+      const bytes =
+        only !== undefined && second === undefined ? only : concatBytes(this.#body?.parts() ?? this.#pieces);
       this.#state = "finished";
       this.#drop();
       return { type: "inline", bytes };
@@ -132,7 +134,7 @@ export class BlobContentWriter implements ContentWriter {
     const { memory } = this.#parts;
     if (this.#state !== "open" || this.#failure !== undefined) memory.give(page);
     this.#demandOpen();
-    this.#body ??= new PagedBody(this.#parts.crc32);
+    this.#body ??= new PagedBody({ crc32: this.#parts.crc32 });
     this.#body.extend(page);
     memory.hasGrown(this.#body, () => void this.#send().catch(() => undefined)); // the next call of the caller fails
   }

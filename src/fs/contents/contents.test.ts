@@ -172,6 +172,16 @@ describe("ContentStore.write()", () => {
     expect(nodes.puts).toBe(0);
   });
 
+  it.each([1_000, 3_000, 20_000])("lets its caller change the parts of %i bytes that it has taken", async (length) => {
+    const writer = contents.write();
+    for (let at = 0; at < length; at += 1_000) {
+      const part = bytesOf(at + 1_000).slice(at);
+      await writer.write(part);
+      part.fill(0);
+    }
+    expect(await read(await writer.finish())).toEqual(bytesOf(length));
+  });
+
   it("makes a small content a blob if it will be a part of a larger one", async () => {
     const writer = contents.write({ inline: false });
     await writer.write(bytesOf(10));

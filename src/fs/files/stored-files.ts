@@ -7,7 +7,7 @@
  */
 import { EMPTY_BYTES, equalBytes, hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { Digest, Kernels } from "../../ports/kernels.ts";
+import type { Kernels } from "../../ports/kernels.ts";
 import type { Content } from "../contents/content-store.ts";
 import {
   type NewObject,
@@ -50,6 +50,12 @@ export interface VersionRequest extends ReadRequest {
   readonly version?: string | null;
 }
 
+/** A digest that another thread may compute. */
+export interface PieceDigest {
+  update(piece: Uint8Array): Promise<void> | void;
+  digest(): Promise<Uint8Array> | Uint8Array;
+}
+
 export class StoredFiles implements FileService {
   readonly #store: ObjectStore;
   readonly #kernels: Pick<Kernels, "md5">;
@@ -77,16 +83,16 @@ export class StoredFiles implements FileService {
     return await this.#show(target, content, hexOf(md5));
   }
 
-  /** For writers elsewhere. `md5` is what the writer has announced, if anything. */
+  /** For writers elsewhere. `md5` is what the writer has announced, if anything. `digest` computes the MD5 of what arrives. */
   async receive(
     target: WriteTarget,
     pieces: AsyncIterable<Uint8Array>,
-    { md5, signal }: FileCallOptions & { readonly md5?: Uint8Array } = {},
+    options: FileCallOptions & { readonly md5?: Uint8Array | undefined; readonly digest?: PieceDigest } = {},
   ): Promise<Written> {
-    const digest = this.#kernels.md5();
+    const { md5, signal, digest = this.#kernels.md5() } = options;
     let found = EMPTY_BYTES;
-    const content = await this.#keep(target, digested(pieces, digest), signal, () => {
-      found = digest.digest();
+    const content = await this.#keep(target, digested(pieces, digest), signal, async () => {
+      found = await digest.digest();
       if (md5 === undefined || equalBytes(found, md5)) return;
       const why = `what arrived has the MD5 ${hexOf(found)}, and ${hexOf(md5)} was announced; nothing was written`;
       throw new Refusal("wrong-checksum", `Cannot write ${target.path}: ${why}`);
@@ -110,7 +116,7 @@ export class StoredFiles implements FileService {
     target: WriteTarget,
     pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
     signal: AbortSignal | undefined,
-    check: () => void = () => undefined,
+    check?: () => Promise<void>,
   ): Promise<Content> {
     fileName("write", target.path); // before anything is stored
     const writer = this.#store.contents.write({ inline: target.type !== "part" });
@@ -119,7 +125,7 @@ export class StoredFiles implements FileService {
         if (signal?.aborted === true) throw aborted(target.path, signal);
         await writer.write(piece);
       }
-      check();
+      await check?.();
       return await writer.finish();
     } catch (error) {
       writer.abandon();
@@ -380,10 +386,10 @@ function* piecesOf(bytes: Uint8Array): Generator<Uint8Array, void, undefined> {
 
 async function* digested(
   pieces: AsyncIterable<Uint8Array>,
-  digest: Digest,
+  digest: PieceDigest,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   for await (const piece of pieces) {
-    digest.update(piece);
+    await digest.update(piece);
     yield piece;
   }
 }

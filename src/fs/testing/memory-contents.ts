@@ -32,7 +32,7 @@ export class MemoryContents implements ContentStore {
     let written: Content | undefined;
     return {
       write: (bytes) => {
-        parts.push(bytes);
+        parts.push(new Uint8Array(bytes));
         return Promise.resolve();
       },
       finish: () => {

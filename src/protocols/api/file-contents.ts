@@ -11,12 +11,15 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import { AssertionError } from "../../base/assert.ts";
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import type { OpenedFile, WriteTarget } from "../../fs/files/file-service.ts";
-import type { StoredFiles, VersionRequest } from "../../fs/files/stored-files.ts";
+import type { PieceDigest, StoredFiles, VersionRequest } from "../../fs/files/stored-files.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { respondJson } from "../http/respond.ts";
+import { startDigests } from "../s3/body-digests.ts";
 import { HttpBody, leave } from "../s3/http-body.ts";
 import { S3Error } from "../s3/s3-error.ts";
 import { apiFailure } from "./api-error.ts";
@@ -147,8 +150,18 @@ export class FileContents {
     await this.#guard?.check(request, [["write", target.path]]);
     const announced = request.headers["content-md5"];
     const md5 = announced === undefined ? undefined : digestIn(String(announced));
-    const written = await this.#files.receive(target, piecesOf(body, target.path), md5 === undefined ? {} : { md5 });
-    respondJson(response, 200, `${JSON.stringify(written)}\n`);
+    const byteCount = Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY);
+    const digests = startDigests(nodeKernels, ["md5"], byteCount);
+    const digest: PieceDigest = {
+      update: (piece) => digests.update(piece),
+      digest: async () => (await digests.digest())[0] ?? EMPTY_BYTES,
+    };
+    try {
+      const written = await this.#files.receive(target, piecesOf(body, target.path), { md5, digest });
+      respondJson(response, 200, `${JSON.stringify(written)}\n`);
+    } finally {
+      digests.abandon();
+    }
   }
 }
 

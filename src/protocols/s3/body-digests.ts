@@ -6,6 +6,8 @@
  * U2. At most `BUFFERS` buffers of a body wait for the thread. Then the body has to wait, and so has its client. All bodies together have at most
  *     `MEMORY_BYTES_MAX`, however many and however slow they are (M1–M3 of `fs/contents/body-memory.ts`).
  * U3. If the thread ends, the bodies under way fail, and the next one gets a new thread.
+ * U4. The thread checks the signatures of a large body in signed chunks, because they cover a digest of each chunk. Such a body has digests only if all
+ *     its signatures are right.
  */
 import { Worker } from "node:worker_threads";
 import { Deferred } from "../../base/deferred.ts";
@@ -15,19 +17,20 @@ import { BodyMemory } from "../../fs/contents/body-memory.ts";
 import { siblingModule } from "../../host/sibling-module.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { type BodyAlgorithm, startDigest } from "./checksums.ts";
-import type { DigestReply, DigestRequest } from "./digest-thread.ts";
+import type { DigestReply, DigestRequest, SignedChunks } from "./digest-thread.ts";
+import { S3Error } from "./s3-error.ts";
 
 export interface BodyDigests {
   /** Takes the next part, which may be changed afterwards. Undefined: the next one may come at once. */
   update(part: Uint8Array): Promise<void> | undefined;
-  /** In the order of the algorithms. Called once, at the end. Fails with CLOSED (U3). */
+  /** In the order of the algorithms. Called once, at the end. Fails with CLOSED (U3), and as `ChunkedBody` does (U4). */
   digest(): Promise<readonly Uint8Array[]>;
-  /** The body is not wanted any more. */
+  /** The body is not wanted any more. Does nothing after its digests have come. */
   abandon(): void;
 }
 
 /** From this size on a body is worth a thread. */
-const LARGE_BYTES: number = 4 * 1024 * 1024;
+const LARGE_BYTES: number = 1024 * 1024;
 /** Each one costs a message to the thread and another one back. */
 const BUFFER_BYTES: number = 512 * 1024;
 /** U2 */
@@ -36,13 +39,17 @@ const MEMORY_BYTES_MAX: number = 16 * 1024 * 1024;
 /** A thread without work ends after this time. */
 const IDLE_MS = 30_000;
 
-/** `byteCount`: what the client has declared. */
-export function startDigests(
-  kernels: Kernels,
-  algorithms: readonly BodyAlgorithm[],
-  byteCount: number | undefined,
-): BodyDigests {
-  if ((byteCount ?? 0) >= LARGE_BYTES) return DigestThread.begin(algorithms);
+/** `byteCount`: what the client has declared, or else may send. */
+export const isForThread = (byteCount: number): boolean => byteCount >= LARGE_BYTES;
+
+/** U4. `update` takes the body as it comes, and the digests are those of the content in it. */
+export function startSignedChunks(algorithms: readonly BodyAlgorithm[], chunks: SignedChunks): BodyDigests {
+  return DigestThread.begin(algorithms, chunks);
+}
+
+/** `byteCount`: as for `isForThread`. */
+export function startDigests(kernels: Kernels, algorithms: readonly BodyAlgorithm[], byteCount: number): BodyDigests {
+  if (isForThread(byteCount)) return DigestThread.begin(algorithms);
   const digests = algorithms.map((algorithm) => startDigest(kernels, algorithm));
   return {
     update: (part) => {
@@ -56,13 +63,16 @@ export function startDigests(
 
 const shared = new BodyBuffers(BUFFER_BYTES, (bytes) => new Uint8Array(new SharedArrayBuffer(bytes)));
 const memory = new BodyMemory(shared, MEMORY_BYTES_MAX);
+/** `set` and `copy` write into shared memory byte by byte unless both sides are aligned, which takes four times as long as `fill`. */
+const copy = (bytes: Uint8Array, page: Uint8Array, at: number): void =>
+  void Buffer.from(page.buffer, page.byteOffset + at, bytes.length).fill(bytes);
 
 class DigestThread {
   static #current: DigestThread | undefined;
 
-  static begin(algorithms: readonly BodyAlgorithm[]): BodyDigests {
+  static begin(algorithms: readonly BodyAlgorithm[], chunks?: SignedChunks): BodyDigests {
     DigestThread.#current ??= new DigestThread();
-    return DigestThread.#current.#begin(algorithms);
+    return DigestThread.#current.#begin(algorithms, chunks);
   }
 
   readonly #worker: Worker;
@@ -79,7 +89,7 @@ class DigestThread {
     this.#worker.on("exit", () => this.#lost(undefined));
   }
 
-  #begin(algorithms: readonly BodyAlgorithm[]): BodyDigests {
+  #begin(algorithms: readonly BodyAlgorithm[], chunks: SignedChunks | undefined): BodyDigests {
     clearTimeout(this.#idle);
     const body = this.#count++;
     const digests = new ThreadDigests(body, {
@@ -87,7 +97,7 @@ class DigestThread {
       ended: () => this.#ended(body),
     });
     this.#bodies.set(body, digests);
-    this.#worker.postMessage({ type: "begin", body, algorithms } satisfies DigestRequest);
+    this.#worker.postMessage({ type: "begin", body, algorithms, chunks } satisfies DigestRequest);
     return digests;
   }
 
@@ -127,7 +137,8 @@ class ThreadDigests implements BodyDigests {
   /** Waits until the thread has used one. */
   #free: Deferred<void> | undefined;
   readonly #result = new Deferred<readonly Uint8Array[]>();
-  #failure: AlthingError | undefined;
+  #hasDigests = false;
+  #failure: AlthingError | S3Error | undefined;
 
   constructor(body: number, port: ThreadPort) {
     this.#body = body;
@@ -147,15 +158,17 @@ class ThreadDigests implements BodyDigests {
   }
 
   abandon(): void {
-    if (this.#failure !== undefined) return;
+    if (this.#failure !== undefined || this.#hasDigests) return;
     this.#port.post({ type: "abandon", body: this.#body });
     this.fail(new AlthingError("CLOSED", "Cannot compute a digest: the body was given up"));
     this.#port.ended();
   }
 
   receive(reply: DigestReply): void {
-    if (reply.type === "digests") {
-      this.#result.resolve(reply.digests);
+    if (reply.type !== "used") {
+      this.#hasDigests = reply.type === "digests";
+      if (reply.type === "digests") this.#result.resolve(reply.digests);
+      else this.fail(new S3Error(reply.code, reply.message));
       this.#port.ended();
       return;
     }
@@ -166,7 +179,7 @@ class ThreadDigests implements BodyDigests {
   }
 
   /** The thread may still read the buffers, for digests that nobody wants. */
-  fail(error: AlthingError): void {
+  fail(error: AlthingError | S3Error): void {
     this.#failure = error;
     for (const buffer of this.#sent) memory.free(buffer);
     if (this.#filling !== undefined) memory.free(this.#filling);
@@ -215,7 +228,7 @@ class ThreadDigests implements BodyDigests {
   }
 
   #begin(page: Uint8Array): void {
-    this.#filling = new PagedBody();
+    this.#filling = new PagedBody({ copy });
     this.#filling.extend(page);
   }
 

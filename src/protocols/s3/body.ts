@@ -8,9 +8,10 @@
 import { fromUtf8 } from "../../base/bytes.ts";
 import type { Checksum, ChecksumAlgorithm } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { startDigests } from "./body-digests.ts";
+import { isForThread, startDigests, startSignedChunks } from "./body-digests.ts";
 import { announcedChecksum, type BodyAlgorithm, checkChecksumText, checksumNames } from "./checksums.ts";
 import { ChunkedBody, streamingPayloads } from "./chunked-body.ts";
+import type { SignedChunks } from "./digest-thread.ts";
 import { S3Error } from "./s3-error.ts";
 import type { S3Request } from "./s3-request.ts";
 import { hexOf, UNSIGNED_PAYLOAD } from "./signature.ts";
@@ -48,7 +49,7 @@ export function declaredLength({ headers }: Pick<BodyRequest, "headers">, bytesM
   return Number(text);
 }
 
-/** Hands the content to `sink` in parts, which nobody changes afterwards. Fails with S3's errors, and as `sink` does. */
+/** Hands the content to `sink` in parts, which are lent until it resolves. Fails with S3's errors, and as `sink` does. */
 export async function receiveBody(
   kernels: Kernels,
   request: BodyRequest,
@@ -61,23 +62,28 @@ export async function receiveBody(
   const announced = announcedChecksum(headers);
   const algorithm = announced?.algorithm ?? options.algorithm;
   const payload = headers["x-amz-content-sha256"] ?? "";
-  const chunks = chunksOf(kernels, request, payload);
+  const expectedBytes = declared ?? options.bytesMax;
+  const signed = isForThread(expectedBytes) ? signedChunksOf(request, payload) : undefined;
+  // The thread checks the signatures of a large body (U4 of `body-digests.ts`), so here they are only skipped.
+  const chunks = chunksOf(kernels, signed === undefined ? request : { headers, signer: undefined }, payload);
 
   const isHashed = isDigest(payload);
   const algorithms: BodyAlgorithm[] = ["md5"];
   if (isHashed) algorithms.push("sha256");
   if (algorithm !== undefined) algorithms.push(algorithm);
-  const digests = startDigests(kernels, algorithms, declared);
+  const digests =
+    signed === undefined ? startDigests(kernels, algorithms, expectedBytes) : startSignedChunks(algorithms, signed);
   let byteCount = 0;
   let trailers: ReadonlyMap<string, string> | undefined;
   try {
     for (let bytes = await body.next(); bytes !== undefined; bytes = await body.next()) {
+      if (signed !== undefined) await digests.update(bytes);
       for (const part of chunks === undefined ? [bytes] : chunks.push(bytes)) {
         byteCount += part.length;
-        if (byteCount > (declared ?? options.bytesMax)) {
+        if (byteCount > expectedBytes) {
           throw declared === undefined ? new S3Error("EntityTooLarge") : new S3Error("IncompleteBody", LENGTH_DIFFERS);
         }
-        const isFull = digests.update(part);
+        const isFull = signed === undefined ? digests.update(part) : undefined;
         if (isFull !== undefined) await isFull;
         await sink(part);
       }
@@ -121,7 +127,7 @@ export async function receiveText(kernels: Kernels, request: BodyRequest, bytesM
   const parts: Uint8Array[] = [];
   try {
     await receiveBody(kernels, request, { bytesMax }, (part) => {
-      parts.push(part);
+      parts.push(new Uint8Array(part));
     });
   } catch (error) {
     const isLarge = error instanceof S3Error && error.code === "EntityTooLarge";
@@ -132,8 +138,19 @@ export async function receiveText(kernels: Kernels, request: BodyRequest, bytesM
 
 const isDigest = (payload: string): boolean => /^[0-9a-f]{64}$/i.test(payload);
 
+/** Undefined: the body has no signatures that could be checked. */
+function signedChunksOf({ signer }: BodyRequest, payload: string): SignedChunks | undefined {
+  const streaming = streamingPayloads.get(payload);
+  if (streaming?.signed !== true || signer === undefined) return undefined;
+  return { claim: signer.claim, secret: signer.secret, trailers: streaming.trailers };
+}
+
 /** Undefined: the body is the content. Fails with NotImplemented, InvalidRequest, and InvalidArgument if nobody could check the body. */
-function chunksOf(kernels: Kernels, { headers, signer }: BodyRequest, payload: string): ChunkedBody | undefined {
+function chunksOf(
+  kernels: Kernels,
+  { headers, signer }: Omit<BodyRequest, "body">,
+  payload: string,
+): ChunkedBody | undefined {
   const streaming = streamingPayloads.get(payload);
   if (streaming !== undefined)
     return new ChunkedBody(kernels, { ...streaming, signer: streaming.signed ? signer : undefined });

@@ -111,7 +111,7 @@ export class ChunkedBody {
   #keep(part: Uint8Array): void {
     this.#lineBytes += part.length;
     if (this.#lineBytes > LINE_BYTES_MAX) throw new S3Error("InvalidRequest", "A line between the chunks is too long");
-    this.#line.push(part.slice()); // the caller may reuse its buffer
+    this.#line.push(new Uint8Array(part)); // the caller may reuse its buffer, and a slice of a Buffer is no copy
   }
 
   #takeText(): string {

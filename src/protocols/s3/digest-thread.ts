@@ -1,42 +1,75 @@
-/** The thread that computes the digests of large bodies (`body-digests.ts`). It imports little, because it is loaded when the first one comes. */
+/** The thread that computes the digests of large bodies, and checks the signatures of their chunks (`body-digests.ts`). It imports little, because it is loaded when the first one comes. */
 import { parentPort } from "node:worker_threads";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Digest } from "../../ports/kernels.ts";
 import { type BodyAlgorithm, startDigest } from "./checksums.ts";
+import { ChunkedBody, type ChunkSigner } from "./chunked-body.ts";
+import { S3Error, type S3ErrorCode } from "./s3-error.ts";
+import { SignatureVerifier } from "./signature.ts";
+
+/** What is needed to check a body in signed chunks. */
+export interface SignedChunks extends Pick<ChunkSigner, "claim" | "secret"> {
+  readonly trailers: boolean;
+}
 
 /** About one body, which is known by a number. They come in order. */
 export type DigestRequest =
-  | { readonly type: "begin"; readonly body: number; readonly algorithms: readonly BodyAlgorithm[] }
+  | {
+      readonly type: "begin";
+      readonly body: number;
+      readonly algorithms: readonly BodyAlgorithm[];
+      readonly chunks: SignedChunks | undefined;
+    }
   /** The next bytes. They stay as they are until the answer. */
   | { readonly type: "bytes"; readonly body: number; readonly bytes: Uint8Array }
   | { readonly type: "digest" | "abandon"; readonly body: number };
 
 export type DigestReply =
   | { readonly type: "used"; readonly body: number }
+  /** Its chunks are wrong. Nothing more comes about this body. */
+  | { readonly type: "refused"; readonly body: number; readonly code: S3ErrorCode; readonly message: string }
   /** In the order of the algorithms. */
   | { readonly type: "digests"; readonly body: number; readonly digests: readonly Uint8Array[] };
 
-const bodies = new Map<number, readonly Digest[]>();
+interface Body {
+  readonly digests: readonly Digest[];
+  readonly chunks: ChunkedBody | undefined;
+}
+
+const bodies = new Map<number, Body>();
+const verifier = new SignatureVerifier(nodeKernels);
+
+function begin(algorithms: readonly BodyAlgorithm[], chunks: SignedChunks | undefined): Body {
+  const digests = algorithms.map((algorithm) => startDigest(nodeKernels, algorithm));
+  if (chunks === undefined) return { digests, chunks };
+  const { claim, secret, trailers } = chunks;
+  return {
+    digests,
+    chunks: new ChunkedBody(nodeKernels, { signed: true, signer: { verifier, claim, secret }, trailers }),
+  };
+}
 
 function handle(request: DigestRequest): DigestReply | undefined {
   const { type, body } = request;
-  const digests = bodies.get(body) ?? [];
-  switch (type) {
-    case "begin":
-      bodies.set(
-        body,
-        request.algorithms.map((algorithm) => startDigest(nodeKernels, algorithm)),
-      );
-      return undefined;
-    case "bytes":
-      for (const digest of digests) digest.update(request.bytes);
+  if (type === "begin") return void bodies.set(body, begin(request.algorithms, request.chunks));
+  const known = bodies.get(body);
+  if (known === undefined) return undefined; // it was refused
+  const { digests, chunks } = known;
+  try {
+    if (type === "bytes") {
+      for (const part of chunks?.push(request.bytes) ?? [request.bytes]) {
+        for (const digest of digests) digest.update(part);
+      }
       return { type: "used", body };
-    case "digest":
-      bodies.delete(body);
-      return { type: "digests", body, digests: digests.map((digest) => new Uint8Array(digest.digest())) };
-    case "abandon":
-      bodies.delete(body);
-      return undefined;
+    }
+    bodies.delete(body);
+    if (type === "abandon") return undefined;
+    chunks?.end();
+    return { type: "digests", body, digests: digests.map((digest) => new Uint8Array(digest.digest())) };
+  } catch (error) {
+    if (!(error instanceof S3Error)) throw error;
+    bodies.delete(body);
+    return { type: "refused", body, code: error.code, message: error.message };
   }
 }
 

@@ -58,6 +58,18 @@ describe("HttpBody", () => {
     expect(sent).toBeLessThan(40);
   });
 
+  test("T2: frees a part when the next one is asked for, unless it shares its memory", async () => {
+    const { stream, body } = rig();
+    const [own, shared] = [Buffer.alloc(20_000), Buffer.alloc(40_000)];
+    const lengths: (number | undefined)[] = [];
+    for (const part of [own, shared.subarray(20_000), Buffer.alloc(1)]) {
+      const next = body.next();
+      stream.write(part);
+      lengths.push((await next)?.length);
+    }
+    expect([lengths, own.length, shared.length]).toEqual([[20_000, 20_000, 1], 0, 40_000]);
+  });
+
   test("asks for the body when it is wanted, once", async () => {
     const { stream, body, continues } = rig({ expect: "100-continue" });
     expect([body.isAwaited, continues()]).toEqual([true, 0]);

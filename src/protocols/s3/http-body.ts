@@ -2,8 +2,10 @@
  * The body of an HTTP request, read part by part. While nobody asks for more, nothing is read from the socket, so the client has to wait too.
  *
  * T1. There is no limit on the time of a whole upload. But a client that sends nothing for `idleMs` while we wait for it is given up.
+ * T2. A part is freed when the next one is asked for. Left to the garbage collector, the parts of one upload made it mark the whole heap several times.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { freeChunk } from "../../base/sole-memory.ts";
 import { S3Error } from "./s3-error.ts";
 import type { ByteSource } from "./s3-request.ts";
 
@@ -19,6 +21,8 @@ export class HttpBody implements ByteSource {
   readonly #idleMs: number;
   readonly #queue: Uint8Array[] = [];
   #queuedBytes = 0;
+  /** T2 */
+  #lent: Uint8Array | undefined;
   #isOpen = false;
   #wake: (() => void) | undefined;
 
@@ -35,6 +39,8 @@ export class HttpBody implements ByteSource {
 
   async next(): Promise<Uint8Array | undefined> {
     if (!this.#isOpen) this.#open();
+    if (this.#lent !== undefined) freeChunk(this.#lent);
+    this.#lent = undefined;
     const request = this.#request;
     while (this.#queue.length === 0) {
       if (request.complete && request.readableEnded) return undefined;
@@ -44,6 +50,7 @@ export class HttpBody implements ByteSource {
     }
     const part = this.#queue.shift();
     this.#queuedBytes -= part?.length ?? 0;
+    this.#lent = part;
     return part;
   }
 

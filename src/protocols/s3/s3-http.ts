@@ -164,7 +164,8 @@ async function send(
   response.setHeader("content-length", body.byteCount);
   for await (const part of body.parts) {
     if (response.destroyed) return; // the client has gone; leaving the loop ends the read
-    if (!response.write(part)) await drained(response, options.idleMs); // W1
+    const taken = (error?: Error | null): void => (error ? undefined : body.sent?.(part));
+    if (!response.write(part, taken)) await drained(response, options.idleMs); // W1
   }
   response.end();
 }

@@ -13,7 +13,7 @@ export type Caller =
 
 /** Bytes that arrive. `next` is called again only when the last bytes are used, and so slows the sender down. */
 export interface ByteSource {
-  /** Undefined: the end. Fails with IncompleteBody if the client is gone, and with RequestTimeout if it is silent. */
+  /** The bytes are lent until the next call. Undefined: the end. Fails with IncompleteBody if the client is gone, and with RequestTimeout if it is silent. */
   next(): Promise<Uint8Array | undefined>;
 }
 
