@@ -11,7 +11,8 @@
  * Small writes are synchronous `pwritev` calls. They only copy into the page cache, which takes a few microseconds for
  * a log batch; through the thread pool they would take several times as long and might wait behind a sync. But if the
  * disk is slow, the kernel delays writers, and then a copy can block too. So after one slow call, all writes of the
- * next seconds go through the thread pool. Large writes always do.
+ * next seconds go through the thread pool. Large writes always do, and cold ones may go past the page cache
+ * (`direct-writes.ts`).
  */
 import {
   close,
@@ -37,6 +38,7 @@ import { assert } from "../base/assert.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Disk, DiskFile, DiskLock } from "../ports/disk.ts";
+import { DirectWrites } from "./direct-writes.ts";
 import { diskError, errnoOf } from "./disk-error.ts";
 import { lockFile } from "./lock-file.ts";
 import { makeFolder, tryMakeFolder } from "./make-folder.ts";
@@ -76,6 +78,7 @@ interface Health {
   failure: AlthingError | undefined;
   /** Until this time all writes go through the thread pool. Milliseconds of `performance.now`. */
   throttledUntilMs: number;
+  readonly direct: DirectWrites;
 }
 
 /** As libuv reads the setting: what is no number counts as one thread. */
@@ -89,7 +92,7 @@ export class NodeDisk implements Disk {
   readonly folder: string;
   /** The threads of libuv, which all operations of the process share. */
   readonly operationsMax: number = threadCount(process.env["UV_THREADPOOL_SIZE"]);
-  readonly #health: Health = { failure: undefined, throttledUntilMs: 0 };
+  readonly #health: Health = { failure: undefined, throttledUntilMs: 0, direct: new DirectWrites() };
 
   constructor(folder: string) {
     this.folder = folder;
@@ -192,7 +195,7 @@ class NodeFile implements DiskFile {
    * Fails with DISK_FULL if there is no space: a part may have been written, and everything before it can still be
    * read.
    */
-  async write(buffers: readonly Uint8Array[], offset: number): Promise<void> {
+  async write(buffers: readonly Uint8Array[], offset: number, options?: { readonly isCold: boolean }): Promise<void> {
     assert(Number.isSafeInteger(offset) && offset >= 0, "not an offset", { offset });
     this.#check();
     failIfLatched(this.#health);
@@ -202,10 +205,13 @@ class NodeFile implements DiskFile {
     this.#underWay++;
     try {
       for (let at = offset; length > 0; ) {
+        const direct =
+          options?.isCold === true ? await this.#health.direct.write(this.#fd, left, at, length) : undefined;
         const written =
-          length > SYNC_WRITE_BYTES_MAX || performance.now() < this.#health.throttledUntilMs
+          direct ??
+          (length > SYNC_WRITE_BYTES_MAX || performance.now() < this.#health.throttledUntilMs
             ? await this.#writeInPool(left, at)
-            : this.#writeHere(left, at);
+            : this.#writeHere(left, at));
         at += written;
         length -= written;
         if (length > 0) left = skipBytes(left, written);

@@ -10,9 +10,9 @@ export interface DiskFile {
   readonly path: string;
   /**
    * Writes the buffers one after the other at `offset`. The file grows if needed. The data is in the page cache
-   * afterwards.
+   * afterwards. `isCold`: nobody will read it soon, so it may go past the page cache. It needs its `sync` all the same.
    */
-  write(buffers: readonly Uint8Array[], offset: number): Promise<void>;
+  write(buffers: readonly Uint8Array[], offset: number, options?: { readonly isCold: boolean }): Promise<void>;
   /**
    * Reads into `target` from `offset` on. Returns the number of bytes, which is smaller than `target` only at the end
    * of the file.

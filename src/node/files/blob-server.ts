@@ -2,6 +2,7 @@
  * Answers other nodes about the blobs of this one: the other side of `peer-blobs.ts`.
  *
  * Q3. A blob that comes as a stream has its place in memory before more than the stream's window is taken. Until then the sender waits.
+ * Q5. Such a blob is cold: only the node that got it from the client keeps its copy in the page cache (ADR 34).
  */
 import { AssertionError } from "../../base/assert.ts";
 import { BytesError, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -133,7 +134,7 @@ function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void
     }
     if (receivedBytes < bodyBytes) return;
     isStoring = true;
-    const blob = { ...named, parts: body.parts(), ...(checksums !== undefined && { checksums }) };
+    const blob = { ...named, parts: body.parts(), isCold: true, ...(checksums !== undefined && { checksums }) };
     const stored = local.put(blob).finally(() => {
       isStoring = false;
       giveMemory();

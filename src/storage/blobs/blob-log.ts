@@ -32,6 +32,7 @@ export interface NewRecord {
   readonly bodyBytes: number;
   /** As `NewBlob` has them. */
   readonly checksums?: readonly number[] | undefined;
+  readonly isCold?: boolean | undefined;
   /** The positions that a record of marks names. */
   readonly marks: readonly Place[];
 }
@@ -147,12 +148,16 @@ export class BlobLog {
   async #write(batch: readonly Request[]): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     let bytes = 0;
-    for (const request of batch) bytes += request.bytes;
+    let coldBytes = 0;
+    for (const request of batch) {
+      bytes += request.bytes;
+      for (const { isCold, bodyBytes } of request.records) if (isCold === true) coldBytes += bodyBytes;
+    }
     const active = await this.#activeFor(bytes);
     const { list } = active;
     const { buffers, places, endBytes } = this.#encode(batch, active);
     const isWritten = await this.#files.use(list.segment, async (file) => {
-      await this.#append(file, active, buffers);
+      await this.#append(file, active, buffers, 2 * coldBytes > bytes);
       return true;
     });
     assert(isWritten === true, "the segment that is written to exists", { segment: list.segment });
@@ -170,10 +175,10 @@ export class BlobLog {
   }
 
   /** A2, A3. */
-  async #append(file: DiskFile, active: ActiveSegment, buffers: readonly Uint8Array[]): Promise<void> {
+  async #append(file: DiskFile, active: ActiveSegment, buffers: readonly Uint8Array[], isCold: boolean): Promise<void> {
     const from = active.endBytes === 0 ? 0 : alignUp(active.endBytes, SECTOR_BYTES);
     try {
-      await file.write(buffers, from);
+      await file.write(buffers, from, { isCold });
       await file.sync();
     } catch (error) {
       if (hasCode(error, "DISK_FULL")) await file.truncate(from);
@@ -250,10 +255,16 @@ export class BlobLog {
 }
 
 export function blobRecord(
-  { id, slot, parts, checksums }: Pick<NewRecord, "id" | "slot" | "checksums"> & { readonly parts: NewRecord["body"] },
+  {
+    id,
+    slot,
+    parts,
+    checksums,
+    isCold,
+  }: Pick<NewRecord, "id" | "slot" | "checksums" | "isCold"> & { readonly parts: NewRecord["body"] },
   bodyBytes: number,
 ): NewRecord {
-  return { type: RecordType.blob, id, slot, body: parts, bodyBytes, checksums, marks: [] };
+  return { type: RecordType.blob, id, slot, body: parts, bodyBytes, checksums, isCold, marks: [] };
 }
 
 /** A record that marks others as garbage. */

@@ -84,6 +84,8 @@ export interface NewBlob {
   readonly checksums?: readonly number[];
   /** Puts the content in the place of a damaged one. */
   readonly replaces?: boolean;
+  /** This copy will probably not be read soon, so it need not stay in the page cache. */
+  readonly isCold?: boolean;
 }
 
 export class BlobStore {

@@ -1,0 +1,59 @@
+/** On a file system without direct writes, the same must hold (O2). */
+import { randomBytes } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import type { DiskFile } from "../ports/disk.ts";
+import { DirectWrites } from "./direct-writes.ts";
+import { type NodeDisk, openNodeDisk } from "./node-disk.ts";
+
+const MIB = 2 ** 20;
+let folder = "";
+let disk: NodeDisk;
+beforeEach(async () => {
+  folder = mkdtempSync(join(tmpdir(), "althing-direct-"));
+  disk = await openNodeDisk(folder);
+});
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+async function create(path: string): Promise<DiskFile> {
+  const file = await disk.open(path, { create: true });
+  if (file === undefined) throw new Error("not created");
+  return file;
+}
+
+test("O1: cold writes of any length and offset are read back, also over bytes in the page cache, and two at once", async () => {
+  const written = ["a", "b"].map(async (name) => {
+    const all = randomBytes(13 * MIB);
+    const file = await create(name);
+    await file.write([new Uint8Array(3 * MIB).fill(1)], 0);
+    let at = 0;
+    for (const length of [MIB, 512, MIB + 1, 9 * MIB + 77, 2 * MIB - 590]) {
+      const bytes = all.subarray(at, at + length);
+      await file.write([bytes.subarray(0, 3), bytes.subarray(3, 70_000), bytes.subarray(70_000)], at, { isCold: true });
+      at += length;
+    }
+    await file.sync();
+    await file.close();
+    return all.equals(readFileSync(join(folder, name)));
+  });
+  expect(await Promise.all(written)).toEqual([true, true]);
+});
+
+test("a cold write goes into its own file, also if another one has its name by now", async () => {
+  const file = await create("a");
+  await disk.rename("a", "b");
+  writeFileSync(join(folder, "a"), "other");
+  const bytes = randomBytes(MIB);
+  await file.write([bytes], 0, { isCold: true });
+  await file.close();
+  expect([readFileSync(join(folder, "a"), "utf8"), bytes.equals(readFileSync(join(folder, "b")))]).toEqual([
+    "other",
+    true,
+  ]);
+});
+
+test("O2: if a file cannot be opened for direct writes, the caller is left to write as usual", async () => {
+  expect(await new DirectWrites().write(2 ** 30, [new Uint8Array(MIB)], 0, MIB)).toBeUndefined();
+});
