@@ -2,12 +2,14 @@
  * `npm run bench fs`: files through S3, on three nodes, beside SeaweedFS in the same run. See `README.md`. Results go to stdout and
  * `bench/results/`; progress goes to stderr.
  */
+import { createHash } from "node:crypto";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import {
+  type Ceilings,
   type FsResult,
   type NamesResult,
   renderFsReport,
@@ -17,7 +19,7 @@ import {
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
 import { S3Generator } from "./lib/s3-generator.ts";
-import type { S3Measure } from "./lib/s3-jobs.ts";
+import { block, type S3Measure } from "./lib/s3-jobs.ts";
 import { type AlthingSystem, cpuMs, lostTerms, type S3System, startAlthing } from "./lib/s3-system.ts";
 import { seaweedVersion, startSeaweed } from "./lib/seaweed.ts";
 
@@ -55,6 +57,7 @@ interface Contestant {
   readonly system: S3System;
   readonly small: Record<string, Mutable<SystemResult["small"][string]>>;
   readonly large: Record<string, number[]>;
+  readonly largeCpuMs: Record<string, number[]>;
 }
 
 /** Runs the benchmark with the arguments of the command line. Fails with a message if a request was not answered correctly. */
@@ -76,11 +79,11 @@ export async function benchFs(args: readonly string[]): Promise<void> {
     const version = seaweedVersion();
     if (version === undefined) say("SeaweedFS is not measured: there is no `weed` on the path");
     else systems.push(await startSeaweed(subfolder(folder, "seaweedfs"), version));
-    const contestants = systems.map((system): Contestant => ({ system, small: {}, large: {} }));
+    const contestants = systems.map((system): Contestant => ({ system, small: {}, large: {}, largeCpuMs: {} }));
     for (const { system } of contestants) await createBucket(generator, system, BUCKET);
 
     const before = own.terms();
-    const writers = await runRounds(generator, contestants, options, folder);
+    const ceilings = await runRounds(generator, contestants, options, folder);
     const names = options.parts.includes("names") ? await measureNames(generator, own, options) : undefined;
     const stream = options.parts.includes("stream") ? await measureStream(generator, own, options) : undefined;
     const results = contestants.map(({ system: { name, version: of }, ...measured }) => ({
@@ -96,7 +99,7 @@ export async function benchFs(args: readonly string[]): Promise<void> {
       lostTerms: lostTerms(before, own.terms()),
       repeated: generator.repeated.get(own.endpoints) ?? 0,
     };
-    publish({ ...common, systems: results, writers, names, stream }, options);
+    publish({ ...common, systems: results, ...ceilings, names, stream }, options);
   } finally {
     await generator.close();
     for (const system of systems) await system.close();
@@ -110,16 +113,18 @@ async function createBucket(generator: S3Generator, { endpoints, key }: S3System
 }
 
 /**
- * Round 0 is a warm-up and does not count, because code is still being compiled. In every second round the other system goes first. Returns the
- * megabytes a second of the plain writers.
+ * Round 0 is a warm-up and does not count, because code is still being compiled. In every second round the other system goes first. Returns what
+ * limits a large PUT.
  */
 async function runRounds(
   generator: S3Generator,
   contestants: readonly Contestant[],
   options: Options,
   folder: string,
-): Promise<readonly number[]> {
-  const writers: number[] = [];
+): Promise<Ceilings> {
+  const ceilings: Mutable<Ceilings> = { writers: [], newFileWriters: [], digests: [] };
+  const write = async (name: string): Promise<number> =>
+    megabytes(LARGE_BYTES, await generator.run({ type: "writers", folder, name, writers: COPIES, bytes: LARGE_BYTES }));
   for (let round = 0; round <= options.rounds; round++) {
     const order = round % 2 === 0 ? contestants : contestants.toReversed();
     if (options.parts.includes("small")) {
@@ -129,15 +134,28 @@ async function runRounds(
     }
     if (!options.parts.includes("large")) continue;
     for (let i = 0; i < LARGE_OBJECTS; i++) {
-      const plain = { type: "writers", folder, writers: COPIES, bytes: LARGE_BYTES } as const;
-      const rate = megabytes(LARGE_BYTES, await generator.run(plain));
-      if (round > 0) writers.push(rate);
+      const replacing = await write("plain");
+      if (round > 0) {
+        ceilings.writers.push(replacing);
+        ceilings.newFileWriters.push(await write(`plain-${round}-${i}`));
+        ceilings.digests.push(digestRate());
+      }
       for (const method of ["PUT", "GET"] as const) {
         for (const contestant of order) await measureLarge(generator, contestant, round, method, `large-${round}-${i}`);
       }
     }
   }
-  return writers;
+  return ceilings;
+}
+
+/** Megabytes in a second of processor time, for the ETag and the signature of a large PUT. */
+function digestRate(): number {
+  const before = process.cpuUsage();
+  for (const hash of [createHash("md5"), createHash("sha256")]) {
+    for (let at = 0; at < LARGE_BYTES; at += block.length) hash.update(block);
+  }
+  const { user, system } = process.cpuUsage(before);
+  return LARGE_BYTES / (user + system);
 }
 
 async function measureSmall(
@@ -169,16 +187,22 @@ async function measureSmall(
 
 async function measureLarge(
   generator: S3Generator,
-  { system, large }: Contestant,
+  { system, large, largeCpuMs }: Contestant,
   round: number,
   method: "PUT" | "GET",
   name: string,
 ): Promise<void> {
   const { endpoints, key } = system;
   const job = { type: "large", method, endpoints, key, bucket: BUCKET, name, bytes: LARGE_BYTES } as const;
-  const rate = megabytes(LARGE_BYTES, await generator.run({ ...job, isDigested: true }));
+  let cpuBefore = 0;
+  const measure = await generator.run({ ...job, isDigested: true }, () => {
+    cpuBefore = cpuMs(system);
+  });
+  const rate = megabytes(LARGE_BYTES, measure);
   say(`round ${round} ${system.name}: ${method} of 64 MiB: ${rate.toFixed(0)} MB/s`);
-  if (round > 0) (large[method] ??= []).push(rate);
+  if (round === 0) return;
+  (large[method] ??= []).push(rate);
+  (largeCpuMs[method] ??= []).push(cpuMs(system) - cpuBefore);
 }
 
 const megabytes = (bytes: number, { ms }: S3Measure): number => bytes / 1e3 / ms;

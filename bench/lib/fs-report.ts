@@ -18,6 +18,18 @@ export interface SystemResult {
   readonly small: Readonly<Record<string, SmallResult>>;
   /** Megabytes a second, one value for each object. */
   readonly large: Readonly<Record<string, readonly number[]>>;
+  /** Processor time of all server processes, one value for each object. */
+  readonly largeCpuMs: Readonly<Record<string, readonly number[]>>;
+}
+
+/** What limits a large PUT, in megabytes a second. */
+export interface Ceilings {
+  /** As many plain writers as there are copies, each with all bytes. They replace their files, and so get back the pages that they have just freed. */
+  readonly writers: readonly number[];
+  /** The same with new files, as a store has to write them. */
+  readonly newFileWriters: readonly number[];
+  /** MD5 and SHA-256 on one core. */
+  readonly digests: readonly number[];
 }
 
 export interface NamesResult {
@@ -37,14 +49,12 @@ export interface StreamResult {
   readonly reading: number;
 }
 
-export interface FsResult {
+export interface FsResult extends Ceilings {
   readonly date: string;
   readonly hardware: Hardware;
   readonly rounds: number;
   /** Althing first. */
   readonly systems: readonly SystemResult[];
-  /** Megabytes a second that as many plain writers reach as there are copies, each with all bytes. */
-  readonly writers: readonly number[];
   readonly names: NamesResult | undefined;
   readonly stream: StreamResult | undefined;
   readonly lostTerms: number;
@@ -78,6 +88,16 @@ export function renderFsReport(result: FsResult): string {
     ...smallRows(systems),
     ...largeRows(result),
   ];
+  if (result.writers.length > 0) {
+    lines.push(
+      "",
+      "| What limits a PUT of 64 MiB | MB/s |",
+      "|---|--:|",
+      `| three synced plain writers that replace their files | ${whole(median(result.writers))} |`,
+      `| the same with new files | ${whole(median(result.newFileWriters))} |`,
+      `| its MD5 and SHA-256 alone, on one core | ${whole(median(result.digests))} |`,
+    );
+  }
   if (names !== undefined || stream !== undefined) lines.push("", "| Althing alone | | Aim |", "|---|--:|--:|");
   if (names !== undefined) {
     const { keys, firstPageMs, foldersMs, keysPerSecond, renamedFiles, renameMs } = names;
@@ -124,7 +144,7 @@ function smallRows(systems: readonly SystemResult[]): readonly string[] {
 function largeRows({ systems, writers }: FsResult): readonly string[] {
   const [own, peer] = systems;
   const plain = writers.length === 0 ? Number.NaN : median(writers);
-  return Object.entries(own?.large ?? {}).map(([load, ours]) => {
+  return Object.entries(own?.large ?? {}).flatMap(([load, ours]) => {
     const rate = median(ours);
     const theirs = peer?.large[load];
     const cells = [rate, ...(theirs === undefined ? [] : [median(theirs)])].map(whole).join(" | ");
@@ -133,6 +153,12 @@ function largeRows({ systems, writers }: FsResult): readonly string[] {
       load === "PUT"
         ? `≥ 0.8 × three synced plain writers: ${(rate / plain).toFixed(2)} × ${whole(plain)}`
         : "≥ 1, and ≥ 600 MB/s";
-    return `| ${load} of 64 MiB, MB/s | ${cells} | ${ratio} | ${aim} |`;
+    const times = systems.map(({ largeCpuMs }) => median(largeCpuMs[load] ?? []));
+    const [ownMs = 0, peerMs] = times;
+    const cpuRatio = peerMs === undefined ? "" : (ownMs / peerMs).toFixed(2);
+    return [
+      `| ${load} of 64 MiB, MB/s | ${cells} | ${ratio} | ${aim} |`,
+      `| ${load} of 64 MiB, ms of processor time | ${times.map(whole).join(" | ")} | ${cpuRatio} | |`,
+    ];
   });
 }

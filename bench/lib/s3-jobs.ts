@@ -45,6 +45,8 @@ export interface TextRequest extends S3Target {
 export interface PlainWriters {
   readonly type: "writers";
   readonly folder: string;
+  /** Files with this name are replaced. */
+  readonly name: string;
   readonly writers: number;
   readonly bytes: number;
 }

@@ -203,10 +203,10 @@ async function prepareText({ endpoints, bucket, key, method, query }: TextReques
   };
 }
 
-function prepareWriters({ folder, writers, bytes }: PlainWriters): () => Promise<S3Measure> {
+function prepareWriters({ folder, name, writers, bytes }: PlainWriters): () => Promise<S3Measure> {
   const chunk = Buffer.concat(Array.from({ length: CHUNK_BYTES / block.length }, () => block));
   const write = async (index: number): Promise<void> => {
-    await using file = await open(join(folder, `plain-${index}`), "w");
+    await using file = await open(join(folder, `${name}-${index}`), "w");
     for (let at = 0; at < bytes; at += chunk.length) await file.write(chunk.subarray(0, bytes - at));
     await file.datasync();
   };
