@@ -46,6 +46,9 @@ import { makeFolder, tryMakeFolder } from "./make-folder.ts";
 const SYNC_WRITE_BYTES_MAX = 128 * 1024;
 const SLOW_WRITE_MS = 10;
 const THROTTLED_MS = 10_000;
+const STAT_BLOCK_BYTES = 512;
+/** What a file may take beyond its length. */
+const SPARE_BYTES_MAX = 1024 * 1024;
 const FOLDER_MODE = 0o700;
 /** Linux caches a file in blocks as large as the writes that made it, and looks at the whole block for each small write and sync. */
 const ZEROES = new Uint8Array(64 * 1024);
@@ -292,6 +295,14 @@ class NodeFile implements DiskFile {
       if (error instanceof AlthingError && error.code === "DISK_FULL") await this.truncate(before);
       throw error;
     }
+  }
+
+  /** XFS sets aside up to twice the size of a file that grows. Cutting the file at its own length frees that. */
+  async trim(): Promise<void> {
+    await this.#during(`trim ${this.path}`, async () => {
+      const { size, blocks } = await fstatFd(this.#fd);
+      if (blocks * STAT_BLOCK_BYTES > size + SPARE_BYTES_MAX) await ftruncateFd(this.#fd, size);
+    });
   }
 
   async length(): Promise<number> {

@@ -25,6 +25,8 @@ export interface DiskFile {
   truncate(length: number): Promise<void>;
   /** Reserves space up to `length` and does not change the content. An implementation may do nothing. */
   allocate(length: number): Promise<void>;
+  /** Gives back space that the file system has set aside behind the end of the file. Nobody may write meanwhile. Absent: it sets nothing aside. */
+  trim?(): Promise<void>;
   length(): Promise<number>;
   close(): Promise<void>;
 }

@@ -95,7 +95,12 @@ describeWithNeeds("files on disks of their own", [xfs], () => {
         await until("full disks", LIMIT_MS, fill);
         await expectWhole(patient(1));
         for (const Key of [...acknowledged.keys()].slice(SIZES.length)) {
-          await client.send(new s3.DeleteObjectCommand({ Bucket, Key }));
+          // During a write XFS takes more than was written, so a disk may have seemed to be below its reserve for a moment.
+          const remove = (): Promise<unknown> =>
+            client.send(new s3.DeleteObjectCommand({ Bucket, Key })).catch((error: Error) => {
+              if (error.name !== "InsufficientCapacity") throw error;
+            });
+          await until("a deletion", LIMIT_MS, remove, 200);
           acknowledged.delete(Key);
         }
         await until("room", LIMIT_MS, async () => (await put(hasty, 5 * MIB)) === "stored" || undefined, 500);

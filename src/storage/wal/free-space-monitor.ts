@@ -12,6 +12,8 @@ const CHECK_MS = 1_000;
 const SHORT_CHECK_MS = 20;
 /** Space is short below this many times the reserve. */
 const SHORT_FACTOR = 8;
+/** Others leave this part of the reserve free above it. Below the reserve no transaction writes, not even the one that deletes a file. */
+const MARGIN_SHARE = 1 / 2;
 
 export class FreeSpaceMonitor {
   readonly #disk: Pick<Disk, "freeBytes">;
@@ -49,12 +51,12 @@ export class FreeSpaceMonitor {
   }
 
   /**
-   * For others who write to the same disk. True if the reserve stays; the bytes then count as taken until the next check. Otherwise a fast
+   * For others who write to the same disk. True if the reserve and a margin stay; the bytes then count as taken until the next check. Otherwise a fast
    * writer could use up the reserve between two checks.
    */
   take(bytes: number): boolean {
     this.touch(this.#clock.monotonicMs());
-    if (!this.hasRoomFor(bytes, 0)) return false;
+    if (!this.hasRoomFor(bytes + MARGIN_SHARE * this.#reserveBytes, 0)) return false;
     this.#freeBytes -= bytes;
     return true;
   }

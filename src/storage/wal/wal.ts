@@ -173,7 +173,7 @@ export class Wal implements NodeLog {
 
   /** For others who write to the log's disk: true if there is room for their bytes beside the log and the reserve. */
   takeRoom(bytes: number): boolean {
-    return this.hasRoomFor(bytes, 0) && this.#room.take(bytes);
+    return this.hasRoomFor(0, 0) && this.#room.take(bytes);
   }
 
   get isDamaged(): boolean {

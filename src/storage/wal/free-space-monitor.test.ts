@@ -1,0 +1,12 @@
+import { expect, test } from "vitest";
+import { silentObserver } from "../../ports/observer.ts";
+import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { FreeSpaceMonitor } from "./free-space-monitor.ts";
+
+test("take() leaves a margin above the reserve, so that the log has room when others have none", async () => {
+  const disk = { freeBytes: () => Promise.resolve(200) };
+  const monitor = new FreeSpaceMonitor({ disk, clock: new ManualClock(), observer: silentObserver }, 100);
+  await monitor.check();
+  expect([monitor.take(51), monitor.take(50), monitor.take(1)]).toEqual([false, true, false]);
+  expect(monitor.hasRoomFor(50, 0)).toBe(true);
+});
