@@ -1,0 +1,39 @@
+import { expect, test } from "vitest";
+import { concatBytes } from "../../base/bytes.ts";
+import { nodeId } from "../../base/ids.ts";
+import { BodyBuffers } from "../../fs/contents/body-buffers.ts";
+import { ByteGate } from "../../fs/contents/byte-gate.ts";
+import type { StreamHandler } from "../../group/peers/peers.ts";
+import { StreamKind } from "../../group/streams/peer-streams.ts";
+import { StreamReader } from "../../group/streams/stream-reader.ts";
+import { settle } from "../../sim/testing/manual-clock.ts";
+import type { NewBlob } from "../../storage/blobs/blob-store.ts";
+import { type BlobServerOptions, serveBlobs } from "./blob-server.ts";
+import { encodeBlobHeader } from "./blob-wire.ts";
+
+test("Q3, Q5: bytes that come before there is memory for their blob are copied, and the blob is stored as a cold one", async () => {
+  const memory = new ByteGate(4);
+  const stored: unknown[] = [];
+  const put = async ({ parts, isCold }: NewBlob): Promise<void> => void stored.push([...concatBytes(parts)], isCold);
+  let receive: StreamHandler | undefined;
+  const calls = { handle: () => undefined, onStream: (_: StreamKind, handler: StreamHandler) => (receive = handler) };
+  serveBlobs({ calls, local: { memory, bodies: new BodyBuffers(), put } } as unknown as BlobServerOptions); // all that a stream needs
+  await memory.take(4);
+
+  const header = encodeBlobHeader({ id: { session: 1, counter: 1 }, slot: 0, replaces: false, bodyBytes: 4 });
+  const ignore = (): void => undefined;
+  const reader = new StreamReader(
+    { id: 1, kind: StreamKind.blobs, header },
+    { credit: ignore, complete: ignore, abort: ignore },
+  );
+  receive?.(nodeId(2), reader);
+  reader.giveCredit();
+  const lent = new Uint8Array(2);
+  for (const byte of [1, 2]) reader.receive(lent.fill(byte));
+  lent.fill(0);
+  await settle();
+  expect(stored).toEqual([]);
+  memory.give(4);
+  await settle();
+  expect(stored).toEqual([[1, 1, 2, 2], true]);
+});
