@@ -179,7 +179,7 @@ export class BlobLog {
     const from = active.endBytes === 0 ? 0 : alignUp(active.endBytes, SECTOR_BYTES);
     try {
       await file.write(buffers, from, { isCold });
-      await file.trim?.(); // or a batch could take the disk's reserve, and then no file could be deleted
+      await file.trim?.(); // or a batch could take the disk's reserve
       await file.sync();
     } catch (error) {
       if (hasCode(error, "DISK_FULL")) await file.truncate(from);

@@ -12,7 +12,7 @@ const CHECK_MS = 1_000;
 const SHORT_CHECK_MS = 20;
 /** Space is short below this many times the reserve. */
 const SHORT_FACTOR = 8;
-/** Others leave this part of the reserve free above it. Below the reserve no transaction writes, not even the one that deletes a file. */
+/** Others leave this part of the reserve free above it. Below the reserve the whole cluster takes no new rows. */
 const MARGIN_SHARE = 1 / 2;
 
 export class FreeSpaceMonitor {
