@@ -107,11 +107,25 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/session/statement-runner.ts",
-        find: "await this.checkNow(deferredChecks, block);\n    }\n    const",
-        replace: "}\n    const",
+        find: "if (block.state.deferredChecks.length > 0) await this.constraints.beforeCommit(block);",
+        replace: "",
       },
     ],
     why: "a deferred foreign key is never checked",
+  },
+  {
+    name: "deferred-key-without-lock",
+    engine: "unit",
+    invariant: "sql U1",
+    test: "src/sql/session/isolation.test.ts",
+    edits: [
+      {
+        file: "src/sql/change/deferrable-keys.ts",
+        find: 'states[i] !== "busy"',
+        replace: "states[i] !== undefined",
+      },
+    ],
+    why: "two transactions commit the same value of a deferred key",
   },
   {
     name: "old-index-entry-stays",

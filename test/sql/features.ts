@@ -162,6 +162,11 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       cockroachdb: no,
     },
     {
+      name: "deferrable unique and primary keys",
+      sql: "create table a (id int primary key deferrable initially deferred, n int); insert into a values (1, 1), (1, 2); delete from a where n = 1",
+      cockroachdb: no,
+    },
+    {
       name: "identity and serial columns, sequences",
       sql: "create table a (id int generated always as identity, s serial); create sequence q; select nextval('q')",
       cockroachdb: yes,

@@ -101,7 +101,10 @@ export interface IndexPart {
 export interface Index extends StoredIndex {
   readonly oid: Oid;
   readonly name: string;
+  /** At every moment. Not so the index of a deferrable key. */
   readonly isUnique: boolean;
+  /** Of a unique or primary key that is DEFERRABLE (`change/deferrable-keys.ts`). The rows of a table are never the entries of such an index. */
+  readonly isDeferrable?: boolean;
   readonly isPrimary: boolean;
   /** NULLS NOT DISTINCT. */
   readonly nullsAreEqual: boolean;

@@ -42,6 +42,20 @@ export interface ParentCheck {
 
 export type ReferenceCheck = ChildCheck | ParentCheck;
 
+/** A deferrable key that has new entries. */
+export interface KeyCheck {
+  readonly type: "key";
+  readonly table: Table;
+  readonly index: Index;
+  readonly constraint: Constraint;
+  /** What the keys of these entries begin with. undefined: the whole index, which only this transaction can see. */
+  readonly values: Uint8Array | undefined;
+  /** DDL has just filled the index. */
+  readonly isNew?: boolean;
+}
+
+export type ConstraintCheck = ReferenceCheck | KeyCheck;
+
 export interface UniqueEntry {
   readonly table: Table;
   readonly index: Index;
@@ -61,7 +75,7 @@ export class ChangeWork {
   /** These are made when something is noted: queries have a work too. */
   #unique: Map<string, UniqueEntry> | undefined;
   #touched: Set<string> | undefined;
-  #checks: ReferenceCheck[] = [];
+  #checks: ConstraintCheck[] = [];
 
   constructor(environment: SqlEnvironment, referencesTo: ReferencesTo) {
     this.#environment = environment;
@@ -77,8 +91,8 @@ export class ChangeWork {
     return this.#checks.length;
   }
 
-  /** What `references.ts` has to look at after the statement. */
-  takeChecks(): readonly ReferenceCheck[] {
+  /** What `references.ts` and `deferrable-keys.ts` have to look at after the statement. */
+  takeChecks(): readonly ConstraintCheck[] {
     const checks = this.#checks;
     this.#checks = [];
     return checks;
@@ -87,6 +101,13 @@ export class ChangeWork {
   noteUnique(key: Uint8Array, table: Table, index: Index, values: readonly SqlValue[], writer: TypedColumns): void {
     this.#unique ??= new Map();
     this.#unique.set(keyName(key), { table, index, values, writer });
+  }
+
+  /** Nothing happens for an index that is not deferrable. */
+  noteDeferrable(table: Table, index: Index, what: Pick<KeyCheck, "values" | "isNew">): void {
+    if (index.isDeferrable !== true) return;
+    const constraint = table.constraints.find((one) => "index" in one && one.index === index.oid);
+    if (constraint !== undefined) this.#checks.push({ type: "key", table, index, constraint, ...what });
   }
 
   /** The statement has added this entry of a unique index. */
@@ -140,6 +161,14 @@ export class ChangeWork {
   #needParent(table: Table, reference: Reference, values: readonly SqlValue[], _writer: TypedColumns): void {
     if (isReferring(table, reference, values)) this.#checks.push({ type: "child", table, reference, values });
   }
+}
+
+/** A duplicate, as it is told of an index that cannot be made. */
+export function couldNotCreate(index: Index, { fields }: SqlError): SqlError {
+  return new SqlError("23505", `could not create unique index "${index.name}"`, {
+    ...fields,
+    detail: fields.detail?.replace("already exists", "is duplicated"),
+  });
 }
 
 /** Whether a child with these values needs a parent. 23503 for a mixture of nulls and values that MATCH FULL forbids. */

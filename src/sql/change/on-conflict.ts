@@ -14,7 +14,7 @@ import { as } from "../syntax/node-tag.ts";
 import { rowOfEntry } from "../storage/table-entries.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { assignments } from "./plan-update.ts";
-import type { TableWriter } from "./table-writer.ts";
+import { isKey, type TableWriter } from "./table-writer.ts";
 
 /** Writes the rows, and returns those that were inserted or updated, as they are now. */
 export type ConflictRun = (rows: readonly SqlRow[], execution: ChangeExecution) => Promise<readonly SqlRow[]>;
@@ -78,6 +78,11 @@ async function existing(
   execution: ChangeExecution,
 ): Promise<Uint8Array | "own" | undefined> {
   const { table } = writer;
+  const deferrable = arbiters.find(({ isDeferrable }) => isDeferrable === true);
+  if (deferrable !== undefined) {
+    const message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+    throw new SqlError("55000", message, { table: table.name, constraint: deferrable.name });
+  }
   const entries = await writer.everything(row, execution);
   const wanted = entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid));
   if (wanted.some(({ key }) => execution.work.hasInserted(key))) return "own";
@@ -94,7 +99,7 @@ async function existing(
 }
 
 function arbitersOf({ infer, action }: OnConflictClause, table: Table): readonly Index[] {
-  const unique = table.indexes.filter(({ isUnique, state }) => isUnique && state !== "delete-only");
+  const unique = table.indexes.filter((index) => isKey(index) && index.state !== "delete-only");
   if (infer === undefined) {
     if (action !== "ONCONFLICT_UPDATE") return unique;
     throw new SqlError("42601", "ON CONFLICT DO UPDATE requires inference specification or constraint name", {

@@ -9,7 +9,7 @@ import type { ChangeExecution } from "./change-execution.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
 import { lockTargets } from "./lock-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
-import { TableWriter } from "./table-writer.ts";
+import { isKey, TableWriter } from "./table-writer.ts";
 
 export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
   const targets = change.update(statement);
@@ -17,7 +17,7 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
   const writer = new TableWriter(context, table);
   const assign = assignments(writer, assigned, context);
   const width = table.columns.length;
-  const keys = new Set(table.indexes.flatMap(({ isUnique, key }) => (isUnique ? key.map(({ column }) => column) : [])));
+  const keys = new Set(table.indexes.filter(isKey).flatMap(({ key }) => key.map(({ column }) => column)));
   const changesKeys = assigned.some(({ column }) => keys.has(column)) || keys.has(undefined);
   return {
     columns: returning?.columns,

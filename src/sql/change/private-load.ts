@@ -64,5 +64,8 @@ export class PrivateLoad {
 
   async finish(): Promise<void> {
     this.#refuse(await this.#bulk.finish());
+    const { table } = this.#writer;
+    if (!this.#hasBegun) return;
+    for (const index of table.indexes) this.#execution.work.noteDeferrable(table, index, { values: undefined });
   }
 }

@@ -15,7 +15,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { BulkWriter } from "./bulk-writer.ts";
 import type { ChangeExecution } from "./change-execution.ts";
-import { columnValues, isReferring, type Reference } from "./change-work.ts";
+import { columnValues, couldNotCreate, isReferring, type Reference } from "./change-work.ts";
 import { checkChildren } from "./references.ts";
 import { type Entry, TableWriter } from "./table-writer.ts";
 
@@ -88,6 +88,7 @@ export class StoredRows implements RowChanges {
       }
     }
     refuse(await sink.finish());
+    execution.work.noteDeferrable(table, index, { values: undefined, isNew: true });
   }
 
   async checkRows(table: Table, checks: RowChecks): Promise<void> {
@@ -194,6 +195,7 @@ export class StoredRows implements RowChanges {
       }
     }
     refuse(await sink.finish());
+    for (const index of to.indexes) execution.work.noteDeferrable(to, index, { values: undefined, isNew: true });
   }
 
   /** New storages are written at once and in parts; a transaction with a fixed snapshot would not see that, so it writes them itself. */
@@ -224,9 +226,5 @@ export class StoredRows implements RowChanges {
 
 /** 23505 for an index that cannot be made. */
 export function duplicateInIndex(entry: Entry, writer: TableWriter, { work }: ChangeExecution): SqlError {
-  const { fields } = work.duplicate({ ...entry, table: writer.table, writer });
-  return new SqlError("23505", `could not create unique index "${entry.index.name}"`, {
-    ...fields,
-    detail: fields.detail?.replace("already exists", "is duplicated"),
-  });
+  return couldNotCreate(entry.index, work.duplicate({ ...entry, table: writer.table, writer }));
 }

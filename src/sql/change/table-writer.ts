@@ -1,7 +1,7 @@
 /**
  * Writes rows of one table: the row, and its entries in all indexes.
  * Owns    what a row has to fulfil by itself: NOT NULL, CHECK, generated columns; the keys of its entries.
- * Leaves  uniqueness to the transaction, which refuses an entry that exists; references to `references.ts`.
+ * Leaves  uniqueness to the transaction, which refuses an entry that exists; deferrable keys to `deferrable-keys.ts`; references to `references.ts`.
  *
  * W1. After a statement each row has exactly one entry in each index, unless a condition of the index leaves it out.
  * W2. While a unique index is being filled, two rows may want one entry, and one of them has none. Only the row that has it changes or removes it. So the
@@ -13,7 +13,7 @@ import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { SqlError } from "../sql-error.ts";
-import { type EntryOfIndex, indexEntry, numberedRowKey, rowKey } from "../storage/table-entries.ts";
+import { type EntryOfIndex, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../storage/table-entries.ts";
 import { decodeConstant, encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -258,6 +258,9 @@ export class TableWriter {
   }
 
   #insertEntry(entry: Entry, execution: ChangeExecution): void {
+    const { index, key, value, values } = entry;
+    if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
+      execution.work.noteDeferrable(this.table, index, { values: valuesOfEntry(key, value) });
     if (!entry.isUnique) return execution.writes.add(entry.key, entry.value); // its key has that of the row
     execution.work.noteUnique(entry.key, this.table, entry.index, entry.values, this);
     if (!execution.writes.insert(entry.key, entry.value)) throw execution.work.duplicateOf(entry.key);
@@ -272,7 +275,7 @@ export class TableWriter {
 
   /** A promise only while the index is being filled. */
   #removeEntry(entry: Entry, execution: ChangeExecution): Promise<void> | undefined {
-    const remove = (): void => execution.writes.remove(entry.key, entry.isUnique);
+    const remove = (): void => execution.writes.remove(entry.key, entry.isUnique || entry.index.isDeferrable === true);
     if (mayBeShared(entry)) return this.#owns(entry, execution).then((isOwn) => (isOwn ? remove() : undefined));
     remove();
     return undefined;
@@ -292,9 +295,9 @@ export class TableWriter {
   /** Whether a column of a unique index changes: then foreign keys have to wait. */
   #changesKeys(before: SqlRow, after: SqlRow): boolean {
     return this.table.indexes.some(
-      ({ isUnique, key }) =>
-        isUnique &&
-        key.some((part) => {
+      (index) =>
+        isKey(index) &&
+        index.key.some((part) => {
           if (part.column === undefined) return true;
           const at = this.table.columns.findIndex(({ number }) => number === part.column);
           return !isSame(this.columnTypes[at], before[at] ?? null, after[at] ?? null);
@@ -347,6 +350,9 @@ export class TableWriter {
     return { ...indexEntry(index, columns, key, this.#types, more), index, values: columns };
   }
 }
+
+/** No two committed rows have the same values in it. */
+export const isKey = ({ isUnique, isDeferrable }: Index): boolean => isUnique || isDeferrable === true;
 
 const NO_ENTRIES: readonly Entry[] = [];
 

@@ -122,6 +122,8 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
       if (!constraint.isValidated) work.newConstraints.push(constraint);
       return withConstraint(table, { ...constraint, isValidated: true });
     }
+    case "AT_AlterConstraint":
+      return alterConstraint(ddl, table, def);
     case "AT_AddIdentity":
     case "AT_SetIdentity":
     case "AT_DropIdentity":
@@ -158,6 +160,21 @@ const withConstraint = (table: Table, constraint: Constraint): Table => ({
 
 const missingConstraint = (ddl: DdlContext, table: Table, name: string): Error =>
   ddl.error("42704", `constraint "${name}" of relation "${table.name}" does not exist`);
+
+function alterConstraint(ddl: DdlContext, table: Table, def: Node | undefined): Table {
+  const { conname = "", deferrable, initdeferred, ...more } = as(def, "ATAlterConstraint") ?? {};
+  if (more.alterEnforceability === true || more.alterInheritability === true)
+    throw notSupported("ALTER CONSTRAINT with ENFORCED or INHERIT");
+  const constraint = table.constraints.find(({ name }) => name === conname);
+  if (constraint === undefined) throw missingConstraint(ddl, table, conname);
+  if (constraint.type !== "foreign-key")
+    throw ddl.error("42809", `constraint "${conname}" of relation "${table.name}" is not a foreign key constraint`);
+  return withConstraint(table, {
+    ...constraint,
+    isDeferrable: deferrable === true,
+    isInitiallyDeferred: initdeferred === true,
+  });
+}
 
 async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, work: Work): Promise<Table> {
   const definition = as(command.def, "ColumnDef");

@@ -4,6 +4,7 @@
  */
 import type { Constraint as ConstraintNode } from "@pgsql/types";
 import type { Column, Constraint, ForeignKey, Index, IndexPart, ReferenceAction, Table } from "../catalog/relation.ts";
+import { referencesOf } from "../change/change-work.ts";
 import { findCast } from "../functions/casts.ts";
 import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
@@ -47,6 +48,9 @@ const common = (node: ConstraintNode): Pick<Constraint, "isDeferrable" | "isInit
   isValidated: node.skip_validation !== true,
 });
 
+const uniqueness = ({ deferrable }: ConstraintNode): Pick<Index, "isUnique" | "isDeferrable"> =>
+  deferrable === true ? { isUnique: false, isDeferrable: true } : { isUnique: true };
+
 export function columnOf(ddl: DdlContext, table: Table, name: string, message?: string): Column {
   const column = table.columns.find((candidate) => candidate.name === name);
   if (column !== undefined) return column;
@@ -80,7 +84,7 @@ async function addKey(ddl: DdlContext, table: Table, node: ConstraintNode): Prom
     throw ddl.error("42P16", `multiple primary keys for table "${table.name}" are not allowed`, node.location);
   }
   const type = isPrimary ? "primary-key" : "unique";
-  if (node.indexname !== undefined) return adoptIndex(ddl, table, node, type);
+  if (node.indexname !== undefined) return await adoptIndex(ddl, table, node, type);
   const names = namesOf(node.keys);
   const columns = names.map((name) => columnOf(ddl, table, name, `column "${name}" named in key does not exist`));
   for (const [i, name] of names.entries()) {
@@ -100,7 +104,7 @@ async function addKey(ddl: DdlContext, table: Table, node: ConstraintNode): Prom
     name,
     storage: await ddl.change.newStorage(),
     key: columns.map(plainPart),
-    isUnique: true,
+    ...uniqueness(node),
     isPrimary,
     nullsAreEqual: node.nulls_not_distinct === true,
     included,
@@ -121,25 +125,36 @@ function withIndex(table: Table, index: Index, constraint: Constraint, notNull: 
 }
 
 /** ADD CONSTRAINT … USING INDEX. */
-function adoptIndex(
+async function adoptIndex(
   ddl: DdlContext,
   table: Table,
   node: ConstraintNode,
   type: "primary-key" | "unique",
-): ConstraintResult {
+): Promise<ConstraintResult> {
   const found = table.indexes.find(({ name }) => name === node.indexname);
   if (found === undefined) throw ddl.error("42704", `index "${node.indexname ?? ""}" does not exist`, node.location);
+  if (table.constraints.some((constraint) => "index" in constraint && constraint.index === found.oid))
+    throw ddl.error("55000", `index "${found.name}" is already associated with a constraint`, node.location);
   if (!found.isUnique) throw ddl.error("42809", `"${found.name}" is not a unique index`, node.location);
   if (found.where !== undefined) throw ddl.error("42809", `"${found.name}" is a partial index`, node.location);
   const columns = found.key.map((part) => table.columns.find(({ number }) => number === part.column));
   if (columns.includes(undefined))
     throw ddl.error("42809", `index "${found.name}" contains expressions`, node.location);
   const name = node.conname ?? found.name;
-  const index: Index = { ...found, name, isPrimary: type === "primary-key" };
+  const isFilledAgain = node.deferrable === true; // its entries have other keys then
+  if (isFilledAgain && isReferenced(ddl, table, found))
+    throw notSupported("a deferrable key over an index that a foreign key uses");
+  const storage = isFilledAgain ? await ddl.change.newStorage() : found.storage;
+  const index: Index = { ...found, name, storage, ...uniqueness(node), isPrimary: type === "primary-key" };
   const constraint: Constraint = { oid: ddl.change.newOid(), name, type, index: index.oid, ...common(node) };
   const notNull = type === "primary-key" ? columns.flatMap((column) => column ?? []) : [];
-  return { table: withIndex(table, index, constraint, notNull), constraint, index: undefined };
+  return { table: withIndex(table, index, constraint, notNull), constraint, index: isFilledAgain ? index : undefined };
 }
+
+const isReferenced = (ddl: DdlContext, table: Table, { oid }: Index): boolean =>
+  [table, ...ddl.change.catalog.objects()].some(
+    (child) => child.kind === "table" && referencesOf(child).some(({ parentIndex }) => parentIndex === oid),
+  );
 
 /** 42704, as PostgreSQL says it of a type without an operator class for btree. */
 export function checkIndexable(ddl: DdlContext, type: number): void {
@@ -185,6 +200,9 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
   if (parentNames.length === 0 && primary === undefined) {
     throw ddl.error("42704", `there is no primary key for referenced table "${parent.name}"`);
   }
+  if (parentNames.length === 0 && primary?.isDeferrable === true) {
+    throw ddl.error("55000", `cannot use a deferrable primary key for referenced table "${parent.name}"`);
+  }
   const parentColumns =
     parentNames.length === 0
       ? (primary?.key ?? []).flatMap((part) => parent.columns.find(({ number }) => number === part.column) ?? [])
@@ -195,14 +213,14 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
     throw ddl.error("42830", "number of referencing and referenced columns for foreign key disagree");
   }
   const wanted = parentColumns.map(({ number }) => number);
-  const parentIndex = parent.indexes.find(
-    ({ isUnique, where, key }) =>
-      isUnique &&
-      where === undefined &&
-      key.length === wanted.length &&
-      key.every((part) => wanted.includes(part.column ?? -1)),
+  const fitting = parent.indexes.filter(
+    ({ where, key }) =>
+      where === undefined && key.length === wanted.length && key.every((part) => wanted.includes(part.column ?? -1)),
   );
+  const parentIndex = fitting.find(({ isUnique }) => isUnique);
   if (parentIndex === undefined) {
+    if (fitting.some(({ isDeferrable }) => isDeferrable === true))
+      throw ddl.error("55000", `cannot use a deferrable unique constraint for referenced table "${parent.name}"`);
     throw ddl.error("42830", `there is no unique constraint matching given keys for referenced table "${parent.name}"`);
   }
   const name = node.conname ?? freeName(table.name, columnNames(names), "fkey", isConstraintTaken(ddl, table));

@@ -72,8 +72,12 @@ export async function emptyTable(ddl: DdlContext, schema: number, name: string):
   };
 }
 
+/** The primary key, unless it is deferrable: then the rows have hidden numbers, because two of them may have the same values for a while. */
+export const keyOfRows = ({ indexes }: Table): Index | undefined =>
+  indexes.find(({ isPrimary, isUnique }) => isPrimary && isUnique);
+
 /** The table whose rows are the entries of its primary key, if it has one. */
 export function withRows(table: Table): Table {
-  const primary = table.indexes.find((index): index is Index => index.isPrimary);
+  const primary = keyOfRows(table);
   return primary === undefined ? table : { ...table, rows: { storage: primary.storage, key: primary.key } };
 }

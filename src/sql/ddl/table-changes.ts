@@ -5,7 +5,7 @@
 import type { Column, Constraint, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported } from "../sql-error.ts";
-import { withRows } from "./create-table.ts";
+import { keyOfRows, withRows } from "./create-table.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { dropDependents, dropSequences } from "./dependents.ts";
 
@@ -86,8 +86,8 @@ export function dropColumn(ddl: DdlContext, start: Table, column: Column, isCasc
 export async function changeRows(ddl: DdlContext, before: Table, after: Table, work: Work): Promise<void> {
   let table = withRows(after);
   const hasNewValues = work.values.size > 0;
-  const hadPrimary = before.indexes.some(({ isPrimary }) => isPrimary);
-  const hasPrimary = table.indexes.some(({ isPrimary }) => isPrimary);
+  const hadPrimary = keyOfRows(before) !== undefined;
+  const hasPrimary = keyOfRows(table) !== undefined;
   const isCopied = hasNewValues || hadPrimary !== hasPrimary || table.rows.storage !== before.rows.storage;
   const kept = new Set(table.indexes.map(({ storage }) => storage));
   const notNull = hasNewValues

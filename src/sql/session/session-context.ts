@@ -16,6 +16,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { AdvisoryLocks, HeldAdvisoryLocks } from "./advisory-locks.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
+import type { ConstraintChecks } from "./constraint-checks.ts";
 import type { Cursor } from "./cursor.ts";
 import type { Notifications } from "./notifications.ts";
 import type { PlanCache } from "./plan-cache.ts";
@@ -115,8 +116,7 @@ export interface StatementServices {
   defineApart<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T>;
   analyze(ranges: readonly (RangeVar | undefined)[]): Promise<void>;
   lockTable(block: TransactionBlock, range: RangeVar | undefined, mode: number, isNoWait: boolean): Promise<void>;
-  /** SET CONSTRAINTS … IMMEDIATE; undefined: all. */
-  checkDeferred(block: TransactionBlock, names: ReadonlySet<string> | undefined): Promise<void>;
+  readonly constraints: ConstraintChecks;
 }
 
 /** An execution that functions of the session see too. */

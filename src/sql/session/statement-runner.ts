@@ -15,9 +15,7 @@ import { assert } from "../../base/assert.ts";
 import { CatalogChange } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table, TableStatistics } from "../catalog/relation.ts";
-import type { Reference, ReferenceCheck } from "../change/change-work.ts";
 import { changesInWith, planChange } from "../change/plan-change.ts";
-import { canWait, checkReferences } from "../change/references.ts";
 import { StoredRows, tableRange } from "../change/stored-rows.ts";
 import { TableLoader } from "../change/table-loader.ts";
 import { TableWriter } from "../change/table-writer.ts";
@@ -39,7 +37,8 @@ import { type ParsedStatement, parseStatements } from "../syntax/parse-statement
 import type { SqlValue } from "../values/sql-value.ts";
 import { TableSample } from "./analyze.ts";
 import { askCatalog, describeCatalog } from "./catalog-answers.ts";
-import { CatalogOutdated, type CheckedStatement } from "./checked-statement.ts";
+import { CatalogOutdated } from "./checked-statement.ts";
+import { ConstraintChecks } from "./constraint-checks.ts";
 import { createIndexOnline } from "./create-index-online.ts";
 import { DirectReads } from "./direct-reads.ts";
 import { explained, placesOf } from "./explain-statement.ts";
@@ -62,6 +61,7 @@ interface KnownPlan {
 
 export class StatementRunner implements StatementServices {
   readonly setup: StatementSetup;
+  readonly constraints: ConstraintChecks;
   readonly #session: SessionContext;
   /** Plans of statements that were prepared once and run often. */
   readonly #plans = new WeakMap<ParsedStatement, KnownPlan>();
@@ -70,6 +70,7 @@ export class StatementRunner implements StatementServices {
   constructor(session: SessionContext) {
     this.#session = session;
     this.setup = new StatementSetup(session, this);
+    this.constraints = new ConstraintChecks(this.setup);
     this.#direct = new DirectReads(session.parts.transactions, this.setup.header);
   }
 
@@ -334,58 +335,24 @@ export class StatementRunner implements StatementServices {
     }
   }
 
-  /** Writes everything, then keeps the foreign keys. */
+  /** Writes everything, then keeps the constraints. */
   async #finish(execution: SessionExecution): Promise<void> {
     const { work, block } = execution;
     const duplicate = await execution.statement.finish();
     if (duplicate !== undefined) throw work.duplicateOf(duplicate);
     const checks = work.takeChecks();
-    if (checks.length === 0) return;
-    const isLater = (check: ReferenceCheck): boolean => canWait(check) && isDeferred(check.reference, block);
-    const later = checks.filter(isLater);
-    if (later.length > 0) block.state = { ...block.state, deferredChecks: [...block.state.deferredChecks, ...later] };
-    await this.checkNow(
-      checks.filter((check) => !isLater(check)),
-      block,
-    );
-  }
-
-  /** The rows are written, so this never makes their statement run again (R1). */
-  async checkNow(checks: readonly ReferenceCheck[], block: TransactionBlock): Promise<void> {
-    if (checks.length === 0) return;
-    try {
-      let catalog = await this.setup.catalog(block);
-      for (;;) {
-        const { environment, writes, session, checked } = this.setup.execution(block, catalog, []);
-        if (await isCurrent(checked)) return await checkReferences(checks, { catalog, environment, session, writes });
-        catalog = await this.setup.current(block);
-      }
-    } catch (error) {
-      throw afterWrites(error);
-    }
+    if (checks.length > 0) await this.constraints.afterStatement(checks, block);
   }
 
   async commit(block: TransactionBlock): Promise<void> {
     const { parts, database } = this.#session;
-    const { deferredChecks } = block.state;
-    if (deferredChecks.length > 0) {
-      block.state = { ...block.state, deferredChecks: [] };
-      await this.checkNow(deferredChecks, block);
-    }
+    if (block.state.deferredChecks.length > 0) await this.constraints.beforeCommit(block);
     const { notifications, channels } = block.state;
     if (channels !== undefined && channels.size > 0) await parts.notifications.listen(this.#session);
     if (notifications.length > 0) await parts.notifications.write(this.#session, block.transaction, notifications);
     await block.transaction.commit();
     const { draft } = block.state;
     if (draft !== undefined) parts.store.keep(database.oid, draft.catalog.with(draft.committedVersion, []));
-  }
-
-  /** SET CONSTRAINTS … IMMEDIATE; undefined: all. */
-  async checkDeferred(block: TransactionBlock, names: ReadonlySet<string> | undefined): Promise<void> {
-    const isMeant = ({ reference }: ReferenceCheck): boolean => names === undefined || names.has(reference.name);
-    const { deferredChecks } = block.state;
-    block.state = { ...block.state, deferredChecks: deferredChecks.filter((check) => !isMeant(check)) };
-    await this.checkNow(deferredChecks.filter(isMeant), block);
   }
 
   /** LOCK TABLE: those who write rows hold KEY SHARE, so only the modes from SHARE on keep them out. */
@@ -553,6 +520,7 @@ export class StatementRunner implements StatementServices {
     const duplicate = await plain.finish();
     if (duplicate !== undefined) throw execution.work.duplicateOf(duplicate);
     block.state = { ...block.state, draft: change.draft };
+    await this.constraints.afterStatement(execution.work.takeChecks(), block);
     return result;
   }
 
@@ -592,16 +560,6 @@ export class StatementRunner implements StatementServices {
 const isConflictState = (error: unknown): boolean =>
   error instanceof SqlError && (error.sqlState === "40001" || error.sqlState === "40P01");
 
-async function isCurrent(checked: CheckedStatement): Promise<boolean> {
-  try {
-    await checked.check();
-    return true;
-  } catch (error) {
-    if (error instanceof CatalogOutdated) return false;
-    throw error;
-  }
-}
-
 /** As far as a client depends on it that has asked for a description once. */
 function hasSameColumns(a: readonly ResultColumn[] | undefined, b: readonly ResultColumn[] | undefined): boolean {
   if (a === undefined || b === undefined) return a === b;
@@ -616,12 +574,6 @@ const missingRelation = (range: RangeVar | undefined): SqlError =>
   new SqlError("42P01", `relation "${nameOfRange(range)}" does not exist`);
 
 const readOnly = (what: string): SqlError => new SqlError("25006", `cannot execute ${what} in a read-only transaction`);
-
-function isDeferred(reference: Reference, { state }: TransactionBlock): boolean {
-  if (!reference.isDeferrable) return false;
-  const mode = state.constraintModes.get(reference.name) ?? state.constraintModes.get("all");
-  return mode === undefined ? reference.isInitiallyDeferred : mode === "deferred";
-}
 
 function withFirst(first: readonly (readonly SqlRow[])[], rest: QueryRows): QueryRows {
   const left = [...first];

@@ -10,7 +10,7 @@ import { assert } from "../../base/assert.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { CatalogDraft } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { ReferenceCheck } from "../change/change-work.ts";
+import type { ConstraintCheck } from "../change/change-work.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import { portalsMade } from "./portal.ts";
@@ -25,12 +25,12 @@ export interface BlockState {
   readonly notifications: readonly { readonly channel: string; readonly payload: string }[];
   /** LISTEN and UNLISTEN count from the commit on. undefined: there was none. */
   readonly channels: ReadonlySet<string> | undefined;
-  /** Foreign keys that are checked at the commit. */
-  readonly deferredChecks: readonly ReferenceCheck[];
+  /** Keys and foreign keys that are checked at the commit. */
+  readonly deferredChecks: readonly ConstraintCheck[];
   /** Storages of tables whose shape cannot change until the transaction ends. */
   readonly lockedTables: ReadonlySet<number>;
-  /** SET CONSTRAINTS, by name of the constraint or `all`. */
-  readonly constraintModes: ReadonlyMap<string, "deferred" | "immediate">;
+  /** SET CONSTRAINTS, by number of the constraint. */
+  readonly constraintModes: ReadonlyMap<number, "deferred" | "immediate">;
   /** Of `pg_advisory_xact_lock`, the newest first. */
   readonly advisoryKeys?: AdvisoryKeys | undefined;
 }

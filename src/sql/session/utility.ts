@@ -296,12 +296,8 @@ async function setConstraints(
     warn(session, "25P01", "SET CONSTRAINTS can only be used in transaction blocks");
     return "SET CONSTRAINTS";
   }
-  const mode = deferred === true ? "deferred" : "immediate";
-  const names = constraints === undefined ? ["all"] : constraints.map((node) => as(node, "RangeVar")?.relname ?? "");
-  const modes = new Map(names[0] === "all" ? [] : block.state.constraintModes);
-  for (const name of names) modes.set(name, mode);
-  block.state = { ...block.state, constraintModes: modes };
-  if (mode === "immediate") await session.runner.checkDeferred(block, names[0] === "all" ? undefined : new Set(names));
+  const names = constraints?.flatMap((node) => as(node, "RangeVar") ?? []);
+  await session.runner.constraints.setMode(block, names, deferred === true ? "deferred" : "immediate");
   return "SET CONSTRAINTS";
 }
 

@@ -89,11 +89,18 @@ export function indexEntry(
 
 /** The key of the row that an entry's value names. */
 export function rowOfEntry(rows: StoredIndex, value: Uint8Array): Uint8Array {
-  const length = (value[0] as number) | ((value[1] as number) << 8); // little-endian, as ByteWriter writes it
-  return entryKey(storagePrefix(rows.storage), value.subarray(2, 2 + length));
+  return entryKey(storagePrefix(rows.storage), value.subarray(2, 2 + rowColumnsLength(value)));
 }
+
+/** What the keys of all entries with the same values begin with, in an index that is not unique. */
+export function valuesOfEntry(key: Uint8Array, value: Uint8Array): Uint8Array {
+  return key.subarray(0, key.length - rowColumnsLength(value));
+}
+
+/** Little-endian, as ByteWriter writes it. */
+const rowColumnsLength = (value: Uint8Array): number => (value[0] as number) | ((value[1] as number) << 8);
 
 /** The encoded columns of INCLUDE. */
 export function includedOfEntry(value: Uint8Array): Uint8Array {
-  return value.subarray(2 + ((value[0] as number) | ((value[1] as number) << 8)));
+  return value.subarray(2 + rowColumnsLength(value));
 }

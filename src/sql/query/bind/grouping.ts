@@ -191,7 +191,8 @@ class GroupedScope implements Grouping {
   #dependent(variable: Variable, location: number | undefined, isInner: boolean): Expression {
     const { catalog } = this.#binding;
     const table = catalog.relationOf(variable.tableOid);
-    const primary = table?.kind === "table" ? table.indexes.find(({ isPrimary }) => isPrimary) : undefined;
+    const primary =
+      table?.kind === "table" ? table.indexes.find(({ isPrimary, isUnique }) => isPrimary && isUnique) : undefined;
     const entry = this.#scope.tables.find(({ columns }) =>
       columns.some(({ expression }) => expression.type === "variable" && expression.variable.id === variable.id),
     );

@@ -1,0 +1,140 @@
+/**
+ * When foreign keys and deferrable keys are checked: after their statement, at SET CONSTRAINTS, or at the commit.
+ * Leaves  the checks to `change/references.ts` and `change/deferrable-keys.ts`.
+ * Source  PostgreSQL's documentation: SET CONSTRAINTS.
+ */
+import type { RangeVar } from "@pgsql/types";
+import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { Constraint } from "../catalog/relation.ts";
+import type { ConstraintCheck } from "../change/change-work.ts";
+import { checkKeys, type KeyContext, openChecks } from "../change/deferrable-keys.ts";
+import { canWait, checkReferences } from "../change/references.ts";
+import { SqlError } from "../sql-error.ts";
+import { CatalogOutdated, type CheckedStatement } from "./checked-statement.ts";
+import { afterWrites, type StatementSetup } from "./statement-setup.ts";
+import type { TransactionBlock } from "./transaction-block.ts";
+
+/** In `constraintModes`. No constraint has this number. */
+const ALL = 0;
+
+export class ConstraintChecks {
+  readonly #setup: StatementSetup;
+
+  constructor(setup: StatementSetup) {
+    this.#setup = setup;
+  }
+
+  /** What a statement has left to check. Its rows are written. */
+  async afterStatement(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<void> {
+    const isLater = (check: ConstraintCheck): boolean =>
+      (check.type === "key" ? check.isNew !== true : canWait(check)) && isDeferred(constraintOf(check), block);
+    let later = checks.filter(isLater);
+    const keys = later.filter((check) => check.type === "key");
+    if (keys.length > 0) {
+      const open = await openChecks(keys, this.#keyContext(block, await this.#setup.catalog(block)));
+      later = [...open, ...later.filter((check) => check.type !== "key")];
+    }
+    if (later.length > 0) block.state = { ...block.state, deferredChecks: [...block.state.deferredChecks, ...later] };
+    await this.#check(
+      checks.filter((check) => !isLater(check)),
+      block,
+    );
+  }
+
+  /** The actions of foreign keys never wait, so these checks leave no new ones. */
+  async beforeCommit(block: TransactionBlock): Promise<void> {
+    const { deferredChecks } = block.state;
+    block.state = { ...block.state, deferredChecks: [] };
+    await this.#check(deferredChecks, block);
+  }
+
+  /** SET CONSTRAINTS. `names` undefined: ALL. */
+  async setMode(
+    block: TransactionBlock,
+    names: readonly RangeVar[] | undefined,
+    mode: "deferred" | "immediate",
+  ): Promise<void> {
+    const constraintModes = new Map(names === undefined ? [[ALL, mode]] : block.state.constraintModes);
+    for (const name of names ?? []) {
+      for (const { oid, isDeferrable } of this.#named(name, await this.#setup.current(block))) {
+        if (isDeferrable) constraintModes.set(oid, mode);
+        else if (mode === "deferred")
+          throw new SqlError("42809", `constraint "${name.relname ?? ""}" is not deferrable`);
+      }
+    }
+    const { deferredChecks } = block.state;
+    block.state = { ...block.state, constraintModes };
+    const isLater = (check: ConstraintCheck): boolean => isDeferred(constraintOf(check), block);
+    block.state = { ...block.state, deferredChecks: deferredChecks.filter(isLater) };
+    await this.#check(
+      deferredChecks.filter((check) => !isLater(check)),
+      block,
+    );
+  }
+
+  /** All with this name in the first schema that has one. */
+  #named({ schemaname, relname = "" }: RangeVar, catalog: CatalogVersion): readonly Constraint[] {
+    if (schemaname !== undefined && catalog.schema(schemaname) === undefined)
+      throw new SqlError("3F000", `schema "${schemaname}" does not exist`);
+    for (const name of schemaname === undefined ? this.#setup.path(catalog) : [schemaname]) {
+      const schema = catalog.schema(name)?.oid;
+      const found = [...catalog.objects()]
+        .flatMap((object) => (object.kind === "table" && object.schema === schema ? object.constraints : []))
+        .filter((constraint) => constraint.name === relname);
+      if (found.length > 0) return found;
+    }
+    throw new SqlError("42704", `constraint "${relname}" does not exist`);
+  }
+
+  /** The rows are written, so this never makes their statement run again (R1 of `statement-runner.ts`). */
+  async #check(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<void> {
+    if (checks.length === 0) return;
+    const keys = checks.filter((check) => check.type === "key");
+    const references = checks.filter((check) => check.type !== "key");
+    try {
+      let catalog = await this.#setup.catalog(block);
+      if (keys.length > 0) await checkKeys(keys, this.#keyContext(block, catalog));
+      while (references.length > 0) {
+        const { environment, writes, session, checked } = this.#setup.execution(block, catalog, []);
+        if (await isCurrent(checked))
+          return await checkReferences(references, { catalog, environment, session, writes });
+        catalog = await this.#setup.current(block);
+      }
+    } catch (error) {
+      throw afterWrites(error);
+    }
+  }
+
+  /** The transaction has written the tables, so nobody else changes their shape, and any catalog will do. */
+  #keyContext(block: TransactionBlock, catalog: CatalogVersion): KeyContext {
+    const { work, check, pause } = this.#setup.execution(block, catalog, []);
+    return {
+      plan: this.#setup.context(block, catalog, []),
+      work,
+      statement: (isLatest) => block.transaction.statement(isLatest && block.level !== "read-committed"),
+      pause: async () => {
+        check?.();
+        await pause?.();
+      },
+    };
+  }
+}
+
+const constraintOf = (check: ConstraintCheck): Constraint =>
+  check.type === "key" ? check.constraint : check.reference;
+
+function isDeferred({ oid, isDeferrable, isInitiallyDeferred }: Constraint, { state }: TransactionBlock): boolean {
+  if (!isDeferrable) return false;
+  const mode = state.constraintModes.get(oid) ?? state.constraintModes.get(ALL);
+  return mode === undefined ? isInitiallyDeferred : mode === "deferred";
+}
+
+async function isCurrent(checked: CheckedStatement): Promise<boolean> {
+  try {
+    await checked.check();
+    return true;
+  } catch (error) {
+    if (error instanceof CatalogOutdated) return false;
+    throw error;
+  }
+}
