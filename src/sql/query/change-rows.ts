@@ -37,8 +37,7 @@ import {
   type TargetRows,
 } from "./query-plan.ts";
 import { returningRows, rowExpression } from "./row-expressions.ts";
-import { allOf, open } from "./run/operator.ts";
-import { Runtime } from "./run/runtime.ts";
+import { allOf, start } from "./run/operator.ts";
 
 /** One statement that changes rows. All its parts share the types of parameters, so they are planned with one of these. */
 export class ChangeBinding {
@@ -131,7 +130,7 @@ export class ChangeBinding {
       assigned: assignments.map(({ assigned }) => assigned),
       returning: returning && returningRows(binding, scope, returning, row),
       shown: operator,
-      run: (execution) => open(operator, new Runtime(execution)),
+      run: (execution) => start(operator, execution),
     };
   }
 
@@ -185,7 +184,7 @@ export class ChangeBinding {
       select.withClause === undefined;
     const node = isPlain ? this.#values(select, columns, isListed) : this.#selected(select, columns, isListed);
     const operator = planNode(binding, this.#finish(node.query), node.variables);
-    return { shown: operator, run: (execution) => open(operator, new Runtime(execution)) };
+    return { shown: operator, run: (execution) => start(operator, execution) };
   }
 
   #checkWidth(count: number, columns: readonly Column[], isListed: boolean, location: number | undefined): void {

@@ -6,8 +6,7 @@ import type { SqlRow } from "../session/sql-session.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { showDetail } from "./plan/show-expression.ts";
 import type { Execution, Measure } from "./query-plan.ts";
-import { open, type Operator } from "./run/operator.ts";
-import { Runtime } from "./run/runtime.ts";
+import { type Cursor, type Operator, start } from "./run/operator.ts";
 
 export interface ExplainOptions {
   readonly isAnalyzed: boolean;
@@ -38,16 +37,16 @@ export interface TablePlace {
 
 /** The lines of the column QUERY PLAN. */
 export async function explain(
-  { operator, run = (measured) => runToEnd(operator, new Runtime(measured)), places = [] }: Explained,
+  { operator, run = (measured) => runToEnd(start(operator, measured)), places = [] }: Explained,
   execution: Execution,
   wanted: ExplainOptions,
 ): Promise<readonly string[]> {
   const options: Shape = { ...wanted, environment: execution.environment };
   const measures = options.isAnalyzed ? new Map<object, Measure>() : undefined;
   const { clock } = execution.environment;
-  const start = clock();
+  const from = clock();
   if (measures !== undefined) await run({ ...execution, measures });
-  const milliseconds = Number(clock() - start) / 1000;
+  const milliseconds = Number(clock() - from) / 1000;
   if (options.format === "json") {
     const plan = {
       Plan: asObject(operator, measures, options),
@@ -86,8 +85,7 @@ export function changeOperator(title: string, source: Operator | undefined): Ope
   };
 }
 
-async function runToEnd(operator: Operator, runtime: Runtime): Promise<void> {
-  const cursor = open(operator, runtime);
+async function runToEnd(cursor: Cursor): Promise<void> {
   try {
     let rows: readonly SqlRow[] | undefined;
     do rows = await cursor.next();

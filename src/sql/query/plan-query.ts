@@ -17,9 +17,8 @@ import { orderJoins } from "./plan/join-order.ts";
 import { Planner } from "./plan/planner.ts";
 import { pushDown } from "./plan/push-down.ts";
 import type { PlanContext, QueryPlan } from "./query-plan.ts";
-import { type Operator, open } from "./run/operator.ts";
+import { type Operator, start } from "./run/operator.ts";
 import { type Place, Slots } from "./run/place.ts";
-import { Runtime } from "./run/runtime.ts";
 
 /** As in PostgreSQL. The protocol counts columns with 16 bits. */
 const columnsMax = 1664;
@@ -46,7 +45,7 @@ export function planBound(binding: Binding, { node, columns }: BoundQuery): Oper
     isWriting: binding.isWriting,
     isReusable: binding.isReusable,
     isDirect: operator.isDirect === true && !binding.isWriting,
-    run: (execution) => open(operator, new Runtime(execution)),
+    run: (execution) => start(operator, execution),
   };
 }
 

@@ -8,11 +8,13 @@ import type { SqlValue } from "../../values/sql-value.ts";
 import type { AggregateCall, Variable } from "../bound/bound-tree.ts";
 import { mergeStates } from "../programs/partial-states.ts";
 import type { Compute } from "./compute.ts";
+import { nulls } from "./join.ts";
+import { KeptArguments } from "./kept-arguments.ts";
 import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
 import { keyMaker, type RowKey } from "./row-map.ts";
 import { canDivide, Partitions, rowFormat } from "./row-file.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
-import { type CompiledSortKey, compareKeys, sortItems } from "./sort.ts";
+import type { CompiledSortKey } from "./sort.ts";
 
 export interface CompiledAggregate {
   readonly call: AggregateCall;
@@ -22,17 +24,24 @@ export interface CompiledAggregate {
   readonly order: readonly CompiledSortKey[];
 }
 
-/** Rows that an aggregate with ORDER BY or DISTINCT keeps until its group is complete. */
-interface Kept {
-  readonly rows: { readonly values: readonly SqlValue[]; readonly item: readonly SqlValue[] }[];
-  readonly seen: Set<RowKey> | undefined;
-}
-
 interface Group {
+  /** In its table. */
+  readonly number: number;
   readonly keys: readonly SqlValue[];
+  /** Aggregates with ORDER BY or DISTINCT have theirs in `KeptArguments`. */
   readonly states: unknown[];
   /** For direct arguments, which may only read columns that the group shares. */
   readonly first: SqlRow;
+}
+
+/** The groups of one grouping set. */
+interface GroupTable {
+  readonly set: number;
+  readonly groups: Map<RowKey, Group>;
+  /** One for each aggregate. */
+  readonly kept: readonly (KeptArguments | undefined)[];
+  /** Rows of the groups for which there was no room. */
+  files: Partitions | undefined;
 }
 
 export interface AggregateParts {
@@ -52,23 +61,28 @@ export function aggregate(parts: AggregateParts): Operator {
   const { input, keys, keyTypes, sets, aggregates, statesAt, hasSetNumber, variables, shown } = parts;
   const functions = aggregates.map(({ call }) => call.aggregate);
   const makers = sets.map((set) => keyMaker(set.map((number) => keyTypes[number] as SqlType)));
-  const isKept = aggregates.map(({ call, order }) => order.length > 0 || call.isDistinct);
-  const distinctKeys = aggregates.map(({ call }) =>
-    call.isDistinct ? keyMaker(call.args.map(({ dataType }) => dataType)) : undefined,
-  );
+  const isWhole = sets.map((set) => set.length === keys.length && set.every((number, i) => number === i));
+  const pickValues = (values: readonly SqlValue[], set: number): readonly SqlValue[] =>
+    (sets[set] as readonly number[]).map((number) => values[number] as SqlValue);
 
-  const newGroup = (values: readonly SqlValue[], first: SqlRow): Group => ({
+  const newGroup = (number: number, values: readonly SqlValue[], first: SqlRow): Group => ({
+    number,
     keys: values,
     first,
-    states: aggregates.map(({ call }, i): unknown =>
-      isKept[i] === true
-        ? ({ rows: [], seen: call.isDistinct ? new Set() : undefined } satisfies Kept)
-        : call.aggregate.start(),
+    states: functions.map((one) => one.start()),
+  });
+
+  const newTable = (set: number, runtime: Runtime): GroupTable => ({
+    set,
+    groups: new Map(),
+    kept: aggregates.map(({ call, order }) =>
+      order.length > 0 || call.isDistinct ? new KeptArguments(call, order, runtime) : undefined,
     ),
+    files: undefined,
   });
 
   /** Returns how many bytes the group has grown by. */
-  function add(group: Group, row: SqlRow, runtime: Runtime): number {
+  function add({ kept: allKept }: GroupTable, group: Group, row: SqlRow, runtime: Runtime): number {
     const partial = statesAt < 0 ? null : row[statesAt];
     if (partial instanceof Uint8Array) {
       mergeStates(functions, group.states, partial);
@@ -76,11 +90,12 @@ export function aggregate(parts: AggregateParts): Operator {
     }
     let grown = 0;
     for (let i = 0; i < aggregates.length; i++) {
-      const { call, args, filter, order } = aggregates[i] as CompiledAggregate;
+      const { call, args, filter } = aggregates[i] as CompiledAggregate;
       if (filter !== undefined && filter(row, runtime) !== true) continue;
       const { aggregate: one } = call;
       const [first] = args;
-      if (isKept[i] !== true && args.length <= 1) {
+      const kept = allKept[i];
+      if (kept === undefined && args.length <= 1) {
         if (first === undefined) {
           group.states[i] = one.add(group.states[i], runtime.environment);
           continue;
@@ -92,57 +107,60 @@ export function aggregate(parts: AggregateParts): Operator {
       }
       const values = args.map((arg) => arg(row, runtime));
       if (one.isStrict && values.includes(null)) continue;
-      if (isKept[i] !== true) {
-        group.states[i] = one.add(group.states[i], runtime.environment, ...values);
-        continue;
-      }
-      const kept = group.states[i] as Kept;
-      const key = distinctKeys[i]?.(values);
-      if (key !== undefined) {
-        if (kept.seen?.has(key) === true) continue;
-        kept.seen?.add(key);
-      }
-      kept.rows.push({ item: values, values: order.map(({ compute }) => compute(row, runtime)) });
-      grown += 64 + bytesOf(values);
+      if (kept === undefined) group.states[i] = one.add(group.states[i], runtime.environment, ...values);
+      else grown += kept.add(group.number, values, row);
     }
     return grown;
   }
 
-  async function finish(group: Group, runtime: Runtime): Promise<readonly SqlValue[]> {
+  /** The groups of a table come here in the order of their numbers. */
+  async function finish({ kept }: GroupTable, group: Group, runtime: Runtime): Promise<readonly SqlValue[]> {
     const results: SqlValue[] = [];
-    for (const [i, { call, order, directArgs }] of aggregates.entries()) {
-      const { aggregate: one } = call;
-      let state = group.states[i];
-      if (isKept[i] === true) {
-        const { rows } = state as Kept;
-        // PostgreSQL sorts for DISTINCT too, and so array_agg(DISTINCT x) is in order
-        const sorted =
-          order.length > 0
-            ? await sortItems([...rows], compareKeys(order), runtime)
-            : await sortItems(
-                rows.map(({ item }) => ({ item, values: item })),
-                compareKeys(
-                  call.args.map(({ dataType }) => ({ type: dataType, isDescending: false, nullsFirst: false })),
-                ),
-                runtime,
-              );
-        state = one.start();
-        for (const { item } of sorted) state = one.add(state, runtime.environment, ...item);
-      }
-      results.push(one.finish(state, runtime.environment, ...directArgs.map((arg) => arg(group.first, runtime))));
+    for (const [i, { call, directArgs }] of aggregates.entries()) {
+      const own = kept[i];
+      const state = own === undefined ? group.states[i] : await own.stateOf(group.number, group.states[i]);
+      const direct = directArgs.map((arg) => arg(group.first, runtime));
+      results.push(call.aggregate.finish(state, runtime.environment, ...direct));
     }
     return results;
   }
 
+  async function* results(table: GroupTable, runtime: Runtime): AsyncGenerator<Batch, void> {
+    const set = sets[table.set] as readonly number[];
+    // SELECT count(*) FROM nothing is a row
+    if (table.groups.size === 0 && set.length === 0)
+      table.groups.set("", newGroup(0, [], nulls(input.variables.length)));
+    let out: SqlRow[] = [];
+    for (const one of table.groups.values()) {
+      const row: SqlValue[] = keys.map(() => null);
+      for (const [i, number] of set.entries()) row[number] = one.keys[i] as SqlValue;
+      row.push(...(await finish(table, one, runtime)));
+      if (hasSetNumber) row.push(table.set);
+      out.push(row);
+      if (out.length < batchRows) continue;
+      const pause = runtime.spend(out.length);
+      if (pause !== undefined) await pause;
+      yield out;
+      out = [];
+    }
+    yield out;
+    table.groups.clear();
+    for (const kept of table.kept) await kept?.close();
+  }
+
   /**
-   * Groups that are in memory go on growing there. Rows of further groups go to files when there is no more room, and each file is grouped by itself
-   * afterwards: equal keys are in one file.
+   * When there is no more room, kept arguments go to files. If the groups alone fill half of it, rows of further groups go to files too, and each file is
+   * grouped by itself afterwards: equal keys are in one file. Groups that are in memory go on growing there.
    */
-  async function* group(source: AsyncIterable<Batch>, level: number, runtime: Runtime): AsyncGenerator<Batch, void> {
-    const tables = sets.map(() => new Map<RowKey, Group>());
-    const { temporaryFiles } = runtime.execution;
-    const canSpill = temporaryFiles !== undefined && sets.length === 1 && keys.length > 0 && canDivide(level);
-    let partitions: Partitions | undefined;
+  async function* group(
+    source: AsyncIterable<Batch>,
+    setNumbers: readonly number[],
+    level: number,
+    runtime: Runtime,
+  ): AsyncGenerator<Batch, void> {
+    const tables = setNumbers.map((set) => newTable(set, runtime));
+    const allKept = tables.flatMap(({ kept }) => kept.filter((one) => one !== undefined));
+    let isFull = false;
     let held = 0;
     try {
       const values = new Array<SqlValue>(keys.length);
@@ -152,75 +170,50 @@ export function aggregate(parts: AggregateParts): Operator {
         let bytes = 0;
         for (const row of batch) {
           for (let i = 0; i < keys.length; i++) values[i] = (keys[i] as Compute)(row, runtime);
-          for (let s = 0; s < sets.length; s++) {
-            const set = sets[s] as readonly number[];
-            const own =
-              set.length === keys.length && set.every((number, i) => number === i)
-                ? values
-                : set.map((number) => values[number] as SqlValue);
-            const key = (makers[s] as (typeof makers)[number])(own);
-            const table = tables[s] as Map<RowKey, Group>;
-            let found = table.get(key);
+          for (const table of tables) {
+            const own = isWhole[table.set] === true ? values : pickValues(values, table.set);
+            const key = (makers[table.set] as (typeof makers)[number])(own);
+            let found = table.groups.get(key);
             if (found === undefined) {
-              if (partitions !== undefined) {
-                const written = partitions.add(key, row);
+              if (isFull) {
+                table.files ??= await Partitions.create(runtime.files, rowFormat(input, runtime), level);
+                const written = table.files.add(key, row);
                 if (written !== undefined) await written;
                 continue;
               }
-              found = newGroup([...own], row);
-              table.set(key, found);
+              found = newGroup(table.groups.size, [...own], row);
+              table.groups.set(key, found);
               bytes += 200 + bytesOf(own) + bytesOf(row) + 64 * aggregates.length;
             }
-            bytes += add(found, row, runtime);
+            bytes += add(table, found, row, runtime);
           }
         }
-        if (!canSpill || partitions !== undefined) runtime.hold(bytes);
-        else if (!runtime.holdIfRoom(bytes, held)) {
-          // what this batch has brought stays: it is small
-          runtime.holdAnyway(bytes);
-          partitions = await Partitions.create(temporaryFiles, rowFormat(input, runtime), level);
-        }
+        const hasRoom = bytes === 0 || runtime.holdIfRoom(bytes, held);
         held += bytes;
+        if (hasRoom) continue;
+        runtime.holdAnyway(bytes); // what this batch has brought is little
+        let freed = 0;
+        for (const kept of allKept) freed += await kept.write();
+        runtime.release(freed);
+        held -= freed;
+        // Behind the last level all keys have the same hash, so they are few.
+        if (held > freed && canDivide(level)) isFull = true;
       }
-      let out: SqlRow[] = [];
-      for (const [s, set] of sets.entries()) {
-        const table = tables[s] as Map<RowKey, Group>;
-        // SELECT count(*) FROM nothing is a row
-        const groups =
-          table.size === 0 && set.length === 0
-            ? [
-                newGroup(
-                  [],
-                  input.variables.map(() => null),
-                ),
-              ]
-            : table.values();
-        for (const one of groups) {
-          const row: SqlValue[] = keys.map(() => null);
-          for (const [i, number] of set.entries()) row[number] = one.keys[i] as SqlValue;
-          row.push(...(await finish(one, runtime)));
-          if (hasSetNumber) row.push(s);
-          out.push(row);
-          if (out.length < batchRows) continue;
-          const pause = runtime.spend(out.length);
-          if (pause !== undefined) await pause;
-          yield out;
-          out = [];
-        }
-      }
-      yield out;
-      for (const table of tables) table.clear();
+      for (const table of tables) yield* results(table, runtime);
       runtime.release(held);
       held = 0;
-      for (const file of partitions?.files ?? []) if (file.count > 0) yield* group(file.rows(), level + 1, runtime);
+      for (const { set, files } of tables) {
+        for (const file of files?.files ?? []) if (file.count > 0) yield* group(file.rows(), [set], level + 1, runtime);
+      }
     } finally {
       runtime.release(held);
-      await partitions?.remove();
+      for (const kept of allKept) await kept.close();
+      for (const { files } of tables) await files?.remove();
     }
   }
   return {
     variables,
     shown,
-    open: (runtime) => fromGenerator(group(batchesOf(input, runtime), 0, runtime)),
+    open: (runtime) => fromGenerator(group(batchesOf(input, runtime), [...sets.keys()], 0, runtime)),
   };
 }

@@ -1,23 +1,25 @@
 /**
  * Joins by equality: the rows of the right side are kept in a table by their keys. If they do not fit into memory, both sides are divided into files by
- * their keys, and the files are joined pair by pair.
+ * their keys, and the files are joined pair by pair. The rows of one key cannot be divided: their file is read again for each left row with that key.
+ * If the order of the left side is needed, its rows get numbers before they go to files, and the result is sorted by them.
  * Source  DeWitt et al. 1984, "Implementation Techniques for Main Memory Database Systems", section 3.4 (the GRACE join)
  */
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";
-import { type JoinParts, nulls, Output } from "./join.ts";
+import { allPairs, type JoinParts, nulls, Output } from "./join.ts";
 import { type Batch, batchesOf, batchRows, fromGenerator, type Operator } from "./operator.ts";
-import { canDivide, Partitions, rowFormat } from "./row-file.ts";
-import { keyMaker, type RowKey } from "./row-map.ts";
+import { canDivide, Partitions, type RowFile, rowFormat } from "./row-file.ts";
+import { isSameKey, keyMaker, type RowKey } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
+import { byNumbers, numberType } from "./sort.ts";
 
 export interface HashKeys {
   readonly left: readonly Compute[];
   readonly right: readonly Compute[];
   readonly types: readonly SqlType[];
-  /** Somebody relies on the order of the left side, which files would lose. */
+  /** Somebody relies on the order of the left side, which files would lose. Never with RIGHT and FULL. */
   readonly isOrderNeeded: boolean;
 }
 
@@ -39,11 +41,15 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
   const emptyRight = nulls(right.variables.length);
   const emptyLeft = nulls(left.variables.length);
 
+  const keepsRight = kind === "right" || kind === "full";
+  const isNumbered = (level: number): boolean => keys.isOrderNeeded && level > 0;
+
   async function* join(lefts: Source, rights: Source, level: number, runtime: Runtime): AsyncGenerator<Batch, void> {
-    const { temporaryFiles } = runtime.execution;
-    const canSpill = temporaryFiles !== undefined && !keys.isOrderNeeded && canDivide(level);
+    const rightKey = (row: SqlRow): RowKey | undefined => keyOf(keys.right, row, runtime);
     let rows: SqlRow[] = [];
     let files: Partitions | undefined;
+    /** Of the rows in files. Two are enough to know. */
+    const someKeys = new Set<RowKey | undefined>();
     let held = 0;
     try {
       for await (const batch of rights) {
@@ -52,38 +58,70 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
         for (const row of batch) rows.push(row);
         if (files === undefined) {
           const bytes = batch.reduce((sum, row) => sum + bytesOf(row), 0);
-          if (!canSpill) runtime.hold(bytes);
-          if (!canSpill || runtime.holdIfRoom(bytes, held)) {
+          if (!canDivide(level)) runtime.hold(bytes);
+          if (!canDivide(level) || runtime.holdIfRoom(bytes, held)) {
             held += bytes;
             continue;
           }
-          files = await Partitions.create(temporaryFiles, rowFormat(right, runtime), level);
+          files = await Partitions.create(runtime.files, rowFormat(right, runtime), level);
         }
-        await files.addAll(rows, (row) => keyOf(keys.right, row, runtime));
+        await files.addAll(rows, (row) => {
+          const key = rightKey(row);
+          if (someKeys.size < 2) someKeys.add(key);
+          // Nulls must not share their file with the same key at each level.
+          return key ?? level;
+        });
         rows = [];
         runtime.release(held);
         held = 0;
       }
-      if (files === undefined) yield* probe(lefts, rows, runtime);
-      else if (temporaryFiles !== undefined) {
-        const others = await Partitions.create(temporaryFiles, rowFormat(left, runtime), level);
-        try {
-          for await (const batch of lefts) await others.addAll(batch, (row) => keyOf(keys.left, row, runtime));
-          for (const [i, file] of files.files.entries()) {
-            const other = others.files[i] as (typeof others.files)[number]; // both have as many
-            yield* join(other.rows(), file.rows(), level + 1, runtime);
-          }
-        } finally {
-          await others.remove();
-        }
-      }
+      const output = new Output(runtime, isNumbered(level));
+      if (files === undefined) return yield* probe(lefts, rows, output, runtime);
+      if (someKeys.size > 1) return yield* divided(lefts, files, level, runtime);
+      const [key] = someKeys;
+      const file = files.files.find(({ count }) => count > 0) as RowFile; // there are rows
+      const mayFit = (row: SqlRow): boolean => key !== undefined && isSameKey(keyOf(keys.left, row, runtime), key);
+      yield* allPairs(parts, lefts, { count: file.count, batches: () => file.rows(), mayFit }, output, runtime);
     } finally {
       runtime.release(held);
       await files?.remove();
     }
   }
 
-  async function* probe(lefts: Source, rows: readonly SqlRow[], runtime: Runtime): AsyncGenerator<Batch, void> {
+  async function* divided(
+    lefts: Source,
+    rights: Partitions,
+    level: number,
+    runtime: Runtime,
+  ): AsyncGenerator<Batch, void> {
+    const more = keys.isOrderNeeded ? [numberType(runtime)] : [];
+    const addsNumbers = keys.isOrderNeeded && level === 0;
+    const others = await Partitions.create(runtime.files, rowFormat(left, runtime, more), level);
+    try {
+      let count = 0;
+      for await (const batch of lefts) {
+        await runtime.spend(batch.length);
+        const rows = addsNumbers ? batch.map((row) => [...row, count++]) : batch;
+        await others.addAll(rows, (row) => keyOf(keys.left, row, runtime));
+      }
+      const joined = (async function* () {
+        for (const [i, file] of rights.files.entries()) {
+          const other = others.files[i] as RowFile; // both have as many
+          if (other.count > 0 || keepsRight) yield* join(other.rows(), file.rows(), level + 1, runtime);
+        }
+      })();
+      yield* addsNumbers ? byNumbers(joined, rowFormat(parts, runtime, more), runtime) : joined;
+    } finally {
+      await others.remove();
+    }
+  }
+
+  async function* probe(
+    lefts: Source,
+    rows: readonly SqlRow[],
+    output: Output,
+    runtime: Runtime,
+  ): AsyncGenerator<Batch, void> {
     const table = new Map<RowKey, SqlRow[]>();
     for (const [i, row] of rows.entries()) {
       const key = keyOf(keys.right, row, runtime);
@@ -96,12 +134,12 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
       }
     }
     if (table.size === 0 && (kind === "inner" || kind === "semi")) return;
-    const matched = kind === "right" || kind === "full" ? new Set<SqlRow>() : undefined;
-    const output = new Output(runtime);
+    const matched = keepsRight ? new Set<SqlRow>() : undefined;
     for await (const batch of lefts) {
       const pause = output.pause(batch.length);
       if (pause !== undefined) await pause;
-      for (const row of batch) {
+      for (const given of batch) {
+        const row = output.begin(given);
         const key = keyOf(keys.left, row, runtime);
         const bucket = key === undefined ? undefined : table.get(key);
         let hasMatch = false;

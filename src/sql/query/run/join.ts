@@ -12,7 +12,9 @@ import {
   type Operator,
   type ShownOperator,
 } from "./operator.ts";
-import { bytesOf, type Runtime } from "./runtime.ts";
+import { rowFormat } from "./row-file.ts";
+import { RowStore } from "./row-store.ts";
+import type { Runtime } from "./runtime.ts";
 
 export interface JoinParts {
   readonly kind: JoinKind;
@@ -30,11 +32,21 @@ export const nulls = (count: number): readonly SqlValue[] => Array.from({ length
 export class Output {
   #rows: SqlRow[] = [];
   readonly #runtime: Runtime;
-  constructor(runtime: Runtime) {
+  readonly #isNumbered: boolean;
+  #number: SqlValue = null;
+  /** `isNumbered`: left rows have a number as their last column, and the joined rows get it too. */
+  constructor(runtime: Runtime, isNumbered = false) {
     this.#runtime = runtime;
+    this.#isNumbered = isNumbered;
+  }
+  /** The next left row, without its number. */
+  begin(row: SqlRow): SqlRow {
+    if (!this.#isNumbered) return row;
+    this.#number = row.at(-1) ?? null;
+    return row.slice(0, -1);
   }
   push(row: SqlRow): void {
-    this.#rows.push(row);
+    this.#rows.push(this.#isNumbered ? [...row, this.#number] : row);
   }
   get isFull(): boolean {
     return this.#rows.length >= batchRows;
@@ -49,66 +61,73 @@ export class Output {
   }
 }
 
-/** Keeps all rows of an operator in memory while `work` runs. */
-async function* withRows(
-  operator: Operator,
+/** Joins one left row with right rows. `matched` gets a 1 at the position of each right row that it fits. */
+async function* probe(
+  { kind, right, condition }: JoinParts,
+  row: SqlRow,
+  rows: AsyncIterable<Batch> | readonly Batch[],
+  output: Output,
   runtime: Runtime,
-  work: (rows: readonly SqlRow[]) => AsyncGenerator<Batch, void>,
+  matched?: Uint8Array,
 ): AsyncGenerator<Batch, void> {
-  const rows: SqlRow[] = [];
-  let held = 0;
-  try {
-    for await (const batch of batchesOf(operator, runtime)) {
-      let bytes = 0;
-      for (const row of batch) {
-        rows.push(row);
-        bytes += bytesOf(row);
+  let hasMatch = false;
+  let position = -1;
+  search: for await (const batch of rows) {
+    const pause = output.pause(batch.length);
+    if (pause !== undefined) await pause;
+    for (const other of batch) {
+      position++;
+      const joined = [...row, ...other];
+      if (condition !== undefined) {
+        const value = condition(joined, runtime);
+        if ((value instanceof Promise ? await value : value) !== true) continue;
       }
-      held += bytes;
-      runtime.hold(bytes);
+      hasMatch = true;
+      if (kind === "semi" || kind === "anti") break search;
+      if (matched !== undefined) matched[position] = 1;
+      output.push(joined);
+      if (output.isFull) yield output.take();
     }
-    yield* work(rows);
-  } finally {
-    runtime.release(held);
+  }
+  if (kind === "semi" ? hasMatch : kind === "anti" && !hasMatch) output.push(row);
+  if (!hasMatch && (kind === "left" || kind === "full")) output.push([...row, ...nulls(right.variables.length)]);
+  if (output.isFull) yield output.take();
+}
+
+/** Right rows that can be read again and again. */
+export interface KeptSide {
+  readonly count: number;
+  batches(): AsyncIterable<Batch> | readonly Batch[];
+  /** False: none of them fits this left row. */
+  mayFit(row: SqlRow): boolean;
+}
+
+/** Compares all pairs. The order of the left side stays. */
+export async function* allPairs(
+  parts: JoinParts,
+  lefts: AsyncIterable<Batch>,
+  rights: KeptSide,
+  output: Output,
+  runtime: Runtime,
+): AsyncGenerator<Batch, void> {
+  const matched = parts.kind === "right" || parts.kind === "full" ? new Uint8Array(rights.count) : undefined;
+  for await (const batch of lefts) {
+    for (const row of batch) {
+      yield* probe(parts, output.begin(row), rights.mayFit(row) ? rights.batches() : [], output, runtime, matched);
+    }
+  }
+  yield output.take();
+  if (matched === undefined) return;
+  const emptyLeft = nulls(parts.left.variables.length);
+  let position = 0;
+  for await (const batch of rights.batches()) {
+    yield batch.filter(() => matched[position++] === 0).map((row) => [...emptyLeft, ...row]);
   }
 }
 
 /** `fill` is there for a lateral join: it gives the left row to the right side, which then runs anew. */
-export function nestedLoop(
-  { kind, left, right, variables, condition, shown }: JoinParts,
-  fill: ((row: SqlRow, runtime: Runtime) => void) | undefined,
-): Operator {
-  const emptyRight = nulls(right.variables.length);
-  const emptyLeft = nulls(left.variables.length);
-
-  async function* probe(
-    row: SqlRow,
-    rows: AsyncIterable<Batch> | readonly Batch[],
-    output: Output,
-    runtime: Runtime,
-    matched?: Set<SqlRow>,
-  ): AsyncGenerator<Batch, void> {
-    let hasMatch = false;
-    search: for await (const batch of rows) {
-      const pause = output.pause(batch.length);
-      if (pause !== undefined) await pause;
-      for (const other of batch) {
-        const joined = [...row, ...other];
-        if (condition !== undefined) {
-          const value = condition(joined, runtime);
-          if ((value instanceof Promise ? await value : value) !== true) continue;
-        }
-        hasMatch = true;
-        if (kind === "semi" || kind === "anti") break search;
-        matched?.add(other);
-        output.push(joined);
-        if (output.isFull) yield output.take();
-      }
-    }
-    if (kind === "semi" ? hasMatch : kind === "anti" && !hasMatch) output.push(row);
-    if (!hasMatch && (kind === "left" || kind === "full")) output.push([...row, ...emptyRight]);
-    if (output.isFull) yield output.take();
-  }
+export function nestedLoop(parts: JoinParts, fill: ((row: SqlRow, runtime: Runtime) => void) | undefined): Operator {
+  const { left, right, variables, shown } = parts;
 
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     const output = new Output(runtime);
@@ -116,7 +135,7 @@ export function nestedLoop(
       for await (const batch of batchesOf(left, runtime)) {
         for (const [row, partners] of await keyedPartners(batch, right.keyed, fill, runtime)) {
           fill(row, runtime);
-          yield* probe(row, partners, output, runtime);
+          yield* probe(parts, row, partners, output, runtime);
         }
       }
       yield output.take();
@@ -126,27 +145,25 @@ export function nestedLoop(
       for await (const batch of batchesOf(left, runtime)) {
         for (const row of batch) {
           fill(row, runtime);
-          yield* probe(row, batchesOf(right, runtime), output, runtime);
+          yield* probe(parts, row, batchesOf(right, runtime), output, runtime);
         }
       }
       yield output.take();
       return;
     }
-    yield* withRows(right, runtime, async function* (rows) {
-      const matched = kind === "right" || kind === "full" ? new Set<SqlRow>() : undefined;
-      const batches: Batch[] = [];
-      for (let at = 0; at < rows.length; at += batchRows) batches.push(rows.slice(at, at + batchRows));
-      for await (const batch of batchesOf(left, runtime)) {
-        for (const row of batch) yield* probe(row, batches, output, runtime, matched);
-      }
-      if (matched !== undefined) {
-        for (const row of rows) {
-          if (!matched.has(row)) output.push([...emptyLeft, ...row]);
-          if (output.isFull) yield output.take();
-        }
-      }
-      yield output.take();
-    });
+    const store = new RowStore(runtime, () => rowFormat(right, runtime));
+    try {
+      for await (const batch of batchesOf(right, runtime)) await store.add(batch);
+      const few = store.count <= batchRows ? store.inMemory : undefined;
+      const rights = {
+        count: store.count,
+        batches: () => (few === undefined ? store.batches() : [few]),
+        mayFit: () => true,
+      };
+      yield* allPairs(parts, batchesOf(left, runtime), rights, output, runtime);
+    } finally {
+      await store.close();
+    }
   }
   return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
 }

@@ -1,6 +1,6 @@
 /**
  * Joins by equality of two inputs that both come in the order of their keys, as two tables do that are read by their primary keys. Only the right rows of
- * one key are in memory, and the order of the left side stays.
+ * one key are kept, and the order of the left side stays.
  * Source  Blasgen & Eswaran 1977, "Storage and Access in Relational Data Bases", method 1
  */
 import type { SqlRow } from "../../session/sql-session.ts";
@@ -9,13 +9,15 @@ import type { Compute } from "./compute.ts";
 import type { HashKeys } from "./hash-join.ts";
 import { type JoinParts, nulls, Output } from "./join.ts";
 import { type Batch, batchesOf, batchRows, fromGenerator, type Operator } from "./operator.ts";
-import { bytesOf, type Runtime } from "./runtime.ts";
-import { compareKeys } from "./sort.ts";
+import { type RowFormat, rowFormat } from "./row-file.ts";
+import { RowStore } from "./row-store.ts";
+import type { Runtime } from "./runtime.ts";
+import { ascending, compareKeys } from "./sort.ts";
 
 /** Both inputs ascend, with nulls last. Not for RIGHT and FULL joins. */
 export function mergeJoin(parts: JoinParts, keys: Pick<HashKeys, "left" | "right" | "types">): Operator {
   const { kind, left, right, variables, condition, shown } = parts;
-  const compare = compareKeys(keys.types.map((type) => ({ type, isDescending: false, nullsFirst: false })));
+  const compare = compareKeys(keys.types.map(ascending));
   const emptyRight = nulls(right.variables.length);
   const isTest = kind === "semi" || kind === "anti";
 
@@ -28,17 +30,17 @@ export function mergeJoin(parts: JoinParts, keys: Pick<HashKeys, "left" | "right
     let ahead: Batch | undefined = [];
     let at = 0;
     let lastKey: readonly SqlValue[] | undefined;
-    let partners: SqlRow[] = [];
-    let held = 0;
+    const format = (): RowFormat => rowFormat(right, runtime);
+    let partners = new RowStore(runtime, format);
     try {
       for await (const batch of batchesOf(left, runtime)) {
         for (const row of batch) {
           const key = keyOf(keys.left, row);
           if (lastKey === undefined || compare(key, lastKey) !== 0) {
             lastKey = key;
-            partners = [];
-            runtime.release(held);
-            held = 0;
+            const closed = partners.close();
+            if (closed !== undefined) await closed;
+            partners = new RowStore(runtime, format);
             // a null equals nothing
             while (ahead !== undefined && !key.includes(null)) {
               const other: SqlRow | undefined = ahead[at];
@@ -52,14 +54,13 @@ export function mergeJoin(parts: JoinParts, keys: Pick<HashKeys, "left" | "right
               if (order > 0) break;
               at++;
               if (order < 0) continue;
-              partners.push(other);
-              const bytes = bytesOf(other);
-              held += bytes;
-              runtime.hold(bytes);
+              const added = partners.add([other]);
+              if (added !== undefined) await added;
             }
           }
           let hasMatch = false;
-          for (const other of partners) {
+          for (let i = 0; i < partners.count; i++) {
+            const other = partners.loaded(i) ?? ((await partners.from(i))[0] as SqlRow); // by the bound
             const joined = [...row, ...other];
             const value = condition === undefined ? true : condition(joined, runtime);
             if ((value instanceof Promise ? await value : value) !== true) continue;
@@ -72,13 +73,13 @@ export function mergeJoin(parts: JoinParts, keys: Pick<HashKeys, "left" | "right
           }
           if (isTest && hasMatch === (kind === "semi")) output.push(row);
           if (!hasMatch && kind === "left") output.push([...row, ...emptyRight]);
-          const pause = output.pause(1 + partners.length);
+          const pause = output.pause(1 + partners.count);
           if (pause !== undefined) await pause;
         }
         yield output.take();
       }
     } finally {
-      runtime.release(held);
+      await partners.close();
       await rights.return();
     }
   }

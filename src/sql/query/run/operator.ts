@@ -5,7 +5,8 @@
  */
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { Expression, SortKey, Variable } from "../bound/bound-tree.ts";
-import type { Runtime } from "./runtime.ts";
+import type { Execution } from "../query-plan.ts";
+import { Runtime } from "./runtime.ts";
 
 export type Batch = readonly SqlRow[];
 export type Soon<T> = T | Promise<T>;
@@ -66,6 +67,29 @@ export interface ShownOperator {
   readonly cost: number;
 }
 
+/** One run of a whole plan. Its files are gone after its last rows, after an error, and when it is closed. */
+export function start(operator: Operator, execution: Execution): Cursor {
+  if (operator.isDirect === true) return open(operator, new Runtime(execution));
+  const runtime = new Runtime(execution, true);
+  const cursor = open(operator, runtime);
+  const taken = (batch: Batch | undefined): Soon<Batch | undefined> => batch ?? runtime.end()?.then(() => undefined);
+  const failed = async (error: unknown): Promise<never> => {
+    await runtime.end();
+    throw error;
+  };
+  return {
+    next: () => {
+      try {
+        const batch = cursor.next();
+        return batch instanceof Promise ? batch.then(taken, failed) : taken(batch);
+      } catch (error) {
+        return failed(error);
+      }
+    },
+    close: () => follow(cursor.close(), () => runtime.end()),
+  };
+}
+
 /** Opens an operator; under EXPLAIN ANALYZE it counts what comes out. */
 export function open(operator: Operator, runtime: Runtime): Cursor {
   const { measures } = runtime;
@@ -81,16 +105,16 @@ export function open(operator: Operator, runtime: Runtime): Cursor {
   measure.loops++;
   const counted = measure;
   const clock = runtime.environment.clock;
-  const count = (batch: Batch | undefined, start: bigint): Batch | undefined => {
+  const count = (batch: Batch | undefined, from: bigint): Batch | undefined => {
     counted.rows += batch?.length ?? 0;
-    counted.milliseconds += Number(clock() - start) / 1000;
+    counted.milliseconds += Number(clock() - from) / 1000;
     return batch;
   };
   return {
     next: () => {
-      const start = clock();
+      const from = clock();
       const batch = cursor.next();
-      return batch instanceof Promise ? batch.then((rows) => count(rows, start)) : count(batch, start);
+      return batch instanceof Promise ? batch.then((rows) => count(rows, from)) : count(batch, from);
     },
     close: () => cursor.close(),
   };

@@ -3,7 +3,7 @@
  *
  *     length of the row · for each column: length + 1, or 0 for null · value
  */
-import { ByteReader, ByteWriter } from "../../../base/bytes.ts";
+import { ByteReader, ByteWriter, concatBytes } from "../../../base/bytes.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import { hashOf } from "../../values/comparison.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
@@ -44,7 +44,21 @@ export class RowFormat {
     out.u32(body.length).raw(body.finish());
   }
 
-  read(bytes: Uint8Array): SqlRow {
+  /** The rows that are complete in these bytes, and what is left. */
+  readAll(bytes: Uint8Array): { readonly rows: Batch; readonly rest: Uint8Array } {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    const rows: SqlRow[] = [];
+    let position = 0;
+    while (position + 4 <= bytes.length) {
+      const end = position + 4 + view.getUint32(position, true);
+      if (end > bytes.length) break;
+      rows.push(this.#read(bytes.subarray(position + 4, end)));
+      position = end;
+    }
+    return { rows, rest: bytes.subarray(position) };
+  }
+
+  #read(bytes: Uint8Array): SqlRow {
     const reader = new ByteReader(bytes);
     return this.#readers.map((read): SqlValue => {
       const size = reader.varint();
@@ -55,12 +69,13 @@ export class RowFormat {
   }
 }
 
-/** For the rows of an operator. */
-export function rowFormat({ variables }: Operator, { environment }: Runtime): RowFormat {
-  return new RowFormat(
-    variables.map(({ type }) => type),
-    environment.types,
-  );
+/** For the rows of an operator. `more`: columns behind its own. */
+export function rowFormat(
+  { variables }: Pick<Operator, "variables">,
+  { environment }: Runtime,
+  more: readonly SqlType[] = [],
+): RowFormat {
+  return new RowFormat([...variables.map(({ type }) => type), ...more], environment.types);
 }
 
 export class RowFile {
@@ -82,32 +97,22 @@ export class RowFile {
   }
 
   async #flush(): Promise<void> {
+    if (this.#out.length === 0) return;
     const bytes = this.#out.finish();
     this.#out = new ByteWriter(pieceBytes);
     await this.#file.append(bytes);
   }
 
-  /** All rows, in their order. Nothing is added afterwards. */
+  /** All rows, in their order, as often as somebody wants. Nothing is added afterwards. */
   async *rows(): AsyncGenerator<Batch, void> {
     await this.#flush();
     let rest: Uint8Array = new Uint8Array(0);
     for (let at = 0; ; ) {
       const piece = await this.#file.read(at, pieceBytes);
       at += piece.length;
-      const bytes = new Uint8Array(rest.length + piece.length);
-      bytes.set(rest);
-      bytes.set(piece, rest.length);
-      const view = new DataView(bytes.buffer);
-      const batch: SqlRow[] = [];
-      let position = 0;
-      while (position + 4 <= bytes.length) {
-        const end = position + 4 + view.getUint32(position, true);
-        if (end > bytes.length) break;
-        batch.push(this.#format.read(bytes.subarray(position + 4, end)));
-        position = end;
-      }
-      rest = bytes.subarray(position);
-      if (batch.length > 0) yield batch;
+      const found = this.#format.readAll(concatBytes([rest, piece]));
+      ({ rest } = found);
+      if (found.rows.length > 0) yield found.rows;
       if (piece.length === 0) return;
     }
   }

@@ -29,3 +29,6 @@ export function keyMaker(types: readonly SqlType[]): (values: readonly SqlValue[
     return key;
   };
 }
+
+/** As a `Map` compares them: NaN equals NaN. */
+export const isSameKey = (a: RowKey | undefined, b: RowKey | undefined): boolean => a === b || Object.is(a, b);

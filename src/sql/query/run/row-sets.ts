@@ -5,7 +5,6 @@
  * itself.
  * Source  Graefe 1993, "Query Evaluation Techniques for Large Databases", sections 4.3 and 5.3 (hybrid hashing)
  */
-import { assert } from "../../../base/assert.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -15,7 +14,7 @@ import { type Batch, batchesOf, fromGenerator, type Operator, type ShownOperator
 import { canDivide, Partitions, RowFormat } from "./row-file.ts";
 import { keyMaker, type RowKey } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
-import { sortedRows } from "./sort.ts";
+import { byNumbers, numberType } from "./sort.ts";
 
 type Source = AsyncIterable<Batch>;
 
@@ -45,10 +44,8 @@ class Overflow {
   }
 
   async newFiles(): Promise<Partitions> {
-    const { execution, environment } = this.#runtime;
-    assert(execution.temporaryFiles !== undefined, "without files a run fails when it has no room");
-    const format = new RowFormat(this.#columns, environment.types);
-    return await Partitions.create(execution.temporaryFiles, format, this.#level);
+    const { files, environment } = this.#runtime;
+    return await Partitions.create(files, new RowFormat(this.#columns, environment.types), this.#level);
   }
 
   release(): void {
@@ -74,8 +71,7 @@ async function* firstRows(
   runtime: Runtime,
 ): AsyncGenerator<Batch, void> {
   const { types } = runtime.environment;
-  const number = types.byName("float8") as SqlType; // built in
-  const columns = keepsOrder ? [...keyed.columns, number] : keyed.columns;
+  const columns = keepsOrder ? [...keyed.columns, numberType(runtime)] : keyed.columns;
   const overflow = new Overflow(runtime, columns, level);
   const seen = new Set<RowKey>();
   let count = 0;
@@ -110,9 +106,7 @@ async function* firstRows(
       for (const file of files) yield* firstRows(file.rows(), { ...keyed, columns }, below, runtime);
     })();
     if (!keepsOrder) return yield* rest;
-    const key = { compute: (row: SqlRow) => row.at(-1) ?? null, type: number, isDescending: false, nullsFirst: false };
-    for await (const batch of sortedRows(rest, () => new RowFormat(columns, types), [key], runtime))
-      yield batch.map((row) => row.slice(0, -1));
+    yield* byNumbers(rest, new RowFormat(columns, types), runtime);
   } finally {
     overflow.release();
     await overflow.files?.remove();

@@ -6,17 +6,23 @@
  *     first, so the others may go a quarter above it.
  * R3. After `workUnitsMax` rows the run gives way to the rest of the node.
  */
+import { assert } from "../../../base/assert.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import type { Execution, Measure } from "../query-plan.ts";
+import type { TemporaryFiles } from "./temporary-files.ts";
 
 /** R3. A row costs about a microsecond in most operators. */
 export const workUnitsMax = 2000;
 
-/** Operators with less in memory do not write files. */
+/** Operators with less in memory do not write files, unless the limit itself is so small. */
 const spilledBytesMin = 256 * 1024;
+
+export interface Closer {
+  close(): Promise<void> | undefined;
+}
 
 export class Runtime {
   readonly execution: Execution;
@@ -36,7 +42,12 @@ export class Runtime {
   #extraBytes = 0;
   #work = 0;
 
-  constructor(execution: Execution) {
+  /** Somebody calls `end`, so files may stay until then. */
+  readonly hasEnd: boolean;
+  #closers: Set<Closer> | undefined;
+
+  constructor(execution: Execution, hasEnd = false) {
+    this.hasEnd = hasEnd;
     this.execution = execution;
     this.environment = execution.environment;
     this.parameters = execution.parameters;
@@ -53,6 +64,34 @@ export class Runtime {
 
   forget(owner: object): void {
     this.#kept?.delete(owner);
+  }
+
+  /** For those to whom `holdIfRoom` has said no. */
+  get files(): TemporaryFiles {
+    const { temporaryFiles } = this.execution;
+    assert(temporaryFiles !== undefined, "without files a run fails when it has no room");
+    return temporaryFiles;
+  }
+
+  /** For what no operator owns: results of sub-queries. It is closed at the end of the run, or by `close`. */
+  own<T extends Closer>(closer: T): T {
+    (this.#closers ??= new Set()).add(closer);
+    return closer;
+  }
+
+  close(closer: Closer): Promise<void> | undefined {
+    this.#closers?.delete(closer);
+    return closer.close();
+  }
+
+  /** May be called again. */
+  end(): Promise<void> | undefined {
+    const closers = this.#closers;
+    if (closers === undefined) return undefined;
+    this.#closers = undefined;
+    return (async () => {
+      for (const closer of closers) await closer.close();
+    })();
   }
 
   /** R3. Wait for the result if there is one. */
@@ -77,11 +116,12 @@ export class Runtime {
 
   /**
    * False: there is no room, and the caller moves its rows into a file. One that has few rows gets room anyway, because many small files would cost more
-   * than a little memory.
+   * than a little memory. `share`: how much of all memory the caller takes at most.
    */
-  holdIfRoom(bytes: number, ownBytes: number): boolean {
+  holdIfRoom(bytes: number, ownBytes: number, share = 1): boolean {
     const { memoryBytesMax, temporaryFiles } = this.execution;
-    if (temporaryFiles !== undefined && this.#heldBytes + bytes > memoryBytesMax && ownBytes + bytes > spilledBytesMin)
+    const isFull = this.#heldBytes + bytes > memoryBytesMax || ownBytes + bytes > share * memoryBytesMax;
+    if (temporaryFiles !== undefined && isFull && ownBytes + bytes > Math.min(spilledBytesMin, memoryBytesMax / 2))
       return false;
     if (temporaryFiles === undefined) this.hold(bytes);
     else this.holdAnyway(bytes);

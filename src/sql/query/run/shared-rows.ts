@@ -1,63 +1,56 @@
 /** WITH: rows that several places read, and queries that read what they have found themselves. */
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { Cte, Variable, WithChange } from "../bound/bound-tree.ts";
+import { KeySet } from "./key-set.ts";
 import {
   type Batch,
   batchesOf,
   batchRows,
   emptyCursor,
   fromGenerator,
+  fromRows,
   type Operator,
   open,
   type ShownOperator,
 } from "./operator.ts";
-import { keyMaker, type RowKey } from "./row-map.ts";
+import { RowFormat, rowFormat } from "./row-file.ts";
+import { keyMaker } from "./row-map.ts";
 import { pick } from "./row-sets.ts";
-import { bytesOf, type Runtime } from "./runtime.ts";
+import { RowStore } from "./row-store.ts";
+import type { Runtime } from "./runtime.ts";
 
 /** The rows of one CTE in one run. They are computed when somebody reads them, and only as far as that. */
 class SharedRows {
-  readonly rows: SqlRow[] = [];
+  readonly rows: RowStore;
   #source: AsyncGenerator<Batch, void> | undefined;
   #next: Promise<boolean> | undefined;
-  heldBytes = 0;
 
-  constructor(source: AsyncGenerator<Batch, void> | undefined) {
+  constructor(rows: RowStore, source: AsyncGenerator<Batch, void> | undefined) {
+    this.rows = rows;
     this.#source = source;
   }
 
   /** Whether there are more rows than before. */
-  more(runtime: Runtime): Promise<boolean> {
-    this.#next ??= this.#read(runtime).finally(() => (this.#next = undefined));
+  more(): Promise<boolean> {
+    this.#next ??= this.#read().finally(() => (this.#next = undefined));
     return this.#next;
   }
 
-  async #read(runtime: Runtime): Promise<boolean> {
+  async #read(): Promise<boolean> {
     if (this.#source === undefined) return false;
     const { done, value } = await this.#source.next();
     if (done === true) {
       this.#source = undefined;
       return false;
     }
-    this.add(value, runtime);
+    await this.rows.add(value);
     return true;
   }
 
-  add(rows: Batch, runtime: Runtime): void {
-    let bytes = 0;
-    for (const row of rows) {
-      this.rows.push(row);
-      bytes += bytesOf(row);
-    }
-    this.heldBytes += bytes;
-    runtime.hold(bytes);
-  }
-
-  async close(runtime: Runtime): Promise<void> {
-    runtime.release(this.heldBytes);
-    this.heldBytes = 0;
+  async close(): Promise<void> {
     await this.#source?.return();
     this.#source = undefined;
+    await this.rows.close();
   }
 }
 
@@ -78,10 +71,11 @@ export function withShared(
     runtime.epoch++;
     const shared = queries.map(({ cte, operator }) => {
       runtime.forget(cte);
-      return runtime.kept(cte, () => new SharedRows(batchesOf(operator, runtime)));
+      const rows = new RowStore(runtime, () => rowFormat(operator, runtime));
+      return runtime.own(runtime.kept(cte, () => new SharedRows(rows, batchesOf(operator, runtime))));
     });
     return async () => {
-      for (const rows of shared) await rows.close(runtime);
+      for (const rows of shared) await runtime.close(rows);
     };
   };
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
@@ -90,11 +84,12 @@ export function withShared(
     try {
       // every change runs to its end, whatever the query reads of it
       for (const { cte, plan } of changes) {
-        const rows = new SharedRows(undefined);
+        const types = (plan.columns ?? []).map(({ type }) => type);
+        const store = new RowStore(runtime, () => new RowFormat(types, runtime.environment.types));
+        const rows = new SharedRows(store, undefined);
         changed.push(rows);
         const cursor = plan.run(runtime.execution);
-        for (let batch = await cursor.next(); batch !== undefined; batch = await cursor.next())
-          rows.add(batch, runtime);
+        for (let batch = await cursor.next(); batch !== undefined; batch = await cursor.next()) await store.add(batch);
         await cursor.close();
         if (cte === undefined) continue;
         runtime.forget(cte);
@@ -103,7 +98,7 @@ export function withShared(
       yield* batchesOf(input, runtime);
     } finally {
       await end();
-      for (const rows of changed) await rows.close(runtime);
+      for (const rows of changed) await rows.close();
     }
   }
   return {
@@ -130,8 +125,8 @@ export function sharedScan(cte: Cte, variables: readonly Variable[], shown: Show
       throw new TypeError(`nobody runs the query ${cte.name} of WITH`);
     });
     for (let at = 0; ; ) {
-      if (at >= shared.rows.length && !(await shared.more(runtime)) && at >= shared.rows.length) return;
-      const batch = shared.rows.slice(at, at + batchRows);
+      if (at >= shared.rows.count && !(await shared.more()) && at >= shared.rows.count) return;
+      const batch = await shared.rows.from(at);
       at += batch.length;
       const pause = runtime.spend(batch.length);
       if (pause !== undefined) await pause;
@@ -147,18 +142,16 @@ export function workScan(cte: Cte, variables: readonly Variable[], shown: ShownO
     variables,
     shown,
     open: (runtime) => {
-      const { rows } = runtime.kept<WorkTable>(cte, () => ({ rows: [] }));
-      if (rows.length === 0) return emptyCursor;
-      async function* run(): AsyncGenerator<Batch, void> {
-        for (let at = 0; at < rows.length; at += batchRows) yield rows.slice(at, at + batchRows);
-      }
-      return fromGenerator(run());
+      const { rows } = runtime.kept<WorkTable>(cte, () => ({}));
+      if (rows === undefined) return emptyCursor;
+      const few = rows.count <= batchRows ? rows.inMemory : undefined;
+      return few === undefined ? fromGenerator(rows.batches()) : fromRows(few);
     },
   };
 }
 
 interface WorkTable {
-  rows: readonly SqlRow[];
+  rows?: RowStore;
 }
 
 export interface RecursiveParts {
@@ -178,43 +171,40 @@ export function recursiveUnion(parts: RecursiveParts): Operator {
   const keyOf = keyMaker(variables.map(({ type }) => type));
   const fromStart = pick(parts.startAt, start.variables.length);
   const fromStep = pick(parts.stepAt, step.variables.length);
+  async function unseen(batch: Batch, seen: KeySet): Promise<Batch> {
+    const rows: SqlRow[] = [];
+    for (const row of batch) {
+      const key = keyOf(row);
+      const isSeen = seen.has(key);
+      if (isSeen instanceof Promise ? await isSeen : isSeen) continue;
+      rows.push(row);
+      const added = seen.add(key);
+      if (added !== undefined) await added;
+    }
+    return rows;
+  }
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    const seen = isAll ? undefined : new Set<RowKey>();
-    let held = 0;
+    const seen = isAll ? undefined : new KeySet(runtime);
+    const format = (): RowFormat => rowFormat(parts, runtime);
+    let before: RowStore | undefined;
+    let round = new RowStore(runtime, format);
     try {
-      let round: SqlRow[] = [];
-      for (let isStart = true; isStart || round.length > 0; isStart = false) {
-        const table = runtime.kept<WorkTable>(cte, () => ({ rows: [] }));
-        table.rows = round;
+      for (let isStart = true; isStart || round.count > 0; isStart = false) {
+        await before?.close();
+        [before, round] = [round, new RowStore(runtime, format)];
+        runtime.kept<WorkTable>(cte, () => ({})).rows = before;
         runtime.epoch++;
-        round = [];
-        let roundBytes = 0;
         for await (const batch of batchesOf(isStart ? start : step, runtime)) {
           const pause = runtime.spend(batch.length);
           if (pause !== undefined) await pause;
-          const rows: SqlRow[] = [];
-          let bytes = 0;
-          for (const row of batch) {
-            const mapped = (isStart ? fromStart : fromStep)(row);
-            if (seen !== undefined) {
-              const key = keyOf(mapped);
-              if (seen.has(key)) continue;
-              seen.add(key);
-              held += bytesOf(mapped);
-              runtime.hold(bytesOf(mapped));
-            }
-            rows.push(mapped);
-            round.push(mapped);
-            bytes += bytesOf(mapped);
-          }
-          roundBytes += bytes;
-          runtime.hold(bytes);
+          const mapped = batch.map(isStart ? fromStart : fromStep);
+          const rows = seen === undefined ? mapped : await unseen(mapped, seen);
+          await round.add(rows);
           yield rows;
         }
-        runtime.release(roundBytes);
       }
     } finally {
-      runtime.release(held);
+      for (const kept of [seen, before, round]) await kept?.close();
       runtime.forget(cte);
     }
   }

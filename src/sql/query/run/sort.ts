@@ -15,6 +15,8 @@ import type { TemporaryFiles } from "./temporary-files.ts";
 
 /** Sorted at once: less than a millisecond. */
 const runRows = 1000;
+/** So many files of one size are merged into one, because each takes a descriptor and a buffer. */
+const filesAtOnce = 32;
 
 export interface CompiledSortKey {
   readonly compute: Compute;
@@ -100,6 +102,7 @@ async function mergeRuns<T>(
 /** Runs of sorted rows in files, and the last one in memory. */
 class SortedRuns {
   readonly #files: RowFile[] = [];
+  #added = 0;
   readonly #keys: readonly CompiledSortKey[];
   readonly #compare: CompareRows;
   readonly #runtime: Runtime;
@@ -121,13 +124,25 @@ class SortedRuns {
       const written = file.add(item);
       if (written !== undefined) await written;
     }
+    // As digits are carried when one counts.
+    for (let count = ++this.#added; count % filesAtOnce === 0; count /= filesAtOnce) {
+      const parts = this.#files.slice(-filesAtOnce);
+      const whole = new RowFile(await files.create(), format);
+      this.#files.push(whole);
+      for await (const batch of this.merged([], parts)) for (const row of batch) await whole.add(row);
+      this.#files.splice(-filesAtOnce - 1, filesAtOnce);
+      for (const part of parts) await part.remove();
+    }
   }
 
   /** All rows in order. Of equal ones those of earlier runs come first. */
-  async *merged(last: readonly Sortable<SqlRow>[]): AsyncGenerator<Batch, void> {
+  async *merged(
+    last: readonly Sortable<SqlRow>[],
+    files: readonly RowFile[] = this.#files,
+  ): AsyncGenerator<Batch, void> {
     const valuesOf = (row: SqlRow): readonly SqlValue[] => this.#keys.map(({ compute }) => compute(row, this.#runtime));
     const sources = [
-      ...this.#files.map((file) => file.rows()),
+      ...files.map((file) => file.rows()),
       (async function* () {
         yield last.map(({ item }) => item);
       })(),
@@ -186,6 +201,32 @@ export function sort(
   }
   return { variables: input.variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
 }
+
+/** Of a column that counts rows. */
+export const numberType = ({ environment }: Runtime): SqlType => environment.types.byName("float8") as SqlType; // built in
+
+/** Rows in the order of their last column, which is a number, and without it. */
+export async function* byNumbers(
+  source: AsyncIterable<Batch>,
+  format: RowFormat,
+  runtime: Runtime,
+): AsyncGenerator<Batch, void> {
+  const key = { ...ascending(numberType(runtime)), compute: (row: SqlRow) => row.at(-1) ?? null };
+  for await (const batch of sortedRows(source, () => format, [key], runtime))
+    yield batch.map((row) => row.slice(0, -1));
+}
+
+export const ascending = (type: SqlType): Omit<CompiledSortKey, "compute"> => ({
+  type,
+  isDescending: false,
+  nullsFirst: false,
+});
+
+/** These keys, for rows that have their values from the column `first` on. */
+export const columnKeys = (
+  keys: readonly Omit<CompiledSortKey, "compute">[],
+  first: number,
+): readonly CompiledSortKey[] => keys.map((key, i) => ({ ...key, compute: (row) => row[first + i] ?? null }));
 
 /** `most`: the caller takes no more rows. */
 export async function* sortedRows(

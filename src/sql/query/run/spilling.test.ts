@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { NodeDisk } from "../../../host/node-disk.ts";
 import { loadParser } from "../../syntax/parse-statement.ts";
 import { MemoryTables } from "../testing/memory-tables.ts";
@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-const count = 3000;
+const count = 1000;
 const tables = new MemoryTables([
   {
     name: "t",
@@ -29,44 +29,92 @@ const tables = new MemoryTables([
     ],
     rows: Array.from({ length: count }, (_, i) => [
       String((i * 7919) % count),
-      i % 11 === 0 ? null : `${i % 1000}.50`,
-      `text ${i % 1250}`,
+      i % 11 === 0 ? null : `${i % 300}.50`,
+      `text ${i % 700}`,
       "2024-02-29",
     ]),
   },
+  {
+    name: "k",
+    columns: [["id", "integer"]],
+    primaryKey: ["id"],
+    rows: Array.from({ length: count }, (_, i) => [String(i)]),
+  },
+  {
+    name: "pairs",
+    columns: [
+      ["k", "integer"],
+      ["id", "integer"],
+      ["c", "text"],
+    ],
+    primaryKey: ["k", "id"],
+    rows: Array.from({ length: count }, (_, i) => [String(i % 2), String(i), "long ".repeat(20)]),
+  },
 ]);
 
-/** 12,000 rows, in which most values of n come twice. */
-const many = "(SELECT *, a + g * 1500 AS n FROM t, generate_series(1, 4) g) many";
+/** 4,000 rows, in which most values of n come twice. */
+const many = "(SELECT *, a + g * 500 AS n FROM t, generate_series(1, 4) g) many";
 
 const queries: readonly string[] = [
   "SELECT * FROM t ORDER BY c DESC, a",
-  "SELECT b, a FROM t ORDER BY b NULLS FIRST, a LIMIT 5 OFFSET 2500",
+  "SELECT b, a FROM t ORDER BY b NULLS FIRST, a LIMIT 5 OFFSET 800",
   "SELECT c, count(*), sum(b), min(d) FROM t GROUP BY c",
-  "SELECT a, max(c) FROM t GROUP BY a HAVING a % 1000 = 1",
+  "SELECT a, max(c) FROM t GROUP BY a HAVING max(b) > 290",
   ...["JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN"].map(
-    (kind) => `SELECT x.a, y.c FROM t x ${kind} (SELECT * FROM t WHERE a > 500) y ON x.b = y.a AND y.d = x.d`,
+    (kind) => `SELECT x.a, y.c FROM t x ${kind} (SELECT * FROM t WHERE a > 100) y ON x.b = y.a AND y.d = x.d`,
   ),
   "SELECT a FROM t x WHERE EXISTS (SELECT 1 FROM t y WHERE y.c = x.c AND y.a <> x.a)",
-  "SELECT a FROM t x WHERE NOT EXISTS (SELECT 1 FROM t y WHERE y.a = x.b)",
+  "SELECT a FROM t x WHERE NOT EXISTS (SELECT 1 FROM t y WHERE y.a = x.b AND y.c <> x.c)",
   `SELECT DISTINCT n, c FROM ${many} ORDER BY c DESC, n`,
   `SELECT DISTINCT ON (n) n, a, g FROM ${many} ORDER BY n DESC, g, a`,
   ...["UNION", "INTERSECT", "INTERSECT ALL", "EXCEPT", "EXCEPT ALL"].map(
-    (operation) => `SELECT n, d FROM ${many} ${operation} SELECT n + 500, d FROM ${many} WHERE g <> 2`,
+    (operation) => `SELECT n, d FROM ${many} ${operation} SELECT n + 200, d FROM ${many} WHERE g <> 2`,
   ),
   `SELECT a, g, sum(n) OVER (PARTITION BY b), rank() OVER (PARTITION BY c ORDER BY n) FROM ${many}`,
+  // More runs than are merged at once.
+  "SELECT g % 7, g FROM generate_series(1, 20000) g ORDER BY g % 7 LIMIT 9000 OFFSET 19000",
+  // One partition of a window.
+  `SELECT a, g, row_number() OVER w, lag(c, 1500) OVER w, lead(n) OVER w, sum(b) OVER w, ntile(7) OVER w FROM ${many} WINDOW w AS (ORDER BY n, g)`,
+  `SELECT a, g, count(*) OVER (), cume_dist() OVER (ORDER BY g), last_value(n) OVER (ORDER BY n RANGE BETWEEN 9 PRECEDING AND 700 FOLLOWING) FROM ${many}`,
+  `SELECT a, g, sum(a) OVER (ORDER BY n GROUPS BETWEEN 2 PRECEDING AND 1 FOLLOWING EXCLUDE TIES) FROM ${many}`,
+  `SELECT n, c, count(*), sum(b), grouping(n, c) FROM ${many} GROUP BY CUBE (n, c)`,
+  `SELECT count(DISTINCT n), count(DISTINCT b), md5(string_agg(c, ',' ORDER BY n DESC, g)), percentile_disc(0.3) WITHIN GROUP (ORDER BY n) FROM ${many}`,
+  `SELECT c, array_agg(DISTINCT n ORDER BY n DESC) FILTER (WHERE a % 3 > 0), count(DISTINCT g) FROM ${many} GROUP BY ROLLUP (c)`,
+  `SELECT a FROM t WHERE a * 3 NOT IN (SELECT n + g * 3000 - 3000 FROM ${many})`,
+  `SELECT a, (a * 5, b) IN (SELECT n, b FROM ${many}), a * 300 > ALL (SELECT n FROM ${many}) FROM t WHERE a < 12`,
+  `SELECT a, 4000 = ANY (SELECT n * x.a FROM ${many}) FROM t x WHERE a < 4`,
+  `WITH m AS (SELECT * FROM ${many}) SELECT x.n, y.c FROM m x JOIN m y ON x.a = y.n AND y.g = 1`,
+  `WITH RECURSIVE r (n, c) AS (SELECT n, c FROM ${many} UNION SELECT n / 2, c FROM r WHERE n > 700) SELECT * FROM r`,
+  ...["JOIN", "FULL JOIN"].flatMap((kind) => [
+    `SELECT x.a, n FROM (SELECT a FROM t WHERE a < 4) x ${kind.replace("FULL", "RIGHT")} ${many} ON n < x.a * 400`,
+    // Half of the rows have one key, and the others none.
+    `SELECT x.a, y.c FROM t x ${kind} (SELECT nullif(g % 2, 0) AS k, c FROM ${many}) y ON x.a = y.k`,
+  ]),
+  // The order of the left side.
+  `SELECT k.id, n FROM k LEFT JOIN ${many} ON k.id = n % 1300 ORDER BY k.id`,
+  `SELECT k.id, n FROM k LEFT JOIN ${many} ON k.id = g % 2 AND n % 1500 = k.id ORDER BY k.id`,
+  "SELECT k.id, pairs.id FROM k JOIN pairs ON pairs.k = k.id AND pairs.c > k.id::text",
 ];
 
-describe("with 300 kB of memory", () => {
+describe("with 50 kB of memory", () => {
   it.each(queries)("%s", async (sql) => {
     const lines = ({ rows }: QueryResult): readonly string[] => {
       const all = rows.map((row) => row.join("|"));
       return /ORDER BY [^)]*$/.test(sql) ? all : all.sort();
     };
     const wanted = lines(await runQuery(tables, sql));
-    const got = lines(await runQuery(tables, sql, undefined, { memoryBytesMax: 300_000, temporaryFiles: files }));
+    const create = vi.spyOn(files, "create").mockClear();
+    const got = lines(await runQuery(tables, sql, undefined, { memoryBytesMax: 50_000, temporaryFiles: files }));
+    expect(create).toHaveBeenCalled();
     expect(got.length).toBe(wanted.length);
     expect(got).toEqual(wanted);
+    expect(readdirSync(join(folder, "rows"))).toEqual([]);
+  });
+
+  it("leaves no files after an error", async () => {
+    const sql = `WITH m AS (SELECT * FROM ${many}) SELECT 1 / (a - 7) FROM m WHERE -a NOT IN (SELECT n FROM m)`;
+    const run = runQuery(tables, sql, undefined, { memoryBytesMax: 50_000, temporaryFiles: files });
+    await expect(run).rejects.toMatchObject({ sqlState: "22012" });
     expect(readdirSync(join(folder, "rows"))).toEqual([]);
   });
 });

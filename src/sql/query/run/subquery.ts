@@ -9,9 +9,12 @@ import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tr
 import { conjunctsOf, isVolatile, variableOf, variablesIn } from "../bound/expression.ts";
 import { arrayOfItems } from "./array-values.ts";
 import type { Compute, ComputeSoon } from "./compute.ts";
-import { batchesOf, type Operator, open, positionsOf, type Soon } from "./operator.ts";
+import { KeySet } from "./key-set.ts";
+import { type Batch, batchesOf, batchRows, follow, type Operator, open, positionsOf, type Soon } from "./operator.ts";
 import { Frame, type Place } from "./place.ts";
+import { rowFormat } from "./row-file.ts";
 import { keyMaker, type RowKey } from "./row-map.ts";
+import { RowStore } from "./row-store.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 
 /** Results of a correlated sub-query that one run keeps. */
@@ -45,61 +48,65 @@ export function compileSubquery(e: Expression & SubqueryExpression, place: Place
     return (row, runtime) => {
       const known = runtime.kept<{ last?: Kept<Soon<Result>> }>(owner, () => ({}));
       if (known.last === undefined || (frame.readsShared && known.last.epoch !== runtime.epoch)) {
-        const value = result.collect(runtime);
-        const kept: Kept<Soon<Result>> = { epoch: runtime.epoch, value };
-        known.last = kept;
+        const { epoch } = runtime;
+        const dropped = known.last && follow(known.last.value, (old) => drop(old, runtime));
+        const value = follow(dropped, () => result.collect(runtime));
+        known.last = { epoch, value };
         // the next rows find the value itself, and do not wait
         if (value instanceof Promise) {
           return value.then((collected) => {
-            known.last = { epoch: kept.epoch, value: collected };
+            known.last = { epoch, value: collected };
             return result.value(collected, row, runtime);
           });
         }
       }
       const { value } = known.last;
       return value instanceof Promise
-        ? value.then((known) => result.value(known, row, runtime))
+        ? value.then((found) => result.value(found, row, runtime))
         : result.value(value, row, runtime);
     };
   }
 
+  /** The value for one outer row, after which the result needs no memory and no file. */
+  const once = (done: Result, row: SqlRow, runtime: Runtime): Soon<SqlValue> =>
+    follow(result.value(done, row, runtime), (value) => follow(drop(done, runtime), () => value));
   const keyOf = keyMaker(reads.map(({ variable }) => variable.type));
   const isKept = !frame.readsShared && !isVolatile(e) && reads.every(({ variable }) => variable.type.isComparable);
   return (row, runtime) => {
     fill(row, runtime);
-    if (!isKept) {
-      const value = result.collect(runtime);
-      return value instanceof Promise
-        ? value.then((known) => result.value(known, row, runtime))
-        : result.value(value, row, runtime);
-    }
+    if (!isKept) return follow(result.collect(runtime), (done) => once(done, row, runtime));
     const results = runtime.kept(owner, () => new Map<RowKey, Result>());
     const key = keyOf(reads.map(({ slot }) => runtime.slots[slot] as SqlValue));
     const known = results.get(key);
     if (known !== undefined) return result.value(known, row, runtime);
     if (results.size >= resultsMax) results.clear();
-    const finish = (done: Result): SqlValue => {
+    return follow(result.collect(runtime), (done) => {
       if (done.bytes < 1000) results.set(key, done);
-      return result.value(done, row, runtime);
-    };
-    const value = result.collect(runtime);
-    return value instanceof Promise ? value.then(finish) : finish(value);
+      return once(done, row, runtime);
+    });
   };
 }
 
 interface Result {
   readonly value: SqlValue;
+  /** Of a comparison of rows. */
+  readonly row?: SqlRow | undefined;
   /** Of ANY and ALL: what the test looks through. */
-  readonly rows?: readonly SqlRow[];
+  readonly rows?: RowStore;
   /** Rows by the values that `=` compares. */
-  readonly keys?: ReadonlySet<RowKey> | undefined;
+  readonly keys?: KeySet;
   readonly hasNull?: boolean;
   readonly bytes: number;
 }
 
 interface Results {
   readonly collect: (runtime: Runtime) => Soon<Result>;
-  readonly value: (result: Result, row: SqlRow, runtime: Runtime) => SqlValue;
+  readonly value: (result: Result, row: SqlRow, runtime: Runtime) => Soon<SqlValue>;
+}
+
+/** A small result can still be used afterwards. */
+function drop({ rows, keys }: Result, runtime: Runtime): Soon<void> {
+  return follow(rows && runtime.close(rows), () => keys && runtime.close(keys));
 }
 
 const own = ({ value }: Result): SqlValue => value;
@@ -170,57 +177,70 @@ function testOf(
       collect: (runtime) =>
         onlyRow(operator, runtime, (row) => ({
           value: null,
-          rows: row === undefined ? [] : [row],
+          row,
           bytes: row === undefined ? 0 : bytesOf(row),
         })),
-      value: ({ rows = [] }, row, runtime) => {
+      value: ({ row: only }, row, runtime) => {
         fill(row, runtime);
-        const [only] = rows;
         return only === undefined ? null : holds(only, runtime);
       },
     };
   }
   const isAll = kind === "all";
   const equality = isAll ? undefined : equalityOf(test, operator.variables, place, compile);
+  /** `before`: what the earlier rows have given. */
+  const tested = (rows: Batch, before: SqlValue, runtime: Runtime): SqlValue => {
+    let result = before;
+    for (const inner of rows) {
+      const one = holds(inner, runtime);
+      if (one === !isAll) return !isAll;
+      if (one === null) result = null;
+    }
+    return result;
+  };
+  const search = (rows: RowStore, row: SqlRow, runtime: Runtime): Soon<SqlValue> => {
+    fill(row, runtime);
+    const { inMemory } = rows;
+    if (inMemory !== undefined && inMemory.length <= batchRows) return tested(inMemory, isAll, runtime);
+    return (async () => {
+      let result: SqlValue = isAll;
+      for await (const batch of rows.batches()) {
+        result = tested(batch, result, runtime);
+        if (result === !isAll) break;
+        await runtime.spend(batch.length);
+      }
+      return result;
+    })();
+  };
   return {
     collect: async (runtime) => {
-      const rows: SqlRow[] = [];
-      let bytes = 0;
-      for await (const batch of batchesOf(operator, runtime)) {
-        for (const row of batch) {
-          rows.push(row);
-          bytes += bytesOf(row);
-        }
-        runtime.hold(bytes);
-        runtime.release(bytes);
-      }
-      if (equality === undefined || rows.length < 8) return { value: null, rows, bytes };
-      const keys = new Set<RowKey>();
+      const rows = runtime.own(new RowStore(runtime, () => rowFormat(operator, runtime), runtime.hasEnd));
+      for await (const batch of batchesOf(operator, runtime)) await rows.add(batch);
+      const { bytes } = rows;
+      if (equality === undefined || rows.count < 8) return { value: null, rows, bytes };
+      const keys = runtime.own(new KeySet(runtime, runtime.hasEnd));
       let hasNull = false;
-      for (const row of rows) {
-        const values = equality.inner(row, runtime);
-        if (values.includes(null)) hasNull = true;
-        else keys.add(equality.keyOf(values));
+      for await (const batch of rows.batches()) {
+        for (const row of batch) {
+          const values = equality.inner(row, runtime);
+          hasNull ||= values.includes(null);
+          const added = values.includes(null) ? undefined : keys.add(equality.keyOf(values));
+          if (added !== undefined) await added;
+        }
+        await runtime.spend(batch.length);
       }
       return { value: null, rows, keys, hasNull, bytes };
     },
-    value: ({ rows = [], keys, hasNull }, row, runtime) => {
-      if (rows.length === 0) return isAll;
-      if (keys !== undefined && equality !== undefined) {
-        const values = equality.outer(row, runtime);
-        const isComplete = !values.includes(null);
-        if (isComplete && keys.has(equality.keyOf(values))) return true;
+    value: ({ rows, keys, hasNull }, row, runtime) => {
+      if (rows === undefined || rows.count === 0) return isAll;
+      if (keys === undefined || equality === undefined) return search(rows, row, runtime);
+      const values = equality.outer(row, runtime);
+      const isComplete = !values.includes(null);
+      return follow(isComplete && keys.has(equality.keyOf(values)), (isThere) => {
+        if (isThere) return true;
         if (isComplete && hasNull !== true) return false;
-        if (values.length === 1) return null;
-      }
-      fill(row, runtime);
-      let result: SqlValue = isAll;
-      for (const inner of rows) {
-        const one = holds(inner, runtime);
-        if (one === !isAll) return !isAll;
-        if (one === null) result = null;
-      }
-      return result;
+        return values.length === 1 ? null : search(rows, row, runtime);
+      });
     },
   };
 }

@@ -40,6 +40,10 @@ export class TemporaryFile {
     this.#file = file;
   }
 
+  get length(): number {
+    return this.#length;
+  }
+
   async append(bytes: Uint8Array): Promise<void> {
     const at = this.#length;
     this.#length += bytes.length;

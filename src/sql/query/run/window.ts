@@ -1,5 +1,8 @@
 /**
- * Window functions: the rows of a partition are kept and sorted, and each function sees them with the frame of the row at hand.
+ * Window functions: the rows of a partition are sorted and kept, and each function sees them with the frame of the row at hand.
+ *
+ * A large partition is partly in a file. Frames and functions read any row without waiting: if it is not in memory they are broken off, and begin again
+ * when it is. So they have no effects.
  * Source  PostgreSQL 15, src/backend/executor/nodeWindowAgg.c, for what frames contain.
  */
 import { SqlError } from "../../sql-error.ts";
@@ -8,11 +11,20 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable, WindowCall, WindowFrame } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
-import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
-import { canDivide, Partitions, rowFormat } from "./row-file.ts";
-import { keyMaker, type RowKey } from "./row-map.ts";
-import { bytesOf, type Runtime } from "./runtime.ts";
-import { type CompiledSortKey, compareKey, compareKeys, type Sortable, sortItems } from "./sort.ts";
+import {
+  type Batch,
+  batchesOf,
+  batchRows,
+  follow,
+  fromGenerator,
+  type Operator,
+  type ShownOperator,
+  type Soon,
+} from "./operator.ts";
+import { type RowFormat, rowFormat } from "./row-file.ts";
+import { RowStore } from "./row-store.ts";
+import type { Runtime } from "./runtime.ts";
+import { ascending, type CompiledSortKey, columnKeys, compareKey, numberType, sortedRows } from "./sort.ts";
 
 export interface CompiledWindowCall {
   readonly call: WindowCall;
@@ -44,37 +56,79 @@ export interface WindowParts {
   readonly shown: ShownOperator;
 }
 
-class Partition {
-  readonly rows: readonly Sortable<SqlRow>[];
-  /** For each row: where its peers begin, where they end, and their number. */
-  readonly peerStart: Int32Array;
-  readonly peerEnd: Int32Array;
-  readonly peerGroup: Int32Array;
-  readonly groupStarts: number[] = [];
+class NotLoaded extends Error {
+  override readonly name = "NotLoaded";
+  readonly position: number;
 
-  constructor(rows: readonly Sortable<SqlRow>[], isPeer: (a: Sortable<SqlRow>, b: Sortable<SqlRow>) => boolean) {
-    this.rows = rows;
-    const count = rows.length;
-    this.peerStart = new Int32Array(count);
-    this.peerEnd = new Int32Array(count);
-    this.peerGroup = new Int32Array(count);
-    for (let start = 0; start < count; ) {
-      let end = start + 1;
-      while (end < count && isPeer(rows[start] as Sortable<SqlRow>, rows[end] as Sortable<SqlRow>)) end++;
-      this.peerStart.fill(start, start, end);
-      this.peerEnd.fill(end, start, end);
-      this.peerGroup.fill(this.groupStarts.length, start, end);
-      this.groupStarts.push(start);
-      start = end;
-    }
+  constructor(position: number) {
+    super("a row of the partition is in its file");
+    this.position = position;
   }
 }
 
+/** Rows with more columns: the values of PARTITION BY, those of ORDER BY, and the number of their group of peers. */
+class Partition {
+  readonly rows: RowStore;
+  /** The peers of the row at hand: where they begin, where they end, and their number. */
+  peerStart = 0;
+  peerEnd = 0;
+  peerGroup = -1;
+
+  constructor(rows: RowStore) {
+    this.rows = rows;
+  }
+
+  /** Only inside of `read`. */
+  at(position: number): SqlRow {
+    const row = this.rows.loaded(position);
+    if (row === undefined) throw new NotLoaded(position);
+    return row;
+  }
+
+  read<T>(work: () => T): Soon<T> {
+    try {
+      return work();
+    } catch (error) {
+      if (!(error instanceof NotLoaded)) throw error;
+      return follow(this.rows.from(error.position), () => this.read(work));
+    }
+  }
+
+  /** The first position from `low` to `high` whose row is not before. */
+  search(low: number, high: number, isBefore: (row: SqlRow) => boolean): number {
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (isBefore(this.at(middle))) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** The next group of peers becomes the present one. Most are small, so the steps begin small. */
+  nextPeers(): Soon<void> {
+    this.peerGroup++;
+    this.peerStart = this.peerEnd++;
+    return this.#findEnd(1);
+  }
+
+  #findEnd(step: number): Soon<void> {
+    const to = Math.min(this.rows.count, this.peerEnd + step);
+    const found = this.read(() => this.search(this.peerEnd, to, (row) => groupOf(row) === this.peerGroup));
+    return follow(found, (end) => {
+      this.peerEnd = end;
+      return end < to || to === this.rows.count ? undefined : this.#findEnd(4 * step);
+    });
+  }
+}
+
+const groupOf = (row: SqlRow): number => row[row.length - 1] as number;
+
 export function window(parts: WindowParts): Operator {
   const { input, partition, partitionTypes, order, frame, start, end, currentSlot, calls, variables, shown } = parts;
-  const partitionKey = keyMaker(partitionTypes);
-  const compare = compareKeys(order);
-  const isPeer = (a: Sortable<SqlRow>, b: Sortable<SqlRow>): boolean => compare(a.values, b.values) === 0;
+  const width = input.variables.length;
+  const orderAt = width + partition.length;
+  // PostgreSQL sorts by the partition's columns too, so rows come out in their order
+  const sortKeys = columnKeys([...partitionTypes.map(ascending), ...order], width);
 
   const offsetOf = (bound: CompiledBound, name: string, runtime: Runtime): SqlValue => {
     if (bound.offset === undefined) return null;
@@ -98,11 +152,11 @@ export function window(parts: WindowParts): Operator {
     isEnd: boolean,
     runtime: Runtime,
   ): number {
-    const count = rows.rows.length;
+    const count = rows.rows.count;
     if (bound.type === "unbounded") return isEnd ? count : 0;
     if (bound.type === "current") {
       if (frame.mode === "rows") return isEnd ? row + 1 : row;
-      return (isEnd ? rows.peerEnd[row] : rows.peerStart[row]) as number;
+      return isEnd ? rows.peerEnd : rows.peerStart;
     }
     const clamp = (at: number): number => Math.max(0, Math.min(count, at));
     if (frame.mode === "rows") {
@@ -111,38 +165,34 @@ export function window(parts: WindowParts): Operator {
     }
     if (frame.mode === "groups") {
       const distance = Number(offset);
-      const group = (rows.peerGroup[row] as number) + (bound.isFollowing ? distance : -distance) + (isEnd ? 1 : 0);
-      return group < 0 ? 0 : (rows.groupStarts[group] ?? count);
+      const group = rows.peerGroup + (bound.isFollowing ? distance : -distance) + (isEnd ? 1 : 0);
+      return rows.search(0, count, (other) => groupOf(other) < group);
     }
     const [key] = order as readonly [CompiledSortKey];
-    const value = (rows.rows[row] as Sortable<SqlRow>).values[0] as SqlValue;
+    const value = rows.at(row)[orderAt] as SqlValue;
     // a null has only its peers in reach
-    if (value === null) return (isEnd ? rows.peerEnd[row] : rows.peerStart[row]) as number;
+    if (value === null) return isEnd ? rows.peerEnd : rows.peerStart;
     runtime.slots[currentSlot] = value;
     const limit = (bound.moved as Compute)([], runtime);
-    let [low, high] = [0, count];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      const distance = compareKey(key, (rows.rows[middle] as Sortable<SqlRow>).values[0] as SqlValue, limit);
-      if (isEnd ? distance <= 0 : distance < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return rows.search(0, count, (other) => {
+      const distance = compareKey(key, other[orderAt] as SqlValue, limit);
+      return isEnd ? distance <= 0 : distance < 0;
+    });
   }
 
   /** Rows of the frame that EXCLUDE takes out. */
   const isExcluded = (rows: Partition, row: number, other: number): boolean => {
     if (frame.exclude === "none") return false;
     if (frame.exclude === "current") return other === row;
-    const isInGroup = other >= (rows.peerStart[row] as number) && other < (rows.peerEnd[row] as number);
+    const isInGroup = other >= rows.peerStart && other < rows.peerEnd;
     return isInGroup && (frame.exclude === "group" || other !== row);
   };
 
   async function* compute(rows: Partition, runtime: Runtime): AsyncGenerator<Batch, void> {
-    const count = rows.rows.length;
+    const { count } = rows.rows;
     const [startOffset, endOffset] = [offsetOf(start, "starting", runtime), offsetOf(end, "ending", runtime)];
     const argument = (one: CompiledWindowCall, index: number, row: number): SqlValue =>
-      one.args[index]?.((rows.rows[row] as Sortable<SqlRow>).item, runtime) ?? null;
+      one.args[index]?.(rows.at(row), runtime) ?? null;
     const running = calls.map(() => ({
       state: undefined as unknown,
       from: -1,
@@ -152,25 +202,29 @@ export function window(parts: WindowParts): Operator {
     }));
     let batch: SqlRow[] = [];
     for (let row = 0; row < count; row++) {
-      const frameStart = edge(rows, row, start, startOffset, false, runtime);
-      const frameEnd = Math.max(frameStart, edge(rows, row, end, endOffset, true, runtime));
-      const out = [...(rows.rows[row] as Sortable<SqlRow>).item];
-      let work = 1;
+      const moved = row === rows.peerEnd ? rows.nextPeers() : undefined;
+      if (moved !== undefined) await moved;
+      const from = rows.read(() => edge(rows, row, start, startOffset, false, runtime));
+      const frameStart = from instanceof Promise ? await from : from;
+      const to = rows.read(() => edge(rows, row, end, endOffset, true, runtime));
+      const frameEnd = Math.max(frameStart, to instanceof Promise ? await to : to);
+      const out = (rows.rows.loaded(row) ?? (await rows.read(() => rows.at(row)))).slice(0, width);
       for (const [i, one] of calls.entries()) {
         const { call } = one.call;
         if (call.type === "window") {
           const view = {
             count,
             row,
-            peerStart: rows.peerStart[row] as number,
-            peerEnd: rows.peerEnd[row] as number,
-            peerGroup: rows.peerGroup[row] as number,
+            peerStart: rows.peerStart,
+            peerEnd: rows.peerEnd,
+            peerGroup: rows.peerGroup,
             frameStart,
             frameEnd,
             isExcluded: (other: number) => isExcluded(rows, row, other),
             argument: (index: number, other: number) => argument(one, index, other),
           };
-          out.push(call.function.evaluate(view, runtime.environment));
+          const value = rows.read(() => call.function.evaluate(view, runtime.environment));
+          out.push(value instanceof Promise ? await value : value);
           continue;
         }
         const at = running[i] as (typeof running)[number];
@@ -185,21 +239,22 @@ export function window(parts: WindowParts): Operator {
           at.to = frameStart;
         }
         for (let other = at.to; other < frameEnd; other++) {
+          const pause = runtime.spend(1);
+          if (pause !== undefined) await pause;
           if (isExcluded(rows, row, other)) continue;
-          const item = (rows.rows[other] as Sortable<SqlRow>).item;
+          const item = rows.rows.loaded(other) ?? (await rows.read(() => rows.at(other)));
           if (one.filter !== undefined && one.filter(item, runtime) !== true) continue;
           const values = one.args.map((arg) => arg(item, runtime));
           if (call.function.isStrict && values.includes(null)) continue;
           at.state = call.function.add(at.state, runtime.environment, ...values);
         }
-        work += frameEnd - at.to;
         at.to = frameEnd;
         at.result = call.function.finish(at.state, runtime.environment);
         at.hasResult = true;
         out.push(at.result);
       }
       batch.push(out);
-      const pause = runtime.spend(work);
+      const pause = runtime.spend(1);
       if (pause !== undefined) await pause;
       if (batch.length < batchRows) continue;
       yield batch;
@@ -208,65 +263,49 @@ export function window(parts: WindowParts): Operator {
     yield batch;
   }
 
-  /** If the rows do not fit into memory, they go to files by their partitions, and each file is done by itself. One partition has to fit. */
-  async function* run(source: AsyncIterable<Batch>, level: number, runtime: Runtime): AsyncGenerator<Batch, void> {
-    const { temporaryFiles } = runtime.execution;
-    const keyOf = (row: SqlRow): RowKey => partitionKey(partition.map((read) => read(row, runtime)));
-    const partitions = new Map<RowKey, Sortable<SqlRow>[]>();
-    let firsts: Sortable<RowKey>[] = [];
-    let files: Partitions | undefined;
-    let held = 0;
-    try {
-      for await (const batch of source) {
-        const pause = runtime.spend(batch.length);
-        if (pause !== undefined) await pause;
-        if (files !== undefined) {
-          await files.addAll(batch, keyOf);
-          continue;
-        }
-        let bytes = 0;
-        for (const row of batch) {
-          const values = partition.map((read) => read(row, runtime));
-          const key = partitionKey(values);
-          let rows = partitions.get(key);
-          if (rows === undefined) {
-            partitions.set(key, (rows = []));
-            firsts.push({ item: key, values });
-          }
-          rows.push({ item: row, values: order.map((sortKey) => sortKey.compute(row, runtime)) });
-          bytes += bytesOf(row) + 48;
-        }
-        const canSpill = temporaryFiles !== undefined && partitions.size > 1 && canDivide(level);
-        if (!canSpill) runtime.hold(bytes);
-        if (!canSpill || runtime.holdIfRoom(bytes, held)) {
-          held += bytes;
-          continue;
-        }
-        files = await Partitions.create(temporaryFiles, rowFormat(input, runtime), level);
-        for (const [key, rows] of partitions) {
-          await files.addAll(
-            rows.map(({ item }) => item),
-            () => key,
-          );
-        }
-        partitions.clear();
-        firsts = [];
-        runtime.release(held);
-        held = 0;
-      }
-      for (const file of files?.files ?? []) yield* run(file.rows(), level + 1, runtime);
-      // PostgreSQL sorts by the partition's columns, so rows come out in their order
-      const byPartition = compareKeys(partitionTypes.map((type) => ({ type, isDescending: false, nullsFirst: false })));
-      for (const { item } of await sortItems(firsts, byPartition, runtime)) {
-        const rows = await sortItems(partitions.get(item) ?? [], compare, runtime);
-        yield* compute(new Partition(rows, isPeer), runtime);
-      }
-    } finally {
-      runtime.release(held);
-      await files?.remove();
+  async function* withKeys(runtime: Runtime): AsyncGenerator<Batch, void> {
+    const computes = [...partition, ...order.map((key) => key.compute)];
+    for await (const batch of batchesOf(input, runtime)) {
+      await runtime.spend(batch.length);
+      yield batch.map((row) => [...row, ...computes.map((read) => read(row, runtime))]);
     }
   }
-  return { variables, shown, open: (runtime) => fromGenerator(run(batchesOf(input, runtime), 0, runtime)) };
+
+  /** The first sort key that tells them apart; −1: none. */
+  const difference = (a: SqlRow, b: SqlRow): number =>
+    sortKeys.findIndex((key, i) => compareKey(key, a[width + i] as SqlValue, b[width + i] as SqlValue) !== 0);
+
+  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
+    const types = sortKeys.map(({ type }) => type);
+    const format = (): RowFormat => rowFormat(input, runtime, [...types, numberType(runtime)]);
+    const rows = withKeys(runtime);
+    const sorted =
+      sortKeys.length === 0 ? rows : sortedRows(rows, () => rowFormat(input, runtime, types), sortKeys, runtime);
+    let store = new RowStore(runtime, format);
+    let before: SqlRow | undefined;
+    let group = 0;
+    try {
+      for await (const batch of sorted) {
+        for (const row of batch) {
+          const differsAt = before === undefined ? -1 : difference(before, row);
+          before = row;
+          if (differsAt >= partition.length) group++;
+          else if (differsAt >= 0) {
+            yield* compute(new Partition(store), runtime);
+            await store.close();
+            [store, group] = [new RowStore(runtime, format), 0];
+          }
+          const added = store.add([[...row, group]]);
+          if (added !== undefined) await added;
+        }
+        await runtime.spend(batch.length);
+      }
+      if (store.count > 0) yield* compute(new Partition(store), runtime);
+    } finally {
+      await store.close();
+    }
+  }
+  return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
 function isNegative(value: SqlValue): boolean {

@@ -1,0 +1,136 @@
+/**
+ * The arguments of one aggregate with ORDER BY or DISTINCT, for all groups of a table, until their groups are complete. If they do not fit into memory they
+ * go to a file with the numbers of their groups, and that is sorted once.
+ */
+import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlValue } from "../../values/sql-value.ts";
+import type { AggregateCall } from "../bound/bound-tree.ts";
+import type { Batch } from "./operator.ts";
+import { RowFile, RowFormat } from "./row-file.ts";
+import { isSameKey, keyMaker, type RowKey } from "./row-map.ts";
+import { bytesOf, type Runtime } from "./runtime.ts";
+import {
+  ascending,
+  type CompiledSortKey,
+  columnKeys,
+  compareKeys,
+  numberType,
+  type Sortable,
+  sortedRows,
+  sortItems,
+} from "./sort.ts";
+
+interface OfGroup {
+  readonly rows: Sortable<readonly SqlValue[]>[];
+  /** Of the rows in memory. */
+  readonly seen: Set<RowKey> | undefined;
+}
+
+export class KeptArguments {
+  readonly #call: AggregateCall;
+  readonly #order: readonly CompiledSortKey[];
+  /** Those of ORDER BY. With DISTINCT the arguments follow: so equal ones are neighbours, and `array_agg(DISTINCT x)` is in order as in PostgreSQL. */
+  readonly #keys: readonly Omit<CompiledSortKey, "compute">[];
+  readonly #keyOf: ((values: readonly SqlValue[]) => RowKey) | undefined;
+  readonly #runtime: Runtime;
+  readonly #groups = new Map<number, OfGroup>();
+  #bytes = 0;
+  /** Its rows: the number of the group, the values of the keys, the arguments. */
+  #file: RowFile | undefined;
+  #sorted: AsyncGenerator<Batch, void> | undefined;
+  #batch: Batch = [];
+  #at = 0;
+
+  constructor(call: AggregateCall, order: readonly CompiledSortKey[], runtime: Runtime) {
+    const types = call.args.map(({ dataType }) => dataType);
+    this.#call = call;
+    this.#order = order;
+    this.#keys = call.isDistinct ? [...order, ...types.map(ascending)] : order;
+    this.#keyOf = call.isDistinct ? keyMaker(types) : undefined;
+    this.#runtime = runtime;
+  }
+
+  /** Returns how many bytes it has grown by. */
+  add(group: number, args: readonly SqlValue[], row: SqlRow): number {
+    const key = this.#keyOf?.(args);
+    let own = this.#groups.get(group);
+    if (own === undefined)
+      this.#groups.set(group, (own = { rows: [], seen: key === undefined ? undefined : new Set() }));
+    if (key !== undefined) {
+      if (own.seen?.has(key) === true) return 0;
+      own.seen?.add(key);
+    }
+    const values = this.#order.map(({ compute }) => compute(row, this.#runtime));
+    const bytes = 32 + bytesOf(args) + bytesOf(values);
+    own.rows.push({
+      item: args,
+      values: key === undefined ? values : values.length === 0 ? args : [...values, ...args],
+    });
+    this.#bytes += bytes;
+    return bytes;
+  }
+
+  /** Moves what is in memory to the file. Returns how many bytes that has freed. */
+  async write(): Promise<number> {
+    if (this.#groups.size === 0) return 0;
+    this.#file ??= new RowFile(await this.#runtime.files.create(), this.#format());
+    for (const [group, { rows }] of this.#groups) {
+      for (const { item, values } of rows) {
+        const written = this.#file.add([group, ...values, ...item]);
+        if (written !== undefined) await written;
+      }
+    }
+    this.#groups.clear();
+    const bytes = this.#bytes;
+    this.#bytes = 0;
+    return bytes;
+  }
+
+  #format(): RowFormat {
+    const types = [...this.#keys.map(({ type }) => type), ...this.#call.args.map(({ dataType }) => dataType)];
+    return new RowFormat([numberType(this.#runtime), ...types], this.#runtime.environment.types);
+  }
+
+  /** Adds the arguments of a group to `start`, in their order. After the last `add`, and for rising numbers. */
+  async stateOf(group: number, start: unknown): Promise<unknown> {
+    const runtime = this.#runtime;
+    const { aggregate } = this.#call;
+    let state = start;
+    if (this.#file === undefined) {
+      const rows = await sortItems(this.#groups.get(group)?.rows ?? [], compareKeys(this.#keys), runtime);
+      for (const { item } of rows) state = aggregate.add(state, runtime.environment, ...item);
+      return state;
+    }
+    if (this.#sorted === undefined) {
+      await this.write();
+      const keys = columnKeys([ascending(numberType(runtime)), ...this.#keys], 0);
+      this.#sorted = sortedRows(this.#file.rows(), () => this.#format(), keys, runtime);
+    }
+    let before: RowKey | undefined;
+    for (;;) {
+      const row = this.#batch[this.#at];
+      if (row === undefined) {
+        await runtime.spend(this.#batch.length);
+        const next = await this.#sorted.next();
+        if (next.done === true) return state;
+        [this.#batch, this.#at] = [next.value, 0];
+        continue;
+      }
+      if (row[0] !== group) return state;
+      this.#at++;
+      const args = row.slice(1 + this.#keys.length);
+      const key = this.#keyOf?.(args);
+      if (key === undefined || !isSameKey(key, before)) state = aggregate.add(state, runtime.environment, ...args);
+      before = key;
+    }
+  }
+
+  /** May be called again. */
+  async close(): Promise<void> {
+    const file = this.#file;
+    this.#file = undefined;
+    this.#groups.clear();
+    await this.#sorted?.return();
+    await file?.remove();
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * A set of keys that is asked while it grows, so it cannot be divided into files and done part by part.
+ *
+ * When memory is full its keys go to a file as one run, in buckets by their hashes. A Bloom filter for each run stays in memory, a byte for each key. So
+ * a key that is there costs one read, and most others none.
+ * Source  O'Neil et al. 1996, "The Log-Structured Merge-Tree"; Bloom 1970
+ */
+import { concatBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { hashOf } from "../../values/comparison.ts";
+import type { Soon } from "./operator.ts";
+import type { RowKey } from "./row-map.ts";
+import type { Runtime } from "./runtime.ts";
+import type { TemporaryFile } from "./temporary-files.ts";
+
+const bucketKeys = 32;
+const bitsForKey = 5;
+
+interface Run {
+  /** Where each bucket begins in the file, and where the last one ends. */
+  readonly starts: readonly number[];
+  readonly filter: Uint8Array;
+}
+
+export class KeySet {
+  readonly #runtime: Runtime;
+  readonly #mayWrite: boolean;
+  readonly #keys = new Set<RowKey>();
+  readonly #runs: Run[] = [];
+  #file: TemporaryFile | undefined;
+  #held = 0;
+
+  /** `mayWrite`: as for `RowStore`. */
+  constructor(runtime: Runtime, mayWrite = true) {
+    this.#runtime = runtime;
+    this.#mayWrite = mayWrite;
+  }
+
+  has(key: RowKey): Soon<boolean> {
+    if (this.#keys.has(key)) return true;
+    if (this.#runs.length === 0) return false;
+    const text = textOf(key);
+    const hash = hashOf(text);
+    const runs = this.#runs.filter(({ filter }) =>
+      bitsOf(hash, filter).every((bit) => ((filter[bit >>> 3] as number) & (1 << (bit & 7))) !== 0),
+    );
+    return runs.length > 0 && this.#isInFile(text, hash, runs);
+  }
+
+  async #isInFile(text: string, hash: number, runs: readonly Run[]): Promise<boolean> {
+    for (const { starts } of runs) {
+      const bucket = hash % (starts.length - 1);
+      const [from = 0, to = 0] = starts.slice(bucket, bucket + 2);
+      const bytes = await (this.#file as TemporaryFile).read(from, to - from); // a run is in it
+      if ((JSON.parse(fromUtf8(bytes)) as readonly string[]).includes(text)) return true;
+    }
+    return false;
+  }
+
+  /** Wait for the result if there is one. */
+  add(key: RowKey): Promise<void> | undefined {
+    if (this.#keys.has(key)) return undefined;
+    this.#keys.add(key);
+    const bytes = 48 + (typeof key === "string" ? key.length : 0);
+    if (!this.#mayWrite) this.#runtime.hold(bytes);
+    else if (!this.#runtime.holdIfRoom(bytes, this.#held)) return this.#write();
+    this.#held += bytes;
+    return undefined;
+  }
+
+  async #write(): Promise<void> {
+    const runtime = this.#runtime;
+    const file = (this.#file ??= await runtime.files.create());
+    const filter = new Uint8Array(this.#keys.size);
+    const buckets = Array.from({ length: Math.ceil(this.#keys.size / bucketKeys) }, (): string[] => []);
+    for (const key of this.#keys) {
+      const text = textOf(key);
+      const hash = hashOf(text);
+      buckets[hash % buckets.length]?.push(text);
+      for (const bit of bitsOf(hash, filter)) filter[bit >>> 3] = (filter[bit >>> 3] as number) | (1 << (bit & 7));
+      const pause = runtime.spend(1);
+      if (pause !== undefined) await pause;
+    }
+    const starts = [file.length];
+    for (let at = 0; at < buckets.length; at += 64) {
+      const parts = buckets.slice(at, at + 64).map((bucket) => utf8(JSON.stringify(bucket)));
+      for (const part of parts) starts.push((starts.at(-1) ?? 0) + part.length);
+      await file.append(concatBytes(parts));
+    }
+    this.#runs.push({ starts, filter });
+    this.#keys.clear();
+    this.#release();
+  }
+
+  #release(): void {
+    this.#runtime.release(this.#held);
+    this.#held = 0;
+  }
+
+  /** May be called again. A set that has made no file can still be asked. */
+  close(): Promise<void> | undefined {
+    this.#release();
+    const file = this.#file;
+    this.#file = undefined;
+    return file?.remove();
+  }
+}
+
+const textOf = (key: RowKey): string => `${(typeof key).slice(0, 2)}${String(key)}`;
+
+function bitsOf(hash: number, filter: Uint8Array): readonly number[] {
+  const step = (hash >>> 17) | (hash << 15);
+  const bits: number[] = [];
+  for (let i = 0; i < bitsForKey; i++) bits.push(((hash + Math.imul(i, step)) >>> 0) % (8 * filter.length));
+  return bits;
+}

@@ -1,0 +1,183 @@
+/**
+ * Rows that are read again, in any order. The first ones are in memory, and those for which there is no room are in a file, in pages.
+ * Source  PostgreSQL 15, src/backend/utils/sort/tuplestore.c, for the idea.
+ */
+import { ByteWriter } from "../../../base/bytes.ts";
+import type { SqlRow } from "../../session/sql-session.ts";
+import { type Batch, batchRows, type Soon } from "./operator.ts";
+import type { RowFormat } from "./row-file.ts";
+import { bytesOf, type Runtime } from "./runtime.ts";
+import type { TemporaryFile } from "./temporary-files.ts";
+
+/** Whoever reads the rows needs memory too. */
+const memoryShare = 0.5;
+/** As `bytesOf` counts them. */
+const pageBytes = 32 * 1024;
+/** More than a binary search looks at, because it begins again for each page that is missing. */
+const loadedPagesMax = 40;
+
+interface Page {
+  /** The position of its first row. */
+  readonly first: number;
+  readonly at: number;
+  readonly length: number;
+}
+
+export class RowStore {
+  count = 0;
+  /** Of all rows, as if they were in memory. */
+  bytes = 0;
+  readonly #runtime: Runtime;
+  readonly #formatOf: () => RowFormat;
+  readonly #mayWrite: boolean;
+  readonly #first: SqlRow[] = [];
+  #held = 0;
+  #rest: PagedRows | undefined;
+
+  /** `mayWrite` false: nobody will close it, so it fails with 53200 instead of making a file. */
+  constructor(runtime: Runtime, formatOf: () => RowFormat, mayWrite = true) {
+    this.#runtime = runtime;
+    this.#formatOf = formatOf;
+    this.#mayWrite = mayWrite;
+  }
+
+  /** All rows, if they are in memory. */
+  get inMemory(): Batch | undefined {
+    return this.#rest === undefined ? this.#first : undefined;
+  }
+
+  /** Wait for the result if there is one. */
+  add(rows: Batch): Promise<void> | undefined {
+    let bytes = 0;
+    for (const row of rows) bytes += bytesOf(row);
+    this.count += rows.length;
+    this.bytes += bytes;
+    if (!this.#mayWrite) this.#runtime.hold(bytes);
+    else if (this.#rest !== undefined || !this.#runtime.holdIfRoom(bytes, this.#held, memoryShare)) {
+      this.#rest ??= new PagedRows(this.#runtime, this.#formatOf(), this.#first.length);
+      return this.#rest.add(rows, bytes);
+    }
+    this.#held += bytes;
+    for (const row of rows) this.#first.push(row);
+    return undefined;
+  }
+
+  /** undefined: `from` has to fetch it first. */
+  loaded(position: number): SqlRow | undefined {
+    return position < this.#first.length ? this.#first[position] : this.#rest?.loaded(position);
+  }
+
+  /** Some rows, beginning with this one. */
+  from(position: number): Soon<Batch> {
+    const isFirst = this.#rest === undefined || position < this.#first.length;
+    return isFirst ? this.#first.slice(position, position + batchRows) : (this.#rest as PagedRows).from(position);
+  }
+
+  async *batches(): AsyncGenerator<Batch, void> {
+    for (let at = 0; at < this.count; ) {
+      const found = this.from(at);
+      const batch = found instanceof Promise ? await found : found;
+      at += batch.length;
+      yield batch;
+    }
+  }
+
+  /** May be called again. Rows in memory can still be read, and no longer count. */
+  close(): Promise<void> | undefined {
+    this.#runtime.release(this.#held);
+    this.#held = 0;
+    return this.#rest?.remove();
+  }
+}
+
+class PagedRows {
+  readonly #runtime: Runtime;
+  readonly #format: RowFormat;
+  #file: TemporaryFile | undefined;
+  readonly #pages: Page[] = [];
+  /** The one that was used last is the last. */
+  readonly #loaded = new Map<Page, Batch>();
+  /** The newest rows, which do not fill a page yet. */
+  #tail: SqlRow[] = [];
+  #tailFirst: number;
+  #tailBytes = 0;
+
+  constructor(runtime: Runtime, format: RowFormat, first: number) {
+    this.#runtime = runtime;
+    this.#format = format;
+    this.#tailFirst = first;
+  }
+
+  add(rows: Batch, bytes: number): Promise<void> | undefined {
+    for (const row of rows) this.#tail.push(row);
+    this.#tailBytes += bytes;
+    return this.#tailBytes < pageBytes ? undefined : this.#write();
+  }
+
+  async #write(): Promise<void> {
+    this.#file ??= await this.#runtime.files.create();
+    const start = this.#file.length;
+    const out = new ByteWriter(pageBytes);
+    const pages: Page[] = [];
+    let [first, at, bytes] = [0, 0, 0];
+    for (const [i, row] of this.#tail.entries()) {
+      this.#format.write(out, row);
+      bytes += bytesOf(row);
+      if (bytes < pageBytes && i < this.#tail.length - 1) continue;
+      pages.push({ first: this.#tailFirst + first, at: start + at, length: out.length - at });
+      [first, at, bytes] = [i + 1, out.length, 0];
+    }
+    await this.#file.append(out.finish());
+    this.#pages.push(...pages);
+    this.#tailFirst += this.#tail.length;
+    this.#tail = [];
+    this.#tailBytes = 0;
+  }
+
+  loaded(position: number): SqlRow | undefined {
+    if (position >= this.#tailFirst) return this.#tail[position - this.#tailFirst];
+    const page = this.#pageOf(position);
+    return this.#use(page)?.[position - page.first];
+  }
+
+  from(position: number): Soon<Batch> {
+    if (position >= this.#tailFirst) return this.#tail.slice(position - this.#tailFirst);
+    const page = this.#pageOf(position);
+    return this.#use(page)?.slice(position - page.first) ?? this.#load(page, position);
+  }
+
+  #use(page: Page): Batch | undefined {
+    const rows = this.#loaded.get(page);
+    if (rows === undefined) return undefined;
+    this.#loaded.delete(page);
+    this.#loaded.set(page, rows);
+    return rows;
+  }
+
+  async #load(page: Page, position: number): Promise<Batch> {
+    const bytes = await (this.#file as TemporaryFile).read(page.at, page.length); // a page is in it
+    const { rows } = this.#format.readAll(bytes);
+    for (const oldest of this.#loaded.keys()) {
+      if (this.#loaded.size < loadedPagesMax) break;
+      this.#loaded.delete(oldest);
+    }
+    this.#loaded.set(page, rows);
+    return rows.slice(position - page.first);
+  }
+
+  #pageOf(position: number): Page {
+    let [low, high] = [0, this.#pages.length - 1];
+    while (low < high) {
+      const middle = (low + high + 1) >> 1;
+      if ((this.#pages[middle] as Page).first <= position) low = middle;
+      else high = middle - 1;
+    }
+    return this.#pages[low] as Page; // the position is before the tail
+  }
+
+  async remove(): Promise<void> {
+    const file = this.#file;
+    this.#file = undefined;
+    await file?.remove();
+  }
+}
