@@ -2,7 +2,7 @@
  * The inside of a reader thread: opens the engine a second time and does the slices that the node asks for. The module that
  * a thread starts with calls `serveReader` with the works of the layers above.
  */
-import { setFlagsFromString } from "node:v8";
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
@@ -18,8 +18,12 @@ import { READY } from "./lmdb-reader.ts";
 
 /** About 20 ms. Each slice wakes the node's thread once. */
 const SLICE_UNITS = 4 * 1024 * 1024;
-/** After so many slices the garbage is collected, and at the end of each run that took more than one. */
-const SLICES_PER_COLLECTION = 16;
+/**
+ * The garbage is collected when memory has grown by so much, and when the thread has had no request for so long. Not after each run: a collection
+ * throws away compiled code, and a large scan is hundreds of runs.
+ */
+const GROWN_BYTES_MAX = 48 * 1024 * 1024;
+const IDLE_MS = 100;
 
 export async function serveReader(works: ReaderWorks): Promise<void> {
   const port = parentPort;
@@ -35,7 +39,14 @@ export async function serveReader(works: ReaderWorks): Promise<void> {
     partBytes: RETURNED_BYTES,
   });
   const collect = exposedCollector();
+  let collectedBytes = usedBytes();
   let uncollected = 0;
+  const collectNow = (): void => {
+    collect();
+    collectedBytes = usedBytes();
+    uncollected = 0;
+  };
+  const idle = setTimeout(() => uncollected > 1 && collectNow(), IDLE_MS).unref();
   const inputs = new Map<number, readonly Uint8Array[]>();
   port.on("message", (request: ReaderRequest) => {
     if (request.type === "begin") inputs.set(request.run, request.input);
@@ -47,11 +58,17 @@ export async function serveReader(works: ReaderWorks): Promise<void> {
     }
     port.postMessage(answer, answer.type === "slice" ? [answer.output.buffer as ArrayBuffer] : []);
     uncollected++;
-    if (uncollected < (hasEnded ? 2 : SLICES_PER_COLLECTION)) return;
-    collect(); // the node has the answer already
-    uncollected = 0;
+    idle.refresh();
+    const bytes = usedBytes();
+    collectedBytes = Math.min(collectedBytes, bytes); // buffers are freed a little after their collection
+    if (bytes > collectedBytes + GROWN_BYTES_MAX) collectNow(); // the node has the answer already
   });
   port.postMessage(READY);
+}
+
+function usedBytes(): number {
+  const { used_heap_size: heap, external_memory: buffers } = getHeapStatistics();
+  return heap + buffers;
 }
 
 /**
