@@ -341,7 +341,7 @@ export class TabletView implements ContentView {
           // Only the engine has more, so no names are needed to compare keys.
           group.key = storedKey;
           group.stored = next.value[1];
-          group.entries.fill(undefined);
+          for (let i = 0; i < cursors.length; i++) group.entries[i] = undefined; // `fill` is a call into C++
           next = engine?.next();
           yield group;
           still();

@@ -140,7 +140,9 @@ export class RowReader {
 
   /** All columns. */
   values(): SqlValue[] {
-    return this.#columns.map((_, i) => this.value(i));
+    const values = new Array<SqlValue>(this.#columns.length);
+    for (let i = 0; i < values.length; i++) values[i] = this.value(i);
+    return values;
   }
 
   #number(at: number, position: number, width: number): number {

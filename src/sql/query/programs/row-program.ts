@@ -141,7 +141,7 @@ class Groups {
 
   add(key: Uint8Array, stored: Uint8Array, row: SqlRow): void {
     const runtime = this.#runtime;
-    const name = this.#keyOf(this.#keys.map((compute) => compute(row, runtime)));
+    const name = this.#keys.length === 0 ? 0 : this.#keyOf(this.#keys.map((compute) => compute(row, runtime)));
     let group = this.#groups.get(name);
     if (group === undefined) {
       group = { key, first: row, states: this.#calls.map(({ aggregate }) => aggregate.start()) };
