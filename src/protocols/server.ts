@@ -136,7 +136,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
           placement: (range) =>
             keyspace.descriptors
               .filter((tablet) => rangesOverlap(tablet.range, range))
-              .map(({ tablet, replicas }) => ({ tablet, nodes: replicas })),
+              .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
           parser: new ThreadStatementParser(),
           pause: () => node.store.lane.pause("a query of SQL"),
         });

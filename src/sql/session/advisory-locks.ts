@@ -13,13 +13,15 @@
  *     A: BEGIN; pg_advisory_xact_lock(7) locks the key       B: pg_advisory_xact_lock(7) waits for the key
  *     A: pg_advisory_lock(7) locks the gate; COMMIT          B has the key, and waits at the gate until A unlocks
  */
-import { utf8 } from "../../base/bytes.ts";
+import { hexOf, utf8 } from "../../base/bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
 import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
+import type { SessionWaits } from "../storage/session-waits.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
+import type { SessionContext } from "./session-context.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
 
 /** One number, or two as in `pg_advisory_lock(1, 2)`: they never meet. */
@@ -48,12 +50,27 @@ export const advisoryKey = (database: Oid, key: AdvisoryKey): Uint8Array => {
   return bytes;
 };
 
+/** The transactions of a session that may have locks, for deadlocks that go through its advisory locks. */
+export function sessionWaits(session: SessionContext): SessionWaits {
+  return {
+    clock: session.parts.clock,
+    holders: () => {
+      const { held } = session.advisoryLocks;
+      const own = [session.block?.transaction.holder];
+      for (const { transaction } of held.values()) own.push(transaction.holder);
+      return (held.size < 2 ? own : [...new Set(own)]).filter((holder) => holder !== undefined);
+    },
+    newKey: () => advisoryKey(session.database.oid, `waits ${hexOf(session.parts.random.bytes(12))}`),
+  };
+}
+
 const gateOf = (key: AdvisoryKey): AdvisoryKey => `${key} gate`;
 
 export interface AdvisoryMode {
   readonly isShared: boolean;
   readonly waits: boolean;
   readonly lockTimeoutMs: () => number;
+  readonly others: SessionWaits;
   /** Of the session, which is open while a statement runs. */
   readonly block: TransactionBlock;
   /** Told about each other transaction that the statement waits for. */
@@ -128,8 +145,8 @@ export class AdvisoryLocks {
     }
   }
 
-  #newTransaction({ lockTimeoutMs }: AdvisoryMode): SqlTransaction {
-    return new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs });
+  #newTransaction({ lockTimeoutMs, others }: AdvisoryMode): SqlTransaction {
+    return new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs, waits: others });
   }
 
   /** The session's transaction has ended. */

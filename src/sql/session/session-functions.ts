@@ -11,6 +11,7 @@ import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
 import type { SequenceValues } from "./sequence-values.ts";
 import { serverVersion } from "./settings.ts";
+import { sessionWaits } from "./advisory-locks.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { noteNotification } from "./tell.ts";
 
@@ -141,6 +142,7 @@ function advisoryFunctions(): readonly SessionFunction[] {
                   isShared,
                   waits,
                   block,
+                  others: sessionWaits(owner),
                   lockTimeoutMs: () => owner.settings.number("lock_timeout"),
                   running: (transaction) => owner.alsoCancel(transaction),
                 },

@@ -25,8 +25,10 @@ export interface SqlServerOptions {
   readonly firstDatabase: { readonly name: string; readonly owner: string };
   /** Resolves when the next few milliseconds of work may begin. */
   readonly pause?: () => Promise<void>;
-  /** The tablets of a range of keys, with the nodes that hold them. For EXPLAIN. */
-  readonly placement?: (range: KeyRange) => readonly { readonly tablet: number; readonly nodes: readonly number[] }[];
+  /** The tablets of a range of keys, with the nodes that hold them. For EXPLAIN, and for scans that ask several at once. */
+  readonly placement?: (
+    range: KeyRange,
+  ) => readonly { readonly tablet: number; readonly from: Uint8Array; readonly nodes: readonly number[] }[];
   /** Answers questions about `pg_catalog`. Absent: they are refused. */
   readonly mirror?: SchemaMirror;
   /** Parses large texts beside this thread. Absent: all are parsed here. */

@@ -35,6 +35,8 @@ import type {
   WriteStatement,
 } from "../../txn/transaction-service.ts";
 import { SqlError } from "../sql-error.ts";
+import { ScanAhead, SideReaders } from "./scan-ahead.ts";
+import { callBeside, lockWaitOf, type SessionWaits } from "./session-waits.ts";
 import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } from "./statement-reads.ts";
 import { outcomeError, storageError } from "./storage-errors.ts";
 
@@ -46,11 +48,17 @@ export interface SqlTransactionOptions {
   readonly check?: () => void;
   /** Resolves when other work of the node has had its turn. */
   readonly pause?: (() => Promise<void>) | undefined;
+  /** Where the tablets of a range begin. Absent: a scan asks them one after the other. */
+  readonly tabletStarts?: TabletStarts | undefined;
+  /** Absent: its session has no other transactions with locks. */
+  readonly waits?: SessionWaits | undefined;
   /** K4. For tests. */
   readonly lockedEntriesMax?: number;
   /** K5. For tests. */
   readonly plainRows?: number | undefined;
 }
+
+type TabletStarts = (range: KeyRange) => readonly Uint8Array[];
 
 /** As good as for ever: a client that waits longer has other problems. */
 const NO_LIMIT_MS = 7 * 24 * 3_600_000;
@@ -90,6 +98,10 @@ export class SqlTransaction {
   /** READ COMMITTED, so a statement may read beside the transaction, as long as that has written nothing (K3). */
   readonly #readsNow: boolean;
   #hasWritten = false;
+  readonly #tabletStarts: TabletStarts | undefined;
+  #readers: SideReaders | undefined;
+  readonly #waits: SessionWaits | undefined;
+  #waitKey: Uint8Array | undefined;
 
   constructor(service: TransactionService, options: SqlTransactionOptions) {
     const { level, lockTimeoutMs, check, pause, lockedEntriesMax = LOCKED_ENTRIES_MAX } = options;
@@ -97,6 +109,9 @@ export class SqlTransaction {
     this.#plainRows = options.plainRows ?? PLAIN_ROWS;
     this.#lockTimeoutMs = lockTimeoutMs;
     this.#check = check;
+    // SERIALIZABLE has to remember what it has read.
+    this.#tabletStarts = level === "serializable" ? undefined : options.tabletStarts;
+    this.#waits = options.waits;
     this.#pause = pause;
     this.#level = level;
     this.#service = service;
@@ -118,6 +133,11 @@ export class SqlTransaction {
     return this.#begun;
   }
 
+  /** For `SessionWaits`. undefined: it has no locks. */
+  get holder(): PlainTransaction | undefined {
+    return this.#isOver ? undefined : this.#begun;
+  }
+
   /**
    * Begins the next statement. The one before has ended, or only reads on (a cursor). `isLatest`: it sees rows as they are now, also where the
    * transaction keeps its snapshot, and writes nothing but keys that it has locked.
@@ -128,6 +148,7 @@ export class SqlTransaction {
       lockMs: limitMs === 0 ? NO_LIMIT_MS : limitMs,
       run: (step) => this.#run(step),
       readNow: (read, written) => this.#readNow(read, written),
+      ahead: (range, program, snapshot) => this.#ahead(range, program, snapshot),
       apply: (writes) => this.#apply(writes),
       sizeMax: this.#sizeMax,
       isLatest,
@@ -174,12 +195,21 @@ export class SqlTransaction {
   rollBack(): void {
     this.#isOver = true;
     this.#begun?.giveUp();
+    this.#readers?.giveUp();
   }
 
   /** The running call of a statement fails with 57014. */
   cancel(): void {
     if (this.#begun?.cancel === undefined) this.#begun?.giveUp();
     else this.#begun.cancel();
+    this.#readers?.giveUp();
+  }
+
+  /** Those who read ahead would not see the writes of this transaction. */
+  #ahead(range: KeyRange, program: Uint8Array, { at, written }: Snapshot): ScanAhead | undefined {
+    if (this.#tabletStarts === undefined || written > 0) return undefined;
+    const readers = (this.#readers ??= new SideReaders(this.#service));
+    return new ScanAhead(range, this.#tabletStarts(range), (part) => readers.compute(part, program, at));
   }
 
   /** K3 */
@@ -211,13 +241,21 @@ export class SqlTransaction {
   }
 
   async #call(writes: readonly PlainWrite[], step: TransactionStep): Promise<Answer> {
-    const result = await guarded(this.#plain.run(writes, step));
+    const result = await guarded(this.#start(writes, step));
     if (result.type === "failed") {
       assert(result.outcome.type !== "committed", "a failure is not a commit");
       throw outcomeError(result.outcome);
     }
     if (result.type === "refused") throw new SqlError("54000", `the statement is too large: ${result.why}`);
     return result;
+  }
+
+  #start(writes: readonly PlainWrite[], step: TransactionStep): Promise<StepResult> {
+    const [plain, waits, waitMs] = [this.#plain, this.#waits, lockWaitOf(step)];
+    const others = waitMs === 0 ? undefined : waits?.holders().filter((other) => other !== plain);
+    if (waits === undefined || others === undefined || others.length === 0) return plain.run(writes, step);
+    const key = (this.#waitKey ??= waits.newKey());
+    return callBeside(plain, () => plain.run(writes, step), others, { clock: waits.clock, key, waitMs });
   }
 
   #apply(writes: readonly PlainWrite[]): void {
@@ -242,6 +280,7 @@ interface StatementContext {
   run(step: TransactionStep): Promise<Answer>;
   /** `written`: how many writes of its own transaction the statement sees, if its snapshot is known. */
   readNow(read: PlainRead, written: number | undefined): ReadAnswer | undefined;
+  ahead(range: KeyRange, program: Uint8Array, snapshot: Snapshot): ScanAhead | undefined;
   /** Fails with 54000. */
   apply(writes: readonly PlainWrite[]): void;
   /** Of one transaction, so also of one statement. */
@@ -322,27 +361,37 @@ export class SqlStatement implements StatementWrites {
     let size = Math.min(FIRST_PAGE_ROWS, left, plainRows);
     let program: Uint8Array | undefined;
     let makeProgram = reverse ? undefined : options.program;
+    let ahead: ScanAhead | undefined;
+    let isOver = false;
     const computed = async (rest: KeyRange, bytes: Uint8Array): Promise<RowPage> => {
-      const found = await this.#computedPage(rest, bytes);
+      const snapshot = await this.#snapshot;
+      assert(snapshot !== undefined, "K5: the first page has brought the snapshot");
+      if (!isOver) ahead ??= this.#context.ahead(rest, bytes, snapshot);
+      const found = (await ahead?.take(rest)) ?? (await this.#computedPage(rest, bytes, snapshot));
       if (found !== undefined) return found;
       plainRows *= 2; // K5
       plainLeft = plainRows;
       return await this.#page(rest, reverse, size);
     };
     let page = this.#page(range, reverse, size);
-    for (;;) {
-      const { rows, rest } = page instanceof Promise ? await page : page;
-      left -= rows.length;
-      if (rest === undefined || left <= 0) {
+    try {
+      for (;;) {
+        const { rows, rest } = page instanceof Promise ? await page : page;
+        left -= rows.length;
+        if (rest === undefined || left <= 0) {
+          if (rows.length > 0) yield rows;
+          return;
+        }
+        plainLeft -= rows.length + 1; // a page may have deleted rows only
+        size = Math.min(size * 4, PAGE_ROWS_MAX, left);
+        if (plainLeft <= 0 && makeProgram !== undefined) [program, makeProgram] = [makeProgram(), undefined];
+        page = plainLeft <= 0 && program !== undefined ? computed(rest, program) : this.#page(rest, reverse, size);
+        if (page instanceof Promise) page.catch(() => undefined); // the next turn of the loop sees the failure, unless the caller has left
         if (rows.length > 0) yield rows;
-        return;
       }
-      plainLeft -= rows.length + 1; // a page may have deleted rows only
-      size = Math.min(size * 4, PAGE_ROWS_MAX, left);
-      if (plainLeft <= 0 && makeProgram !== undefined) [program, makeProgram] = [makeProgram(), undefined];
-      page = plainLeft <= 0 && program !== undefined ? computed(rest, program) : this.#page(rest, reverse, size);
-      if (page instanceof Promise) page.catch(() => undefined); // the next turn of the loop sees the failure, unless the caller has left
-      if (rows.length > 0) yield rows;
+    } finally {
+      isOver = true;
+      ahead?.stop();
     }
   }
 
@@ -360,9 +409,7 @@ export class SqlStatement implements StatementWrites {
     return { rows, rest: reverse ? { from: range.from, to: last } : { from: successor(last), to: range.to } };
   }
 
-  async #computedPage(range: KeyRange, program: Uint8Array): Promise<RowPage | undefined> {
-    const snapshot = await this.#snapshot;
-    assert(snapshot !== undefined, "K5: the first page has brought the snapshot");
+  async #computedPage(range: KeyRange, program: Uint8Array, snapshot: Snapshot): Promise<RowPage | undefined> {
     const result = await this.#context.run({ type: "compute", range, program, ...snapshot });
     assert(result.type === "computed", "a program returns what it has computed", { type: result.type });
     return result.page;

@@ -1,0 +1,96 @@
+/** A table in seven tablets: scans with programs ask several of them at once, and give what plain scans give. */
+import { describe, expect, test } from "vitest";
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { MemoryServer } from "../session/testing/memory-server.ts";
+import { encodeKey } from "../values/key-codec.ts";
+import { textType } from "../values/text-types.ts";
+import { builtinTypes } from "../values/type-registry.ts";
+import { storagePrefix } from "./row-keys.ts";
+import { ScanAhead } from "./scan-ahead.ts";
+
+/** The second storage of a cluster: that of the primary key of its first table. */
+const STORAGE = 2;
+const keyOf = (id: string): Uint8Array =>
+  encodeKey(
+    [id],
+    [{ type: textType, isDescending: false, areNullsFirst: false }],
+    builtinTypes,
+    storagePrefix(STORAGE),
+  );
+const starts = ["2", "3", "35", "5", "7", "8"].map(keyOf);
+
+async function setUp(known: readonly Uint8Array[] = starts) {
+  const server = new MemoryServer(starts.map(fromUtf8));
+  const { link } = server.cluster;
+  const send = link.send.bind(link);
+  const computing = { now: 0, most: 0 };
+  link.send = (key, request, timeoutMs, done) => {
+    if (request.type !== "compute") return send(key, request, timeoutMs, done);
+    computing.most = Math.max(computing.most, ++computing.now);
+    return send(key, request, timeoutMs, (answer) => {
+      link.clock.timer(1, () => {
+        computing.now--;
+        done(answer);
+      });
+    });
+  };
+  const transactions = server.cluster.newGateway({ transaction: { pageRowsMax: 3 } });
+  const placement = () => known.map((from, tablet) => ({ tablet, from, nodes: [1] }));
+  const ahead = await server.connect(server.newServer(2, { transactions, plainRows: 1, placement }));
+  const plain = await server.connect(server.newServer(3, { plainRows: 1e9 }));
+  await plain.run(
+    "create table t (id text primary key, n int); insert into t select g, g from generate_series(100, 399) g",
+  );
+  await plain.run("insert into t select g, g from generate_series(400, 999, 7) g");
+  return { server, transactions, ahead, plain, computing };
+}
+
+const queries = [
+  "select count(*), sum(n) from t",
+  "select id from t where n % 3 = 0",
+  "select id from t where n % 2 = 0 and id > '15' and id < '7' order by id",
+  "select id from t where n % 2 = 0 order by id limit 20",
+  "select sum(1 / (n - 750)) from t",
+];
+
+describe.each([
+  ["as they are", starts],
+  ["as they were before splits and merges", ["15", "3", "333", "6", "9"].map(keyOf)],
+])("A1, A2: with tablets %s", (_, known) => {
+  test("rows and errors are the same", async () => {
+    const { server, transactions, ahead, plain, computing } = await setUp(known);
+    for (const query of queries) expect(await ahead.rows(query)).toEqual(await plain.rows(query));
+    expect(computing.most).toBeGreaterThan(2);
+    expect(computing.most).toBeLessThanOrEqual(10);
+    await server.cluster.pass(100);
+    expect(transactions.open).toBe(0);
+  });
+});
+
+test("all tablets are read at the snapshot, and with the transaction's writes", async () => {
+  const { ahead, plain } = await setUp();
+  const count = "select count(*) from t where n > 0";
+  await ahead.run(`begin isolation level repeatable read; ${count}`);
+  await plain.run("delete from t where id > '8'");
+  expect(await ahead.run(`${count}; delete from t where id = '750'; ${count}`)).toEqual(["386", "DELETE 1", "385"]);
+});
+
+test("SERIALIZABLE validates the later tablets too", async () => {
+  const { ahead, plain } = await setUp();
+  await ahead.run("begin isolation level serializable; select count(*) from t where n < 0");
+  await plain.run("update t set n = -1 where id = '750'");
+  expect((await ahead.run("insert into t values ('0', 0); commit")).at(-1)).toMatch(/^40001/);
+});
+
+test("A3: a tablet whose pages nobody takes is not asked for more", async () => {
+  let calls = 0;
+  const value = new Uint8Array(400_000);
+  const ahead = new ScanAhead({ from: utf8("a"), to: undefined }, [utf8("b")], ({ from, to }) => {
+    const rest = ++calls < 100 ? { from: Uint8Array.of(...from, 1), to } : undefined;
+    return Promise.resolve({ rows: [[from, value]], rest });
+  });
+  for (let i = 0; i < 50; i++) await ahead.take({ from: utf8("a"), to: undefined });
+  expect(calls).toBe(3);
+  await ahead.take({ from: utf8("b"), to: undefined });
+  expect(calls).toBe(4);
+});
