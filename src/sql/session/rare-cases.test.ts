@@ -344,8 +344,8 @@ describe("a transaction", () => {
 test("EXPLAIN shows changes and where the rows are, and with ANALYZE makes them", async () => {
   const server = new MemoryServer();
   const placement = () => [
-    { tablet: 7, nodes: [3, 1] },
-    { tablet: 9, nodes: [1, 2] },
+    { tablet: 7, from: new Uint8Array(0), nodes: [3, 1] },
+    { tablet: 9, from: new Uint8Array(0), nodes: [1, 2] },
   ];
   const a = await server.connect(server.newServer(2, { placement }));
   await a.run("create table t (id int primary key, n int)");
