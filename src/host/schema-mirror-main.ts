@@ -9,6 +9,7 @@ import { promisify } from "node:util";
 import { zstdDecompress } from "node:zlib";
 import type { PGlite } from "@electric-sql/pglite";
 import type { MirrorReply, MirrorRequest } from "./schema-mirror.ts";
+import { addRoles, dropOtherRoles, prepareFacts, tellSizes, wantedSizes } from "./schema-mirror-facts.ts";
 
 let database: Promise<PGlite> | undefined;
 
@@ -22,6 +23,7 @@ async function open(): Promise<PGlite> {
   const pg = (await copied(Database)) ?? (await made(Database));
   await pg.exec("ALTER ROLE althing LOGIN CREATEDB CREATEROLE REPLICATION BYPASSRLS");
   await pg.exec("SET SESSION AUTHORIZATION althing");
+  await prepareFacts(pg);
   return pg;
 }
 
@@ -127,9 +129,18 @@ async function create(pg: PGlite, statements: readonly string[]): Promise<void> 
   }
 }
 
-async function answer({ statements, databases, searchPath, text, parameters }: MirrorRequest): Promise<unknown> {
+/** As last given to `addRoles`. */
+let roleNames = "";
+
+async function answer(request: MirrorRequest): Promise<unknown> {
+  const { statements, databases, roles, sizes, searchPath, text, parameters } = request;
   database ??= open();
   const pg = await database;
+  const hasOtherRoles = JSON.stringify(roles) !== roleNames;
+  if (hasOtherRoles) {
+    roleNames = "";
+    await addRoles(pg, roles);
+  }
   if (statements !== undefined) {
     await pg.exec([emptied, ...statements.map((statement) => `${statement};`)].join("\n")).catch(async () => {
       await pg.exec(emptied);
@@ -137,6 +148,8 @@ async function answer({ statements, databases, searchPath, text, parameters }: M
     });
     await pg.exec(asInVersion15);
   }
+  if (hasOtherRoles) await dropOtherRoles(pg, roles);
+  roleNames = JSON.stringify(roles);
   if (JSON.stringify(databases) !== databaseNames) {
     databaseNames = "";
     await nameDatabases(pg, databases);
@@ -152,13 +165,15 @@ async function answer({ statements, databases, searchPath, text, parameters }: M
   }
   await pg.exec("BEGIN READ ONLY");
   try {
+    await tellSizes(pg, sizes);
     const { fields, rows } = await pg.query<(string | null)[]>(text, [...parameters], {
       rowMode: "array",
       parsers: allAsText(pg.parsers),
       serializers: allAsText(pg.serializers),
     });
     checkSize(rows);
-    return { columns: fields.map(({ name, dataTypeID }) => ({ name, typeOid: dataTypeID })), rows };
+    const columns = fields.map(({ name, dataTypeID }) => ({ name, typeOid: dataTypeID }));
+    return { columns, rows, wantedSizes: await wantedSizes(pg) };
   } finally {
     await pg.exec("ROLLBACK");
   }

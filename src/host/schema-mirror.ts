@@ -13,6 +13,8 @@ export interface MirrorRequest {
   readonly schema: string;
   readonly statements?: readonly string[];
   readonly databases: readonly string[];
+  readonly roles: readonly string[];
+  readonly sizes: Readonly<Record<string, number>>;
   readonly searchPath: string;
   readonly text: string;
   /** Absent: describe the query. */
@@ -68,7 +70,7 @@ export class ChildSchemaMirror implements SchemaMirror {
   }
 
   async #askNow(
-    { schema, statements, databases, searchPath, text }: MirrorQuestion,
+    { schema, statements, ...question }: MirrorQuestion,
     parameters: readonly (string | null)[] | undefined,
   ): Promise<unknown> {
     if (this.#isClosed) throw new SqlError("57P03", "the node is closing");
@@ -77,9 +79,7 @@ export class ChildSchemaMirror implements SchemaMirror {
     const isNew = this.#schema !== schema;
     const request: MirrorRequest = {
       schema,
-      databases,
-      searchPath,
-      text,
+      ...question,
       ...(isNew ? { statements: statements() } : {}),
       ...(parameters === undefined ? {} : { parameters }),
     };

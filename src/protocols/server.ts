@@ -133,6 +133,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
           firstDatabase: { name: "althing", owner: "althing" },
           observer,
           mirror: new ChildSchemaMirror(),
+          userNames: () => node.users?.list({ limit: Number.POSITIVE_INFINITY }).map(({ name }) => name) ?? [],
           placement: (range) =>
             keyspace.descriptors
               .filter((tablet) => rangesOverlap(tablet.range, range))

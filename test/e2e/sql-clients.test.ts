@@ -265,6 +265,14 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
     ] as const) {
       expect(await psql("shop", command), command).toContain(line);
     }
+    await psql("shop", "create table big as select n, repeat('x', 1000) from generate_series(1, 2000) n");
+    await psql("shop", "create index on big (n); alter table big owner to ann; analyze big");
+    expect(await psql("shop", "\\dt+ big")).toMatch(/\|ann\|.*\|20\d\d kB\|/);
+    expect(await psql("shop", "\\du")).toMatch(/^althing\|.*\nann\|Superuser, Create DB\|.*\n$/);
+    const facts = `select reltuples, pg_indexes_size(oid) / 20000, pg_total_relation_size(oid) - pg_indexes_size(oid) = pg_relation_size('big'),
+      pg_database_size('shop') > pg_total_relation_size(oid) from pg_class where relname = 'big'`;
+    expect(await psql("shop", facts)).toBe("2000|2|t|t\n");
+    await psql("shop", "delete from big where n > 3");
     await expect(psql("shop", "select * from pg_locks")).rejects.toThrow("the view pg_locks is not supported");
 
     const dumpOf = async (database: string): Promise<string> =>
@@ -274,6 +282,7 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
     writeFileSync(join(dir, "shop.sql"), dump);
     await tool("psql", "copy", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", join(dir, "shop.sql"));
     expect(await dumpOf("copy")).toBe(dump);
+    expect(await psql("althing", "\\du")).not.toContain("ann");
     expect(await psql("copy", "insert into customers (name) values ('Cy') returning id")).toBe("3\n");
   });
 });

@@ -482,6 +482,8 @@ if (process.env["ALTHING_LONG"] === "1") {
     const question = {
       schema: "1",
       statements: () => ["CREATE TABLE t (id int)"],
+      roles: [],
+      sizes: {},
       databases: ["althing"],
       searchPath: "public",
       text: "SELECT relname FROM pg_class WHERE relname IN ('t', 'u')",

@@ -89,7 +89,10 @@ const laterNames: ReadonlyMap<string, string> = new Map([
   ["colliculocale", "colllocale"],
 ]);
 
-/** The mirror has one user of its own. */
+/** The mirror has functions of these names that know our sizes (`host/schema-mirror-facts.ts`). */
+const sizeFunctions = /^pg_(relation|total_relation|table|indexes|database)_size$/;
+
+/** The mirror runs all queries as one user, and has no rows. */
 function putFacts(node: Node, { user }: SessionFacts): void {
   const lastName = (of: Node | undefined): { sval?: string } | undefined =>
     as(as(of, "ColumnRef")?.fields?.at(-1), "String");
@@ -98,6 +101,10 @@ function putFacts(node: Node, { user }: SessionFacts): void {
   if (target !== undefined && laterNames.has(shown)) target.name ??= shown;
   const column = lastName(node);
   if (column?.sval !== undefined) column.sval = laterNames.get(column.sval) ?? column.sval;
+  const call = as(node, "FuncCall");
+  const name = call?.funcname?.at(-1);
+  if (call !== undefined && name !== undefined && sizeFunctions.test(nameOf(name)))
+    call.funcname = [{ String: { sval: "pg_toast" } }, name];
   const op = as(node, "SQLValueFunction")?.op;
   if (op === "SVFOP_CURRENT_USER" || op === "SVFOP_SESSION_USER" || op === "SVFOP_USER" || op === "SVFOP_CURRENT_ROLE")
     replace(node, user);

@@ -13,6 +13,8 @@ export interface MirrorAnswer {
   readonly columns: readonly MirrorColumn[];
   /** PostgreSQL's text of each value. */
   readonly rows: readonly (readonly (string | null)[])[];
+  /** Tables and indexes whose sizes the query has needed, each as JSON of schema and name. If there are any, the rows are wrong: ask again with them. */
+  readonly wantedSizes: readonly string[];
 }
 
 export interface MirrorQuestion {
@@ -22,6 +24,10 @@ export interface MirrorQuestion {
   readonly statements: () => readonly string[];
   /** Names of all databases of the cluster. The first one has this schema. */
   readonly databases: readonly string[];
+  /** Users of the cluster, and owners of objects. */
+  readonly roles: readonly string[];
+  /** Bytes, by what `wantedSizes` has named. */
+  readonly sizes: Readonly<Record<string, number>>;
   readonly searchPath: string;
   readonly text: string;
 }

@@ -1,9 +1,9 @@
 /**
  * A catalog as the statements that make it, in an order in which each finds what it needs:
- * schemas, types, sequences, tables, keys and checks, indexes, references, views, comments.
+ * schemas, types, sequences, tables, keys and checks, indexes, references, views, comments, owners.
  */
 import type { Catalog } from "../catalog/catalog.ts";
-import type { Column, Constraint, Index, Sequence, Table, UserType, View } from "../catalog/relation.ts";
+import type { CatalogObject, Column, Constraint, Index, Sequence, Table, UserType, View } from "../catalog/relation.ts";
 
 export const quotedName = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`;
@@ -37,7 +37,26 @@ export class SchemaText {
       ),
       ...of("view").flatMap((view) => this.#view(view)),
       ...of("sequence").flatMap((sequence) => this.#owner(sequence, tables)),
+      ...objects.flatMap((object) => this.#user(object)),
+      ...tables.flatMap((table) => this.#rowCount(table)),
     ];
+  }
+
+  /** Sequences of columns go with their table. A name that PostgreSQL refuses is no role, and the object stays the mirror's own. */
+  #user(object: CatalogObject): readonly string[] {
+    const { kind, name, owner } = object;
+    const isFixed = kind === "schema" ? name === "public" : kind === "sequence" && object.ownedBy !== undefined;
+    if (isFixed || /^(althing|public|none|pg_.*)$/.test(owner)) return [];
+    const what = kind === "enum" || kind === "composite" ? "TYPE" : kind.toUpperCase();
+    return [
+      `ALTER ${what} ${kind === "schema" ? quotedName(name) : this.#nameOf(object)} OWNER TO ${quotedName(owner)}`,
+    ];
+  }
+
+  /** −1 before the first ANALYZE. */
+  #rowCount(table: Table): string {
+    const count = table.statistics?.rowCount ?? -1;
+    return `UPDATE pg_catalog.pg_class SET reltuples = ${count} WHERE oid = ${literal(this.#nameOf(table))}::regclass`;
   }
 
   #nameOf(object: { readonly schema: number; readonly name: string }): string {

@@ -41,6 +41,30 @@ describe("an INSERT in parts", () => {
   });
 });
 
+test("a large statement that is prepared has turns for other work around its planning, and runs with the catalog of its execution", async () => {
+  const server = new MemoryServer();
+  let pauses = 0;
+  const client = await server.connect(server.newServer(2, { pause: () => Promise.resolve(void pauses++) }));
+  const { session } = client;
+  await client.run("CREATE TABLE t (n int, b text DEFAULT 'old')");
+  const values = Array.from({ length: 3_000 }, (_, i) => i);
+  const prepare = (): Promise<unknown> =>
+    server.until(session.prepare("", `INSERT INTO t (n) VALUES ${values.map((i) => `($${i + 1})`).join(", ")}`, []));
+  const run = async (): Promise<void> => {
+    await session.bind("", "", values);
+    await server.until(session.execute("", 0));
+    await server.until(session.sync());
+  };
+  pauses = 0;
+  await prepare();
+  expect(pauses).toBe(3);
+  await run();
+  await prepare();
+  await (await server.connect()).run("ALTER TABLE t ALTER b SET DEFAULT 'new'");
+  await run();
+  expect(await client.run("SELECT b, count(*) FROM t GROUP BY b ORDER BY b")).toEqual(["new|3000\nold|3000"]);
+});
+
 describe("many rows for a table of the same transaction", () => {
   test("are no part of its writes, and the next statements see them", async () => {
     const session = await new MemoryServer().connect();

@@ -10,6 +10,31 @@ const TEXT_MAX = 20_000;
 /** Of all texts together. A plan takes some hundred times the memory of its text: `id IN (…)` with a thousand numbers, each time other ones. */
 const TEXTS_MAX = 1024 * 1024;
 
+export type Plans = Pick<PlanCache, "mayKeep" | "get">;
+
+/** The plan of a statement that is too large for the cache, from Parse until it runs: clients send both, and it would be planned twice. One for a session. */
+export class DescribedPlan {
+  #kept: { readonly key: string; readonly plan: object } | undefined;
+
+  readonly keeping: Plans = {
+    mayKeep: () => true,
+    get: (key, make) => {
+      const { plan, isReusable } = make();
+      this.#kept = isReusable ? { key, plan } : undefined;
+      return plan;
+    },
+  };
+
+  readonly taking: Plans = {
+    mayKeep: () => this.#kept !== undefined,
+    get: <T extends object>(key: string, make: () => { readonly plan: T }): T => {
+      const kept = this.#kept;
+      this.#kept = undefined;
+      return kept?.key === key ? (kept.plan as T) : make().plan; // a key belongs to one kind of plan
+    },
+  };
+}
+
 export class PlanCache {
   readonly #plans = new Map<string, unknown>();
   /** Also those that had to go: somebody may still use them. */

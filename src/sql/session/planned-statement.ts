@@ -5,7 +5,7 @@ import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext, QueryPlan } from "../query/query-plan.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
-import type { PlanCache } from "./plan-cache.ts";
+import type { Plans } from "./plan-cache.ts";
 import type { ResultColumn } from "./sql-session.ts";
 
 export type PlannedStatement =
@@ -30,7 +30,7 @@ export function planStatement(
   statement: ParsedStatement,
   place: number,
   given: PlanContext,
-  cache: PlanCache,
+  cache: Plans,
 ): PlannedStatement {
   const { node, text } = statement;
   if (!isPlannable(node)) return { type: "other" };

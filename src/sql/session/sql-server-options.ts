@@ -31,6 +31,8 @@ export interface SqlServerOptions {
   ) => readonly { readonly tablet: number; readonly from: Uint8Array; readonly nodes: readonly number[] }[];
   /** Answers questions about `pg_catalog`. Absent: they are refused. */
   readonly mirror?: SchemaMirror;
+  /** Names of the users of the cluster, for `pg_roles`. */
+  readonly userNames?: () => readonly string[];
   /** Parses large texts beside this thread. Absent: all are parsed here. */
   readonly parser?: StatementParser;
   /** CREATE INDEX CONCURRENTLY fills an index for so many rows at once. Writers of these rows wait meanwhile. Default 500. */

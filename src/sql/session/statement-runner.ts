@@ -21,9 +21,6 @@ import { TableLoader } from "../change/table-loader.ts";
 import { TableWriter } from "../change/table-writer.ts";
 import { DdlContext, nameOfRange } from "../ddl/ddl-context.ts";
 import { isDdl, runDdl } from "../ddl/run-ddl.ts";
-import { catalogQuestion } from "../mirror/catalog-question.ts";
-import type { MirrorQuestion, SchemaMirror } from "../mirror/schema-mirror.ts";
-import { quotedName, SchemaText } from "../mirror/schema-text.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { typeOf } from "../query/bind/type-names.ts";
@@ -36,14 +33,14 @@ import { storagePrefix } from "../storage/row-keys.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { TableSample } from "./analyze.ts";
-import { askCatalog, describeCatalog } from "./catalog-answers.ts";
+import { CatalogAnswers } from "./catalog-answers.ts";
 import { CatalogOutdated } from "./checked-statement.ts";
 import { ConstraintChecks } from "./constraint-checks.ts";
 import { createIndexOnline } from "./create-index-online.ts";
 import { DirectReads } from "./direct-reads.ts";
 import { explained, placesOf } from "./explain-statement.ts";
 import { collected, KeptRows } from "./kept-rows.ts";
-import { PlanCache } from "./plan-cache.ts";
+import { DescribedPlan, PlanCache } from "./plan-cache.ts";
 import { isPlannable, type PlannedStatement, planStatement, shapeOf } from "./planned-statement.ts";
 import { givenRows, type Prepared, type StatementRun } from "./portal.ts";
 import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
@@ -66,28 +63,33 @@ export class StatementRunner implements StatementServices {
   /** Plans of statements that were prepared once and run often. */
   readonly #plans = new WeakMap<ParsedStatement, KnownPlan>();
   readonly #direct: DirectReads;
+  readonly #answers: CatalogAnswers;
+  readonly #described = new DescribedPlan();
 
   constructor(session: SessionContext) {
     this.#session = session;
     this.setup = new StatementSetup(session, this);
     this.constraints = new ConstraintChecks(this.setup);
+    this.#answers = new CatalogAnswers(session, this.setup);
     this.#direct = new DirectReads(session.parts.transactions, this.setup.header);
   }
 
   async describe(statement: ParsedStatement, parameterTypes: readonly number[]): Promise<StatementDescription> {
     if (!isPlannable(statement.node)) return { parameterTypes: [], columns: undefined };
     const block = this.#session.begin();
+    const { plans, pause } = this.#session.parts;
+    // Opening a large tree, looking through it, planning and running it each get a turn of their own.
+    const isLarge = !plans.mayKeep(statement.text);
     for (let attempt = 0; ; attempt++) {
       const catalog = await this.setup.catalog(block);
-      const asked = await this.#questionNow(statement, block, catalog);
-      if (asked !== undefined) return await describeCatalog(this.#mirror, asked.question, asked.catalog.types);
+      if (isLarge) await pause?.();
+      const asked = await this.#answers.question(statement, block, catalog);
+      if (asked !== undefined) return await this.#answers.describe(asked);
+      if (isLarge) await pause?.();
       try {
-        const planned = planStatement(
-          statement,
-          0,
-          this.setup.context(block, catalog, parameterTypes),
-          this.#session.parts.plans,
-        );
+        const context = this.setup.context(block, catalog, parameterTypes);
+        const planned = planStatement(statement, 0, context, isLarge ? this.#described.keeping : plans);
+        if (isLarge) await pause?.();
         const { columns, parameterTypes: types } = shapeOf(planned);
         return { parameterTypes: types, columns };
       } catch (error) {
@@ -95,44 +97,6 @@ export class StatementRunner implements StatementServices {
         if (attempt > 0 || block.state.draft !== undefined || !(await this.setup.reload(block, catalog))) throw error;
       }
     }
-  }
-
-  get #mirror(): SchemaMirror {
-    const { mirror } = this.#session.parts;
-    if (mirror !== undefined) return mirror;
-    throw new SqlError("0A000", "a query over the catalog is not supported on this node");
-  }
-
-  /** undefined: the statement is not about the catalog. */
-  #questionOf({ node }: ParsedStatement, catalog: CatalogVersion): Omit<MirrorQuestion, "databases"> | undefined {
-    const { database, user, settings } = this.#session;
-    const path = settings.path;
-    const text = catalogQuestion(node, { catalog, path, facts: { user } });
-    if (text === undefined) return undefined;
-    return {
-      schema: `${database.oid} ${catalog.version}${catalog.version < 0 ? ` ${this.#session.processId} ${this.setup.now()}` : ""}`,
-      statements: () => new SchemaText(catalog).statements(),
-      searchPath: path
-        .filter((name) => catalog.schema(name) !== undefined)
-        .map(quotedName)
-        .join(", "),
-      text,
-    };
-  }
-
-  /** About the catalog as it is now: programs look there whether another one has made their tables already. */
-  async #questionNow(
-    statement: ParsedStatement,
-    block: TransactionBlock,
-    known: CatalogVersion,
-  ): Promise<{ readonly question: MirrorQuestion; readonly catalog: CatalogVersion } | undefined> {
-    if (this.#questionOf(statement, known) === undefined) return undefined;
-    const catalog = await this.setup.current(block);
-    const question = this.#questionOf(statement, catalog);
-    if (question === undefined) return undefined;
-    const { parts, database } = this.#session;
-    const others = (await parts.store.databases()).map(({ name }) => name).filter((name) => name !== database.name);
-    return { question: { ...question, databases: [database.name, ...others] }, catalog };
   }
 
   async run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
@@ -220,9 +184,8 @@ export class StatementRunner implements StatementServices {
     const catalog = await this.setup.catalog(block);
     let planned = this.#known(statement, catalog, parameterTypes);
     if (planned === undefined) {
-      const asked = await this.#questionNow(statement, block, catalog);
-      if (asked !== undefined)
-        return await askCatalog(this.#mirror, asked.question, parameters, this.setup.environment(block, asked.catalog));
+      const asked = await this.#answers.question(statement, block, catalog);
+      if (asked !== undefined) return await this.#answers.run(asked, parameters, block);
       planned = await this.#plan(statement, { place, parameterTypes }, block, catalog);
       // A simple query with $1. Planned without parameters, it fails and says where.
       if (shapeOf(planned).parameterTypes.length > parameters.length) {
@@ -278,7 +241,8 @@ export class StatementRunner implements StatementServices {
   ): Promise<PlannedStatement> {
     const { plans } = this.#session.parts;
     try {
-      const planned = planStatement(statement, place, this.setup.context(block, catalog, parameterTypes), plans);
+      const cache = plans.mayKeep(statement.text) ? plans : this.#described.taking;
+      const planned = planStatement(statement, place, this.setup.context(block, catalog, parameterTypes), cache);
       if (plans.hasKept(planned))
         this.#plans.set(statement, { planned, catalog, path: this.setup.path(catalog), parameterTypes });
       return planned;

@@ -10,7 +10,7 @@
  *     in    (1, Oslo, 5) (2, Bern, 0) (3, Oslo, 2)
  *     out   (Oslo, 5, states: 7)
  */
-import { fromUtf8 } from "../../../base/bytes.ts";
+import { equalBytes, fromUtf8 } from "../../../base/bytes.ts";
 import type { Kernels } from "../../../ports/kernels.ts";
 import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
@@ -28,6 +28,7 @@ import { keyMaker, type RowKey } from "../run/row-map.ts";
 import { Runtime } from "../run/runtime.ts";
 import { fromText } from "./expression-text.ts";
 import { encodeStates } from "./partial-states.ts";
+import { openSizeProgram, SIZE_PROGRAM } from "./size-program.ts";
 
 export interface RowProgram {
   /** Changes whenever a node of another version would understand a program otherwise. */
@@ -55,6 +56,7 @@ export const statesColumn: StoredColumn = { id: 0, type: byteaType, missing: nul
 
 /** Throws if this node cannot run the program. */
 export function openRowProgram(bytes: Uint8Array, kernels: Kernels): ProgramRun {
+  if (equalBytes(bytes, SIZE_PROGRAM)) return openSizeProgram();
   const program = fromText(fromUtf8(bytes)) as RowProgram; // of another member, by `plan-program.ts`
   if (program.version !== PROGRAM_VERSION) throw new RangeError(`a row program of version ${program.version}`);
   const columns = program.columns.map(({ id, missing }) => ({ id, type: missing.dataType, missing: missing.value }));

@@ -1,0 +1,26 @@
+/** The row program that adds up the bytes of keys and values. Its answer is one row without a key, which no stored row is. */
+import { ByteReader, ByteWriter, EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
+import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";
+import type { StoredRow } from "../../storage/statement-reads.ts";
+
+/** No JSON, so a node that does not know it refuses it. */
+export const SIZE_PROGRAM: Uint8Array = utf8("size");
+
+export function openSizeProgram(): ProgramRun {
+  let sum = 0;
+  return {
+    rows: 0,
+    bytes: 0,
+    add: (key, value) => {
+      sum += key.length + value.length;
+    },
+    finish: () => [[EMPTY_BYTES, new ByteWriter(8).u53(sum).finish()]],
+  };
+}
+
+/** Of a page of a scan with this program, whether it has run or not. */
+export function sizeOfPage(rows: readonly StoredRow[]): number {
+  let sum = 0;
+  for (const [key, value] of rows) sum += key.length === 0 ? new ByteReader(value).u53() : key.length + value.length;
+  return sum;
+}
