@@ -6,7 +6,9 @@ import type { SelectStmt } from "@pgsql/types";
 import type { LockStrength } from "../../../txn/tablet-protocol.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
-import type { QueryNode, RowLock } from "../bound/bound-tree.ts";
+import type { QueryNode, RowLock, Variable } from "../bound/bound-tree.ts";
+import { variableOf } from "../bound/expression.ts";
+import { variablesOf } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import type { Scope } from "./scope.ts";
 
@@ -21,49 +23,59 @@ const order: readonly LockStrength[] = ["key-share", "share", "no-key-update", "
 
 type Scan = QueryNode & { readonly type: "scan" };
 
+/** One `FOR …` of a query. */
+interface Clause extends Pick<RowLock, "strength" | "wait"> {
+  refuse(why: string): never;
+}
+
+/** What a sub-query cannot have. */
+const refused: Partial<Readonly<Record<QueryNode["type"], string>>> = {
+  distinct: "DISTINCT clause",
+  window: "window functions",
+  "project-set": "set-returning functions in the target list",
+  "set-operation": "UNION/INTERSECT/EXCEPT",
+};
+
+/** `from`: the same rows, with the keys of those that are locked. */
 export function lockedRows(
   binding: Binding,
   scope: Scope,
   statement: SelectStmt,
-  from: QueryNode,
+  sources: QueryNode,
   isGrouped: boolean,
-): readonly RowLock[] {
+): { readonly from: QueryNode; readonly locks: readonly RowLock[] } {
   const locks = new Map<Scan, RowLock>();
+  let from = sources;
   for (const node of statement.lockingClause ?? []) {
     const { strength = "LCS_FORUPDATE", waitPolicy, lockedRels } = as(node, "LockingClause") ?? {};
     const [own, name] = strengths[strength] ?? ["update", "FOR UPDATE"];
+    const wait = waitPolicy === "LockWaitSkip" ? "skip" : waitPolicy === "LockWaitError" ? "nowait" : "wait";
     const refuse = (why: string): never => {
-      throw binding.error("0A000", `${name} is not allowed with ${why}`, undefined);
+      throw binding.error("0A000", `${name} ${why}`, undefined);
     };
-    if (statement.distinctClause !== undefined) refuse("DISTINCT clause");
-    if (statement.groupClause !== undefined) refuse("GROUP BY clause");
-    if (statement.havingClause !== undefined) refuse("HAVING clause");
-    if (isGrouped) refuse("aggregate functions");
-    if (scope.windows.length > 0) refuse("window functions");
-    if (scope.sets.length > 0) refuse("set-returning functions in the target list");
+    if (statement.distinctClause !== undefined) refuse("is not allowed with DISTINCT clause");
+    if (statement.groupClause !== undefined) refuse("is not allowed with GROUP BY clause");
+    if (statement.havingClause !== undefined) refuse("is not allowed with HAVING clause");
+    if (isGrouped) refuse("is not allowed with aggregate functions");
+    if (scope.windows.length > 0) refuse("is not allowed with window functions");
+    if (scope.sets.length > 0) refuse("is not allowed with set-returning functions in the target list");
     binding.isWriting = true;
-    const { scans, others } = sourcesOf(from, false);
-    const wanted =
-      lockedRels === undefined
-        ? scans
-        : lockedRels.map((item) => {
-            const { relname = "", schemaname, location } = as(item, "RangeVar") ?? {};
-            if (schemaname !== undefined) {
-              throw binding.error("42601", `${name} must specify unqualified relation names`, location);
-            }
-            const found = scans.find(({ scan }) => scan.alias === relname);
-            if (found !== undefined) return found;
-            if (scope.tables.some((table) => table.name === relname))
-              throw notSupported(`${name} of a sub-query or a view`);
-            throw binding.error("42P01", `relation "${relname}" in ${name} clause not found in FROM clause`, location);
-          });
-    if (lockedRels === undefined && others) throw notSupported(`${name} of a sub-query or a view`);
-    for (const { scan, isNullable } of wanted) {
-      if (isNullable) {
-        throw binding.error("0A000", `${name} cannot be applied to the nullable side of an outer join`, undefined);
+    const clause: Clause = { strength: own, wait, refuse };
+    const found: Scan[] = [];
+    if (lockedRels === undefined) from = withKeys(from, { clause, found, only: undefined, isNullable: false });
+    for (const item of lockedRels ?? []) {
+      const { relname = "", schemaname, location } = as(item, "RangeVar") ?? {};
+      if (schemaname !== undefined) {
+        throw binding.error("42601", `${name} must specify unqualified relation names`, location);
       }
-      if (scan.identity === undefined) continue;
-      const wait = waitPolicy === "LockWaitSkip" ? "skip" : waitPolicy === "LockWaitError" ? "nowait" : "wait";
+      const table = scope.tables.find((one) => one.name === relname);
+      if (table === undefined)
+        throw binding.error("42P01", `relation "${relname}" in ${name} clause not found in FROM clause`, location);
+      const only = table.presence;
+      if (only === undefined) throw notSupported(`${name} of this entry of FROM`);
+      from = withKeys(from, { clause, found, only, isNullable: false });
+    }
+    for (const scan of found) {
       const before = locks.get(scan);
       const stronger =
         before !== undefined && order.indexOf(before.strength) > order.indexOf(own) ? before.strength : own;
@@ -73,25 +85,64 @@ export function lockedRows(
           : before.wait === "skip" && wait === "nowait"
             ? wait
             : before.wait;
-      locks.set(scan, { key: scan.identity.key, strength: stronger, wait: patience, table: scan.table });
+      for (const lock of locksOf([scan], { strength: stronger, wait: patience })) locks.set(scan, lock);
     }
   }
-  return [...locks.values()];
+  return { from, locks: [...locks.values()] };
 }
 
-interface Sources {
-  readonly scans: readonly { readonly scan: Scan; readonly isNullable: boolean }[];
-  /** There are sub-queries or views, whose tables would have to be locked too. */
-  readonly others: boolean;
+const locksOf = (scans: readonly Scan[], { strength, wait }: Pick<RowLock, "strength" | "wait">): readonly RowLock[] =>
+  scans.flatMap(({ identity, table }) => (identity === undefined ? [] : { key: identity.key, strength, wait, table }));
+
+interface Search {
+  readonly clause: Clause;
+  /** Gets the tables whose keys the node has afterwards. */
+  readonly found: Scan[];
+  /** `OF …`: only the entry of FROM that makes this column. undefined: all. */
+  readonly only: Variable | undefined;
+  readonly isNullable: boolean;
 }
 
-function sourcesOf(node: QueryNode, isNullable: boolean): Sources {
-  if (node.type === "scan") return { scans: [{ scan: node, isNullable }], others: false };
-  if (node.type === "join") {
-    const left = sourcesOf(node.left, isNullable || node.kind === "right" || node.kind === "full");
-    const right = sourcesOf(node.right, isNullable || node.kind === "left" || node.kind === "full");
-    return { scans: [...left.scans, ...right.scans], others: left.others || right.others };
+/** Sub-queries and views pass on the keys of their tables. One with LIMIT locks its rows itself, because SKIP LOCKED comes before the limit. */
+function withKeys(node: QueryNode, search: Search): QueryNode {
+  const { clause, found, only, isNullable } = search;
+  if (only !== undefined && !variablesOf(node).some(({ id }) => id === only.id)) return node;
+  const first = found.length;
+  switch (node.type) {
+    case "scan":
+      if (isNullable) clause.refuse("cannot be applied to the nullable side of an outer join");
+      found.push(node);
+      return node;
+    case "join": {
+      const side = (input: QueryNode, kind: string): QueryNode =>
+        withKeys(input, { ...search, isNullable: isNullable || node.kind === kind || node.kind === "full" });
+      return { ...node, left: side(node.left, "right"), right: side(node.right, "left") };
+    }
+    case "project": {
+      const isEntry = !variablesOf(node.input).some(({ id }) => id === only?.id);
+      if (isEntry && only !== undefined && (node.input.type === "cte-scan" || node.input.type === "functions"))
+        clause.refuse(`cannot be applied to a ${node.input.type === "functions" ? "function" : "WITH query"}`);
+      const input = withKeys(node.input, isEntry ? { ...search, only: undefined } : search);
+      const keys = new Set(locksOf(found.slice(first), clause).map(({ key }) => key));
+      for (const { variable } of node.outputs) keys.delete(variable);
+      const outputs = [...node.outputs, ...[...keys].map((key) => ({ variable: key, expression: variableOf(key) }))];
+      return { ...node, input, outputs };
+    }
+    case "limit": {
+      const input = withKeys(node.input, search);
+      const locks = locksOf(found.splice(first), clause);
+      return { ...node, input: locks.length === 0 ? input : { type: "lock", input, locks } };
+    }
+    case "filter":
+    case "sort":
+    case "lock":
+    case "with":
+      return { ...node, input: withKeys(node.input, search) };
+    case "aggregate":
+      return clause.refuse(`is not allowed with ${node.keys.length > 0 ? "GROUP BY clause" : "aggregate functions"}`);
+    default: {
+      const why = refused[node.type];
+      return why === undefined ? node : clause.refuse(`is not allowed with ${why}`);
+    }
   }
-  const isTable = node.type === "project" && !["one-row", "values", "functions", "cte-scan"].includes(node.input.type);
-  return { scans: [], others: isTable };
 }

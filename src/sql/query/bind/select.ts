@@ -61,7 +61,7 @@ interface Target {
 }
 
 function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, options: SelectOptions): BoundQuery {
-  const from = bindFrom(binding, scope, statement.fromClause ?? []);
+  const sources = bindFrom(binding, scope, statement.fromClause ?? []);
   scope.windowClause = statement.windowClause ?? [];
   const targets = bindTargets(binding, scope, statement.targetList ?? []);
   const condition = bindCondition(binding, scope, statement.whereClause, "WHERE");
@@ -78,6 +78,7 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
   });
   const grouping = groupBy(binding, scope, statement, outputs, having !== undefined);
   const { isDistinct, on } = distinctOf(binding, scope, statement, outputs, order);
+  const { from, locks } = lockedRows(binding, scope, statement, sources, grouping !== undefined);
 
   let node: QueryNode = condition === undefined ? from : { type: "filter", input: from, condition };
   if (grouping !== undefined) node = grouping.over(node);
@@ -119,7 +120,6 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
   };
   const keys = order.map((key) => ({ ...key, expression: beside(key.expression) }));
   const distinctOn = on?.map(beside);
-  const locks = lockedRows(binding, scope, statement, from, grouping !== undefined);
   for (const { key } of locks) computed.push({ variable: key, expression: variableOf(key) });
 
   node = { type: "project", input: node, outputs: computed };
