@@ -86,7 +86,11 @@ describe("clients", () => {
   });
 
   test("postgres.js: helpers, nested transactions, notifications", async () => {
+    const first = postgres(url, { max: 1 });
+    await first`create type mood as enum ('sad', 'glad')`;
+    await first.end({ timeout: 1 });
     const client = postgres(url, { max: 2, onnotice: () => undefined });
+    expect([...(await client`select '{sad,glad}'::mood[] as moods`)]).toEqual([{ moods: ["sad", "glad"] }]);
     await client`create table pjs (id int primary key, info jsonb, list int[])`;
     await client`insert into pjs ${client({ id: 1, info: { a: 1 }, list: [1, 2] })}`;
     const rows = await client.begin(async (own) => {
@@ -246,6 +250,7 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
        create table orders (id serial primary key, customer int references customers, state state default 'new');
        create index open_orders on orders (customer desc) where state = 'new';
        comment on table orders is 'all of them';
+       alter table orders add constraint few check (id < 100) not valid, add unique (customer) deferrable;
        insert into customers (name) values ('Ann'), ('Bob');
        insert into orders (customer) values (2)`,
     );
@@ -279,6 +284,7 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
       (await tool("pg_dump", database)).replaceAll(/^\\(un)?restrict .*$/gm, ""); // a random key
     const dump = await dumpOf("shop");
     expect(dump).not.toMatch(/SET STATISTICS|ALTER COLUMN \w+ SET \(/);
+    expect(dump).toContain("CHECK ((id < 100)) NOT VALID");
     writeFileSync(join(dir, "shop.sql"), dump);
     await tool("psql", "copy", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", join(dir, "shop.sql"));
     expect(await dumpOf("copy")).toBe(dump);

@@ -143,7 +143,7 @@ export class SchemaText {
     const names = (numbers: readonly number[], of: Table): string =>
       numbers.map((number) => quotedName(of.columns.find((column) => column.number === number)?.name ?? "")).join(", ");
     const start = `ALTER TABLE ${this.#nameOf(table)} ADD CONSTRAINT ${quotedName(constraint.name)}`;
-    const end = `${constraint.isDeferrable ? " DEFERRABLE" : ""}${constraint.isInitiallyDeferred ? " INITIALLY DEFERRED" : ""}`;
+    const end = `${constraint.isDeferrable ? " DEFERRABLE" : ""}${constraint.isInitiallyDeferred ? " INITIALLY DEFERRED" : ""}${constraint.isValidated ? "" : " NOT VALID"}`;
     const comment = commentOn(
       "CONSTRAINT",
       `${quotedName(constraint.name)} ON ${this.#nameOf(table)}`,
@@ -151,7 +151,7 @@ export class SchemaText {
     );
     switch (constraint.type) {
       case "check":
-        return [`${start} CHECK (${constraint.expression.sql})`, ...comment];
+        return [`${start} CHECK (${constraint.expression.sql})${end}`, ...comment];
       case "primary-key":
       case "unique": {
         const index = table.indexes.find(({ oid }) => oid === constraint.index);

@@ -2,6 +2,7 @@
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { tableRange } from "../change/stored-rows.ts";
 import { catalogQuestion } from "../mirror/catalog-question.ts";
+import { knownAnswer } from "../mirror/known-questions.ts";
 import type { MirrorAnswer, MirrorColumn, MirrorQuestion, SchemaMirror } from "../mirror/schema-mirror.ts";
 import { quotedName, SchemaText } from "../mirror/schema-text.ts";
 import { SIZE_PROGRAM, sizeOfPage } from "../query/programs/size-program.ts";
@@ -33,10 +34,10 @@ const columnOf = ({ name, typeOid }: MirrorColumn, types: SqlTypes): ResultColum
   columnNumber: 0,
 });
 
-export interface AskedCatalog {
-  readonly question: MirrorQuestion;
-  readonly catalog: CatalogVersion;
-}
+export type AskedCatalog = { readonly catalog: CatalogVersion } & (
+  | { readonly question: MirrorQuestion }
+  | { readonly answer: MirrorAnswer }
+);
 
 export class CatalogAnswers {
   readonly #session: SessionContext;
@@ -65,6 +66,8 @@ export class CatalogAnswers {
     const catalog = await this.#setup.current(block);
     const text = catalogQuestion(node, { catalog, path, facts: { user } });
     if (text === undefined) return undefined;
+    const answer = knownAnswer(text, catalog, path);
+    if (answer !== undefined) return { answer, catalog };
     const others = (await parts.store.databases()).map(({ name }) => name).filter((name) => name !== database.name);
     const owners = Array.from(catalog.objects(), ({ owner }) => owner);
     const question: MirrorQuestion = {
@@ -82,20 +85,20 @@ export class CatalogAnswers {
     return { question, catalog };
   }
 
-  async describe({ question, catalog: { types } }: AskedCatalog): Promise<StatementDescription> {
-    const { parameterTypes, columns } = await this.#mirror.describe(question);
+  async describe(asked: AskedCatalog): Promise<StatementDescription> {
+    const { types } = asked.catalog;
+    const { parameterTypes, columns } =
+      "answer" in asked ? { ...asked.answer, parameterTypes: [] } : await this.#mirror.describe(asked.question);
     return {
       parameterTypes: parameterTypes.map((oid) => typeOf(oid, types)),
       columns: columns.map((column) => columnOf(column, types)),
     };
   }
 
-  async run(
-    { question, catalog }: AskedCatalog,
-    parameters: readonly SqlValue[],
-    block: TransactionBlock,
-  ): Promise<StatementRun> {
-    const environment = this.#setup.environment(block, catalog);
+  async run(asked: AskedCatalog, parameters: readonly SqlValue[], block: TransactionBlock): Promise<StatementRun> {
+    const environment = this.#setup.environment(block, asked.catalog);
+    if ("answer" in asked) return resultOf(asked.answer, environment);
+    const { question, catalog } = asked;
     let texts: readonly (string | null)[] = [];
     if (parameters.length > 0) {
       const { parameterTypes } = await this.#mirror.describe(question);

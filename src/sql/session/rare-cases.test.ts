@@ -103,7 +103,11 @@ describe("a change of the catalog on another node", () => {
     const mirror: SchemaMirror = {
       describe: () => Promise.resolve({ parameterTypes: [], columns: [] }),
       query: ({ statements }) =>
-        Promise.resolve({ columns: [{ name: "made", typeOid: 25 }], rows: [[statements().join("; ")]], wantedSizes: [] }),
+        Promise.resolve({
+          columns: [{ name: "made", typeOid: 25 }],
+          rows: [[statements().join("; ")]],
+          wantedSizes: [],
+        }),
       close: () => Promise.resolve(),
     };
     const c = await server.connect(server.newServer(3, { mirror }));
