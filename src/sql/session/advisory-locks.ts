@@ -15,13 +15,13 @@
  */
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { Random } from "../../ports/random.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
 import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
 import type { SessionWaits } from "../storage/session-waits.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
-import type { SessionContext } from "./session-context.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
 
 /** One number, or two as in `pg_advisory_lock(1, 2)`: they never meet. */
@@ -50,8 +50,15 @@ export const advisoryKey = (database: Oid, key: AdvisoryKey): Uint8Array => {
   return bytes;
 };
 
+interface LockingSession {
+  readonly parts: { readonly clock: Clock; readonly random: Random };
+  readonly database: { readonly oid: Oid };
+  readonly block: TransactionBlock | undefined;
+  readonly advisoryLocks: HeldAdvisoryLocks;
+}
+
 /** The transactions of a session that may have locks, for deadlocks that go through its advisory locks. */
-export function sessionWaits(session: SessionContext): SessionWaits {
+export function sessionWaits(session: LockingSession): SessionWaits {
   return {
     clock: session.parts.clock,
     holders: () => {

@@ -16,7 +16,6 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { AdvisoryLocks, HeldAdvisoryLocks } from "./advisory-locks.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
-import type { ConstraintChecks } from "./constraint-checks.ts";
 import type { Cursor } from "./cursor.ts";
 import type { Notifications } from "./notifications.ts";
 import type { PlanCache } from "./plan-cache.ts";
@@ -116,7 +115,14 @@ export interface StatementServices {
   defineApart<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T>;
   analyze(ranges: readonly (RangeVar | undefined)[]): Promise<void>;
   lockTable(block: TransactionBlock, range: RangeVar | undefined, mode: number, isNoWait: boolean): Promise<void>;
-  readonly constraints: ConstraintChecks;
+  readonly constraints: {
+    /** SET CONSTRAINTS. `names` undefined: ALL. */
+    setMode(
+      block: TransactionBlock,
+      names: readonly RangeVar[] | undefined,
+      mode: "deferred" | "immediate",
+    ): Promise<void>;
+  };
 }
 
 /** An execution that functions of the session see too. */
