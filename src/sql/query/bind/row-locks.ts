@@ -72,6 +72,7 @@ export function lockedRows(
       if (table === undefined)
         throw binding.error("42P01", `relation "${relname}" in ${name} clause not found in FROM clause`, location);
       const only = table.presence;
+      if (table.isScalar === true) refuse("cannot be applied to a function");
       if (only === undefined) throw notSupported(`${name} of this entry of FROM`);
       from = withKeys(from, { clause, found, only, isNullable: false });
     }
@@ -120,8 +121,8 @@ function withKeys(node: QueryNode, search: Search): QueryNode {
     }
     case "project": {
       const isEntry = !variablesOf(node.input).some(({ id }) => id === only?.id);
-      if (isEntry && only !== undefined && (node.input.type === "cte-scan" || node.input.type === "functions"))
-        clause.refuse(`cannot be applied to a ${node.input.type === "functions" ? "function" : "WITH query"}`);
+      if (isEntry && only !== undefined && node.input.type === "cte-scan")
+        clause.refuse("cannot be applied to a WITH query");
       const input = withKeys(node.input, isEntry ? { ...search, only: undefined } : search);
       const keys = new Set(locksOf(found.slice(first), clause).map(({ key }) => key));
       for (const { variable } of node.outputs) keys.delete(variable);
