@@ -41,27 +41,34 @@ export async function callBeside(
   const state: { isOver: boolean; deadlock?: StepResult & { readonly type: "failed" } } = { isOver: false };
   const asking = new Set<PlainTransaction>();
   const ask = async (other: PlainTransaction): Promise<void> => {
+    // All at once, so that no other call of that transaction comes between them.
+    const saved = other.run([], { type: "savepoint", number: SAVEPOINT });
+    const answered = other.run([], { type: "lock", keys: [key], strength: "share", waitMs });
+    const restored = Promise.allSettled([
+      answered,
+      other.run([], { type: "roll-back-to", number: SAVEPOINT }), // V1
+      other.run([], { type: "release", number: SAVEPOINT }),
+    ]);
     try {
-      if ((await other.run([], { type: "savepoint", number: SAVEPOINT })).type !== "done") return;
-      if (!state.isOver) {
-        asking.add(other);
-        const result = await other.run([], { type: "lock", keys: [key], strength: "share", waitMs });
-        asking.delete(other);
-        if (isDeadlock(result) && !state.isOver) {
-          state.deadlock = result;
-          waiter.cancel?.();
-        }
+      if ((await saved).type !== "done") return;
+      if (state.isOver) other.cancel?.();
+      asking.add(other);
+      const result = await answered;
+      asking.delete(other);
+      if (isDeadlock(result) && !state.isOver) {
+        state.deadlock = result;
+        waiter.cancel?.();
       }
-      await other.run([], { type: "roll-back-to", number: SAVEPOINT }); // V1
-      await other.run([], { type: "release", number: SAVEPOINT });
     } catch (error) {
       if (!(error instanceof AlthingError)) throw error; // otherwise it has ended
+    } finally {
+      await restored;
     }
   };
   let asked: Promise<unknown> | undefined;
   const timer = clock.timer(ALONE_MS, () => {
     asked = locked.then(
-      ({ type }) => (type === "locked" ? Promise.all(others.map(ask)) : undefined),
+      ({ type }) => (type === "locked" && !state.isOver ? Promise.all(others.map(ask)) : undefined),
       () => undefined,
     );
   });
