@@ -241,6 +241,7 @@ describe("transactions over several requests", () => {
     const handle = await begin();
     await post(`${handle}/run`, { statements: [put("a", "1"), { type: "savepoint", name: "s" }] });
     let isFirst = true;
+    keyspace.link.answersProbes = true;
     keyspace.link.onSend = ({ type }) => {
       if (type !== "one-phase-commit" || !isFirst) return undefined;
       isFirst = false;
@@ -250,6 +251,7 @@ describe("transactions over several requests", () => {
     await expect.poll(() => isFirst).toBe(false);
     const second = post(`${handle}/commit`);
     expect((await Promise.all([first, second])).map(({ status }) => status)).toEqual([200, 200]);
+    keyspace.link.answersProbes = false;
     keyspace.link.onSend = () => undefined;
   });
 

@@ -99,6 +99,7 @@ describe("Gateway", () => {
     cluster.link.onSend = () => "lost";
     const outcome = cluster.gateway.begin({ level: "serializable", commitMs: 30_000 }).commit([put("a", "1")]);
     await cluster.pass(20_000);
+    cluster.link.answersProbes = true;
     cluster.link.onSend = () => undefined;
     expect((await cluster.until(outcome)).type).toBe("committed");
   });
@@ -118,6 +119,7 @@ describe("Gateway", () => {
   it("finds out that a one-phase commit has happened when only its answer was lost", async () => {
     const cluster = new MemoryCluster([], { timeoutMs: 300 });
     let isLost = false;
+    cluster.link.answersProbes = true;
     cluster.link.onSend = ({ type }) => {
       if (type !== "one-phase-commit" || isLost) return undefined;
       isLost = true;

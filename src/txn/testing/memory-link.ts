@@ -45,6 +45,9 @@ export class MemoryLink implements TabletLink {
   programs: ((program: Uint8Array) => ProgramRun) | undefined;
   /** How often the oracle was called. */
   oracleCalls = 0;
+  /** False: the probes for a one-phase commit that was lost, or whose answer was, are lost too. So its outcome stays unknown. */
+  answersProbes = false;
+  readonly #lostCommits = new Set<Timestamp>();
   #onSend: (request: TabletRequest) => Mishap = () => undefined;
   readonly #tablets = new Map<string, MemoryTablet>();
   readonly #gateways = new Map<number, (message: DeadlockMessage) => void>();
@@ -103,7 +106,7 @@ export class MemoryLink implements TabletLink {
       done(given);
     };
     const timer = this.clock.timer(timeoutMs, () => answer(UNKNOWN));
-    const mishap = this.#onSend(request);
+    const mishap = this.#mishapOf(request);
     let takeBack: (() => void) | undefined;
     queueMicrotask(() => {
       if (mishap === "lost" || isDone) return;
@@ -112,6 +115,13 @@ export class MemoryLink implements TabletLink {
       takeBack = tablet.receive(request, mishap === "lost-answer" ? () => undefined : back);
     });
     return () => takeBack?.();
+  }
+
+  #mishapOf(request: TabletRequest): Mishap {
+    if (request.type === "validate" && !this.answersProbes && this.#lostCommits.has(request.at)) return "lost";
+    const mishap = this.#onSend(request);
+    if (request.type === "one-phase-commit" && typeof mishap === "string") this.#lostCommits.add(request.at);
+    return mishap;
   }
 
   #computed({ state }: MemoryTablet, request: TabletRequest, settled: TabletAnswer): TabletAnswer {
