@@ -24,6 +24,7 @@
  * Two writers never meet on one row in normal operation: a worker writes its own runs, and beats in a row that only `end` and `survey` read.
  * What a survey looks at lies together.
  */
+import { hasCode } from "../../base/errors.ts";
 import { certain } from "../../database/certain.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction, Reader } from "../../database/database-transaction.ts";
@@ -154,7 +155,13 @@ export class DatabaseJournal implements Journal {
       if (home !== undefined) tx.put(homeFence(home, worker), LIVE);
       this.#bells.ringIn(tx, EVERYBODY);
     };
-    await certain(() => this.#db.transaction(join));
+    try {
+      await this.#db.transaction(join);
+    } catch (error) {
+      // J2: it is not repeated. Others may have ended the worker meanwhile, and would give its runs free while it lives again.
+      if (!hasCode(error, "OUTCOME_UNKNOWN") || (await this.#db.get(key("desk", "worker", worker))) !== LIVE)
+        throw error;
+    }
   }
 
   async deployed(): Promise<readonly Served[]> {
@@ -287,6 +294,7 @@ export class DatabaseJournal implements Journal {
 
   /** Runs that only get entries are written in the home, and the others beside their headers: two commits at the same time, each in one tablet. */
   async write(worker: string, changes: readonly JournalChange[], isRepeated = false): Promise<readonly string[]> {
+    if (isRepeated) await this.#renewFences(worker);
     const { atHome } = this.#writer(worker);
     const home = this.#home;
     if (atHome === undefined || home?.isPlaced !== true) return await this.#write(worker, changes, isRepeated);
@@ -303,6 +311,14 @@ export class DatabaseJournal implements Journal {
     await Promise.allSettled([written, refused]); // a write is not repeated while a part of it is under way
     await written;
     return await refused;
+  }
+
+  /** J3: a node that hangs may still have an earlier try, and commit it after later writes. That one has read a fence, so it fails when the fence was written since. */
+  async #renewFences(worker: string): Promise<void> {
+    await this.#writer(worker).fenced.write((tx) => {
+      tx.put(key("desk", "worker", worker), LIVE);
+      if (this.#home !== undefined) tx.put(homeFence(this.#home.node, worker), LIVE);
+    });
   }
 
   async #write(worker: string, changes: readonly JournalChange[], isRepeated: boolean): Promise<readonly string[]> {
