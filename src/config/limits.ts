@@ -34,6 +34,8 @@ export interface Limits {
    */
   readonly dirtyBytesMax: number;
   readonly sessionsMax: number;
+  /** With so many tablets awake on a node, the others wait for their turn after a failure or a start, unless a request needs them. */
+  readonly awakeGroupsMax: number;
   /** Connections of one node, and HTTP/2 streams of one connection. */
   readonly connectionsMax: number;
   readonly streamsPerConnectionMax: number;
@@ -81,6 +83,7 @@ export const defaultLimits: Limits = {
   logBytesKept: 4 * 1024 * 1024,
   dirtyBytesMax: 4 * 1024 * 1024,
   sessionsMax: 4_096,
+  awakeGroupsMax: 64,
   connectionsMax: 10_000,
   streamsPerConnectionMax: 1_000,
   watchQueueBytesMax: 4 * 1024 * 1024,

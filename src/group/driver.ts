@@ -51,6 +51,11 @@ export class CoreDriver {
   #flushing = false;
   #turnScheduled = false;
   #nextTick: { readonly timer: Timer; readonly atMs: number } | undefined;
+  /**
+   * A follower takes a very late tick for a pause, and waits a moment more (E4 of `consensus/contract/election.ts`). The tick
+   * at that deadline gets no slack, or the follower would never campaign.
+   */
+  #punctualMs: number | undefined;
   #ticksStopped = false;
   #quiescent = false;
   #lastActivityMs: number;
@@ -93,12 +98,12 @@ export class CoreDriver {
 
   /** Returns an outcome for `propose`, `change` and `transfer`. */
   step(input: Input): StepOutcome | undefined {
+    const isRoutine = input.type === "message" || input.type === "tick";
+    // Before the clock is read, because waking may step the core too (Z7 of `quiescence.ts`).
+    if (!isRoutine && this.#quiescent) this.#listener.mustWake?.();
     const nowMs = this.ports.clock.monotonicMs();
-    if (input.type === "message" || input.type === "tick") this.#tellSending(nowMs);
-    else {
-      this.#lastActivityMs = nowMs;
-      if (this.#quiescent) this.#listener.mustWake?.();
-    }
+    if (isRoutine) this.#tellSending(nowMs);
+    else this.#lastActivityMs = nowMs;
     const effects = this.core.step(input, nowMs);
     this.#carryOut(effects);
     return effects.outcome;
@@ -138,12 +143,18 @@ export class CoreDriver {
   }
 
   /** Calls back once, unless the group is closed before. */
-  timer(delayMs: number, callback: () => void): void {
+  timer(delayMs: number, callback: () => void): Timer {
     const timer = this.ports.clock.timer(delayMs, () => {
       this.#timers.delete(timer);
       if (!this.#closed) callback();
     });
     this.#timers.add(timer);
+    return {
+      cancel: () => {
+        this.#timers.delete(timer);
+        timer.cancel();
+      },
+    };
   }
 
   /** Stops the node (H3 of `group.ts`), unless the group is being closed anyway. */
@@ -187,14 +198,30 @@ export class CoreDriver {
     this.#nextTick?.timer.cancel();
     this.#nextTick = undefined;
     if (!Number.isFinite(atMs)) return;
-    const delayMs = Math.max(0, atMs - this.ports.clock.monotonicMs());
+    const delayMs = Math.max(0, atMs + this.#tickSlackMs - this.ports.clock.monotonicMs());
     const timer = this.ports.clock.timer(delayMs, () => {
       this.#nextTick = undefined;
       if (this.#closed) return;
-      if (!this.#isTickless) this.step({ type: "tick" });
+      if (!this.#isTickless) this.#tick();
       this.scheduleTick();
     });
     this.#nextTick = { timer, atMs };
+  }
+
+  #tick(): void {
+    const slackMs = this.#tickSlackMs;
+    if (slackMs > 0 && this.ports.clock.monotonicMs() < this.core.deadlineMs + slackMs) return; // it has moved
+    this.step({ type: "tick" });
+    this.#punctualMs = slackMs > 0 && !this.isLeader ? this.core.deadlineMs : undefined;
+  }
+
+  /** Z8 of `awake-groups.ts`. */
+  get slackMs(): number {
+    return this.settings.awake?.slackMs ?? 0;
+  }
+
+  get #tickSlackMs(): number {
+    return this.core.deadlineMs === this.#punctualMs ? 0 : this.slackMs;
   }
 
   get #isTickless(): boolean {

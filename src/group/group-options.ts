@@ -5,6 +5,7 @@ import type { Configuration } from "../consensus/contract/configuration.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
 import type { LogRecord } from "../consensus/contract/record.ts";
 import type { SlotLog, WalDamage } from "../storage/wal/write-ahead-log.ts";
+import type { AwakeGroups } from "./awake-groups.ts";
 import type { Peers } from "./peers/peers.ts";
 import type { StateMachine } from "./state-machine.ts";
 
@@ -28,8 +29,10 @@ export interface GroupSettings {
   readonly limits: Limits;
   readonly timings: Timings;
   readonly snapshotBytesPerSecond: number;
-  /** The group may become quiescent while it has nothing to do (`quiescence.ts`): for nodes that have many groups. */
-  readonly mayQuiesce?: boolean;
+  /** With this, the group becomes quiescent while it has nothing to do (`quiescence.ts`): for nodes that have many groups. */
+  readonly awake?: AwakeGroups;
+  /** Nobody waits for the group: it is opened because the node starts (Z5 of `awake-groups.ts`). */
+  readonly mayWaitForTurn?: boolean;
   /**
    * The nodes that should hold this group according to another source than its log, such as the tablet directory. A
    * replica that hears from nobody asks them too whether it is still a member, because all members that its own log

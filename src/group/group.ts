@@ -164,6 +164,7 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
       },
       isReadyLeader: () => this.isReadyLeader,
       callNode: (to, request, options) => this.#calls.callNode(to, request, options),
+      lacksMajority: () => this.#majority.isLacking,
       woken: () => this.#housekeeping.schedule(),
     });
   }
@@ -179,6 +180,8 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
       stranger: (peer, met) => this.#members.noteStranger(peer, met),
     });
     this.#members.begin(head, configurations);
+    this.#quiescence.begin();
+    if (!this.#quiescence.isAwake) return;
     this.#housekeeping.schedule();
     this.#driver.scheduleTick();
     this.#members.noteReplaced();
@@ -238,6 +241,11 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
 
   onChange(listener: () => void): () => void {
     return this.#leaderTracker.onChange(listener);
+  }
+
+  /** Somebody needs the group, so it no longer waits for its turn to wake (Z5 of `awake-groups.ts`). */
+  hurry(): void {
+    this.#quiescence.wakeIfPostponed("it is needed");
   }
 
   // ---------------------------------------------------------------- writes
@@ -344,15 +352,18 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
 
   // ---------------------------------------------------------------- closing
 
-  async close(): Promise<void> {
+  /** `isNodeClosing`: the connections end next, which tells the other replicas. So a crowded node wakes nobody. */
+  async close({ isNodeClosing = false }: { readonly isNodeClosing?: boolean } = {}): Promise<void> {
     if (this.#driver.closed) return;
-    this.#quiescence.wake("it is closed here");
-    if (this.isLeader) await this.#admin.handOver();
+    const isSilent = isNodeClosing && this.#quiescence.isQuiescent && this.#quiescence.isCrowded;
+    if (!isSilent) this.#quiescence.wake("it is closed here");
+    if (!isSilent && this.isLeader) await this.#admin.handOver();
     if (this.#driver.closed) return;
     await this.checkpoint().catch((error: unknown) => {
       if (hasCode(error, "DISK_FAILED")) this.#driver.failed(error); // H3: the node may go on without this group
     }); // other errors do no harm: the next start replays more of the log
     this.#driver.close();
+    this.#quiescence.close();
     this.#proposer.close();
     this.#reads.close();
     this.#calls.close();
@@ -516,14 +527,14 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
       this.#proposer.resend(); // frames on the old connection are lost
       this.#reads.retry();
     }
-    this.#quiescence.connectionChanged(peer);
+    this.#quiescence.connectionChanged(peer, "made");
     if (this.#quiescence.isAwake) this.#driver.scheduleTurn();
   }
 
   #peerLost(peer: NodeId): void {
     if (this.#driver.closed) return;
     this.#calls.connectionLost(peer);
-    this.#quiescence.connectionChanged(peer);
+    this.#quiescence.connectionChanged(peer, "broke");
     if (!this.#quiescence.isAwake) return; // this group does not need that connection now
     this.#driver.step({ type: "peer-lost", peer });
     this.#driver.scheduleTick();

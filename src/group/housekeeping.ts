@@ -7,6 +7,7 @@
  * for the group.
  */
 
+import type { Timer } from "../ports/clock.ts";
 import type { DiskWatchdog } from "./disk-watchdog.ts";
 import type { CoreDriver } from "./driver.ts";
 import type { MajorityCheck } from "./members/majority.ts";
@@ -22,6 +23,8 @@ import type { Snapshots } from "./snapshots/snapshots.ts";
 const ROUND_MS = 100;
 /** For a quiescent group whose last changes are not in a checkpoint yet. */
 const QUIESCENT_ROUND_MS = 1_000;
+/** The same on a crowded node, where thousands of groups may wait for their checkpoint. */
+const CROWDED_ROUND_MS = 16_000;
 
 export interface HousekeepingPort {
   readonly proposer: Pick<
@@ -42,7 +45,7 @@ export interface HousekeepingPort {
 export class Housekeeping {
   readonly #driver: CoreDriver;
   readonly #port: HousekeepingPort;
-  #isScheduled = false;
+  #next: { readonly timer: Timer; readonly isSoon: boolean } | undefined;
 
   constructor(driver: CoreDriver, port: HousekeepingPort) {
     this.#driver = driver;
@@ -55,17 +58,24 @@ export class Housekeeping {
     return proposer.pendingCommands > 0 || !reads.isEmpty || !calls.isEmpty;
   }
 
-  /** Schedules the next round, unless that has happened already. */
+  /** Schedules the next round, unless that has happened already. A group that has become busy does not wait for a late one. */
   schedule(): void {
-    if (this.#isScheduled || this.#driver.closed) return;
-    this.#isScheduled = true;
+    if (this.#next?.isSoon === true || this.#driver.closed) return;
     const { quiescence, checkpoints } = this.#port;
-    const isBusy = (): boolean => !quiescence.isQuiescent || this.hasWaitingCalls;
-    this.#driver.timer(isBusy() ? ROUND_MS : QUIESCENT_ROUND_MS, () => {
-      this.#isScheduled = false;
-      if (isBusy() || !checkpoints.isUpToDate) this.schedule();
+    const isSoon = this.#isBusy;
+    if (this.#next !== undefined && !isSoon) return;
+    this.#next?.timer.cancel();
+    const lateMs = quiescence.isCrowded ? CROWDED_ROUND_MS : QUIESCENT_ROUND_MS;
+    const timer = this.#driver.timer(isSoon ? ROUND_MS + this.#driver.slackMs : lateMs, () => {
+      this.#next = undefined;
+      if (this.#isBusy || !checkpoints.isUpToDate) this.schedule();
       this.#round();
     });
+    this.#next = { timer, isSoon };
+  }
+
+  get #isBusy(): boolean {
+    return !this.#port.quiescence.isQuiescent || this.hasWaitingCalls;
   }
 
   #round(): void {
@@ -73,7 +83,7 @@ export class Housekeeping {
       this.#port;
     const { ports, settings } = this.#driver;
     const nowMs = ports.clock.monotonicMs();
-    watchdog.check();
+    if (!quiescence.isQuiescent) watchdog.check(); // a slow disk is no reason to wake
     proposer.expire(nowMs);
     reads.expire(nowMs);
     calls.expire(nowMs);
@@ -83,7 +93,7 @@ export class Housekeeping {
     reads.retry(nowMs - timeoutMs);
     members.reconcile();
     members.publish(nowMs);
-    removal.check(nowMs);
+    if (!quiescence.isQuiescent) removal.check(nowMs); // a quiescent replica expects no message
     majority.check(nowMs);
     checkpoints.checkRoom();
     checkpoints.writeIfDue(nowMs);

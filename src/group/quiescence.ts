@@ -9,7 +9,7 @@
  * Leaves   the ticks to `driver.ts`; periodic work to `housekeeping.ts`.
  *
  * Z1. Quiescence changes no promise: the core gets its next tick later, and nothing else is different. A quiescent
- *     leader confirms no read and holds no lease, because both need rounds of heartbeats. A read wakes it and waits for
+ *     leader confirms no read and renews no lease, because both need rounds of heartbeats. A read wakes it and waits for
  *     such a round.
  * Z2. A follower becomes quiescent only if its leader asks it to, it has applied the leader's whole log, and it is
  *     connected to the leader. So the next entry wakes it, or the end of the connection does.
@@ -18,6 +18,9 @@
  *     its request.
  * Z4. A quiescent replica does not help to replace a leader that may be alive. Asked for a vote, it wakes itself and
  *     the leader and ignores the request. The other node will ask again.
+ * Z7. On a node with many awake groups, waking is postponed (Z5 of `awake-groups.ts`). The core of a postponed replica gets
+ *     no input, as in a process that is paused. When it wakes, it first hears of the connections that broke meanwhile (N2 of
+ *     `peers/peers.ts`).
  *
  * Example: n1 leads n2 and n3. Entry 40 is the last one, and all three have applied it.
  *   1. n1 has had no request for two election timeouts. It stops its ticks and calls n2 and n3: "quiesce at entry 40".
@@ -31,6 +34,7 @@ import { AlthingError } from "../base/errors.ts";
 import { type NodeId, nodeId, type Term, term } from "../base/ids.ts";
 import { isJoint, replicas } from "../consensus/contract/configuration.ts";
 import type { CoreStatus } from "../consensus/contract/core.ts";
+import type { WaitingGroup } from "./awake-groups.ts";
 import type { CoreDriver } from "./driver.ts";
 import { ignoreOperatingError } from "./ignore-operating-error.ts";
 import type { GroupCallOptions } from "./requests/group-calls.ts";
@@ -45,6 +49,8 @@ export interface QuiescencePort {
   readonly applied: number;
   isReadyLeader(): boolean;
   callNode(to: NodeId, request: Uint8Array, options: GroupCallOptions): Promise<Uint8Array>;
+  /** Too few voters are connected for a leader. */
+  lacksMajority(): boolean;
   /** The replica is no longer quiescent. */
   woken(): void;
 }
@@ -53,12 +59,14 @@ type State =
   | { readonly type: "awake" }
   /** The leader waits for the answers of its followers. */
   | { readonly type: "quiescing"; readonly waiting: Set<NodeId> }
-  | { readonly type: "quiescent"; readonly leader: NodeId };
+  | { readonly type: "quiescent"; readonly leader: NodeId }
+  /** Z7. */
+  | { readonly type: "postponed"; readonly lost: Set<NodeId> };
 
 const AWAKE: State = { type: "awake" };
 const NOBODY: readonly NodeId[] = [];
 
-export class Quiescence {
+export class Quiescence implements WaitingGroup {
   readonly #driver: CoreDriver;
   readonly #port: QuiescencePort;
   #state: State = AWAKE;
@@ -75,7 +83,23 @@ export class Quiescence {
   }
 
   get isQuiescent(): boolean {
-    return this.#state.type === "quiescent";
+    return this.#state.type === "quiescent" || this.#state.type === "postponed";
+  }
+
+  get isCrowded(): boolean {
+    return this.#driver.settings.awake?.isCrowded === true;
+  }
+
+  /** Called once, before the first step of the core. */
+  begin(): void {
+    const { awake, mayWaitForTurn } = this.#driver.settings;
+    if (mayWaitForTurn === true && this.isCrowded) this.#postpone();
+    else awake?.add(this);
+  }
+
+  /** Called after the driver was closed. */
+  close(): void {
+    this.#driver.settings.awake?.remove(this);
   }
 
   // ---------------------------------------------------------------- the leader
@@ -83,10 +107,10 @@ export class Quiescence {
   /** Called by housekeeping. A leader that has had nothing to do for a while asks its followers to become quiescent. */
   quiesceIfIdle(nowMs: number): void {
     const { core, ports, settings } = this.#driver;
-    const { electionMs } = settings.timings;
-    if (!this.isAwake || settings.mayQuiesce !== true || !this.#driver.isLeader) return;
-    if (nowMs - this.#driver.lastActivityMs < 2 * electionMs || !this.#port.isReadyLeader() || !this.#port.isIdle())
-      return;
+    const { electionMs, heartbeatMs } = settings.timings;
+    if (!this.isAwake || settings.awake === undefined || !this.#driver.isLeader) return;
+    const idleMs = 2 * (this.isCrowded ? heartbeatMs : electionMs);
+    if (nowMs - this.#driver.lastActivityMs < idleMs || !this.#port.isReadyLeader() || !this.#port.isIdle()) return;
     const status = core.status();
     const others = this.#followersToAsk(status);
     if (others === undefined) return;
@@ -96,7 +120,8 @@ export class Quiescence {
     this.#driver.quiesce();
     const out = new ByteWriter(24).u8(QUIESCE).varint(this.#driver.nodeId).varint(core.term).varint(status.last);
     const request = out.finish();
-    const options: GroupCallOptions = { control: true, deadlineMs: nowMs + electionMs / 2, signal: undefined };
+    const deadlineMs = nowMs + electionMs / 2 + this.#driver.slackMs;
+    const options: GroupCallOptions = { control: true, deadlineMs, signal: undefined };
     for (const id of others) {
       this.#port.callNode(id, request, options).then(
         () => this.#agreed(waiting, id),
@@ -168,6 +193,7 @@ export class Quiescence {
     const asked = term(input.varint());
     const last = input.varint();
     input.end();
+    this.wakeIfPostponed("a message");
     if (!this.#mayQuiesce(leader, asked, last))
       throw new AlthingError(
         "NOT_LEADER",
@@ -181,7 +207,7 @@ export class Quiescence {
   /** Z2. */
   #mayQuiesce(leader: NodeId, asked: Term, last: number): boolean {
     const { core, settings } = this.#driver;
-    if (this.#driver.closed || settings.mayQuiesce !== true) return false;
+    if (this.#driver.closed || settings.awake === undefined) return false;
     if (core.leader !== leader || core.term !== asked || this.#driver.isLeader) return false;
     const status = core.status();
     return (
@@ -197,6 +223,7 @@ export class Quiescence {
     const { ports, settings } = this.#driver;
     if (this.#state.type === "quiescent") return;
     this.#state = { type: "quiescent", leader };
+    settings.awake?.remove(this);
     ports.observer.observe({ type: "group-quiesced", group: settings.group, leader });
   }
 
@@ -208,6 +235,7 @@ export class Quiescence {
    * such as a request for its vote: `mustWake` of `driver.ts`.
    */
   beforeMessage(from: NodeId): boolean {
+    this.wakeIfPostponed("a message");
     const state = this.#state;
     if (state.type !== "quiescent" || state.leader === this.#driver.nodeId) return true;
     this.wake("a message");
@@ -217,18 +245,42 @@ export class Quiescence {
     return false;
   }
 
-  /** A connection to the peer was made or broke. */
-  connectionChanged(peer: NodeId): void {
+  /** A connection to the peer was made or broke. If the replica is awake afterwards, the caller tells the core. */
+  connectionChanged(peer: NodeId, change: "made" | "broke"): void {
     const state = this.#state;
     if (state.type === "awake") return;
+    const lost = change === "broke" ? [peer] : [];
+    if (state.type === "postponed") return this.#postpone([...state.lost, ...lost]);
     const { core, nodeId: self } = this.#driver;
     const leads = state.type === "quiescing" || state.leader === self;
     const concerns = leads ? replicas(core.status().configuration).includes(peer) : state.leader === peer;
-    if (concerns) this.wake("a connection changed");
+    if (!concerns) return;
+    if (state.type === "quiescent" && this.isCrowded) this.#postpone(lost);
+    else this.wake("a connection changed");
+  }
+
+  #postpone(lost: readonly NodeId[] = NOBODY): void {
+    this.#state = { type: "postponed", lost: new Set(lost) };
+    this.#driver.quiesce();
+    this.#driver.settings.awake?.enqueue(this);
+  }
+
+  /**
+   * Without a majority the replica would stay awake for nothing, so it waits for the next connection. Not so one that should
+   * leave this node: it has to ask the other holders (`members/removal.ts`).
+   */
+  takeTurn(): void {
+    const { holders, nodeId: self } = this.#driver.settings;
+    if (!this.#port.lacksMajority() || holders?.().includes(self) === false) this.wake("its turn");
+  }
+
+  wakeIfPostponed(why: string): void {
+    if (this.#state.type === "postponed") this.wake(why);
   }
 
   /** Calls of this quiescent node get no answer: perhaps its leader no longer leads. */
   callsUnanswered(): void {
+    this.wakeIfPostponed("calls wait");
     const state = this.#state;
     if (state.type !== "quiescent") return;
     if (state.leader !== this.#driver.nodeId) this.#wakeNode(state.leader);
@@ -236,12 +288,14 @@ export class Quiescence {
   }
 
   wake(why: string): void {
-    if (this.#state.type === "awake") return;
+    const state = this.#state;
+    if (state.type === "awake" || this.#driver.closed) return;
     const { ports, settings } = this.#driver;
-    const wasResting = this.#state.type === "quiescent";
+    if (this.isQuiescent) ports.observer.observe({ type: "group-woken", group: settings.group, why });
     this.#state = AWAKE;
-    if (wasResting) ports.observer.observe({ type: "group-woken", group: settings.group, why });
+    settings.awake?.add(this);
     this.#driver.unquiesce();
+    if (state.type === "postponed") for (const peer of state.lost) this.#driver.step({ type: "peer-lost", peer }); // Z7
     this.#port.woken();
   }
 

@@ -16,6 +16,7 @@ import {
   completeSplit,
   declareMerge,
   declareSplit,
+  declareSplits,
   FIRST_TABLET,
   nextTablet,
   placeTablet,
@@ -205,6 +206,35 @@ describe("updates of the directory", () => {
     expect(completeSplit(records, FIRST)).toBeUndefined();
   });
 
+  test("splits that are declared together get an id each, and one that cannot be declared holds up no other (M4)", () => {
+    const records = newRecords();
+    step(records, declareSplit(records, FIRST, utf8("m")));
+    step(records, completeSplit(records, FIRST));
+    const before = TabletMap.from(records);
+    const wanted = (
+      [
+        [FIRST, "x"],
+        [SECOND, "t"],
+        [SECOND, "u"],
+        [FIRST, "f"],
+      ] as const
+    ).map(([tablet, at]) => ({ tablet, at: utf8(at), isSticky: false }));
+    const { update, children } = declareSplits(records, wanted);
+    expect(children).toEqual([undefined, THIRD, undefined, THIRD + 1]);
+    step(records, update);
+    expect(nextTablet(records)).toBe(THIRD + 2);
+    const declared = before.refreshed(records);
+    expect(declared.parentOf(THIRD)?.tablet).toBe(SECOND);
+
+    step(records, completeSplit(records, SECOND, nodes.toReversed()));
+    const complete = declared.refreshed(records);
+    expect(complete.changed).toEqual([SECOND, THIRD]);
+    expect([THIRD, groupId(THIRD + 1)].map((child) => complete.parentOf(child)?.tablet)).toEqual([undefined, FIRST]);
+    expect(complete.descriptorOf(THIRD)?.replicas).toEqual(nodes.toReversed());
+    step(records, completeSplit(records, FIRST, [2, 3, 4].map(nodeId))); // node 4 has nothing of it
+    expect(TabletMap.from(records).at(utf8("f")).descriptor.replicas).toEqual(nodes);
+  });
+
   test("a split leaves keys on both sides", () => {
     const records = newRecords();
     expect(declareSplit(records, FIRST, utf8(""))).toBeUndefined();
@@ -298,7 +328,7 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
           declareSplit(records, tablet, at),
     ),
   },
-  { weight: 8, arbitrary: ofSome(completeSplit) },
+  { weight: 8, arbitrary: ofSome((records, tablet) => completeSplit(records, tablet)) },
   { weight: 4, arbitrary: ofSome(withRight) },
   {
     weight: 1,

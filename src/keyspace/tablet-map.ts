@@ -85,17 +85,29 @@ const NOWHERE: DescribedPlace = placeOf({
 /** A map never changes: `refreshed` makes the next one, and decodes only the records that have changed. */
 export class TabletMap {
   /** The map before any record was read. */
-  static readonly empty: TabletMap = new TabletMap(0, [], []);
+  static readonly empty: TabletMap = new TabletMap(0, [], [], { changed: [], splitting: [] });
 
   /** The version of the directory that the map was made from. */
   readonly version: number;
+  /** The tablets whose descriptors differ from those of the map that this one was made from: new ones and removed ones too. */
+  readonly changed: readonly GroupId[];
+  /** The tablets that have declared a split. */
+  readonly #splitting: readonly DescribedPlace[];
+  #descriptors: readonly TabletDescriptor[] | undefined;
   /** In the order of ids, which is also that of the records' names. */
   readonly #rows: readonly Row[];
   /** In key order. */
   readonly #places: readonly DescribedPlace[];
 
-  private constructor(version: number, rows: readonly Row[], places: readonly DescribedPlace[]) {
+  private constructor(
+    version: number,
+    rows: readonly Row[],
+    places: readonly DescribedPlace[],
+    { changed, splitting }: { readonly changed: readonly GroupId[]; readonly splitting: readonly DescribedPlace[] },
+  ) {
     this.version = version;
+    this.changed = changed;
+    this.#splitting = splitting;
     this.#rows = rows;
     this.#places = places;
   }
@@ -112,14 +124,25 @@ export class TabletMap {
 
   /** In key order. */
   get descriptors(): readonly TabletDescriptor[] {
-    return this.#places.map(({ descriptor }) => descriptor);
+    this.#descriptors ??= this.#places.map(({ descriptor }) => descriptor);
+    return this.#descriptors;
+  }
+
+  get count(): number {
+    return this.#places.length;
+  }
+
+  /** The tablet whose declared split is to create `child`. */
+  parentOf(child: GroupId): TabletDescriptor | undefined {
+    const isParent = ({ descriptor: { change } }: DescribedPlace): boolean =>
+      change?.type === "split" && change.child === child;
+    return this.#splitting.find(isParent)?.descriptor;
   }
 
   /** Undefined: there is no such tablet, or it is the child of a split that is not complete (M2). */
   descriptorOf(tablet: GroupId): TabletDescriptor | undefined {
-    const name = tabletName(tablet);
-    const row = this.#rows[firstIndex(this.#rows, (one) => one.name >= name)];
-    return row?.name === name ? row.place.descriptor : undefined;
+    const row = this.#rows[firstIndex(this.#rows, ({ place }) => place.descriptor.tablet >= tablet)];
+    return row?.place.descriptor.tablet === tablet ? row.place.descriptor : undefined;
   }
 
   /** The tablet that holds `key`. */
@@ -149,7 +172,7 @@ export class TabletMap {
     };
     for (const record of records.list(TABLET_PREFIX)) {
       const { name, version } = record;
-      skipRemoved(name);
+      if (this.#rows[next]?.name !== name) skipRemoved(name);
       const before = this.#rows[next];
       if (before?.name === name && before.version === version) {
         rows.push(before);
@@ -161,8 +184,11 @@ export class TabletMap {
       rows.push({ name, version, place });
     }
     skipRemoved();
-    if (gone.size === 0 && come.length === 0) return new TabletMap(records.version, this.#rows, this.#places);
-    return new TabletMap(records.version, rows, tiled(this.#places, gone, come));
+    const changed = [...new Set([...gone, ...come].map(({ descriptor }) => descriptor.tablet))];
+    const splitting = [...this.#splitting, ...come].filter(
+      (place) => !gone.has(place) && place.descriptor.change?.type === "split",
+    );
+    return new TabletMap(records.version, rows, tiled(this.#places, gone, come), { changed, splitting });
   }
 }
 
@@ -172,33 +198,24 @@ function tiled(
   gone: ReadonlySet<DescribedPlace>,
   come: readonly DescribedPlace[],
 ): readonly DescribedPlace[] {
-  const places: DescribedPlace[] = [];
-  let isSeam = true; // something has changed since the last place was added
-  const add = (place: DescribedPlace, isNew: boolean): void => {
-    const last = places.at(-1);
-    const end = last === undefined ? EVERY_KEY.from : last.range.to;
-    if (isNew || isSeam) {
-      const isNext = end !== undefined && equalBytes(end, place.range.from);
-      assert(isNext, "M1: tablets tile the keys", { left: last?.tablet, right: place.tablet });
-    }
-    isSeam = isNew;
-    places.push(place);
+  const places = [...before];
+  const indexOf = ({ range: { from } }: DescribedPlace): number =>
+    firstIndex(places, ({ range }) => compareBytes(range.from, from) >= 0);
+  for (const place of gone) places.splice(indexOf(place), 1);
+  for (const place of come.toSorted((a, b) => compareBytes(a.range.from, b.range.from)))
+    places.splice(indexOf(place), 0, place);
+  const checkSeam = (index: number): void => {
+    const [left, right] = [places[index - 1], places[index]];
+    const end = left === undefined ? EVERY_KEY.from : left.range.to;
+    if (right === undefined) assert(left?.range.to === undefined, "M1: the last tablet has no end", {});
+    else
+      assert(end !== undefined && equalBytes(end, right.range.from), "M1: tablets tile the keys", {
+        left: left?.tablet,
+        right: right.tablet,
+      });
   };
-  const sorted = come.toSorted((a, b) => compareBytes(a.range.from, b.range.from));
-  let next = 0;
-  for (const place of before) {
-    if (gone.has(place)) {
-      isSeam = true;
-      continue;
-    }
-    for (let one = sorted[next]; one !== undefined; one = sorted[++next]) {
-      if (compareBytes(one.range.from, place.range.from) >= 0) break;
-      add(one, true);
-    }
-    add(place, false);
-  }
-  for (const place of sorted.slice(next)) add(place, true);
-  assert(places.length === 0 || places.at(-1)?.range.to === undefined, "M1: the last tablet has no end", {});
+  for (const place of gone) checkSeam(indexOf(place));
+  for (const index of come.map(indexOf)) for (const seam of [index, index + 1]) checkSeam(seam);
   return places;
 }
 
@@ -268,30 +285,60 @@ export function declareSplit(
   at: Uint8Array,
   isSticky = false,
 ): TabletUpdate | undefined {
+  const { update, children } = declareSplits(records, [{ tablet, at, isSticky }]);
+  return children[0] === undefined ? undefined : update;
+}
+
+export interface WantedSplit {
+  readonly tablet: GroupId;
+  readonly at: Uint8Array;
+  readonly isSticky: boolean;
+}
+
+/**
+ * Many `declareSplit` in one update. As updates of their own they would reject each other, because each takes an id from the
+ * counter. `children`: the new tablet of each split; undefined if the update does not declare that one.
+ */
+export function declareSplits(
+  records: TabletRecords,
+  wanted: readonly WantedSplit[],
+): { readonly update: TabletUpdate; readonly children: readonly (GroupId | undefined)[] } {
   const draft = new Draft(records);
-  const parent = draft.read(tablet);
-  if (parent === undefined || parent.change !== undefined) return undefined;
-  const { from, to } = parent.range;
-  if (compareBytes(from, at) >= 0 || compareEnds(at, to) >= 0) return undefined;
-  const child = nextTablet(records);
-  return draft
-    .draw(child)
-    .write({ ...parent, change: { type: "split", at, child, isSticky } })
-    .finish();
+  const parents = new Set<GroupId>();
+  const first = nextTablet(records);
+  const children = wanted.map(({ tablet, at, isSticky }) => {
+    const parent = draft.read(tablet);
+    if (parent === undefined || parent.change !== undefined || parents.has(tablet)) return undefined;
+    const { from, to } = parent.range;
+    if (compareBytes(from, at) >= 0 || compareEnds(at, to) >= 0) return undefined;
+    const child = groupId(first + parents.size);
+    parents.add(tablet);
+    draft.write({ ...parent, change: { type: "split", at, child, isSticky } });
+    return child;
+  });
+  if (parents.size > 0) draft.draw(groupId(first + parents.size - 1));
+  return { update: draft.finish(), children };
 }
 
 /**
  * The tablet's log has cut the range: both halves get the next epoch, and the new tablet gets the replicas of the old
- * one.
+ * one. `order`: the nodes that the new tablet should have. If they are the same ones, it gets them in this order, which saves
+ * an update.
  */
-export function completeSplit(records: TabletRecords, tablet: GroupId): TabletUpdate | undefined {
+export function completeSplit(
+  records: TabletRecords,
+  tablet: GroupId,
+  order: readonly NodeId[] = [],
+): TabletUpdate | undefined {
   const draft = new Draft(records);
   const parent = draft.read(tablet);
   if (parent?.change?.type !== "split") return undefined;
   const { at, child, isSticky } = parent.change;
   const half = { ...parent, epoch: parent.epoch + 1, bootstrap: undefined, change: undefined };
   draft.write({ ...half, range: { from: parent.range.from, to: at }, hasStickyEnd: isSticky });
-  return draft.write({ ...half, tablet: child, range: { from: at, to: parent.range.to } }).finish();
+  const isSame = order.length === half.replicas.length && half.replicas.every((id) => order.includes(id));
+  const replicas = isSame && !half.isPinned ? order : half.replicas;
+  return draft.write({ ...half, tablet: child, range: { from: at, to: parent.range.to }, replicas }).finish();
 }
 
 /**

@@ -29,6 +29,7 @@ import { AlthingError, hasCode } from "../base/errors.ts";
 import { type GroupId, type LogIndex, logIndex, type NodeId, term } from "../base/ids.ts";
 import type { Configuration } from "../consensus/contract/configuration.ts";
 import { type LogRecord, RecordKind } from "../consensus/contract/record.ts";
+import type { AwakeGroups } from "../group/awake-groups.ts";
 import { Group } from "../group/group.ts";
 import type { RecoveryOptions } from "../group/group-options.ts";
 import type { Peers } from "../group/peers/peers.ts";
@@ -62,6 +63,7 @@ export interface HostOptions<Result, Query, Answer> {
   readonly recreate?: boolean;
   /** As in `GroupSettings`. */
   readonly holders?: () => readonly NodeId[];
+  readonly mayWaitForTurn?: boolean;
   /** Called as soon as the group is open: also for groups that the host opens by itself (`onUnknownGroup`). */
   opened?(group: Group<Result, Query, Answer>): void;
 }
@@ -72,6 +74,7 @@ export interface HostPort {
   readonly wal: NodeLog;
   readonly peers: Peers;
   readonly registry: GroupRegistry;
+  readonly awake: AwakeGroups;
   /** The options of a group that are the same for all callers. */
   settings(group: GroupId, folder: string): RecoveryOptions;
   /** Returns what the log had of a replica when the node started, and forgets it. */
@@ -108,6 +111,7 @@ export class GroupHost {
   /** Groups that `onUnknownGroup` wanted to be opened and a full disk prevented: it is asked again about them. */
   readonly #awaitingSpace = new Set<GroupId>();
   readonly #unknown: UnknownGroups;
+  #hasFolder = false;
   #clearTimer: Timer | undefined;
   #closed = false;
   /**
@@ -147,6 +151,11 @@ export class GroupHost {
     const hosted: GroupId[] = [];
     for (const [group, replica] of this.#port.registry.replicas) if (replica.type === "hosted") hosted.push(group);
     return hosted;
+  }
+
+  /** Whether `groups` has it. */
+  has(group: GroupId): boolean {
+    return this.#port.registry.replica(group)?.type === "hosted";
   }
 
   /** Whether this node had a replica of the group in this data folder, and destroyed it. */
@@ -204,10 +213,13 @@ export class GroupHost {
     options: HostOptions<Result, Query, Answer>,
   ): Promise<Group<Result, Query, Answer>> {
     const { ports, wal } = this.#port;
-    const { machine, bootstrap: initial, holders } = options;
+    const { machine, bootstrap: initial, holders, mayWaitForTurn = false } = options;
     const folder = `${FOLDER}/${nameOf(replica.log)}`;
-    await ports.disk.makeFolder(FOLDER);
-    await ports.disk.syncDirectory("");
+    if (!this.#hasFolder) {
+      await ports.disk.makeFolder(FOLDER);
+      await ports.disk.syncDirectory("");
+      this.#hasFolder = true;
+    }
     if (this.#port.hasLostLog) await ports.disk.remove(`${folder}/checkpoint`);
     const base = this.#port.settings(group, folder);
     const bootstrap = initial !== undefined && isInitialMember(initial, base) ? initial : undefined;
@@ -226,7 +238,8 @@ export class GroupHost {
       damage: [...damage, ...asDamage(group, replica.promises)],
       bootstrap,
       inherits: true,
-      mayQuiesce: true,
+      awake: this.#port.awake,
+      mayWaitForTurn,
       ...(holders === undefined ? {} : { holders }),
       machine,
     });
@@ -311,7 +324,7 @@ export class GroupHost {
   }
 
   async #stop(group: GroupId, open: Open): Promise<void> {
-    await open.group.close();
+    await open.group.close({ isNodeClosing: this.#closed });
     if (this.#open.get(group) !== open) return;
     this.#open.delete(group);
     this.#port.peers.unregister(group);

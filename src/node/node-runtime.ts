@@ -17,6 +17,7 @@ import { paxosWith, recoverPaxos } from "../consensus/paxos/core-factory.ts";
 import { formatQuorums } from "../consensus/quorum/spec-text.ts";
 import { recoverRaft } from "../consensus/raft/raft.ts";
 import { AcceptorGroup } from "../group/acceptor-group.ts";
+import { AwakeGroups } from "../group/awake-groups.ts";
 import { Group } from "../group/group.ts";
 import type { RecoveryOptions } from "../group/group-options.ts";
 import type { GroupHandle } from "../group/handle.ts";
@@ -99,6 +100,10 @@ export class NodeRuntime {
       wal: parts.wal,
       peers: parts.peers,
       registry: parts.registry,
+      awake: new AwakeGroups(ports.clock, {
+        countMax: config.limits.awakeGroupsMax,
+        heartbeatMs: config.timings.heartbeatMs,
+      }),
       foundLogs: [...this.#records.keys()],
       settings: (group, folder) => {
         assert(config.acceptor !== true, "an acceptor has no state machine", { group });

@@ -256,9 +256,9 @@ function tellOfCluster({ group, coordination, keyspace }: AlthingNode, events: R
     else events.tell("leader-won", group.leader, group.term);
     leader = group.leader;
   });
-  let tablets = keyspace?.descriptors.length ?? 0;
+  let tablets = keyspace?.tabletCount ?? 0;
   const stopTablets = coordination.directory.onChange(() => {
-    const now = keyspace?.descriptors.length ?? 0;
+    const now = keyspace?.tabletCount ?? 0;
     if (tablets > 0 && now !== tablets) events.tell(now > tablets ? "tablet-split" : "tablet-merged", 0);
     tablets = now;
   });

@@ -46,6 +46,11 @@ export class MajorityCheck {
     return this.#missing;
   }
 
+  /** At this moment, without the patience of Y1. */
+  get isLacking(): boolean {
+    return this.#findMissing() !== undefined;
+  }
+
   /** Called by housekeeping. */
   check(nowMs: number): void {
     const missing = this.#findMissing();

@@ -94,7 +94,7 @@ export class Removal {
     ports.observer.observe({
       type: "removed-from-group",
       // Tablets move between nodes all the time, and the node that hosts the group gives up its replica.
-      level: settings.mayQuiesce === true ? "debug" : "warn",
+      level: settings.awake === undefined ? "warn" : "debug",
       group: settings.group,
       asOf: index,
       why: "this node was removed from the group and no longer takes part; stop it, or add it again",

@@ -17,7 +17,7 @@ import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
-import { declareMerge, placeTablet, declareSplit, type TabletMap } from "../../keyspace/tablet-map.ts";
+import { declareMerge, placeTablet, type TabletMap } from "../../keyspace/tablet-map.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { SeenTransaction } from "../../txn/tablet/transaction-survey.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
@@ -26,6 +26,7 @@ import { nodeOfProcess } from "./gateway-process.ts";
 import type { KeyspaceAdmin, NodeInfo, TabletInfo, TabletPage, TransactionInfo } from "./keyspace-admin.ts";
 import { type NodeRecord, nodeRecord, expectNodeRecord, nodeRecordUpdate, eligibleNodes } from "./node-records.ts";
 import { nodesFor, slotTable } from "./placement.ts";
+import { SplitDeclarer } from "./split-declarer.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 import { decodeSeen, decodeSettled, decodeTabletLeaderInfo, type TabletCall } from "./tablet-call-wire.ts";
 
@@ -38,6 +39,8 @@ export interface AdminServiceOptions {
 }
 
 const LOOK_MS = 1_000;
+/** More would wait for each other until their time is over. */
+const LOOKS_AT_ONCE = 256;
 const SETTLE_MS = 5_000;
 const DONE_MS = 15_000;
 const POLL_MS = 20;
@@ -45,9 +48,11 @@ const TRANSACTIONS = 100;
 
 export class AdminService implements KeyspaceAdmin {
   readonly #options: AdminServiceOptions;
+  readonly #splits: SplitDeclarer;
 
   constructor(options: AdminServiceOptions) {
     this.#options = options;
+    this.#splits = new SplitDeclarer(options.directory);
   }
 
   // Tablets
@@ -65,13 +70,17 @@ export class AdminService implements KeyspaceAdmin {
   }
 
   async #look(descriptors: readonly TabletDescriptor[]): Promise<readonly TabletInfo[]> {
-    const views = descriptors.map(async (descriptor): Promise<TabletInfo> => {
+    const look = async (descriptor: TabletDescriptor): Promise<TabletInfo> => {
       const { tablet, range, epoch, replicas, isPinned, change } = descriptor;
       const bytes = await this.#callLeader(descriptor, { type: "look", tablet }, LOOK_MS);
       const leading = bytes === undefined ? undefined : decodeTabletLeaderInfo(bytes);
       return { tablet, range, epoch, replicas, isPinned, change, leading };
-    });
-    return await Promise.all(views);
+    };
+    const views: TabletInfo[] = [];
+    for (let from = 0; from < descriptors.length; from += LOOKS_AT_ONCE) {
+      views.push(...(await Promise.all(descriptors.slice(from, from + LOOKS_AT_ONCE).map(look))));
+    }
+    return views;
   }
 
   nodes(): readonly NodeInfo[] {
@@ -86,18 +95,16 @@ export class AdminService implements KeyspaceAdmin {
   }
 
   async split(tablet: GroupId, wanted: Uint8Array | undefined): Promise<{ readonly right: GroupId }> {
-    const { directory, map } = this.#options;
+    const { map } = this.#options;
     const descriptor = this.#descriptorOf("split", tablet);
     const at = wanted ?? (await this.#halfwayKey(descriptor));
     const { range } = descriptor;
     if (!containsKey(range, at) || containsKey({ from: at, to: undefined }, range.from)) {
       throw invalid(`Cannot split tablet ${tablet}: the key must be in its range and must not be its first key`);
     }
-    const update = declareSplit(directory, tablet, at, true);
-    if (update === undefined || !(await directory.update(update))) throw conflict("split", tablet);
-    const change = map().descriptorOf(tablet)?.change;
-    await this.#waitUntil("split", tablet, () => map().descriptorOf(tablet)?.change?.type !== "split");
-    const right = change?.type === "split" ? change.child : map().at(at).descriptor.tablet;
+    const right = await this.#splits.declare({ tablet, at, isSticky: true });
+    if (right === undefined) throw conflict("split", tablet);
+    await this.#waitUntil("split", tablet, () => map().parentOf(right) === undefined);
     await this.#waitForLeader(right);
     return { right };
   }

@@ -9,7 +9,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
-import type { Timer } from "../../ports/clock.ts";
+import { sleep, type Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { type GcMarks, GcSafePoint, type SettledKeys } from "../../txn/gc-safe-point.ts";
 import { decodeResult } from "../../txn/tablet/tablet-command-codec.ts";
@@ -35,6 +35,8 @@ const TOGETHER = 16;
 /** While a full disk waits for garbage to be removed: the history that is kept, and the time between two rounds. */
 const HURRIED_HISTORY_MS = 10_000;
 const HURRIED_ROUND_MS = 1_000;
+/** Between two such groups of calls, because each call wakes its tablet. */
+const PAUSE_MS = 100;
 
 export class GcController {
   readonly #options: GcControllerOptions;
@@ -105,11 +107,13 @@ export class GcController {
 
   /** Sends the timestamps to all tablets. Returns the answers that came in time. */
   async #callAll(marks: GcMarks): Promise<readonly SettledKeys[]> {
-    const { map, calls } = this.#options;
+    const { map, calls, ports } = this.#options;
     const { descriptors } = map();
     const command = { type: "collect", ...marks } as const;
     const answers: SettledKeys[] = [];
     for (let from = 0; from < descriptors.length; from += TOGETHER) {
+      if (from > 0) await sleep(ports.clock, PAUSE_MS);
+      if (this.#isClosed) break;
       const asked = descriptors.slice(from, from + TOGETHER).map(async ({ tablet, replicas }) => {
         const bytes = await calls.call(replicas, { type: "propose", tablet, command }, CALL_MS);
         return bytes === undefined ? undefined : decodeResult(bytes);

@@ -159,7 +159,11 @@ export class Keyspace {
       clock,
       calls,
       map,
-      local: (tablet) => this.#replicas.get(tablet),
+      local: (tablet) => {
+        const service = this.#replicas.get(tablet);
+        service?.replica.group.hurry();
+        return service;
+      },
       deliver: (to, message) => {
         if (to === process) this.#gateway.receive(message);
       },
@@ -217,12 +221,7 @@ export class Keyspace {
         if (missing.length > 0) this.#gateway.majorityLost(noMajorityError("go on with the transaction", missing));
       }),
     );
-    scope.defer(
-      directory.onChange(() => {
-        this.#map = this.#map.refreshed(directory);
-        this.#replicas.reconcileSoon();
-      }),
-    );
+    scope.defer(directory.onChange(() => this.#refreshMap()));
     const admin = new AdminService({ directory, map, nodes: work.nodes, calls: tabletCalls, clock });
     this.admin = admin;
     this.checkRemovable = (member) => admin.checkRemovable(member);
@@ -284,6 +283,10 @@ export class Keyspace {
     return this.#map.descriptors;
   }
 
+  get tabletCount(): number {
+    return this.#map.count;
+  }
+
   /** The replicas that are open on this node. */
   get replicas(): Iterable<TabletReplica> {
     return this.#replicas.open;
@@ -325,8 +328,14 @@ export class Keyspace {
         const why = "the cluster does not know the data folder of any member yet";
         throw new AlthingError("GROUP_NO_LEADER", `Cannot create the keyspace: ${why}; try again later`);
       } else await sleep(runtime.ports.clock, BOOTSTRAP_RETRY_MS);
-      this.#map = this.#map.refreshed(directory);
+      this.#refreshMap();
     }
+  }
+
+  #refreshMap(): void {
+    const before = this.#map;
+    this.#map = before.refreshed(this.#options.directory);
+    this.#replicas.directoryChanged(this.#map === before ? [] : this.#map.changed);
   }
 
   #firstTablet(members: readonly Member[]): DirectoryUpdate | undefined {
@@ -370,7 +379,7 @@ export class Keyspace {
    * descriptor.
    */
   #isMergedAway(tablet: GroupId): boolean {
-    const isDeclared = this.#map.descriptors.some(({ change }) => change?.type === "split" && change.child === tablet);
+    const isDeclared = this.#map.parentOf(tablet) !== undefined;
     return tablet < nextTablet(this.#options.directory) && !isDeclared && this.#map.descriptorOf(tablet) === undefined;
   }
 

@@ -9,9 +9,11 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
+import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { placeTablet, type TabletMap } from "../../keyspace/tablet-map.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
+import type { SlotTable } from "../../ring/slot-table.ts";
 import { eligibleNodes } from "./node-records.ts";
 import { betterReplicas, nextSlotTable, slotTable, slotTableUpdate } from "./placement.ts";
 
@@ -36,6 +38,10 @@ export class PlacementController {
   readonly #stop: readonly (() => void)[];
   #timer: Timer | undefined;
   #updating: Promise<void> | undefined;
+  /** The table that fits these nodes, and the descriptors that fit the table. Most changes of the directory concern neither. */
+  #checked:
+    | { readonly table: SlotTable; readonly placesText: string; readonly placed: WeakSet<TabletDescriptor> }
+    | undefined;
   #isClosed = false;
 
   constructor(options: PlacementControllerOptions) {
@@ -80,12 +86,20 @@ export class PlacementController {
     const table = slotTable(directory);
     if (table === undefined || !meta.isReadyLeader) return undefined;
     const places = eligibleNodes(directory, meta.members);
-    const next = nextSlotTable(table, places);
-    if (next !== table) return slotTableUpdate(directory, next);
+    const placesText = JSON.stringify(places);
+    if (this.#checked?.table !== table || this.#checked.placesText !== placesText) {
+      const next = nextSlotTable(table, places);
+      if (next !== table) return slotTableUpdate(directory, next);
+      this.#checked = { table, placesText, placed: new WeakSet() };
+    }
+    const { placed } = this.#checked;
     const changes: DirectoryUpdate[] = [];
     for (const descriptor of map().descriptors) {
-      const nodes = betterReplicas(table, descriptor, places);
-      if (nodes === undefined) continue;
+      const nodes = placed.has(descriptor) ? undefined : betterReplicas(table, descriptor, places);
+      if (nodes === undefined) {
+        placed.add(descriptor);
+        continue;
+      }
       const update = placeTablet(directory, descriptor.tablet, { replicas: nodes, isPinned: false });
       if (update !== undefined) changes.push(update);
       if (changes.length === TABLETS_AT_ONCE) break;

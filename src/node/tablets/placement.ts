@@ -17,7 +17,7 @@
  * almost every tablet would move.
  */
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
-import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
+import type { Directory, DirectoryEntry, DirectoryUpdate } from "../../coordination/directory.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import type { NodeSpec } from "../../ring/ring-node.ts";
 import { SlotTable } from "../../ring/slot-table.ts";
@@ -27,9 +27,15 @@ export const SLOTS_NAME = "slots";
 const SLOTS = 1_024;
 export const REPLICAS = 3;
 
+/** An entry of the directory never changes, so it is decoded once. */
+const decoded = new WeakMap<DirectoryEntry, SlotTable>();
+
 export function slotTable(directory: Pick<Directory, "get">): SlotTable | undefined {
   const entry = directory.get(SLOTS_NAME);
-  return entry === undefined ? undefined : SlotTable.from(entry.bytes);
+  if (entry === undefined) return undefined;
+  const table = decoded.get(entry) ?? SlotTable.from(entry.bytes);
+  decoded.set(entry, table);
+  return table;
 }
 
 /** The table of a new keyspace. Undefined: no node may hold tablets. */

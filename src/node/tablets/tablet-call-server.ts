@@ -30,7 +30,7 @@ export interface TabletCallServerOptions {
 export function serveTabletCalls(calls: NodeCalls, { nodeId, here, all }: TabletCallServerOptions): void {
   calls.handle(CallService.tabletCalls, async (bytes) => {
     if (equalBytes(bytes, BUSY_TABLETS_CALL)) {
-      const busy = all().filter(({ leader, server }) => leader === nodeId && server.transactions(1).length > 0);
+      const busy = all().filter(({ leader, server }) => leader === nodeId && server.hasTransactions);
       return encodeTabletIds(busy.map(({ replica }) => replica.tablet));
     }
     const call = decodeTabletCall(bytes);

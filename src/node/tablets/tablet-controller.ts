@@ -35,6 +35,7 @@ import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import { MergeDriver, type MergeDriverOptions } from "./merge-driver.ts";
+import { nodesFor, slotTable } from "./placement.ts";
 import { decodeTabletLeaderInfo } from "./tablet-call-wire.ts";
 import type { TabletLoad } from "./tablet-load.ts";
 import type { TabletGroup, TabletReplica } from "./tablet-replicas.ts";
@@ -88,6 +89,11 @@ export class TabletController {
    * quiescent tablet.
    */
   #isOutdated = false;
+  /**
+   * The preferred leader at the last look; undefined after a request or a change of the group. While it stays the same, the
+   * tablet is not woken only to move its leadership.
+   */
+  #lastPreferred: NodeId | undefined;
   #leadsSinceMs: number | undefined;
   /** Since when the tablet has been small and without much load. */
   #smallSinceMs: number | undefined;
@@ -98,12 +104,16 @@ export class TabletController {
   constructor(options: TabletControllerOptions) {
     this.#options = options;
     this.#mergeDriver = new MergeDriver({ ...options, clock: options.ports.clock });
-    this.#stopListening = options.replica.group.onChange(() => this.reconcileSoon());
+    this.#stopListening = options.replica.group.onChange(() => {
+      this.#lastPreferred = undefined;
+      this.reconcileSoon();
+    });
     this.reconcileSoon();
   }
 
   /** Called for each request: the tablet is in use. */
   requestArrived(): void {
+    this.#lastPreferred = undefined;
     this.#schedule(LOOK_MS);
   }
 
@@ -232,7 +242,9 @@ export class TabletController {
     const { replica, ports } = this.#options;
     const [preferred] = replicas;
     const sinceMs = this.#leadsSinceMs ?? ports.clock.monotonicMs();
-    if (preferred === undefined || preferred === replica.group.nodeId) return false;
+    const isNews = preferred !== this.#lastPreferred;
+    this.#lastPreferred = preferred;
+    if (!isNews || preferred === undefined || preferred === replica.group.nodeId) return false;
     if (ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS) return false;
     this.#leadsSinceMs = ports.clock.monotonicMs(); // if the other node does not take over, it is asked again later
     await replica.group.transferLeader(preferred);
@@ -294,7 +306,8 @@ export class TabletController {
     // take long, because some may not answer.
     const leader = await calls.call([replica.group.nodeId], { type: "look", tablet: child }, LOOK_MS);
     if (leader === undefined) return true; // S4
-    return await update(directory, completeSplit(directory, descriptor.tablet));
+    const table = slotTable(directory);
+    return await update(directory, completeSplit(directory, descriptor.tablet, table && nodesFor(table, child)));
   }
 }
 

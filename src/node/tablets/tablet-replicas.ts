@@ -11,13 +11,16 @@
  *     empty, and nobody will send it a state (an old map had named this node); the tablet was merged into its left
  *     neighbour. Its log is deleted before its rows, so a crash in between leaves garbage and not a replica that votes
  *     with half of its state.
- * P3. One replica is created or destroyed at a time. What fails for one tablet is tried again later and does not delay
- *     the others.
+ * P3. One replica is created or destroyed at a time; only the children of splits are opened together. What fails for one
+ *     tablet is tried again later and does not delay the others.
  * P4. A replica that exists from the tablet's beginning is never opened empty. If a majority of them were empty, they
  *     would wait for a leader for ever. So a node ignores messages for a tablet while it is to bootstrap it, has split
  *     it off, or still has its keys as a part of the parent.
+ * P5. The work after a change does not grow with the number of tablets. A tablet is looked at from the moment in which its
+ *     descriptor or its replica changes until the two agree.
  */
 import { assert } from "../../base/assert.ts";
+import { compareBytes } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { GroupId, Incarnation, NodeId } from "../../base/ids.ts";
 import type { Configuration } from "../../consensus/contract/configuration.ts";
@@ -45,7 +48,7 @@ export interface TabletReplica {
 
 /** Serves a replica while it is open. */
 export interface ReplicaService {
-  /** The directory has changed. */
+  /** The directory has changed. Of other descriptors than its own it may hear late, and once for many changes. */
   directoryChanged(): void;
   close(): Promise<void>;
 }
@@ -68,6 +71,9 @@ export interface TabletReplicasOptions<Service extends ReplicaService> {
 type Prepared = Required<Pick<HostOptions<TabletResult, TabletQuery, TabletReport>, "machine" | "opened" | "holders">>;
 
 const RETRY_MS = 500;
+/** So many services hear of `directoryChanged` at once, and the next ones after a pause. */
+const TOLD_AT_ONCE = 128;
+const TELL_PAUSE_MS = 500;
 
 export class TabletReplicas<Service extends ReplicaService> {
   readonly #options: TabletReplicasOptions<Service>;
@@ -79,6 +85,12 @@ export class TabletReplicas<Service extends ReplicaService> {
    * the directory says meanwhile.
    */
   readonly #destroying = new Set<GroupId>();
+  /** P5. */
+  readonly #unsettled = new Set<GroupId>();
+  /** The tablets that have not heard of a change of the directory yet, and whether there was another one since. */
+  #untold: GroupId[] = [];
+  #isChangedAgain = false;
+  #tellTimer: Timer | undefined;
   #reconciling: Promise<void> | undefined;
   #isDue = false;
   #isStarted = false;
@@ -104,8 +116,10 @@ export class TabletReplicas<Service extends ReplicaService> {
 
   /** Opens the replicas that this node had when it stopped. Fails as `GroupHost.open` and `TabletEngine.open` do. */
   async openHeldTablets(): Promise<void> {
-    const { host, engine } = this.#options;
+    const { host, engine, map } = this.#options;
     if (host.groups.length > 0 || (await engine.exists())) await this.#openHeld();
+    for (const { tablet } of map().descriptors) this.#unsettled.add(tablet);
+    for (const tablet of host.groups) this.#unsettled.add(tablet);
     this.#isStarted = true;
     this.reconcileSoon();
   }
@@ -119,10 +133,35 @@ export class TabletReplicas<Service extends ReplicaService> {
     const held = new Set(sharedEngine.tablets().map(({ tablet }) => tablet));
     for (const tablet of held) {
       if (host.hasDestroyed(tablet)) await this.#newStore(tablet, EVERY_KEY).then((store) => store.destroy());
-      else if (!hosted.includes(tablet)) this.#children.add(tablet);
+      else if (!host.has(tablet)) this.#children.add(tablet);
     }
     // A replica without state waits until the directory says whether this node is to bootstrap the tablet (P4).
-    for (const tablet of hosted) if (held.has(tablet)) await this.#open(tablet, {});
+    for (const tablet of hosted) if (held.has(tablet)) await this.#open(tablet, { mayWaitForTurn: true });
+  }
+
+  /** `changed`: the tablets whose descriptors are other ones now. */
+  directoryChanged(changed: readonly GroupId[]): void {
+    for (const tablet of changed) {
+      this.#unsettled.add(tablet);
+      const open = this.#replicas.get(tablet);
+      open?.replica.group.hurry();
+      open?.service.directoryChanged();
+    }
+    this.#isChangedAgain = true;
+    if (this.#tellTimer === undefined) this.#tellSome();
+    this.reconcileSoon();
+  }
+
+  #tellSome(): void {
+    this.#tellTimer = undefined;
+    if (this.#isClosed) return;
+    if (this.#untold.length === 0) {
+      this.#untold = [...this.#replicas.keys()];
+      this.#isChangedAgain = false;
+    }
+    for (const tablet of this.#untold.splice(0, TOLD_AT_ONCE)) this.get(tablet)?.directoryChanged();
+    if (this.#untold.length === 0 && !this.#isChangedAgain) return;
+    this.#tellTimer = this.#options.ports.clock.timer(TELL_PAUSE_MS, () => this.#tellSome());
   }
 
   /**
@@ -130,7 +169,6 @@ export class TabletReplicas<Service extends ReplicaService> {
    * background.
    */
   reconcileSoon(): void {
-    for (const { service } of this.#replicas.values()) service.directoryChanged();
     this.#isDue = true;
     if (this.#reconciling !== undefined || !this.#isStarted || this.#isClosed) return;
     this.#reconciling = this.#reconcileAll().finally(() => {
@@ -146,6 +184,7 @@ export class TabletReplicas<Service extends ReplicaService> {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#retry?.cancel();
+    this.#tellTimer?.cancel();
     await this.#reconciling;
     await this.#closeServices();
     await this.#options.host.closeAll();
@@ -171,28 +210,45 @@ export class TabletReplicas<Service extends ReplicaService> {
   /** P1, P2. */
   async #reconcile(): Promise<void> {
     const { host, isMergedAway, map } = this.#options;
-    for (const tablet of [...this.#children]) {
-      await this.#attempt(tablet, async () => {
-        if (!host.isOpen(tablet)) await this.#open(tablet, {});
-        this.#children.delete(tablet);
-      });
-    }
+    await this.#openChildren();
     const known = map();
-    for (const descriptor of known.descriptors) {
+    const unsettled = [...this.#unsettled];
+    const isClosed = (tablet: GroupId): boolean => !host.isOpen(tablet) && !this.#replicas.has(tablet);
+    const declared = unsettled.filter(isClosed).flatMap((tablet) => known.descriptorOf(tablet) ?? []);
+    for (const descriptor of declared.sort((a, b) => compareBytes(a.range.from, b.range.from))) {
       const { tablet } = descriptor;
-      if (!host.isOpen(tablet) && !this.#replicas.has(tablet))
-        await this.#attempt(tablet, () => this.#openDeclared(descriptor));
+      if (isClosed(tablet)) await this.#attempt(tablet, () => this.#openDeclared(descriptor));
     }
-    for (const { replica } of [...this.#replicas.values()]) {
-      const { tablet } = replica;
-      if (this.#destroying.has(tablet) || this.#isObsolete(replica, known))
+    for (const tablet of unsettled) {
+      const replica = this.#replicas.get(tablet)?.replica;
+      if (replica === undefined) {
+        // A replica that has lost its state, and whose tablet was merged meanwhile, is never opened. Its records would keep
+        // the node's log from being trimmed.
+        if (host.has(tablet) && isMergedAway(tablet)) await this.#attempt(tablet, () => host.destroy(tablet));
+      } else if (this.#destroying.has(tablet) || this.#isObsolete(replica, known)) {
         await this.#attempt(tablet, () => this.#destroy(tablet));
+      }
+      if (this.#isSettled(tablet)) this.#unsettled.delete(tablet);
     }
-    // A replica that has lost its state, and whose tablet was merged meanwhile, is never opened. Its records would keep
-    // the node's log from being trimmed.
-    for (const tablet of host.groups) {
-      if (!this.#replicas.has(tablet) && isMergedAway(tablet)) await this.#attempt(tablet, () => host.destroy(tablet));
-    }
+  }
+
+  /** P3: together they need one write of the list of groups. */
+  async #openChildren(): Promise<void> {
+    const open = async (tablet: GroupId): Promise<void> => {
+      if (!this.#options.host.isOpen(tablet)) await this.#open(tablet, {});
+      this.#children.delete(tablet);
+    };
+    const attempts = [...this.#children].map((tablet) => this.#attempt(tablet, () => open(tablet)));
+    for (const end of await Promise.allSettled(attempts)) if (end.status === "rejected") throw end.reason;
+  }
+
+  /** P5: the node has an open replica and should have one, or has nothing of the tablet and should have nothing. */
+  #isSettled(tablet: GroupId): boolean {
+    const { host, map, nodeId } = this.#options;
+    const descriptor = map().descriptorOf(tablet);
+    const isNamed = descriptor?.replicas.includes(nodeId) === true;
+    if (this.#replicas.has(tablet)) return isNamed && !this.#destroying.has(tablet);
+    return !isNamed && !host.has(tablet) && descriptor?.bootstrap === undefined;
   }
 
   /** P3. */
@@ -214,7 +270,7 @@ export class TabletReplicas<Service extends ReplicaService> {
     const { host, nodeId } = this.#options;
     const { tablet, range, replicas } = descriptor;
     const bootstrap = this.#bootstrapHere(descriptor);
-    const isHosted = host.groups.includes(tablet);
+    const isHosted = host.has(tablet);
     if (isHosted || (bootstrap !== undefined && !host.hasDestroyed(tablet))) {
       await this.#open(tablet, bootstrap === undefined ? {} : { bootstrap }, range);
     } else if (host.hasDestroyed(tablet) && replicas.includes(nodeId)) {
@@ -257,26 +313,28 @@ export class TabletReplicas<Service extends ReplicaService> {
    * state of the old tablet as of after the split, in a snapshot. Then the other members have to send it the new half.
    */
   #missedChild(tablet: GroupId): TabletDescriptor | undefined {
-    for (const parent of this.#options.map().descriptors) {
-      const { change, epoch, range } = parent;
-      if (change?.type !== "split" || change.child !== tablet) continue;
-      const facts = this.#replicas.get(parent.tablet)?.replica.machine.query({ type: "facts" });
-      if (facts?.type !== "facts" || facts.epoch <= epoch) return undefined; // it will come to the split
-      return { ...parent, tablet, range: { from: change.at, to: range.to }, bootstrap: undefined, change: undefined };
-    }
-    return undefined;
+    const parent = this.#options.map().parentOf(tablet);
+    if (parent?.change?.type !== "split") return undefined;
+    const facts = this.#replicas.get(parent.tablet)?.replica.machine.query({ type: "facts" });
+    if (facts?.type !== "facts" || facts.epoch <= parent.epoch) return undefined; // it will come to the split
+    const range = { from: parent.change.at, to: parent.range.to };
+    return { ...parent, tablet, range, bootstrap: undefined, change: undefined };
   }
 
   /** P4. */
   #isInitialReplica(descriptor: TabletDescriptor): boolean {
     const { tablet, range } = descriptor;
     if (this.#children.has(tablet) || this.#bootstrapHere(descriptor) !== undefined) return true;
-    return [...this.open].some(({ store }) => store.isPendingChild(tablet) || containsKey(store.range, range.from));
+    const isParent = ({ store }: TabletReplica): boolean =>
+      store.isPendingChild(tablet) || containsKey(store.range, range.from);
+    const parent = this.#options.map().parentOf(tablet);
+    const likely = parent === undefined ? undefined : this.#replicas.get(parent.tablet)?.replica;
+    return (likely !== undefined && isParent(likely)) || [...this.open].some(isParent);
   }
 
   async #open(
     tablet: GroupId,
-    options: Pick<HostOptions<TabletResult, TabletQuery, TabletReport>, "recreate" | "bootstrap">,
+    options: Pick<HostOptions<TabletResult, TabletQuery, TabletReport>, "recreate" | "bootstrap" | "mayWaitForTurn">,
     range: KeyRange = EVERY_KEY,
   ): Promise<void> {
     await this.#options.host.open(tablet, { ...options, ...(await this.#prepare(tablet, range)) });
@@ -286,7 +344,7 @@ export class TabletReplicas<Service extends ReplicaService> {
     const { host, map, serve } = this.#options;
     const store = await this.#newStore(tablet, range);
     const children = {
-      isKnown: (child: GroupId) => host.groups.includes(child) || host.hasDestroyed(child),
+      isKnown: (child: GroupId) => host.has(child) || host.hasDestroyed(child),
       onDurable: (child: GroupId) => {
         this.#children.add(child);
         this.reconcileSoon();
@@ -297,6 +355,7 @@ export class TabletReplicas<Service extends ReplicaService> {
       assert(!this.#replicas.has(tablet), "a tablet is opened once", { tablet });
       const replica: TabletReplica = { tablet, group, machine, store };
       this.#replicas.set(tablet, { replica, service: serve(replica) });
+      this.#unsettled.add(tablet);
       group.onChange(() => {
         if (group.status().removedAsOf !== undefined) this.reconcileSoon();
       });

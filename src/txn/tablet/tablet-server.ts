@@ -255,6 +255,13 @@ export class TabletServer {
     return this.#survey().transactions.slice(0, limit);
   }
 
+  /** Whether `transactions` has any. A leader that knows of no intent (Q1 of `stuck-transactions.ts`) and of no lock reads no row. */
+  get hasTransactions(): boolean {
+    const hasNoIntent = this.#term !== undefined && this.#stuck.dueMs === undefined;
+    if (hasNoIntent && (this.#lifecycle.leader?.status().locks ?? 0) === 0) return false;
+    return this.transactions(1).length > 0;
+  }
+
   /** Answers all waiting calls. Proposals in flight end when the group reports their outcome. */
   close(): void {
     if (this.#isClosed) return;

@@ -67,6 +67,7 @@ export interface KeyspaceRunOptions {
   readonly operations?: readonly Operation[] | ((client: SimClient<KeyspaceNode>) => Promise<void>);
   readonly faults?: Scenario<KeyspaceNode>["faults"] | readonly FaultKind[];
   readonly tuning?: KeyspaceTuning;
+  readonly awakeGroupsMax?: number;
   /** Leaders have leases, and clients read what a node can answer at once. */
   readonly readsNow?: boolean;
   readonly network?: Scenario<KeyspaceNode>["network"];
@@ -458,7 +459,8 @@ function readNow(
 }
 
 /** Small limits, so that even a short run contains checkpoints, trimmed logs and snapshots. */
-export function configOf(id: number, nodes: number, { consensus, readsNow = false }: KeyspaceRunOptions): NodeConfig {
+export function configOf(id: number, nodes: number, options: KeyspaceRunOptions): NodeConfig {
+  const { consensus, readsNow = false, awakeGroupsMax = defaultLimits.awakeGroupsMax } = options;
   const address = (member: number): string => `node-${member}:7401`;
   return {
     ...nodeDefaults,
@@ -475,7 +477,13 @@ export function configOf(id: number, nodes: number, { consensus, readsNow = fals
     })),
     timings: { ...nodeDefaults.timings, electionMs: ELECTION_MS, leaseMs: readsNow ? LEASE_MS : 0 },
     walSegmentBytes: 64 * 1024,
-    limits: { ...defaultLimits, diskReserveBytes: 256 * 1024, dirtyBytesMax: 8 * 1024, logBytesKept: 4 * 1024 },
+    limits: {
+      ...defaultLimits,
+      diskReserveBytes: 256 * 1024,
+      dirtyBytesMax: 8 * 1024,
+      logBytesKept: 4 * 1024,
+      awakeGroupsMax,
+    },
   };
 }
 

@@ -1,0 +1,54 @@
+/**
+ * Declares the splits that operators ask this node for. Those that come while an update is under way share the next one.
+ * Leaves  the update to `keyspace/tablet-map.ts`, and the splits themselves to the tablets' controllers.
+ */
+import { Deferred } from "../../base/deferred.ts";
+import type { GroupId } from "../../base/ids.ts";
+import type { Directory } from "../../coordination/directory.ts";
+import { declareSplits, type WantedSplit } from "../../keyspace/tablet-map.ts";
+
+/** The directory takes 256 changes at once. */
+const SPLITS_AT_ONCE = 128;
+/** Each try that fails has lost the counter of ids to a split of another node. */
+const TRIES_MAX = 64;
+
+export class SplitDeclarer {
+  readonly #directory: Directory;
+  readonly #waiting: (WantedSplit & { readonly child: Deferred<GroupId | undefined> })[] = [];
+  #isDeclaring = false;
+
+  constructor(directory: Directory) {
+    this.#directory = directory;
+  }
+
+  /** The id of the new tablet. Undefined: another change came first, and nothing was declared. Fails as `Directory.update` does. */
+  declare(wanted: WantedSplit): Promise<GroupId | undefined> {
+    const child = new Deferred<GroupId | undefined>();
+    this.#waiting.push({ ...wanted, child });
+    if (!this.#isDeclaring) void this.#declareAll();
+    return child.promise;
+  }
+
+  async #declareAll(): Promise<void> {
+    this.#isDeclaring = true;
+    while (this.#waiting.length > 0) {
+      const batch = this.#waiting.splice(0, SPLITS_AT_ONCE);
+      try {
+        const children = await this.#update(batch);
+        for (const [i, { child }] of batch.entries()) child.resolve(children[i]);
+      } catch (error) {
+        for (const { child } of batch) child.reject(error);
+      }
+    }
+    this.#isDeclaring = false;
+  }
+
+  /** An update that another split or a change of one of its tablets has overtaken is made again from the present records. */
+  async #update(batch: readonly WantedSplit[]): Promise<readonly (GroupId | undefined)[]> {
+    for (let tries = 0; tries < TRIES_MAX; tries++) {
+      const { update, children } = declareSplits(this.#directory, batch);
+      if (update.changes.length === 0 || (await this.#directory.update(update))) return children;
+    }
+    return [];
+  }
+}
