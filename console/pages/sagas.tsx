@@ -23,6 +23,9 @@ const tones: Readonly<Record<RunStatus, Tone>> = {
 };
 const statuses = Object.keys(tones) as readonly RunStatus[]; // the keys of `tones`
 
+/** Each question wakes the tablet of the journal for a second. */
+const LIST_EVERY_MS = 4_000;
+
 const hasEnded = (status: RunStatus): boolean => status === "completed" || status === "aborted";
 
 export function Sagas(): JSX.Element {
@@ -37,7 +40,7 @@ function RunList(): JSX.Element {
   const from = starts.at(-1) ?? "";
   if (from !== "") query.set("from", from);
   if (status !== "") query.set("status", status);
-  const { value, error } = useAnswer<SagaPage>(`console/sagas?${query.toString()}`);
+  const { value, error } = useAnswer<SagaPage>(`console/sagas?${query.toString()}`, { everyMs: LIST_EVERY_MS });
   const { runs = [], next = null } = value ?? {};
   return (
     <section aria-label="Runs">

@@ -109,6 +109,25 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("link", { name: "Althing laboratory" }).waitFor();
     });
 
+    test("the first load has at most 150 KB, and a page of another origin can neither read nor write", async () => {
+      const page = await at("overview");
+      await page.locator(".chart canvas").first().waitFor();
+      const sizes = `["navigation", "resource"].flatMap((type) => performance.getEntriesByType(type))
+        .reduce((sum, { initiatorType, encodedBodySize }) => sum + (initiatorType === "fetch" ? 0 : encodedBodySize), 0)`;
+      expect(await page.evaluate(sizes)).toSatisfy((bytes: number) => bytes > 10_000 && bytes <= 150_000);
+
+      const foreign = await browser.newPage(); // the browser complains there, as it should
+      await foreign.goto(`http://${hosts()[1]}/version`);
+      const body = JSON.stringify({ key: btoa("foreign"), value: btoa("1") });
+      const tries = `Promise.allSettled([
+        fetch("http://${hosts()[0]}/_althing/v1/console/keys"),
+        fetch("http://${hosts()[0]}/v3/kv/put", { method: "POST", mode: "no-cors", body: '${body}' }),
+      ]).then(([read]) => read.status)`;
+      expect(await foreign.evaluate(tries)).toBe("rejected");
+      await foreign.close();
+      expect(await api("/v3/kv/range", { key: btoa("foreign") })).not.toHaveProperty("kvs");
+    });
+
     test("keys are written, changed and deleted in the tree, and HTML in names and values stays text", async () => {
       const page = await at("data/keys");
       await page.getByRole("button", { name: "New key" }).click();

@@ -37,3 +37,10 @@ test("V1: the newest events are kept, and numbers rise also within a millisecond
   expect(kept.at(-1)).toMatchObject({ term: 3 * EVENTS_KEPT, node: 2 });
   expect(events.after(kept.at(-2)?.number ?? 0)).toEqual([kept.at(-1)]);
 });
+
+test("thousands of splits leave room for other events (V2)", () => {
+  let nowMs = 0;
+  const events = new RecentEvents(1, () => nowMs);
+  for (; nowMs < 10_000; nowMs += 5) events.tell("tablet-split", 0);
+  expect(events.after(0).map(({ type }) => type)).toEqual(["node-started", "tablet-split", "tablet-split"]);
+});

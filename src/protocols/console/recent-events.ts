@@ -3,6 +3,7 @@
  * them; `server.ts` tells the others.
  *
  * V1. A fixed number of events is kept, the newest ones.
+ * V2. Splits that follow each other closely are one event, and so are merges. Thousands of them would push out all others.
  */
 import type { ObservedEvent, Observer } from "../../ports/observer.ts";
 
@@ -35,6 +36,8 @@ export interface Resources {
 }
 
 export const EVENTS_KEPT = 200;
+/** V2. */
+const TABLETS_EVERY_MS = 5_000;
 
 export class RecentEvents implements Observer {
   readonly #self: number;
@@ -91,6 +94,8 @@ export class RecentEvents implements Observer {
   tell(type: ClusterEventType, node: number, term?: number): void {
     if (type === "leader-won") this.leaderChanges++;
     const atMs = this.#nowMs();
+    const isRepeated = (event: ClusterEvent): boolean => event.type === type && atMs - event.atMs < TABLETS_EVERY_MS;
+    if ((type === "tablet-split" || type === "tablet-merged") && this.#events.some(isRepeated)) return; // V2
     this.#last = Math.max(this.#last + 1, atMs);
     this.#events.push({
       number: this.#last,
