@@ -1,5 +1,5 @@
 /**
- * Builds the laboratory: `dist/lab/` is a static site of three files. It needs no server: open `dist/lab/index.html`.
+ * Builds the laboratory: `docs/lab/` is a static site of three files. It needs no server: open `docs/lab/index.html`.
  *
  *   node lab/build.ts [folder]
  */
@@ -54,7 +54,7 @@ export async function buildLab(folder: string): Promise<void> {
 }
 
 if (import.meta.main) {
-  const folder = process.argv[2] ?? join(root, "dist", "lab");
+  const folder = process.argv[2] ?? join(root, "docs", "lab");
   await buildLab(folder);
   process.stdout.write(`The laboratory is ready: open ${join(folder, "index.html")}\n`);
 }

@@ -3,11 +3,12 @@ import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import { build } from "vite";
 import { describe, expect, it } from "vitest";
+import type { Packet } from "../src/sim/network/sim-connection.ts";
 import type { Order } from "../src/sim/steered-run.ts";
 import { nodeHost } from "../src/sim.ts";
 import { places, placeOf } from "./build.ts";
 import { type Address, BadAddress, formatAddress, parseAddress } from "./page/address.ts";
-import type { Exhibit, System } from "./systems/system.ts";
+import { bestLook, type Exhibit, type System } from "./systems/system.ts";
 import { systems } from "./systems/systems.ts";
 
 const raft = systems.filter(({ id }) => id === "raft");
@@ -92,6 +93,38 @@ describe("the tour of Raft", () => {
   });
 });
 
+/** A machine with much else to do takes long for some simulated seconds of whole nodes. */
+const BUSY_MS = 600_000;
+
+describe("a message above consensus", () => {
+  it.each([
+    ["two-phase-commit", 5, "prepare", /^The client has its answer/],
+    ["sagas", 5, "journal", /is booked, all of it/],
+    ["files", 5, "blob", /^File 1 is stored/],
+    ["mapreduce", 3, "task", /begins map/],
+    ["sharding", 4, "write", /^All 10 are stored/],
+  ])("can be dropped on the page of %s, and the work goes on", { timeout: BUSY_MS }, async (id, size, label, end) => {
+    const [{ open, asks, beginsAtMs }] = systems.filter((system) => system.id === id) as [System];
+    const exhibit = open({ seed: 1, size, orders: [], host: nodeHost });
+    const { run, sentences } = exhibit;
+    const find = (): Packet | undefined => run.packets().find((packet) => bestLook(packet, exhibit)?.label === label);
+    const said = (pattern: RegExp): boolean => sentences.some(({ text }) => pattern.test(text));
+    await run.advance(beginsAtMs);
+    run.give({ type: "ask", what: asks[0]?.what ?? "" });
+    await run.advance(run.nowMs + 5_000, () => find() !== undefined);
+    const packet = find()?.number ?? 0;
+    await run.advance(run.give({ type: "lose", packet }).atMs);
+    expect(sentences.findLast(({ rule }) => rule === "no-reply")?.text).toMatch(/^You dropped a message from node/);
+    expect(find()?.number).not.toBe(packet);
+    await run.advance(run.nowMs + 30_000, () => said(end));
+    expect(said(end)).toBe(true);
+    const entries = exhibit
+      .tables()
+      .flatMap(({ title, rows }) => (title === "Logs" ? rows.flatMap(({ cells }) => cells) : []));
+    expect(entries.map(({ text }) => text).join()).toMatch(/write|prepare/);
+  });
+});
+
 describe("a link to code", () => {
   it("finds every rule", () => {
     for (const [name, place] of Object.entries(places())) {
@@ -106,9 +139,6 @@ describe("a link to code", () => {
     expect(() => placeOf(rule, () => "b(1)\nb(2)")).toThrow(/exactly one line/);
   });
 });
-
-/** A machine with much else to do takes long for some simulated seconds of whole nodes. */
-const BUSY_MS = 600_000;
 
 /** Not until a reader would come: whole nodes take long to prepare, and what differs would differ before. */
 async function playThrough({ sizes, asks, open }: System): Promise<Exhibit> {

@@ -144,6 +144,12 @@ export const rules = {
     find: " * R1.",
     lines: 18,
   },
+  "no-reply": {
+    says: "A call without a reply ends when its time is over. The request may be lost, or only the reply, so the caller repeats only what may be done twice.",
+    file: "src/group/peers/pending-calls.ts",
+    find: "  expire(nowMs: number): number {",
+    lines: 20,
+  },
   ring: {
     says: "A key belongs to the node of the next point on the ring. The points of a node depend only on its name.",
     file: "src/ring/hash-ring.ts",

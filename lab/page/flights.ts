@@ -1,7 +1,6 @@
 /** The messages on their way as a list, for those who cannot or do not want to hit a moving dot. */
-import type { Exhibit } from "../systems/system.ts";
+import { bestLook, type Exhibit } from "../systems/system.ts";
 import { button, html } from "./dom.ts";
-import { bestLook } from "./stage.ts";
 
 const SHOWN = 8;
 
@@ -21,8 +20,15 @@ export class Flights {
           const look = bestLook(packet, exhibit);
           return look === undefined
             ? []
-            : [{ number: packet.number, text: `${packet.from} → ${packet.to}: ${look.text}` }];
+            : [
+                {
+                  number: packet.number,
+                  text: `${packet.from} → ${packet.to}: ${look.text}`,
+                  isQuiet: look.tone === "quiet",
+                },
+              ];
         });
+    flights.sort((a, b) => Number(a.isQuiet) - Number(b.isQuiet)); // only the first ones are shown
     const key = `${isPlaying}${flights.map(({ number }) => number).join()}`;
     if (key === this.#drawn) return;
     this.#drawn = key;

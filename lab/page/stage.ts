@@ -3,7 +3,7 @@
  * mouse and the keyboard, a message is dropped with a click.
  */
 import type { Packet } from "../../src/sim/network/sim-connection.ts";
-import type { Exhibit, NodeLook, PacketLook } from "../systems/system.ts";
+import { bestLook, type Exhibit, type NodeLook, type PacketLook } from "../systems/system.ts";
 import { set, svg, write } from "./dom.ts";
 
 export type Selection =
@@ -211,12 +211,6 @@ class PacketDrawing {
     this.element.setAttribute("transform", `translate(${x.toFixed(1)} ${y.toFixed(1)})`);
     this.element.classList.toggle("waiting", isWaiting);
   }
-}
-
-/** Frames that were sent together are one dot, which looks like the most telling of them. */
-export function bestLook({ frames }: Packet, exhibit: Exhibit): PacketLook | undefined {
-  const looks = frames.map((frame) => exhibit.packet(frame)).filter((look) => look !== undefined);
-  return looks.find(({ tone }) => tone !== "quiet") ?? looks[0];
 }
 
 function placeOf(i: number, size: number): Point {

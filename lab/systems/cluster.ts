@@ -8,11 +8,13 @@ import { type NodeConfig, nodeDefaults } from "../../src/config/node-config.ts";
 import { decodeRaftMessage } from "../../src/consensus/raft/messages.ts";
 import { decodePeerFrame, isConnectionFrame } from "../../src/group/peers/frames.ts";
 import { CALLS_GROUP, CallService } from "../../src/group/peers/node-calls.ts";
+import { FIRST_TABLET } from "../../src/keyspace/tablet-map.ts";
 import { AlthingNode } from "../../src/node/node.ts";
 import { decodeRoutedRequest } from "../../src/node/tablets/tablet-router.ts";
 import { ANSWERED } from "../../src/node/tablets/tablet-call-wire.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
 import type { Ports } from "../../src/ports/ports.ts";
+import type { Packet } from "../../src/sim/network/sim-connection.ts";
 import type { CallResult, SimClient } from "../../src/sim/sim-client.ts";
 import { type Order, SteeredRun } from "../../src/sim/steered-run.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
@@ -20,7 +22,8 @@ import { decodeAnswer } from "../../src/txn/tablet-wire.ts";
 import type { TabletAnswer, TabletRequest } from "../../src/txn/tablet-protocol.ts";
 import { LINK, type Say } from "./group-exhibit.ts";
 import { orderText } from "./order-text.ts";
-import type { PacketLook, RunOptions, Sentence } from "./system.ts";
+import { bestLook, type PacketLook, type RunOptions, type Sentence, type Table } from "./system.ts";
+import { TabletLogs } from "./tablet-logs.ts";
 
 export interface ClusterNode {
   readonly node: AlthingNode;
@@ -37,6 +40,8 @@ export interface ClusterPlan {
   /** Fills the cluster before a reader comes. */
   readonly prepare: (client: ClusterClient) => Promise<void>;
   readonly ask: (client: ClusterClient, what: string) => Promise<void>;
+  /** What a message looks like on the page. */
+  readonly packet: (frame: Uint8Array) => PacketLook | undefined;
   /** Opens what runs on each node besides the node itself. */
   readonly open?: (at: AlthingNode, ports: Ports, node: number) => Promise<{ close(): Promise<void> }>;
   readonly observe?: (node: number, event: ObservedEvent) => void;
@@ -47,13 +52,15 @@ const TIMINGS = { heartbeatMs: 100, electionMs: 500, diskStallMs: 450 };
 export class Cluster {
   readonly run: SteeredRun<ClusterNode>;
   readonly sentences: Sentence[] = [];
+  readonly #logs = new TabletLogs();
 
   constructor({ seed, size, orders, host }: RunOptions, plan: ClusterPlan) {
     this.run = new SteeredRun<ClusterNode>(
       {
         nodes: size,
         network: { link: LINK },
-        mayLose: (frame) => isConsensus(frame),
+        mayLose: (frame) => plan.packet(frame) !== undefined,
+        delivered: (frames) => this.#delivered(frames),
         factory: {
           async start(ports, id) {
             const node = await AlthingNode.open(ports, memoryEngineOpener(ports), configOf(id, size), plan.tuning(id));
@@ -68,10 +75,7 @@ export class Cluster {
         client: plan.prepare,
         ask: plan.ask,
         observe: (node, event) => {
-          if (event.type === "order") {
-            const text = orderText(event["order"] as Order, event["done"] === true);
-            if (text !== undefined) this.say(text);
-          }
+          if (event.type === "order") this.#ordered(event, plan);
           plan.observe?.(node, event);
         },
       },
@@ -82,6 +86,40 @@ export class Cluster {
   readonly say: Say = (text, tone = "plain", rule) => {
     this.sentences.push({ atMs: this.run.nowMs, text, tone, rule });
   };
+
+  /** `heads`: as in `TabletLogs.table`. */
+  logs(heads?: readonly string[]): Table {
+    const nodes = this.run.nodes().flatMap(({ instance }) => instance?.node ?? []);
+    return this.#logs.table(nodes, heads);
+  }
+
+  #ordered(event: ObservedEvent, plan: ClusterPlan): void {
+    const isDone = event["done"] === true;
+    const packet = event["packet"] as Packet | undefined;
+    const look = isDone && packet !== undefined ? bestLook(packet, plan) : undefined;
+    if (packet === undefined || look === undefined) {
+      const text = orderText(event["order"] as Order, isDone);
+      if (text !== undefined) this.say(text);
+      return;
+    }
+    const dropped = `You dropped a message from node ${packet.from} to node ${packet.to}: “${look.text}”`;
+    if (look === LOG_ENTRY) this.say(`${dropped} The leader sends it again.`, "plain", "commit");
+    else
+      this.say(
+        `${dropped} The node that has asked hears nothing, and cannot know whether it was done.`,
+        "plain",
+        "no-reply",
+      );
+  }
+
+  #delivered(frames: readonly Uint8Array[]): void {
+    for (const frame of frames) {
+      const peer = isConnectionFrame(frame) ? undefined : tolerant(() => decodePeerFrame(frame));
+      if (peer?.frame.type !== "consensus" || peer.group < FIRST_TABLET) continue;
+      const message = decodeRaftMessage(peer.frame.frame);
+      if (message.type === "append") this.#logs.heard(peer.group, message.entries);
+    }
+  }
 }
 
 function configOf(id: number, size: number): NodeConfig {
@@ -129,9 +167,7 @@ export async function askAny<T>(
   return last;
 }
 
-function isConsensus(frame: Uint8Array): boolean {
-  return !isConnectionFrame(frame) && tolerant(() => decodePeerFrame(frame)?.frame.type) === "consensus";
-}
+const LOG_ENTRY: PacketLook = { tone: "quiet", label: "", text: "A log entry for a replica." };
 
 /** Shorter calls about blobs carry none. */
 const BLOB_CALL_BYTES = 1_000;
@@ -154,7 +190,7 @@ export function clusterPacket(
     if (inner.type === "consensus") {
       const message = decodeRaftMessage(inner.frame);
       const isCopy = message.type === "append" && message.entries.length > 0;
-      return isCopy ? { tone: "quiet", label: "", text: "A log entry for a replica." } : undefined;
+      return isCopy ? LOG_ENTRY : undefined;
     }
     if (group !== CALLS_GROUP) return undefined;
     if (inner.type === "call") {

@@ -7,6 +7,7 @@ import type { AlthingNode } from "../../src/node/node.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
 import type { BlobId } from "../../src/storage/blobs/blob-id.ts";
 import type { BlobStore } from "../../src/storage/blobs/blob-store.ts";
+import type { TabletRequest } from "../../src/txn/tablet-protocol.ts";
 import { askAny, Cluster, type ClusterClient, clusterPacket, insist } from "./cluster.ts";
 import type { Cell, Exhibit, NodeLook, PacketLook, RunOptions, Sentence, System, Table, Task } from "./system.ts";
 
@@ -17,6 +18,7 @@ const TOGETHER = 8;
 const FILE_BYTES = 3 * TOGETHER * BLOB_BYTES;
 
 const BLOB: PacketLook = { tone: "data", label: "blob", text: "A copy of a blob." };
+const ROW: PacketLook = { tone: "ask", label: "row", text: "Write down which blobs there are." };
 
 /** A part of a file: blobs that are on the same nodes. */
 interface Part {
@@ -39,6 +41,7 @@ class FilesExhibit implements Exhibit {
         controller: { mergeBytes: 0 },
         files: { blobBytes: BLOB_BYTES, upkeep: { checkMs: 1_000, absentMs: 600_000, restShare: 1 } },
       }),
+      packet: (frame) => this.packet(frame),
       prepare: (client) =>
         insist(client, 1, async ({ files }) => await files?.objects.createBucket(BUCKET, { owner: "" })),
       ask: (client, what) => (what === "store" ? this.#store(client) : this.#read(client)),
@@ -68,7 +71,9 @@ class FilesExhibit implements Exhibit {
   }
 
   packet(frame: Uint8Array): PacketLook | undefined {
-    return clusterPacket(frame, { request: () => undefined, answer: () => undefined, blobs: BLOB });
+    const request = ({ type }: TabletRequest): PacketLook | undefined =>
+      type === "one-phase-commit" ? ROW : undefined;
+    return clusterPacket(frame, { request, answer: () => undefined, blobs: BLOB });
   }
 
   tables(): readonly Table[] {
@@ -77,7 +82,7 @@ class FilesExhibit implements Exhibit {
       return { head: `n${node}`, isOff: instance === undefined, cells: this.#rows.get(node) ?? [] };
     });
     const note = `Each box is a part of a file, ${TOGETHER} blobs. Every part is on three nodes, which its name decides. A dashed border means that some blobs of it are still missing there.`;
-    return [{ title: "Disks", note, rows }];
+    return [{ title: "Disks", note, rows }, this.#cluster.logs()];
   }
 
   #cellsOf(node: AlthingNode): readonly Cell[] {
@@ -126,7 +131,8 @@ class FilesExhibit implements Exhibit {
       });
       return content.type === "blobs" ? content.extents : [];
     });
-    if (call.type !== "answer") return say(`File ${file} is not stored: too few nodes answer.`, "no", "copies");
+    if (call.type !== "answer")
+      return say(`The client is not told that file ${file} is stored: an answer is missing.`, "no", "copies");
     const parts = new Map<number, BlobId[]>();
     for (const { session, first, byteCount } of call.value) {
       for (let counter = first; counter < first + byteCount / BLOB_BYTES; counter++) {

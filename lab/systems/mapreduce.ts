@@ -1,5 +1,5 @@
 /**
- * The page of MapReduce: the words of six texts are counted on three nodes. One map is a straggler, and another node does it as well.
+ * The page of MapReduce: the words of six texts are counted on several nodes. One map is a straggler, and another node does it as well.
  * Source  Dean & Ghemawat 2004, sections 3.1 (maps and reduces), 3.3 (a worker that dies) and 3.6 (backup tasks).
  */
 import { JobBook } from "../../src/mapreduce/cluster/job-book.ts";
@@ -41,6 +41,7 @@ class JobExhibit implements Exhibit, WordWorld {
     for (const [i, text] of TEXTS.entries()) this.files.write(`in/${i}`, text);
     this.#cluster = new Cluster(options, {
       tuning: () => ({ controller: { mergeBytes: 0 } }),
+      packet: (frame) => this.packet(frame),
       prepare: (client) => insist(client, 1, async ({ keyspace }) => await keyspace?.database.put("ready", 1)),
       ask: (client) => this.#count(client),
       open: (at, ports, node) => Promise.resolve(this.#openWorker(at, ports, node)),
@@ -109,7 +110,7 @@ class JobExhibit implements Exhibit, WordWorld {
       rows,
     };
     const result = this.#result(this.#jobs);
-    return result.length === 0 ? [work] : [work, resultTable(result)];
+    return result.length === 0 ? [work, this.#cluster.logs()] : [work, resultTable(result), this.#cluster.logs()];
   }
 
   // ── The world of the processes ──
@@ -270,7 +271,7 @@ export const mapreduce: System = {
   name: "MapReduce",
   summary:
     "Two functions and much data: maps read the parts, reduces add up what they have found. Slow and dead nodes are worked around.",
-  sizes: [3, 4],
+  sizes: [3, 4, 5],
   beginsAtMs: 5_000,
   speed: 2_000,
   hasNetwork: true,

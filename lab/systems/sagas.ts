@@ -38,6 +38,7 @@ class SagaExhibit implements Exhibit {
   constructor(options: RunOptions) {
     this.#cluster = new Cluster(options, {
       tuning: () => ({ controller: { mergeBytes: 0 } }),
+      packet: (frame) => this.packet(frame),
       prepare: (client) => insist(client, 1, async ({ keyspace }) => await keyspace?.database.put("ready", 1)),
       ask: (client, what) => this.#book(client, what === "book"),
       open: (at, ports, node) => this.#openEngine(at, ports, node),
@@ -103,6 +104,7 @@ class SagaExhibit implements Exhibit {
         note: "What the three services know. They are not part of the cluster. In the end a trip is booked as a whole, or nothing of it is left.",
         rows,
       },
+      this.#cluster.logs(),
     ];
   }
 
@@ -230,7 +232,7 @@ export const sagas: System = {
   name: "Sagas",
   summary:
     "A process of several steps at services that share no transaction. It is done as a whole, or undone, whoever dies.",
-  sizes: [3],
+  sizes: [3, 5],
   beginsAtMs: 5_000,
   speed: 200,
   hasNetwork: true,

@@ -29,6 +29,7 @@ class ShardingExhibit implements Exhibit {
   constructor(options: RunOptions) {
     this.#cluster = new Cluster(options, {
       tuning: () => ({ controller: { splitBytes: SPLIT_BYTES, mergeBytes: 0 } }),
+      packet: (frame) => this.packet(frame),
       prepare: (client) =>
         insist(client, 1, async ({ keyspace }) => await keyspace?.database.put(this.#left.shift() ?? "", TEXT)),
       ask: (client, what) => (what === "insert" ? this.#insert(client) : this.#read(client)),
@@ -91,7 +92,7 @@ class ShardingExhibit implements Exhibit {
     });
     const note =
       "A tablet has the rows between two keys, on three nodes. If it gets too large, it is cut in two. A dashed border means that the node is off.";
-    return [{ title: "Tablets", note, rows }];
+    return [{ title: "Tablets", note, rows }, this.#cluster.logs()];
   }
 
   #observed(node: number, event: ObservedEvent): void {

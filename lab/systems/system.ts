@@ -2,6 +2,7 @@
  * What a page of the laboratory shows: a system (Raft, Paxos …), and one run of it. Everything here is data without a DOM, so that tests
  * run the same systems on Node.js and compare the hashes.
  */
+import type { Packet } from "../../src/sim/network/sim-connection.ts";
 import type { SimNode } from "../../src/sim/sim-cluster.ts";
 import type { SteeredRun, TimedOrder } from "../../src/sim/steered-run.ts";
 import type { SimHost } from "../../src/sim/world.ts";
@@ -74,6 +75,12 @@ export interface Exhibit {
   /** Undefined: not worth a dot. */
   packet(frame: Uint8Array): PacketLook | undefined;
   tables(): readonly Table[];
+}
+
+/** Frames that were sent together are one dot, which looks like the most telling of them. */
+export function bestLook({ frames }: Packet, exhibit: Pick<Exhibit, "packet">): PacketLook | undefined {
+  const looks = frames.map((frame) => exhibit.packet(frame)).filter((look) => look !== undefined);
+  return looks.find(({ tone }) => tone !== "quiet") ?? looks[0];
 }
 
 /** A thing to try. `isDone` is asked after every step, from the moment when the task before it was done. */

@@ -9,6 +9,7 @@ import { decodeKey, encodeKey } from "../../src/database/database-key.ts";
 import { jsonText, jsonValues } from "../../src/database/value-codec.ts";
 import { containsKey } from "../../src/keyspace/key-range.ts";
 import type { AlthingNode } from "../../src/node/node.ts";
+import { REPLICAS } from "../../src/node/tablets/placement.ts";
 import type { TabletReplica } from "../../src/node/tablets/tablet-replicas.ts";
 import { valueOf } from "../../src/txn/tablet/stored-value.ts";
 import type { TabletAnswer, TabletRequest } from "../../src/txn/tablet-protocol.ts";
@@ -38,6 +39,7 @@ class CommitExhibit implements Exhibit {
         controller: { mergeBytes: 0 },
         watchedLink: (link) => this.#watched(node, link),
       }),
+      packet: (frame) => this.packet(frame),
       prepare,
       ask: (client, what) => (what === "count" ? this.#count(client) : this.#transfer(client)),
     });
@@ -78,8 +80,8 @@ class CommitExhibit implements Exhibit {
         );
       return { head: `n${node}`, isOff: instance === undefined, cells: this.#rows.get(node) ?? [] };
     });
-    const note = `Each node has a copy of each account. A dashed border means: a new balance is prepared, and nobody knows yet whether it will count. The sum is always ${START * accounts.length}.`;
-    return [{ title: "Accounts", note, rows }];
+    const note = `Each account has copies on three nodes. A dashed border means: a new balance is prepared, and nobody knows yet whether it will count. The sum is always ${START * accounts.length}.`;
+    return [{ title: "Accounts", note, rows }, this.#cluster.logs(accounts)];
   }
 
   /** Each transfer goes to the next account. A node that leads neither of the two coordinates it. */
@@ -88,7 +90,7 @@ class CommitExhibit implements Exhibit {
     const [from = "alice", to = "bob"] = [accounts[at % 3], accounts[(at + 1) % 3]];
     const { say } = this.#cluster;
     for (let i = 0; i < client.nodes; i++) {
-      const node = ((at + 2 + i) % client.nodes) + 1;
+      const node = (((at % 3) + 2 + i) % client.nodes) + 1;
       say(`A client asks node ${node} to move ${AMOUNT} from ${from} to ${to}. Node ${node} coordinates.`, "data");
       this.#coordinator = node;
       const call = await client.call(node, ({ node: here }) => move(here, from, to));
@@ -168,7 +170,9 @@ class CommitExhibit implements Exhibit {
   #answered(account: string, request: TabletRequest, answer: TabletAnswer): void {
     const { say } = this.#cluster;
     if (!isAccount(account)) return;
-    if (request.type === "prepare" && answer.type === "yes") {
+    if (answer.type === "unknown" && ["prepare", "decide", "resolve"].includes(request.type)) {
+      say(`The tablet of ${account} has not answered “${request.type}” in time.`, "no", "no-reply");
+    } else if (request.type === "prepare" && answer.type === "yes") {
       say(
         `The tablet of ${account} says yes. The new balance is in its log, and nobody sees it yet.`,
         "yes",
@@ -203,6 +207,7 @@ function cellOf(node: AlthingNode, account: Account): Cell {
   const replica = replicaOf(node, account);
   const shade = accounts.indexOf(account) + 1;
   const isHere = replica?.store.isReady === true && containsKey(replica.store.range, keyOf(account)); // not while it splits
+  if (replica === undefined) return { text: `no ${account}`, shade: undefined, isOpen: false, title: "No copy here" };
   if (!isHere) return { text: `${account} …`, shade, isOpen: false, title: "No copy here yet" };
   const value = replica.store.latest(keyOf(account))?.value;
   const text = value === undefined ? "…" : jsonText(jsonValues.decode(valueOf(value)));
@@ -231,7 +236,7 @@ async function prepare(client: ClusterClient): Promise<void> {
 
 /** Declares which node should lead the tablet of an account, and has it handed over at once. */
 async function lead(client: ClusterClient, account: Account, wanted: number): Promise<void> {
-  const order = Array.from({ length: client.nodes }, (_, i) => nodeId(((wanted - 1 + i) % client.nodes) + 1));
+  const order = Array.from({ length: REPLICAS }, (_, i) => nodeId(((wanted - 1 + i) % client.nodes) + 1));
   await insist(client, wanted, async (node) => {
     const tablet = tabletOf(node, account);
     if (tablet !== undefined) await node.keyspace?.admin.move(tablet, order);
@@ -303,7 +308,7 @@ export const twoPhaseCommit: System = {
   name: "Two-phase commit",
   summary:
     "Money moves between accounts on different nodes: both balances change, or neither, even if the coordinator dies.",
-  sizes: [3],
+  sizes: [3, 5],
   beginsAtMs: 6_000,
   speed: 100,
   hasNetwork: true,

@@ -59,6 +59,8 @@ export interface SteeredPlan<TNode extends SimNode> {
   readonly ask?: (client: SimClient<TNode>, what: string) => Promise<void>;
   /** The frames that an order may lose. Default: none. */
   readonly mayLose?: (frame: Uint8Array) => boolean;
+  /** Called with the frames of each packet that arrives. */
+  readonly delivered?: (frames: readonly Uint8Array[]) => void;
   /** Called with what nodes report (from 1), and with orders and what follows from them (0). */
   readonly observe?: (node: number, event: ObservedEvent, timeMs: number) => void;
 }
@@ -108,6 +110,7 @@ export class SteeredRun<TNode extends SimNode> {
     const world = new World(seed, host);
     this.#world = world;
     this.#network = new SimNetwork(world, { ...steadyNetwork, ...plan.network });
+    if (plan.delivered !== undefined) this.#network.onDelivered((_from, _to, frames) => plan.delivered?.(frames));
     const machines = Array.from({ length: plan.nodes ?? 3 }, (_, i) => {
       const prng = world.prng.fork();
       return new Machine(i + 1, {
@@ -209,9 +212,10 @@ export class SteeredRun<TNode extends SimNode> {
   }
 
   #carryOut(order: Order): void {
+    const packet = order.type === "lose" ? this.packets().find(({ number }) => number === order.packet) : undefined;
     const done = this.#apply(order);
     this.#world.note(0, hashText(JSON.stringify(order)));
-    this.#plan.observe?.(0, { type: "order", order, done }, this.#world.nowMs);
+    this.#plan.observe?.(0, { type: "order", order, done, packet }, this.#world.nowMs);
   }
 
   /** Returns false if there was nothing to do: the node is off already, for example. */
