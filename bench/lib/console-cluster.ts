@@ -14,9 +14,18 @@ interface DevNode {
   readonly port: number;
 }
 
+interface Tablet {
+  readonly tablet: number;
+  readonly from: { readonly text: string } | null;
+  readonly to: { readonly text: string } | null;
+  readonly leader: { readonly node: number } | null;
+}
+
 /** etcd's limit for one transaction. */
 const PUTS_AT_ONCE = 128;
 const CALLS_AT_ONCE = 16;
+/** A split waits most of its time: for a checkpoint, and for an election. */
+const SPLITS_AT_ONCE = 96;
 const KEYS_IN_FOLDER = 1_000;
 const LIMIT_MS = 120_000;
 
@@ -52,7 +61,13 @@ export class ConsoleCluster {
 
   /** Of the processes that run now: a node that was started again has another one. */
   get pids(): readonly number[] {
-    const commandOf = (pid: number): string => readFileSync(`/proc/${pid}/cmdline`, "utf8");
+    const commandOf = (pid: number): string => {
+      try {
+        return readFileSync(`/proc/${pid}/cmdline`, "utf8");
+      } catch {
+        return ""; // it has just ended
+      }
+    };
     const children = childrenOf(this.#child.pid ?? 0);
     return this.#nodes.map(({ id }) => children.find((pid) => commandOf(pid).includes(`node-${id}`)) ?? 0);
   }
@@ -61,11 +76,11 @@ export class ConsoleCluster {
     return `http://127.0.0.1:${this.#nodes[node - 1]?.port}`;
   }
 
-  /** Asks the first node, until it says yes. Everything that is asked here may be done twice. */
-  async ask<T>(path: string, body?: object): Promise<T> {
+  /** Asks a node, until it says yes. Everything that is asked here may be done twice. */
+  async ask<T>(path: string, body?: object, node = 1): Promise<T> {
     const init = body === undefined ? {} : { method: "POST", body: JSON.stringify(body) };
     return await until(`an answer to ${path}`, LIMIT_MS, async () => {
-      const answer = await fetch(this.origin(1) + path, init).catch(() => undefined);
+      const answer = await fetch(this.origin(node) + path, init).catch(() => undefined);
       const text = await answer?.text();
       return answer?.ok === true ? (JSON.parse(text ?? "") as T) : undefined;
     });
@@ -75,7 +90,7 @@ export class ConsoleCluster {
   async writeKeys(count: number): Promise<void> {
     const nameOf = (i: number): string =>
       i < count / 2 ? `flat/${digits(i)}` : `tree/${digits(Math.floor(i / KEYS_IN_FOLDER))}/${digits(i)}`;
-    await eachOf(Math.ceil(count / PUTS_AT_ONCE), async (part) => {
+    await eachOf(Math.ceil(count / PUTS_AT_ONCE), CALLS_AT_ONCE, async (part) => {
       const first = part * PUTS_AT_ONCE;
       const success = Array.from({ length: Math.min(PUTS_AT_ONCE, count - first) }, (_, i) => ({
         requestPut: { key: btoa(nameOf(first + i)), value: btoa(`value ${first + i}`) },
@@ -86,17 +101,23 @@ export class ConsoleCluster {
     if (total !== count) throw new Error(`Cannot use the run: the node has ${total} keys, and ${count} were written`);
   }
 
+  async writeRow(text: string): Promise<void> {
+    await this.ask("/_althing/v1/transactions/run", {
+      statements: [{ type: "put", key: { text }, value: { json: 0 } }],
+    });
+  }
+
+  async tablets(): Promise<readonly Tablet[]> {
+    return (await this.ask<{ readonly tablets: readonly Tablet[] }>("/_althing/v1/tablets")).tablets;
+  }
+
   /** Halves all tablets, until there are so many. */
   async splitTablets(count: number): Promise<void> {
-    const first = { type: "put", key: { text: digits(0) }, value: { json: 0 } };
-    await this.ask("/_althing/v1/transactions/run", { statements: [first] });
-    type Boundary = { readonly text: string } | null;
+    await this.writeRow(digits(0));
     for (;;) {
-      const { tablets } = await this.ask<{
-        readonly tablets: readonly { readonly tablet: number; readonly from: Boundary; readonly to: Boundary }[];
-      }>("/_althing/v1/tablets");
+      const tablets = await this.tablets();
       if (tablets.length >= count) return;
-      await eachOf(tablets.length, async (i) => {
+      await eachOf(tablets.length, SPLITS_AT_ONCE, async (i) => {
         const [from, to] = [Number(tablets[i]?.from?.text ?? 0), Number(tablets[i]?.to?.text ?? count)];
         if (to - from < 2) return;
         const body = JSON.stringify({ at: { text: digits(Math.floor((from + to) / 2)) } });
@@ -113,10 +134,10 @@ export class ConsoleCluster {
   }
 }
 
-async function eachOf(count: number, work: (index: number) => Promise<void>): Promise<void> {
+async function eachOf(count: number, atOnce: number, work: (index: number) => Promise<void>): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
     while (next < count) await work(next++);
   };
-  await Promise.all(Array.from({ length: CALLS_AT_ONCE }, worker));
+  await Promise.all(Array.from({ length: atOnce }, worker));
 }

@@ -110,24 +110,6 @@ export function tabletInteractions(which: string): readonly Interaction[] {
   ];
 }
 
-/** From now on the page gets its tablets from here, and not from the node. */
-export async function makeUpTablets(page: Page, total: number): Promise<void> {
-  await page.route(/\/v1\/tablets\?/, async (route) => {
-    const query = new URL(route.request().url()).searchParams;
-    const [offset, limit] = [Number(query.get("offset")), Number(query.get("limit") ?? total)];
-    const tablets = Array.from({ length: Math.min(limit, total - offset) }, (_, i) => ({
-      tablet: 1_000 + offset + i,
-      from: offset + i === 0 ? null : { text: digits(offset + i) },
-      to: offset + i === total - 1 ? null : { text: digits(offset + i + 1) },
-      replicas: [1, 2, 3],
-      pinned: false,
-      change: null,
-      leader: { node: 1 + (i % 3), sizeBytes: 30_000_000, requestsPerSecond: i, locks: 0, waiting: 0 },
-    }));
-    await route.fulfill({ json: { tablets, total } });
-  });
-}
-
 /** Milliseconds from the click on the leader's button "Kill" until the table has another leader. Starts the node again. */
 export async function timeToNewLeader(page: Page, leader: number): Promise<number> {
   const button = (action: string): string => `one("[aria-label='${action} node-${leader}']")`;
@@ -148,7 +130,7 @@ export interface Frames {
   readonly longestMs: number;
 }
 
-/** Each system with five nodes, or as near to five as it has, while a client asks for something once a second. */
+/** Each system with five nodes, while a client asks for something once a second. */
 export async function framesOfLab(browser: Browser, home: string, seconds: number): Promise<readonly Frames[]> {
   const page = await browser.newPage({ viewport: { width: 1_280, height: 900 } });
   await page.goto(home);
