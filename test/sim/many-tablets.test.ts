@@ -74,6 +74,8 @@ describe.each(upperLayerEngines)("more tablets than may be awake, on %s", (conse
       await client.sleep(500);
       await split(client, 0, TABLETS);
       await client.sleep(beganMs + FAULT_MS - 100 - client.nowMs);
+      // Otherwise a node that starts applies the declarations again, and wakes their tablets for them.
+      for (const number of [1, 2, 3]) await client.call(number, ({ node }) => node.group.checkpoint());
       isSplit = true;
       await client.sleep(Math.max(...faults.map((fault) => ("downMs" in fault ? fault.downMs : 0))) + 600);
       await at(client, 1, ({ database }) => database.put(nameOf(TABLETS - 1), 1));

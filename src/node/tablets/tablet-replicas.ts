@@ -143,9 +143,7 @@ export class TabletReplicas<Service extends ReplicaService> {
   directoryChanged(changed: readonly GroupId[]): void {
     for (const tablet of changed) {
       this.#unsettled.add(tablet);
-      const open = this.#replicas.get(tablet);
-      open?.replica.group.hurry();
-      open?.service.directoryChanged();
+      this.get(tablet)?.directoryChanged();
     }
     this.#isChangedAgain = true;
     if (this.#tellTimer === undefined) this.#tellSome();
@@ -228,7 +226,9 @@ export class TabletReplicas<Service extends ReplicaService> {
       } else if (this.#destroying.has(tablet) || this.#isObsolete(replica, known)) {
         await this.#attempt(tablet, () => this.#destroy(tablet));
       }
-      if (this.#isSettled(tablet)) this.#unsettled.delete(tablet);
+      // Somebody waits for a split or a merge.
+      if ((known.descriptorOf(tablet) ?? known.parentOf(tablet))?.change !== undefined) replica?.group.hurry();
+      else if (this.#isSettled(tablet)) this.#unsettled.delete(tablet);
     }
   }
 
