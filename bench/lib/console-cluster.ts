@@ -122,7 +122,8 @@ export class ConsoleCluster {
         if (to - from < 2) return;
         const body = JSON.stringify({ at: { text: digits(Math.floor((from + to) / 2)) } });
         const url = `${this.origin(1)}/_althing/v1/tablets/${tablets[i]?.tablet}/split`;
-        await (await fetch(url, { method: "POST", body })).text(); // what has failed is tried in the next round
+        const answer = await fetch(url, { method: "POST", body }).catch(() => undefined);
+        await answer?.text(); // what has failed is tried in the next round
       });
     }
   }
