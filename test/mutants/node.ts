@@ -11,8 +11,8 @@ export const nodeMutants: readonly Mutant[] = [
     edits: [
       {
         file: replicas,
-        find: "isKnown: (child: GroupId) => host.groups.includes(child) || host.hasDestroyed(child),",
-        replace: "isKnown: (child: GroupId) => host.groups.includes(child),",
+        find: "isKnown: (child: GroupId) => host.has(child) || host.hasDestroyed(child),",
+        replace: "isKnown: (child: GroupId) => host.has(child),",
       },
       {
         file: replicas,
