@@ -55,7 +55,7 @@ describe("files under faults", () => {
             : { ...kill, type: "kill-at-send", send: step },
         ];
         const options = { consensus: "raft", durationMs: 4_500, busyMs: 900, clients: 3, faults } as const;
-        const scenario = filesScenario(1, options);
+        const scenario = filesScenario(2, options); // a seed whose clients delete something in so short a time
         const { trace } = await runSimulation(scenario);
         expect(scenario.tally.deleted).toBeGreaterThan(0);
         return trace.counts.get("killed") === 2; // otherwise the node has no such step
