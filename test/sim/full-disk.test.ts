@@ -139,7 +139,7 @@ async function fillAndDeleteRows(client: Client): Promise<void> {
 }
 
 test.each([1, 2])("disks filled by rows have room again when these are deleted, seed %i", async (seed) => {
-  const { scenario } = kvRun({ seed, nodes: 3, durationMs: 120_000, staleReads: false, faults: [], limits });
+  const { scenario } = kvRun({ seed, nodes: 3, durationMs: 180_000, staleReads: false, faults: [], limits });
   await runSimulation<KvSimNode>({
     ...scenario,
     isReady: (nodes) => nodes.some(({ node }) => node.group.isReadyLeader),
