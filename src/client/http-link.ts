@@ -16,6 +16,7 @@ import { http, KEPT_CONNECTIONS } from "../host/node-http.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import { failureOf, fieldOf, jsonOf, notConnected } from "./node-answer.ts";
+import type { RequestSigner } from "./request-signer.ts";
 
 type Limits = TransactionService["limits"];
 
@@ -27,6 +28,8 @@ export interface HttpLinkOptions {
   readonly probeAfterMs?: number;
   /** A node that does not answer a probe within this time hangs. Default 5 s. */
   readonly probeTimeoutMs?: number;
+  /** Signs each call. Only scans of tables from another machine need it. */
+  readonly signer?: RequestSigner | undefined;
 }
 
 interface Answer {
@@ -42,11 +45,13 @@ export class HttpLink implements CallLink {
   readonly #clock: Clock;
   readonly #probeAfterMs: number;
   readonly #probeTimeoutMs: number;
+  readonly #signer: RequestSigner | undefined;
 
-  constructor({ urls, clock, probeAfterMs = 3_000, probeTimeoutMs = 5_000 }: HttpLinkOptions) {
+  constructor({ urls, clock, probeAfterMs = 3_000, probeTimeoutMs = 5_000, signer }: HttpLinkOptions) {
     this.#urls = urls;
     this.#nodes = urls.map((url) => new URL(url));
     this.#clock = clock;
+    this.#signer = signer;
     this.#probeAfterMs = probeAfterMs;
     this.#probeTimeoutMs = probeTimeoutMs;
   }
@@ -64,7 +69,10 @@ export class HttpLink implements CallLink {
     const stopProbing = this.#probeRepeatedly(node, () => hangs.abort());
     try {
       const signal = given === undefined ? hangs.signal : AbortSignal.any([hangs.signal, given]);
-      const options = { method: "POST", headers: { "content-type": "application/octet-stream" }, signal };
+      const plain = { "content-type": "application/octet-stream" };
+      const host = this.#nodes[node]?.host ?? "";
+      const headers = this.#signer?.signed({ method: "POST", path: CALLS_PATH, headers: { ...plain, host } }) ?? plain;
+      const options = { method: "POST", headers, signal };
       const { status, bytes } = await this.#request(node, CALLS_PATH, options, call);
       if (status >= 200 && status < 300) return bytes;
       throw failureOf(status, bytes);

@@ -5,10 +5,14 @@ import { NodeClock } from "../host/node-clock.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import { HttpLink } from "./http-link.ts";
+import type { RequestSigner } from "./request-signer.ts";
 
 /** Fails with UNREACHABLE, or with REQUEST_INVALID if another kind of server answers. */
-export async function openRemoteTransactions(urls: readonly string[]): Promise<RemoteTransactions> {
-  const link = new HttpLink({ urls, clock: new NodeClock() });
+export async function openRemoteTransactions(
+  urls: readonly string[],
+  signer?: RequestSigner,
+): Promise<RemoteTransactions> {
+  const link = new HttpLink({ urls, clock: new NodeClock(), signer });
   return new RemoteTransactions({
     link,
     limits: await limitsOf(link),

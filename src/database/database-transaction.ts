@@ -11,7 +11,8 @@ import { isEmptyRange, type KeyRange, prefixRange, successor } from "../keyspace
 import { type LockStrength, lockStrengths } from "../txn/tablet-protocol.ts";
 import type { TransactionStep } from "../txn/transaction-service.ts";
 import { checkKnownOptions } from "./database-errors.ts";
-import { encodeKey, encodeSpan, type Key, type KeyForm, KeySequence, type Span, textOfKey } from "./database-key.ts";
+import { encodeSpan, type Key, type KeyForm, KeySequence, type Span, textOfKey } from "./database-key.ts";
+import { keyIn, partsIn, type Reach } from "./own-rows.ts";
 import type { Answer, TransactionCalls } from "./transaction-calls.ts";
 import { decodeValue, encodeValue, type ValueCodec } from "./value-codec.ts";
 
@@ -68,10 +69,12 @@ const PAGE_BYTES = 512 * 1024;
 export class DatabaseTransaction<V> implements Reader<V> {
   readonly #calls: TransactionCalls;
   readonly #codec: ValueCodec<V>;
+  readonly #reach: Reach;
 
-  constructor(calls: TransactionCalls, codec: ValueCodec<V>) {
+  constructor(calls: TransactionCalls, codec: ValueCodec<V>, reach: Reach = "programs") {
     this.#calls = calls;
     this.#codec = codec;
+    this.#reach = reach;
   }
 
   /** The run of the function, from 1. It runs again after a conflict with another transaction. */
@@ -79,9 +82,9 @@ export class DatabaseTransaction<V> implements Reader<V> {
     return this.#calls.run;
   }
 
-  /** The same transaction with another codec for values. */
-  withValues<T>(codec: ValueCodec<T>): DatabaseTransaction<T> {
-    return new DatabaseTransaction(this.#calls, codec);
+  /** The same transaction with another codec for values. `reach` is for Althing's own parts, and programs leave it out. */
+  withValues<T>(codec: ValueCodec<T>, reach: Reach = this.#reach): DatabaseTransaction<T> {
+    return new DatabaseTransaction(this.#calls, codec, reach);
   }
 
   get<T extends V = V>(key: Key, options: LockOptions = {}): Promise<T | undefined> {
@@ -162,11 +165,12 @@ export class DatabaseTransaction<V> implements Reader<V> {
     how: { readonly reverse: boolean } & Locking,
   ): AsyncGenerator<Entry<K, T>, void, undefined> {
     const keys = new KeySequence();
-    let rest: KeyRange | undefined = range;
+    const parts = [...partsIn(this.#reach, range, how.reverse)];
+    let rest = parts.shift();
     let left = limit;
     let snapshot: { readonly at?: Timestamp } = {};
     const { pageRowsMax = PAGE_ROWS_MAX } = this.#calls.limits;
-    for (let rows = Math.min(pageRows, pageRowsMax); left > 0 && rest !== undefined && !isEmptyRange(rest); ) {
+    for (let rows = Math.min(pageRows, pageRowsMax); left > 0 && rest !== undefined; ) {
       const wanted = Math.min(rows, left);
       const step: TransactionStep = { type: "scan", range: rest, limit: wanted, ...snapshot, ...how };
       const found: Rows = await this.#calls.call("scan", () => step, rowsOf);
@@ -178,10 +182,13 @@ export class DatabaseTransaction<V> implements Reader<V> {
         yield [key as KeyForm<K>, decodeValue("scan", this.#codec, value, key) as T];
       }
       const last = page.at(-1);
-      if (last === undefined || page.length < wanted) return;
       left -= page.length;
-      rest = how.reverse ? { from: rest.from, to: last[0] } : rangeAfter(last[0], rest.to, this.#calls.limits);
-      rows = nextPageRows(page, rows, pageRowsMax);
+      if (last === undefined || page.length < wanted) rest = undefined;
+      else {
+        rest = how.reverse ? { from: rest.from, to: last[0] } : rangeAfter(last[0], rest.to, this.#calls.limits);
+        rows = nextPageRows(page, rows, pageRowsMax);
+      }
+      if (rest === undefined || isEmptyRange(rest)) rest = parts.shift();
     }
   }
 
@@ -202,7 +209,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
   }
 
   #keyOf(doing: string, key: Key): Uint8Array {
-    return encodeKey(doing, key, this.#calls.limits.keyBytesMax);
+    return keyIn(this.#reach, doing, key, this.#calls.limits.keyBytesMax);
   }
 }
 

@@ -8,10 +8,11 @@ import { AlthingError } from "../base/errors.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import type { CallerOptions } from "./caller-deadline.ts";
 import { kindOf } from "./database-errors.ts";
-import { encodeKey, type Key } from "./database-key.ts";
+import { encodeSpan, type Key } from "./database-key.ts";
 import { type Guard, GuardedWrites } from "./guarded-writes.ts";
 import { KeyUpdates } from "./key-updates.ts";
 import { type KeyNews, KeyWatch } from "./key-watch.ts";
+import { keyIn, partsIn, type Reach } from "./own-rows.ts";
 import { DatabaseTransaction, type Entry, type Reader, type ScanOptions } from "./database-transaction.ts";
 import { checkSize, TransactionCalls } from "./transaction-calls.ts";
 import { type RunOptions, type RunPorts, TransactionRunner } from "./transaction-runner.ts";
@@ -52,8 +53,8 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
   watch(hear: (news: KeyNews) => void): KeyWatch;
   /** For writes that are allowed only while a certain row does not change. Each of them is one call. */
   guarded(guard: Guard<V>): GuardedWrites<V>;
-  /** The same database with another codec for values. */
-  withValues<T>(codec: ValueCodec<T>): Database<T>;
+  /** The same database with another codec for values. `reach` is for Althing's own parts, and programs leave it out. */
+  withValues<T>(codec: ValueCodec<T>, reach?: Reach): Database<T>;
 }
 
 const SNAPSHOT = { isolation: "repeatable-read", isReadOnly: true } as const;
@@ -61,7 +62,7 @@ const SINGLE_READ = { ...SNAPSHOT, isSingleRead: true } as const;
 
 export function openDatabase(service: TransactionService, ports: RunPorts): Database {
   const runner = new TransactionRunner(service, ports);
-  return new RunnerDatabase(runner, new KeyUpdates(runner), jsonValues, ports);
+  return new RunnerDatabase(runner, new KeyUpdates(runner), jsonValues, ports, "programs");
 }
 
 class RunnerDatabase<V> implements Database<V> {
@@ -69,24 +70,26 @@ class RunnerDatabase<V> implements Database<V> {
   readonly #updates: KeyUpdates;
   readonly #codec: ValueCodec<V>;
   readonly #ports: RunPorts;
+  readonly #reach: Reach;
 
-  constructor(runner: TransactionRunner, updates: KeyUpdates, codec: ValueCodec<V>, ports: RunPorts) {
+  constructor(runner: TransactionRunner, updates: KeyUpdates, codec: ValueCodec<V>, ports: RunPorts, reach: Reach) {
     this.#runner = runner;
     this.#updates = updates;
     this.#codec = codec;
     this.#ports = ports;
+    this.#reach = reach;
   }
 
   watch(hear: (news: KeyNews) => void): KeyWatch {
-    return new KeyWatch(this.#runner.service, this.#ports, hear);
+    return new KeyWatch(this.#runner.service, this.#ports, hear, this.#reach);
   }
 
   guarded(guard: Guard<V>): GuardedWrites<V> {
-    return new GuardedWrites(this.#runner, this.#codec, guard);
+    return new GuardedWrites(this.#runner, this.#codec, guard, this.#reach);
   }
 
-  withValues<T>(codec: ValueCodec<T>): Database<T> {
-    return new RunnerDatabase(this.#runner, this.#updates, codec, this.#ports);
+  withValues<T>(codec: ValueCodec<T>, reach: Reach = this.#reach): Database<T> {
+    return new RunnerDatabase(this.#runner, this.#updates, codec, this.#ports, reach);
   }
 
   async transaction<R>(
@@ -96,7 +99,7 @@ class RunnerDatabase<V> implements Database<V> {
     if (typeof work !== "function") {
       throw new AlthingError("REQUEST_INVALID", `Cannot run a transaction: it must be a function, not ${kindOf(work)}`);
     }
-    return await this.#runner.run((calls) => work(new DatabaseTransaction(calls, this.#codec)), options);
+    return await this.#runner.run((calls) => work(new DatabaseTransaction(calls, this.#codec, this.#reach)), options);
   }
 
   snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options: CallerOptions = {}): Promise<R> {
@@ -112,10 +115,13 @@ class RunnerDatabase<V> implements Database<V> {
   }
 
   scan<K extends Key = Key, T extends V = V>(options?: ScanOptions<K>): AsyncIterable<Entry<K, T>> {
-    const isSingleRead = isOnePage(options, this.#runner.service.limits.pageRowsMax);
+    const { pageRowsMax, keyBytesMax } = this.#runner.service.limits;
+    const isSingleRead =
+      isOnePage(options, pageRowsMax) &&
+      partsIn(this.#reach, encodeSpan("scan", options ?? {}, keyBytesMax)).length < 2;
     const how = { level: "repeatable-read", run: 1, isReadOnly: true, isSingleRead } as const;
     const calls = new TransactionCalls(this.#runner.service, how);
-    return thenEnd(new DatabaseTransaction(calls, this.#codec).scan<K, T>(options), () => calls.giveUp());
+    return thenEnd(new DatabaseTransaction(calls, this.#codec, this.#reach).scan<K, T>(options), () => calls.giveUp());
   }
 
   async put(key: Key, value: V): Promise<void> {
@@ -132,7 +138,7 @@ class RunnerDatabase<V> implements Database<V> {
     // The types are the caller's claim.
     const decoded = (bytes: Uint8Array | undefined): T | undefined =>
       bytes === undefined ? undefined : (decodeValue("update", this.#codec, bytes) as T);
-    const stored = await this.#updates.update(encodeKey("update", key, limits.keyBytesMax), (before) => {
+    const stored = await this.#updates.update(keyIn(this.#reach, "update", key, limits.keyBytesMax), (before) => {
       // A copy, because a codec may return its bytes, and `change` may write into them and throw.
       const value = change(decoded(before === undefined ? undefined : new Uint8Array(before)));
       if (value instanceof Promise) throw invalidChange("a function that is not async; use a transaction");
@@ -145,7 +151,7 @@ class RunnerDatabase<V> implements Database<V> {
 
   #write(doing: string, key: Key, value: Uint8Array | undefined): Promise<void> {
     const { limits } = this.#runner.service;
-    const bytes = encodeKey(doing, key, limits.keyBytesMax);
+    const bytes = keyIn(this.#reach, doing, key, limits.keyBytesMax);
     checkSize(doing, value, limits);
     return this.#runner.write(doing, { key: bytes, value });
   }

@@ -13,8 +13,9 @@
  */
 import { hasCode } from "../base/errors.ts";
 import type { Timestamp } from "../base/timestamp.ts";
-import { encodeKey, type Key } from "./database-key.ts";
+import type { Key } from "./database-key.ts";
 import { DatabaseTransaction } from "./database-transaction.ts";
+import { keyIn, type Reach } from "./own-rows.ts";
 import { TransactionCalls } from "./transaction-calls.ts";
 import { mayRunAgain, type TransactionRunner } from "./transaction-runner.ts";
 import type { ValueCodec } from "./value-codec.ts";
@@ -29,15 +30,17 @@ export class GuardedWrites<V> {
   readonly #runner: TransactionRunner;
   readonly #codec: ValueCodec<V>;
   readonly #guard: Guard<V>;
+  readonly #reach: Reach;
   readonly #keys: readonly Uint8Array[];
   /** `check` has accepted the value, and it was the same up to here. */
   #knownAt: Timestamp | undefined;
 
-  constructor(runner: TransactionRunner, codec: ValueCodec<V>, guard: Guard<V>) {
+  constructor(runner: TransactionRunner, codec: ValueCodec<V>, guard: Guard<V>, reach: Reach) {
     this.#runner = runner;
     this.#codec = codec;
     this.#guard = guard;
-    this.#keys = [encodeKey("write", guard.key, runner.service.limits.keyBytesMax)];
+    this.#reach = reach;
+    this.#keys = [keyIn(reach, "write", guard.key, runner.service.limits.keyBytesMax)];
   }
 
   /** `work` only writes, and may run several times. Fails as a transaction does, and with what `check` throws. */
@@ -46,7 +49,7 @@ export class GuardedWrites<V> {
     let last: TransactionCalls | undefined;
     const checked = async (calls: TransactionCalls): Promise<void> => {
       last = calls;
-      const tx = new DatabaseTransaction(calls, this.#codec);
+      const tx = new DatabaseTransaction(calls, this.#codec, this.#reach);
       this.#guard.check(await tx.get(this.#guard.key));
       work(tx);
     };
@@ -60,7 +63,7 @@ export class GuardedWrites<V> {
     const readBefore = { at, keys: this.#keys };
     const calls = new TransactionCalls(service, { level: "serializable", run: 1, isReadOnly: false, readBefore });
     try {
-      work(new DatabaseTransaction(calls, this.#codec));
+      work(new DatabaseTransaction(calls, this.#codec, this.#reach));
       await calls.commit();
     } catch (error) {
       calls.giveUp();

@@ -56,7 +56,7 @@ export async function holdSnapshot(
 ): Promise<HeldSnapshot> {
   const at = await newSnapshot(service);
   const id = hexOf(random.bytes(8));
-  await db.withValues(rows).put([SPACE, id], { at, beat: 0 });
+  await db.withValues(rows, "own").put([SPACE, id], { at, beat: 0 });
   return { id, at };
 }
 
@@ -74,12 +74,10 @@ export function keepHolding(
   { id, at }: HeldSnapshot,
 ): Holding {
   const ending = new AbortController();
+  const holds = db.withValues(rows, "own");
   const renewAll = async (): Promise<void> => {
     while (!ending.signal.aborted) {
-      await db
-        .withValues(rows)
-        .put([SPACE, id], { at, beat: 1 + random.below(2 ** 40) })
-        .catch(ignoreOperating); // the next one may succeed
+      await holds.put([SPACE, id], { at, beat: 1 + random.below(2 ** 40) }).catch(ignoreOperating); // the next one may succeed
       await sleep(clock, BEAT_MS, ending.signal);
     }
   };
@@ -89,7 +87,7 @@ export function keepHolding(
     end: async () => {
       ending.abort();
       await renewing;
-      await db.delete([SPACE, id]).catch(ignoreOperating); // H2
+      await holds.delete([SPACE, id]).catch(ignoreOperating); // H2
     },
   };
 }
@@ -111,13 +109,13 @@ export class SnapshotHolds {
     const nowMs = this.#clock.monotonicMs();
     const seen = new Map<string, { readonly beat: number; readonly sinceMs: number }>();
     let oldest: number | undefined;
-    for await (const [key, { at, beat }] of this.#db.withValues(rows).scan({ prefix: [SPACE] })) {
+    for await (const [key, { at, beat }] of this.#db.withValues(rows, "own").scan({ prefix: [SPACE] })) {
       const name = textOfKey(key);
       const known = this.#seen.get(name);
       const sinceMs = known?.beat === beat ? known.sinceMs : nowMs;
       if (nowMs - sinceMs >= SILENT_MS) {
         const isOver = await this.#db.transaction(async (tx) => {
-          const holds = tx.withValues(rows);
+          const holds = tx.withValues(rows, "own");
           const last = await holds.get(key);
           if (last?.beat === beat) holds.delete(key);
           return last === undefined || last.beat === beat;

@@ -19,7 +19,8 @@ import { AlthingError } from "../base/errors.ts";
 import type { Timer } from "../ports/clock.ts";
 import { keyName } from "../txn/key-name.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
-import { encodeKey, type Key } from "./database-key.ts";
+import type { Key } from "./database-key.ts";
+import { keyIn, type Reach } from "./own-rows.ts";
 import type { RunPorts } from "./transaction-runner.ts";
 
 export type KeyNews =
@@ -51,6 +52,7 @@ export class KeyWatch {
   readonly #service: TransactionService;
   readonly #ports: RunPorts;
   readonly #hear: (news: KeyNews) => void;
+  readonly #reach: Reach;
   readonly #watcher: number;
   readonly #keys = new Map<string, Watched>();
   #calls: readonly AbortController[] = [];
@@ -62,10 +64,11 @@ export class KeyWatch {
   #restsUntilMs = 0;
   #isClosed = false;
 
-  constructor(service: TransactionService, ports: RunPorts, hear: (news: KeyNews) => void) {
+  constructor(service: TransactionService, ports: RunPorts, hear: (news: KeyNews) => void, reach: Reach = "programs") {
     this.#service = service;
     this.#ports = ports;
     this.#hear = hear;
+    this.#reach = reach;
     this.#watcher = ports.random.below(2 ** 40);
   }
 
@@ -76,7 +79,7 @@ export class KeyWatch {
   async add(keys: readonly Key[]): Promise<boolean> {
     if (!this.#hasRoom(keys.length)) return false;
     const { keyBytesMax } = this.#service.limits;
-    const encoded = keys.map((key) => ({ key, bytes: encodeKey("watch", key, keyBytesMax) }));
+    const encoded = keys.map((key) => ({ key, bytes: keyIn(this.#reach, "watch", key, keyBytesMax) }));
     const after = await this.#now();
     if (after === undefined || !this.#hasRoom(keys.length)) return false;
     for (const { key, bytes } of encoded) this.#keys.set(keyName(bytes), { key, bytes, after });

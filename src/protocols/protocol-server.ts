@@ -175,10 +175,10 @@ export async function openProtocolServer(options: ProtocolServerOptions): Promis
   const { keyspace, users, objects } = options;
   const transactions = new OpenTransactions({ clock, openMax: limits.openTransactionsMax });
   const shared = { transactions, limits, budget, observer };
-  const calls = keyspace === undefined ? undefined : new ClientCalls({ service: keyspace.service, ...shared });
   const files = objects === undefined ? undefined : new StoredFiles(objects, nodeKernels);
   const guard =
     objects === undefined || users === undefined ? undefined : new FileGuard({ users, objects, kernels: nodeKernels });
+  const calls = keyspace === undefined ? undefined : new ClientCalls({ service: keyspace.service, guard, ...shared });
   const api =
     keyspace === undefined
       ? undefined
@@ -232,7 +232,7 @@ export async function openProtocolServer(options: ProtocolServerOptions): Promis
     mounts: {
       "/v3": (path, request, response) => gateway.serve(path, request, response),
       [COPY_PATH]: (_, request, response) =>
-        keyspace !== undefined && serveKeyspaceCopy(keyspace, observer, request, response),
+        keyspace !== undefined && serveKeyspaceCopy({ keyspace, guard, observer }, request, response),
       [BLOBS_PATH]: (path, request, response) =>
         options.blobs !== undefined &&
         serveBlobCopy({ blobs: options.blobs, guard, observer }, path, request, response),

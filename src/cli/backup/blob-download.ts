@@ -2,7 +2,7 @@
  * Downloads the contents of files for a backup. `protocols/api/blob-copy.ts` is the other side.
  *
  * F1. The hold begins before the copy of the keyspace, and is watched until the last blob has arrived. If it breaks, so does the backup.
- * F2. A cluster without files needs no hold, and no access key. So whatever is wrong with the hold counts only when the keyspace names a blob.
+ * F2. A cluster without files needs no hold, and no access key for it. So whatever is wrong with the hold counts only when the keyspace names a blob.
  */
 import { setMaxListeners } from "node:events";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";

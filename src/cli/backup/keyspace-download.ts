@@ -6,6 +6,7 @@
 import type { IncomingMessage } from "node:http";
 import https from "node:https";
 import * as v from "valibot";
+import { type AccessKey, RequestSigner } from "../../client/request-signer.ts";
 import { http } from "../../host/node-http.ts";
 import { COPY_FAILURE, COPY_PATH } from "../../protocols/api/keyspace-copy.ts";
 import { CliFailure } from "../failure.ts";
@@ -22,6 +23,8 @@ interface CopyOptions {
   readonly signal: AbortSignal;
   /** The longest time without a byte. */
   readonly timeoutMs: number;
+  /** An administrator's, for files and tables from another machine. */
+  readonly accessKey?: AccessKey | undefined;
 }
 
 const refusal = v.object({ error: v.object({ code: v.string(), message: v.string() }) });
@@ -46,11 +49,13 @@ export async function openKeyspaceCopy(endpoint: string, options: CopyOptions): 
   throw refused(text, response.statusCode ?? 0, endpoint);
 }
 
-function call(endpoint: string, { signal, timeoutMs }: CopyOptions): Promise<IncomingMessage> {
+function call(endpoint: string, { signal, timeoutMs, accessKey }: CopyOptions): Promise<IncomingMessage> {
   const url = new URL(COPY_PATH, endpoint);
   const client = url.protocol === "https:" ? https : http;
+  const plain = { method: "GET", path: COPY_PATH, headers: { host: url.host } };
+  const headers = accessKey === undefined ? {} : new RequestSigner(accessKey).signed(plain);
   return new Promise((resolve, reject) => {
-    const request = client.get(url, { agent: false, signal }, (response) => {
+    const request = client.get(url, { agent: false, signal, headers }, (response) => {
       clearTimeout(timer);
       resolve(response);
     });

@@ -57,7 +57,7 @@ export async function downloadBackup(
   try {
     await revisionOf(client, signal); // after this answer the node also knows of a keyspace that was created before
     blobs = await BlobDownload.open(client.endpoint, options);
-    copy = await openKeyspaceCopy(client.endpoint, { signal, timeoutMs: client.timeoutMs });
+    copy = await openKeyspaceCopy(client.endpoint, { ...options, timeoutMs: client.timeoutMs });
     const handle = await open(aside, "w", 0o600); // readable by the owner only: a backup holds every value
     let summary: BackupSummary;
     try {

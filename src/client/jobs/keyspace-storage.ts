@@ -10,6 +10,7 @@ import { certain } from "../../database/certain.ts";
 import { type Database, openDatabase } from "../../database/database.ts";
 import { decodeKey, encodeSpan } from "../../database/database-key.ts";
 import { type HeldSnapshot, type Holding, holdSnapshot, keepHolding, rowsAt } from "../../database/held-snapshot.ts";
+import { keyIn, partsIn } from "../../database/own-rows.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { decodeValue, jsonValues, textValues } from "../../database/value-codec.ts";
 import { NodeClock } from "../../host/node-clock.ts";
@@ -21,10 +22,11 @@ import { intersectRanges, isEmptyRange, type KeyRange } from "../../keyspace/key
 import { type JobStorage, type StoredFile, TABLE, type Transact } from "../../mapreduce/job-storage.ts";
 import { boundary } from "../../protocols/api/fields.ts";
 import { sleep } from "../../ports/clock.ts";
-import type { TransactionService } from "../../txn/transaction-service.ts";
+import type { Row, TransactionService } from "../../txn/transaction-service.ts";
 import { HttpExchange } from "../http-exchange.ts";
 import { jsonOf } from "../node-answer.ts";
 import { openRemoteTransactions } from "../remote-database.ts";
+import { type AccessKey, RequestSigner } from "../request-signer.ts";
 
 const PAGE_CHARACTERS = 256 * 1024;
 const SILENCE_MS = 10_000;
@@ -32,12 +34,15 @@ const RETRY_MS = 1_000;
 
 export class KeyspaceStorage implements JobStorage {
   readonly #urls: readonly string[];
+  readonly #signer: RequestSigner | undefined;
   readonly #clock = new NodeClock({ keepsAlive: true });
   #opened: Promise<Opened> | undefined;
   /** Snapshots that are held here, and how often: all their parts have one hold. */
   readonly #held = new Map<string, { count: number; readonly holding: Holding }>();
 
-  constructor(urls: readonly string[]) {
+  /** `accessKey`: an administrator's, for tables from another machine. */
+  constructor(urls: readonly string[], accessKey?: AccessKey) {
+    this.#signer = accessKey === undefined ? undefined : new RequestSigner(accessKey);
     this.#urls = urls;
   }
 
@@ -110,7 +115,7 @@ export class KeyspaceStorage implements JobStorage {
     const { range, snapshot } = partIn(version);
     const { lineOf } = await this.#sourceOf(path, snapshot);
     let text = "";
-    for await (const rows of rowsAt(service, range, snapshot.at)) {
+    for await (const rows of pagesIn(service, path, range, snapshot)) {
       for (const [key, value] of rows) {
         text += `${lineOf(value, key)}\n`;
         if (text.length < PAGE_CHARACTERS) continue;
@@ -133,7 +138,8 @@ export class KeyspaceStorage implements JobStorage {
         "REQUEST_INVALID",
         'Cannot write to all rows: name a beginning, as in keyspace:["counts"]',
       );
-    const { db } = await this.#database();
+    const { db, service } = await this.#database();
+    keyIn("programs", "write to", prefix, service.limits.keyBytesMax); // before the job has done its work
     for await (const _ of db.scan({ prefix, limit: 1 })) return true;
     return false;
   }
@@ -218,7 +224,7 @@ export class KeyspaceStorage implements JobStorage {
   }
 
   async #open(): Promise<Opened> {
-    const service = await openRemoteTransactions(this.#urls);
+    const service = await openRemoteTransactions(this.#urls, this.#signer);
     const ports = { clock: this.#clock, random: new NodeRandom() };
     return { ...ports, service, db: openDatabase(service, ports), close: () => service.close() };
   }
@@ -241,6 +247,16 @@ interface TabletJson {
   readonly from: unknown;
   readonly to: unknown;
   readonly leader: { readonly sizeBytes: number } | null;
+}
+
+/** Of the keyspace only the rows of programs. */
+async function* pagesIn(
+  service: TransactionService,
+  path: string,
+  range: KeyRange,
+  { at }: HeldSnapshot,
+): AsyncGenerator<readonly Row[], void, undefined> {
+  for (const part of partsIn(path.startsWith(TABLE) ? "own" : "programs", range)) yield* rowsAt(service, part, at);
 }
 
 /** A part of a snapshot travels in the version of its file. */

@@ -79,7 +79,7 @@ export class Storages {
       if (this.#access.urls.length === 0)
         throw new AlthingError("REQUEST_INVALID", "Cannot use rows or tables: no cluster is named; use --endpoints");
       const { KeyspaceStorage } = await import("./keyspace-storage.ts");
-      return new KeyspaceStorage(urlsOf(this.#access.urls));
+      return new KeyspaceStorage(urlsOf(this.#access.urls), this.#access.accessKey);
     }
     const { ClusterStorage } = await import("./cluster-storage.ts");
     return new ClusterStorage(await this.#files());

@@ -30,6 +30,7 @@ import type {
   TransactionStep,
 } from "../../txn/transaction-service.ts";
 import type { CallAction, CallAnswer, TransactionCall } from "./call-wire.ts";
+import { checkRows } from "./guarded-rows.ts";
 import type { OpenTransaction, OpenTransactions, ProtocolTransactions } from "./open-transactions.ts";
 
 interface LastCall {
@@ -76,10 +77,11 @@ export class TransactionSessions {
   }
 
   /**
-   * Fails with AlthingError: as the gateway does, and with CLOSED, GROUP_OVERLOADED, CONFLICT. The call has done
-   * nothing then.
+   * Fails with AlthingError: as the gateway does, and with CLOSED, GROUP_OVERLOADED, CONFLICT, ACCESS_DENIED. The call has done
+   * nothing then. `checkReader`: as for `checkRows`.
    */
-  async answer(call: TransactionCall): Promise<CallAnswer> {
+  async answer(call: TransactionCall, checkReader?: () => void): Promise<CallAnswer> {
+    checkRows(call, checkReader);
     const handle = keyName(call.handle);
     const { action, number } = call;
     if (action.type === "heartbeat") {

@@ -4,6 +4,7 @@ import type { Random } from "../../ports/random.ts";
 import { Gateway, type GatewayOptions } from "../../txn/gateway/gateway.ts";
 import { MemoryLink } from "../../txn/testing/memory-link.ts";
 import { type Database, openDatabase } from "../database.ts";
+import { jsonValues } from "../value-codec.ts";
 
 export class MemoryCluster {
   readonly link: MemoryLink;
@@ -26,13 +27,14 @@ export class MemoryCluster {
     return gateway;
   }
 
+  /** With Althing's own rows, so that tests of files, sagas and jobs can look at theirs. */
   databaseOf(gateway: Gateway): Database {
     const random: Random = {
       unit: () => this.#prng.unit(),
       below: (bound) => this.#prng.below(bound),
       bytes: (length) => new Uint8Array(length),
     };
-    return openDatabase(gateway, { clock: this.link.clock, random });
+    return openDatabase(gateway, { clock: this.link.clock, random }).withValues(jsonValues, "own");
   }
 
   /** Advances the clock until `work` has ended. */

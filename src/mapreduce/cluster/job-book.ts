@@ -48,7 +48,7 @@ export class JobBook {
   readonly #db: Database<string>;
 
   constructor(db: Pick<Database, "withValues">) {
-    this.#db = db.withValues(textValues);
+    this.#db = db.withValues(textValues, "own");
   }
 
   /** K2. To be called before anything is written to the folder. */

@@ -108,7 +108,7 @@ export class WorkBoard {
 
   /** `openMax`: so many open jobs a survey has. */
   constructor(db: Pick<Database, "withValues">, openMax: number = OPEN_MAX) {
-    this.#db = db.withValues(textValues);
+    this.#db = db.withValues(textValues, "own");
     this.#openMax = openMax;
   }
 

@@ -8,6 +8,7 @@ import { Scope } from "../../base/scope.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { Database } from "../../database/database.ts";
+import { jsonValues } from "../../database/value-codec.ts";
 import { BlobIds } from "../../fs/contents/blob-ids.ts";
 import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
@@ -74,7 +75,8 @@ export class NodeFiles implements BlobExport {
   }
 
   private constructor(options: NodeFilesOptions, local: LocalBlobs) {
-    const { runtime, directory, members, calls, database, tuning } = options;
+    const { runtime, directory, members, calls, tuning } = options;
+    const database = options.database.withValues(jsonValues, "own");
     const { ports, nodeId: self, peers } = runtime;
     const scope = new Scope();
     this.#scope = scope;

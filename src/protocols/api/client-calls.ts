@@ -17,6 +17,7 @@ import type { ByteBudget } from "../grpc/byte-budget.ts";
 import { type Body, readBody } from "../http/request-body.ts";
 import { longPolls, respondBytes, respondJson } from "../http/respond.ts";
 import { apiFailure } from "./api-error.ts";
+import type { FileGuard } from "./file-guard.ts";
 
 export interface ClientCallsOptions {
   readonly service: TransactionService;
@@ -24,6 +25,8 @@ export interface ClientCallsOptions {
   readonly limits: Pick<Limits, "transactionBytesMax">;
   readonly budget: ByteBudget;
   readonly observer: Observer;
+  /** Who may scan tables. Default: everybody who can reach the port. */
+  readonly guard?: FileGuard | undefined;
 }
 
 /** For everything in a call that is not written: lengths, and statements that only read. */
@@ -64,9 +67,10 @@ export class ClientCalls {
     response: ServerResponse,
   ): Promise<void> {
     try {
+      const checkReader = (): void => this.#options.guard?.checkAll(response.req, "read tables without SQL");
       const call = callOf(body, bytesMax);
       if (call.action.type === "watch") longPolls.add(response);
-      respondBytes(response, encodeCallAnswer(await this.#sessions.answer(call)));
+      respondBytes(response, encodeCallAnswer(await this.#sessions.answer(call, checkReader)));
     } catch (error) {
       const failure = apiFailure(error, CALLS_PATH, this.#options.observer);
       respondJson(response, failure.status, `${JSON.stringify(failure.body)}\n`);

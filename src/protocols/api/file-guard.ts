@@ -126,11 +126,11 @@ export class FileGuard {
     }
   }
 
-  /** For the contents of all files at once. Fails with ACCESS_DENIED. */
-  checkAll(request: IncomingMessage): void {
-    const caller = this.#callerOf(request);
+  /** For the contents of all files, or of all tables, at once. Fails with ACCESS_DENIED. */
+  checkAll(request: IncomingMessage, doing = "save all files"): void {
+    const caller = this.#callerOf(request, doing);
     if (caller.type === "everybody" || (caller.type === "user" && caller.user.isAdmin)) return;
-    throw new AlthingError("ACCESS_DENIED", "Cannot save all files: the user of this access key is no administrator");
+    throw new AlthingError("ACCESS_DENIED", `Cannot ${doing}: the user of this access key is no administrator`);
   }
 
   /** Whether the sender of the request may hear of a bucket. */
@@ -141,7 +141,7 @@ export class FileGuard {
   }
 
   /** Fails with ACCESS_DENIED. */
-  #callerOf(request: IncomingMessage): Caller {
+  #callerOf(request: IncomingMessage, doing = "use files here"): Caller {
     const { users } = this.#options;
     const { method = "", url = "" } = request;
     const [path = "", query = ""] = url.split("?", 2);
@@ -151,7 +151,7 @@ export class FileGuard {
       if (claim === undefined) {
         if (isFromHere(request.socket)) return { type: "everybody" };
         const why = "requests from other machines must be signed with an access key";
-        throw new AlthingError("ACCESS_DENIED", `Cannot use files here: ${why}`);
+        throw new AlthingError("ACCESS_DENIED", `Cannot ${doing}: ${why}`);
       }
       const key = users.accessKey(claim.accessKeyId);
       const user = key === undefined ? undefined : users.user(key.user);
@@ -160,7 +160,7 @@ export class FileGuard {
       return { type: "user", user };
     } catch (cause) {
       if (!(cause instanceof S3Error)) throw cause;
-      throw new AlthingError("ACCESS_DENIED", `Cannot use files here: ${cause.message}`, { cause });
+      throw new AlthingError("ACCESS_DENIED", `Cannot ${doing}: ${cause.message}`, { cause });
     }
   }
 }

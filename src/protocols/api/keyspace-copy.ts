@@ -13,12 +13,15 @@
  * C3. A copy that fails half-way ends without its last part, so that nobody takes it for complete. The trailer
  *     `COPY_FAILURE` says why.
  * C4. The copy does not bootstrap a keyspace. If there is none, the copy has no rows.
+ * C5. Rows of files and of SQL go only to who may read all files (`file-guard.ts`). For others the copy fails at the first one.
  */
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import { AssertionError, assert } from "../../base/assert.ts";
 import { ByteWriter, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
+import { isGuardedKey } from "../../database/own-rows.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { TransactionCalls } from "../../database/transaction-calls.ts";
 import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
@@ -26,6 +29,7 @@ import type { Observer } from "../../ports/observer.ts";
 import { respondJson } from "../http/respond.ts";
 import type { KeyspaceSource } from "./api.ts";
 import { apiFailure } from "./api-error.ts";
+import type { FileGuard } from "./file-guard.ts";
 
 export const COPY_PATH: string = `${API_PREFIX}keyspace/copy`;
 export const COPY_MAGIC: Uint8Array = utf8("ALTKEY01");
@@ -40,16 +44,30 @@ const PAGE_BYTES = 1024 * 1024;
 /** One hour, because `althing backup` may stop reading this copy while it saves the keys of etcd's API. */
 const STALL_MS = 3_600_000;
 
+export interface CopySource {
+  readonly keyspace: KeyspaceSource;
+  /** Without it everybody who can reach the port may read everything. */
+  readonly guard: FileGuard | undefined;
+  readonly observer: Observer;
+}
+
 /** False: the request is not for a copy. */
 export function serveKeyspaceCopy(
-  keyspace: KeyspaceSource,
-  observer: Observer,
+  { keyspace, guard, observer }: CopySource,
   request: IncomingMessage,
   response: ServerResponse,
 ): boolean {
   if (request.method !== "GET" || request.url !== COPY_PATH) return false;
   request.resume();
-  void answer(keyspaceCopy(keyspace), observer, response);
+  let refusal: AlthingError | undefined; // asked now, because a signature counts only for some minutes
+  try {
+    guard?.checkAll(request, "save files and tables");
+  } catch (error) {
+    if (!(error instanceof AlthingError)) throw error;
+    const next = "run it on a node's machine, or with an administrator's access key";
+    refusal = new AlthingError(error.code, `${error.message}; ${next}`, { cause: error });
+  }
+  void answer(keyspaceCopy(keyspace, refusal), observer, response);
   return true;
 }
 
@@ -89,8 +107,11 @@ async function answer(
   }
 }
 
-/** Fails with AlthingError, as a read-only transaction does. */
-export async function* keyspaceCopy({ admin, service }: KeyspaceSource): AsyncGenerator<Uint8Array, void, undefined> {
+/** Fails with AlthingError, as a read-only transaction does; and with `refusal`, if there is one, at a row of files or of SQL. */
+export async function* keyspaceCopy(
+  { admin, service }: KeyspaceSource,
+  refusal?: AlthingError,
+): AsyncGenerator<Uint8Array, void, undefined> {
   const hash = createHash("sha256");
   const hashed = (out: ByteWriter): Uint8Array => {
     const bytes = out.finish();
@@ -101,6 +122,7 @@ export async function* keyspaceCopy({ admin, service }: KeyspaceSource): AsyncGe
   let count = 0;
   if ((await admin.tablets()).length > 0) {
     for await (const rows of pagesOf(service)) {
+      if (refusal !== undefined && rows.some(([key]) => isGuardedKey(key))) throw refusal; // C5
       const at = out.length;
       out.u32(0);
       for (const [key, value] of rows) out.bytes(key).bytes(value);

@@ -13,6 +13,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { encodeKey, encodeSpan } from "../../database/database-key.ts";
 import { DatabaseTransaction } from "../../database/database-transaction.ts";
+import { partsIn } from "../../database/own-rows.ts";
 import type { Answer, TransactionCalls } from "../../database/transaction-calls.ts";
 import { byteValues } from "../../database/value-codec.ts";
 import { compareEnds, type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
@@ -143,7 +144,9 @@ export class StatementRunner {
   async #scan(scan: ScanStatement): Promise<JsonObject> {
     const { limit = SCAN_ROWS, reverse = false } = scan;
     const rows: JsonObject[] = [];
-    let range = this.#rangeOf(scan);
+    const whole = this.#rangeOf(scan);
+    const parts = whole === undefined ? [] : [...partsIn("programs", whole, reverse)];
+    let range = parts.shift();
     let pageRows = PAGE_ROWS;
     let snapshot: { readonly at?: Timestamp } = {};
     while (range !== undefined && rows.length < limit && this.#answerBytes < ANSWER_BYTES_MAX) {
@@ -159,6 +162,7 @@ export class StatementRunner {
       }
       const last = page.at(-1)?.[0];
       range = last === undefined || page.length < rowsMax ? undefined : this.#after(range, last, reverse);
+      range ??= parts.shift();
       if (this.#answerBytes - before < PAGE_BYTES) pageRows = Math.min(2 * pageRows, PAGE_ROWS_MAX);
     }
     return { rows, more: range !== undefined };

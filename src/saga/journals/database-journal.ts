@@ -128,7 +128,7 @@ export class DatabaseJournal implements Journal {
   /** The journal closes the home. */
   constructor(db: Pick<Database, "withValues">, home?: Home) {
     this.#home = home;
-    this.#db = db.withValues(textValues);
+    this.#db = db.withValues(textValues, "own");
     this.#bells = new Bells(this.#db);
   }
 
@@ -411,7 +411,7 @@ export class DatabaseJournal implements Journal {
       checkLive(await tx.get(key("desk", "worker", worker)));
       const before = await getText(tx, key("once", run, path));
       if (before !== undefined) return before === "" ? undefined : (JSON.parse(before) as unknown);
-      const result = await work(tx.withValues(jsonValues));
+      const result = await work(tx.withValues(jsonValues, "programs"));
       const text = result === undefined ? "" : jsonText(result as JsonCompatible); // what it is instead, it says
       putText(tx, key("once", run, path), text);
       return result;

@@ -10,7 +10,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import type { Database } from "../../database/database.ts";
-import type { JsonCompatible } from "../../database/value-codec.ts";
+import { type JsonCompatible, jsonValues } from "../../database/value-codec.ts";
 import type { Outbound, OutboundAnswer, OutboundRequest } from "../../ports/outbound.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Saga } from "../context.ts";
@@ -201,10 +201,11 @@ class Stage<I, O> {
       once: async (id, run, path, work) =>
         await this.#db.transaction(async (tx) => {
           const key = ["althing saga", "once", run, path];
-          const before = await tx.get<{ readonly result?: JsonCompatible }>(key);
+          const own = tx.withValues(jsonValues, "own");
+          const before = await own.get<{ readonly result?: JsonCompatible }>(key);
           if (before !== undefined) return before.result;
           const result = await work(tx);
-          tx.put(key, result === undefined ? {} : { result: result as JsonCompatible }); // what it is instead, `put` says
+          own.put(key, result === undefined ? {} : { result: result as JsonCompatible }); // what it is instead, `put` says
           await this.#journal.write(id, []); // fails if this process has died meanwhile
           return result;
         }),

@@ -14,6 +14,7 @@ import { hasCode } from "../../../src/base/errors.ts";
 import { defaultLimits } from "../../../src/config/limits.ts";
 import { type ConsensusEngine, nodeDefaults } from "../../../src/config/node-config.ts";
 import type { Database } from "../../../src/database/database.ts";
+import { jsonValues } from "../../../src/database/value-codec.ts";
 import { partsOf } from "../../../src/fs/contents/content-blobs.ts";
 import type { Content } from "../../../src/fs/contents/content-store.ts";
 import { liveSessions } from "../../../src/fs/contents/sessions.ts";
@@ -429,7 +430,7 @@ async function startNode(ports: Ports, id: number, nodes: number, { consensus }:
     node,
     files,
     objects: files.objects,
-    database: keyspace.database,
+    database: keyspace.database.withValues(jsonValues, "own"),
     stopped: node.failed,
     close: () => node.close(),
   };
