@@ -62,6 +62,8 @@ export interface AuditResult {
 export const LIST_MAX = 200_000;
 /** Blobs in one turn: half a millisecond. */
 const STEP = 1_000;
+/** A part of the index counts as so many blobs besides its own, because its empty places are looked at too. */
+const PART = 64;
 
 /** Only looks. Fails with CONFLICT if the slot table changes meanwhile, and as `references` does. */
 export async function audit(options: AuditOptions): Promise<AuditResult> {
@@ -70,8 +72,9 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
   const pace = pacer(options);
   const before = new Set<number>();
   for (let part = 0; store !== undefined && part < INDEX_PARTS; part++) {
-    for (const { id } of store.blobsOf(part)) before.add(id.session);
-    await pace(STEP);
+    const blobs = store.blobsOf(part);
+    for (const { id } of blobs) before.add(id.session);
+    await pace(PART + blobs.length);
   }
   const live = await liveSessions(); // U3: after `before`, and U1: before the scan
   const filter = new ReferenceFilter(2 * (store?.stats.blobs ?? 0), options.seed);
@@ -99,7 +102,8 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
   let orphanBytes = 0;
   let hasMore = false;
   for (let part = 0; store !== undefined && part < INDEX_PARTS; part++) {
-    for (const { id, slot, bodyBytes } of store.blobsOf(part)) {
+    const blobs = store.blobsOf(part);
+    for (const { id, slot, bodyBytes } of blobs) {
       if (filter.has(id)) {
         if (mustHave(slot)) continue;
         if (surplus.length < listMax) surplus.push(id);
@@ -110,7 +114,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
         orphanBytes += bodyBytes;
       }
     }
-    await pace(STEP);
+    await pace(PART + blobs.length);
   }
   if (options.version() !== version) {
     throw new AlthingError("CONFLICT", "Cannot finish the audit: nodes have come or gone meanwhile; it begins again"); // U2

@@ -1,8 +1,9 @@
 /** The host under a simulated world on Node.js: one macrotask per drain, and reports of unhandled rejections. */
+import { macrotaskHost } from "../macrotask-host.ts";
 import type { SimHost } from "../world.ts";
 
-export const nodeSimHost: SimHost = {
-  drain: () => new Promise((resolve) => setImmediate(resolve)),
+export const nodeSimHost: SimHost = macrotaskHost({
+  macrotask: (run) => setImmediate(run),
   watchRejections(report) {
     const listener = (error: unknown): void => report(error);
     process.on("unhandledRejection", listener);
@@ -10,4 +11,4 @@ export const nodeSimHost: SimHost = {
       process.off("unhandledRejection", listener);
     };
   },
-};
+});
