@@ -1,14 +1,15 @@
 /** Contents of files on whole nodes under faults. `lib/files-scenario.ts` says what must hold. */
 import { describe, expect, test } from "vitest";
-import type { Fault, FaultKind } from "../../src/sim/faults/faults.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { drawFaults, type Fault, type FaultKind } from "../../src/sim/faults/faults.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
-import { filesScenario } from "./lib/files-scenario.ts";
+import { type FilesRunOptions, filesScenario } from "./lib/files-scenario.ts";
 
 const firstSeed = Number(process.env["ALTHING_FILES_SEED"] ?? 1);
 const isLong = process.env["ALTHING_LONG"] === "1";
 const seeds = Number(process.env["ALTHING_FILES_SEEDS"] ?? (isLong ? 500 : 2));
 
-const faults: readonly FaultKind[] = [
+const kinds: readonly FaultKind[] = [
   "crash",
   "pause",
   "partition",
@@ -24,50 +25,114 @@ const faults: readonly FaultKind[] = [
   "kill-at-write",
 ];
 
+const plan = { meanGapMs: 1_200, electionMs: 1_000, folders: [], rotPrefix: "blobs/", swarm: true };
+
+/** Every fifth seed has a power cut of all nodes besides its other faults. A quarter has five nodes, and in half of these copies move. */
+function optionsOf(seed: number): FilesRunOptions {
+  const prng = new Prng(seed);
+  const nodes = seed % 8 < 2 ? 5 : 3;
+  const durationMs = 2_500;
+  const drawn = drawFaults(prng, { ...plan, nodes, durationMs, kinds });
+  const atMs = prng.between(300, durationMs - 1);
+  const cuts = Array.from(
+    { length: seed % 5 === 0 ? nodes : 0 },
+    (_, i): Fault => ({ type: "crash", atMs, node: i + 1, mode: "power", downMs: prng.between(10, 500) }),
+  );
+  const type = prng.pick(["drain", "weight"] as const);
+  const move = { type, node: prng.between(1, nodes), atMs: prng.below(1_000), isWatched: false };
+  return {
+    ...{ consensus: seed % 2 === 1 ? "raft" : "paxos", nodes, durationMs, clients: 3 },
+    faults: [...drawn, ...cuts].sort((a, b) => a.atMs - b.atMs),
+    move: seed % 16 < 2 ? move : undefined,
+  };
+}
+
+const steps = ["write", "send"] as const;
+/** Most messages are heartbeats, so long runs take only some. */
+const sendStride = Number(process.env["ALTHING_FILES_STRIDE"] ?? 40);
+
+interface Sweep {
+  readonly what: (typeof steps)[number];
+  readonly fromMs: number;
+  readonly nodes: readonly number[];
+}
+
+/** Long runs go through the steps of each node, until `hasDied` says that it has no more. Others take one step of the first node. */
+async function killAtEach({ what, fromMs, nodes }: Sweep, hasDied: (kill: Fault) => Promise<boolean>): Promise<void> {
+  const stride = what === "write" ? 1 : sendStride;
+  for (const node of isLong ? nodes : nodes.slice(0, 1)) {
+    let deaths = 0;
+    do {
+      const step = (deaths + 1) * stride;
+      const kill = { atMs: fromMs, node, mode: deaths % 2 === 0 ? "process" : "power", downMs: 300 } as const;
+      const fault: Fault =
+        what === "write"
+          ? { ...kill, type: "kill-at-write", write: step, when: step % 4 < 2 ? "before" : "after" }
+          : { ...kill, type: "kill-at-send", send: step };
+      if (!(await hasDied(fault))) break;
+      deaths++;
+    } while (isLong);
+    expect(deaths, `node ${node} died`).toBeGreaterThan(0);
+  }
+}
+
 describe("files under faults", () => {
   test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
     "no acknowledged byte is lost, seed %i",
     async (seed) => {
-      const consensus = seed % 2 === 1 ? "raft" : "paxos";
-      const nodes = seed % 4 === 0 ? 5 : 3;
-      const scenario = filesScenario(seed, { consensus, nodes, durationMs: 2_500, clients: 3, faults });
+      const scenario = filesScenario(seed, optionsOf(seed));
       await runSimulation(scenario);
       expect(scenario.tally.stored).toBeGreaterThan(0);
     },
   );
 
+  /** One client stores a file of several blobs, appends and renames a folder. The seed is the first one that does all three. */
+  test.each(steps)(
+    "a node that dies at any %s of a put, an append or a rename leaves each whole or undone",
+    async (what) => {
+      const options = { consensus: "raft", durationMs: 700, busyMs: 400, clients: 1 } as const;
+      let seed = 0;
+      for (let isFit = false; !isFit; ) {
+        const scenario = filesScenario(++seed, options);
+        await runSimulation(scenario);
+        const { appended, renamed, large } = scenario.tally;
+        isFit = appended > 0 && renamed > 0 && large > 0;
+        expect(seed).toBeLessThan(100);
+      }
+      await killAtEach({ what, fromMs: 0, nodes: [1, 2, 3] }, async (kill) => {
+        const { trace } = await runSimulation(filesScenario(seed, { ...options, faults: [kill] }));
+        return trace.counts.has("killed");
+      });
+    },
+  );
+
   /**
    * Node 3 is away while files are stored and deleted. Then clients only read, and the nodes release what was deleted, audit their disks, and complete the
-   * copies of node 3. One of them dies at one of its writes or messages. Long runs go through them until there are no more.
+   * copies of node 3.
    */
-  test.each([
-    ["write", 1],
-    ["send", 40],
-  ] as const)(
+  test.each(steps)(
     "a node that dies at any %s of a release, an audit or a repair leaves neither gaps nor garbage",
-    async (what, stride) => {
-      const diesAt = async (node: number, step: number): Promise<boolean> => {
-        const kill = { atMs: 1_000, node, mode: step % 2 === 0 ? "power" : "process", downMs: 300 } as const;
-        const faults: readonly Fault[] = [
-          { type: "crash", atMs: 150, node: 3, mode: "process", downMs: 700 },
-          what === "write"
-            ? { ...kill, type: "kill-at-write", write: step, when: step % 4 < 2 ? "before" : "after" }
-            : { ...kill, type: "kill-at-send", send: step },
-        ];
-        const options = { consensus: "raft", durationMs: 4_500, busyMs: 900, clients: 3, faults } as const;
-        const scenario = filesScenario(2, options); // a seed whose clients delete something in so short a time
+    async (what) => {
+      await killAtEach({ what, fromMs: 1_000, nodes: [1, 2, 3] }, async (kill) => {
+        const faults: readonly Fault[] = [{ type: "crash", atMs: 150, node: 3, mode: "process", downMs: 700 }, kill];
+        const scenario = filesScenario(1, { consensus: "raft", durationMs: 4_500, busyMs: 900, clients: 3, faults });
         const { trace } = await runSimulation(scenario);
         expect(scenario.tally.deleted).toBeGreaterThan(0);
-        return trace.counts.get("killed") === 2; // otherwise the node has no such step
-      };
-      for (const node of isLong ? [1, 2, 3] : [1]) {
-        let deaths = 0;
-        for (let step = stride; await diesAt(node, step); step += stride) {
-          deaths++;
-          if (!isLong) break;
-        }
-        expect(deaths, `node ${node} died`).toBeGreaterThan(0);
-      }
+        return trace.counts.get("killed") === 2;
+      });
+    },
+  );
+
+  /** Files are stored on four nodes. Then clients only read, and copies leave node 4. */
+  test.each(steps.flatMap((what) => (["drain", "weight"] as const).map((type) => [what, type] as const)))(
+    "a node that dies at any %s of a move (%s) costs no copy, and the move ends",
+    async (what, type) => {
+      const move = { type, node: 4, atMs: 1_000, isWatched: true };
+      const options = { consensus: "raft", nodes: 4, durationMs: 4_500, busyMs: 500, clients: 2, move } as const;
+      await killAtEach({ what, fromMs: move.atMs, nodes: [4, 3, 2, 1] }, async (kill) => {
+        const { trace } = await runSimulation(filesScenario(1, { ...options, faults: [kill] }));
+        return trace.counts.has("killed");
+      });
     },
   );
 

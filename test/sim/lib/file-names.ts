@@ -37,6 +37,15 @@ export class FileNames {
     return this.#history.operations().filter(({ output }) => output !== undefined).length;
   }
 
+  get appended(): number {
+    return [...this.#records.values()].filter((offset) => offset !== undefined).length;
+  }
+
+  get renamed(): number {
+    const ofFolder = this.#history.operations().filter(({ input }) => input.key === "folder");
+    return ofFolder.filter(({ output }) => output?.type === "cas" && output.swapped).length;
+  }
+
   /** One client's share, until `untilMs` or the end of the run. */
   async run(client: Client, untilMs: number): Promise<void> {
     if (client.number === 1) await this.#prepare(client);

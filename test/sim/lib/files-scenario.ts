@@ -5,6 +5,7 @@
  * - Nobody ever reads anything else than what was written.
  * - A snapshot has the files of one moment between its call and its answer, whatever else happens then. They can be read whole until it is removed.
  * - Puts, renames of folders and appends that meet at the same names are atomic and linearizable (`file-names.ts`).
+ * - Copies that move to other nodes arrive there, and none is given up before (`file-moves.ts`).
  * - Some time later every node has an intact copy of each blob that it should have, and none of what nobody names any more. Only blobs of
  *   sessions that can still commit may be left.
  */
@@ -22,8 +23,9 @@ import type { ObjectStore } from "../../../src/fs/objects/object-store.ts";
 import { references } from "../../../src/fs/objects/references.ts";
 import type { NodeFiles } from "../../../src/node/files/node-files.ts";
 import { AlthingNode } from "../../../src/node/node.ts";
+import type { KeyspaceAdmin } from "../../../src/node/tablets/keyspace-admin.ts";
 import type { Ports } from "../../../src/ports/ports.ts";
-import type { FaultKind } from "../../../src/sim/faults/faults.ts";
+import type { Fault } from "../../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
 import { simKernels } from "../../../src/sim/sim-kernels.ts";
 import type { Scenario } from "../../../src/sim/simulate.ts";
@@ -31,6 +33,7 @@ import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
 import { type BlobId, blobIdText } from "../../../src/storage/blobs/blob-id.ts";
 import { INDEX_PARTS } from "../../../src/storage/blobs/blob-index.ts";
 import { memoryEngineOpener } from "../../../src/storage/engine/memory-engine.ts";
+import { FileMove, type Move } from "./file-moves.ts";
 import { FileNames } from "./file-names.ts";
 
 export interface FilesNode {
@@ -38,6 +41,7 @@ export interface FilesNode {
   readonly files: NodeFiles;
   readonly objects: ObjectStore;
   readonly database: Database;
+  readonly admin: KeyspaceAdmin;
   readonly stopped: Promise<unknown>;
   close(): Promise<void>;
 }
@@ -47,21 +51,27 @@ export interface FilesRunOptions {
   readonly nodes?: number;
   readonly durationMs?: number;
   readonly clients?: number;
-  readonly faults?: Scenario<FilesNode>["faults"] | readonly FaultKind[];
+  readonly faults?: readonly Fault[];
   /** Then clients change nothing any more, and only read now and then. Default: they work until the end. */
   readonly busyMs?: number;
   /** The largest content. */
   readonly bytesMax?: number;
+  readonly move?: Move | undefined;
 }
 
 export interface FilesTally {
   stored: number;
+  /** Stored files of several blobs. */
+  large: number;
   refused: number;
   read: number;
   deleted: number;
   snapshots: number;
   /** Answered calls of `file-names.ts`. */
   names: number;
+  /** Those of them that have changed something. */
+  appended: number;
+  renamed: number;
 }
 
 type Client = SimClient<FilesNode>;
@@ -93,10 +103,21 @@ export function filesScenario(
   options: FilesRunOptions,
 ): Scenario<FilesNode> & { readonly tally: FilesTally } {
   const { nodes = 3, durationMs = 8_000, clients = 4, bytesMax = 350_000, busyMs = durationMs } = options;
-  const tally: FilesTally = { stored: 0, refused: 0, read: 0, deleted: 0, snapshots: 0, names: 0 };
+  const tally: FilesTally = {
+    stored: 0,
+    large: 0,
+    refused: 0,
+    read: 0,
+    deleted: 0,
+    snapshots: 0,
+    names: 0,
+    appended: 0,
+    renamed: 0,
+  };
   const stored: Stored[] = [];
   const snapshots: Snapshot[] = [];
   const names = new FileNames();
+  const move = options.move === undefined ? undefined : new FileMove(options.move, blobsWithNames);
   let written = 0;
   let left = clients;
 
@@ -114,6 +135,7 @@ export function filesScenario(
       one.made.endedMs = client.nowMs;
       stored.push(one);
       tally.stored++;
+      if (one.bytes > BLOB_BYTES) tally.large++;
       client.progress();
     } else tally.refused++;
   };
@@ -172,6 +194,9 @@ export function filesScenario(
     return undefined;
   };
   const client = async (c: Client): Promise<void> => {
+    await Promise.all([use(c), c.number === 1 ? move?.run(c) : undefined]);
+  };
+  const use = async (c: Client): Promise<void> => {
     for (let hasBucket = false; c.number === 1 && !hasBucket; ) {
       const call = await c.call(c.anyNode(), ({ objects }) => objects.createBucket(BUCKET, { owner: "" }));
       hasBucket = call.type === "answer" || (call.type === "error" && hasCode(call.error, "KEY_EXISTS"));
@@ -179,7 +204,9 @@ export function filesScenario(
     const busyUntilMs = c.nowMs + busyMs;
     await Promise.all([work(c, busyUntilMs), names.run(c, busyUntilMs)]);
     left--;
-    if (c.number === 1) await checkAll(c);
+    if (c.number !== 1) return;
+    await checkAll(c);
+    move?.end();
   };
   const work = async (c: Client, busyUntilMs: number): Promise<void> => {
     while (!c.stopping) {
@@ -227,6 +254,8 @@ export function filesScenario(
       await c.sleep(200);
     }
     tally.names = names.answered;
+    tally.appended = names.appended;
+    tally.renamed = names.renamed;
     for (const one of snapshots) {
       for (let isDone = false; !isDone; ) {
         const why = await checkSnapshot(c, one);
@@ -238,7 +267,7 @@ export function filesScenario(
       }
     }
     for (;;) {
-      const why = (await untidy(c)) ?? (await wrongCopy(c));
+      const why = (await move?.unfinished(c)) ?? (await untidy(c)) ?? (await wrongCopy(c));
       if (why === undefined) break;
       assert(c.nowMs - beganMs < TIDY_WITHIN_MS, "copies are complete and without garbage soon after the faults", {
         why,
@@ -255,12 +284,16 @@ export function filesScenario(
     client,
     host: nodeSimHost,
     kernels: { ...simKernels, crc32: (bytes, start) => crc32(bytes, start) },
-    factory: { start: (ports, number) => startNode(ports, number, nodes, options) },
+    factory: {
+      start: async (ports, number) => {
+        const node = await startNode(ports, number, nodes, options);
+        move?.started(number, node);
+        return node;
+      },
+    },
     isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
     currentVoters: () => anyThree(nodes),
-    faults: isKinds(options.faults)
-      ? { kinds: options.faults, meanGapMs: 1_200, electionMs: 1_000, folders: [], rotPrefix: "blobs/" }
-      : (options.faults ?? "none"),
+    faults: options.faults ?? "none",
     healWithinMs: 40_000,
   };
 }
@@ -285,25 +318,39 @@ async function untidy(client: Client): Promise<string | undefined> {
   return undefined;
 }
 
-/** Compares the disks of all nodes with what the rows name, without asking those who should have seen to it. */
-async function wrongCopy(client: Client): Promise<string | undefined> {
-  const named = new Map<string, { readonly id: BlobId; readonly owners: readonly number[] }>();
-  const live = new Set<number>();
-  const look = async ({ files, database }: FilesNode): Promise<undefined> => {
-    for (const session of await liveSessions(database, () => true)) live.add(session);
-    for await (const page of references(database, { laterTurn: queueMicrotask })) {
-      for (const extent of page) {
-        const { byteCount } = extent;
-        const ranges = files.contents.locate({ type: "blobs", byteCount, extents: [extent] });
-        let at = 0;
-        for (const { id, from, to } of partsOf([extent], { from: 0, to: byteCount }, WHOLE_BLOBS)) {
-          const range = ranges.find((one) => one.from <= at && at < one.to);
-          assert(range !== undefined, "ranges cover the content", { ...id, at });
-          named.set(blobIdText(id), { id, owners: range.nodes });
-          at += to - from;
-        }
+interface NamedBlob {
+  readonly id: BlobId;
+  readonly owners: readonly number[];
+}
+
+async function namedBlobs({ files, database }: FilesNode): Promise<readonly NamedBlob[]> {
+  const named: NamedBlob[] = [];
+  for await (const page of references(database, { laterTurn: queueMicrotask })) {
+    for (const extent of page) {
+      const { byteCount } = extent;
+      const ranges = files.contents.locate({ type: "blobs", byteCount, extents: [extent] });
+      let at = 0;
+      for (const { id, from, to } of partsOf([extent], { from: 0, to: byteCount }, WHOLE_BLOBS)) {
+        const range = ranges.find((one) => one.from <= at && at < one.to);
+        assert(range !== undefined, "ranges cover the content", { ...id, at });
+        named.push({ id, owners: range.nodes });
+        at += to - from;
       }
     }
+  }
+  return named;
+}
+
+const blobsWithNames = async (node: FilesNode): Promise<readonly BlobId[]> =>
+  (await namedBlobs(node)).map(({ id }) => id);
+
+/** Compares the disks of all nodes with what the rows name, without asking those who should have seen to it. */
+async function wrongCopy(client: Client): Promise<string | undefined> {
+  const named = new Map<string, NamedBlob>();
+  const live = new Set<number>();
+  const look = async (node: FilesNode): Promise<undefined> => {
+    for (const session of await liveSessions(node.database, () => true)) live.add(session);
+    for (const blob of await namedBlobs(node)) named.set(blobIdText(blob.id), blob);
   };
   const compare = async ({ node, files }: FilesNode): Promise<string | undefined> => {
     const self = node.group.nodeId;
@@ -333,10 +380,6 @@ async function wrongCopy(client: Client): Promise<string | undefined> {
 }
 
 const WHOLE_BLOBS = { partBytes: BLOB_BYTES, blobBytes: BLOB_BYTES };
-
-function isKinds(faults: FilesRunOptions["faults"]): faults is readonly FaultKind[] {
-  return Array.isArray(faults) && faults.every((kind) => typeof kind === "string");
-}
 
 function sizeOf({ random }: Client, bytesMax: number): number {
   return random.chance(0.6) ? random.below(30_000) : random.below(bytesMax);
@@ -393,10 +436,17 @@ async function read({ objects }: FilesNode, { key, seed, bytes }: Stored): Promi
   assert(at === bytes, "a reader gets the whole content", { key, at, bytes });
 }
 
+const RISING = Uint8Array.from({ length: 512 }, (_, i) => i);
+
 /** Bytes that say where they belong. */
 function bytesOf(seed: number, from: number, to: number): Uint8Array {
   const bytes = new Uint8Array(to - from);
-  for (let at = from; at < to; at++) bytes[at - from] = seed * 31 + (at >>> 8) * 7 + at;
+  for (let at = from; at < to; ) {
+    const count = Math.min(256 - (at & 255), to - at);
+    const first = (seed * 31 + (at >>> 8) * 7 + at) & 255;
+    bytes.set(RISING.subarray(first, first + count), at - from);
+    at += count;
+  }
   return bytes;
 }
 
@@ -431,6 +481,7 @@ async function startNode(ports: Ports, id: number, nodes: number, { consensus }:
     files,
     objects: files.objects,
     database: keyspace.database.withValues(jsonValues, "own"),
+    admin: keyspace.admin,
     stopped: node.failed,
     close: () => node.close(),
   };
