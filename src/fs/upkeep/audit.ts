@@ -64,6 +64,8 @@ export const LIST_MAX = 200_000;
 const STEP = 1_000;
 /** A part of the index counts as so many blobs besides its own, because its empty places are looked at too. */
 const PART = 64;
+/** Room in the filter, 32 KB. So a node with few blobs takes no orphan for a blob with a name, which would stay for a day. */
+const FILTER_BLOBS_MIN = 25_000;
 
 /** Only looks. Fails with CONFLICT if the slot table changes meanwhile, and as `references` does. */
 export async function audit(options: AuditOptions): Promise<AuditResult> {
@@ -77,7 +79,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
     await pace(PART + blobs.length);
   }
   const live = await liveSessions(); // U3: after `before`, and U1: before the scan
-  const filter = new ReferenceFilter(2 * (store?.stats.blobs ?? 0), options.seed);
+  const filter = new ReferenceFilter(Math.max(FILTER_BLOBS_MIN, 2 * (store?.stats.blobs ?? 0)), options.seed);
   const missing: BlobId[] = [];
   let missingCount = 0;
   let named = 0;

@@ -281,6 +281,18 @@ describe("Upkeep", () => {
     expect(placesOf(blob(1))).toEqual([1, 2, 3]);
   });
 
+  it("K2: forgets a copy that waits for its owners when its file is deleted", async () => {
+    await put(4, blob(1));
+    name(blob(1));
+    silent.add(3);
+    await untilAudited();
+    expect((await site(4).upkeep.state()).surplus).toBe(1);
+    named = [];
+    for (const node of ids) await site(node).world.store.delete([blob(1)]);
+    await untilAudited();
+    expect((await site(4).upkeep.state()).surplus).toBe(0);
+  });
+
   it("K2: gives no copy up while a slot has fewer owners than a blob needs copies", async () => {
     owners = [1]; // the first table was made when the others were not there yet
     for (const node of [1, 2]) await put(node, blob(1));

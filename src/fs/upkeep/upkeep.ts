@@ -280,7 +280,8 @@ export class Upkeep {
     if (placement.version !== version) return;
     const opened = await store();
     const left: BlobId[] = [];
-    const bySlot = Map.groupBy(surplus, slotOfBlob);
+    const here = surplus.filter((id) => opened?.find(id) !== undefined); // the others were released: no owner will ever have them
+    const bySlot = Map.groupBy(here, slotOfBlob);
     for (const [slot, ids] of bySlot) {
       for (let from = 0; opened !== undefined && from < ids.length; from += BLOBS_A_REQUEST) {
         const some = ids.slice(from, from + BLOBS_A_REQUEST);
