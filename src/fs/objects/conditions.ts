@@ -12,10 +12,7 @@ const matches = (etags: readonly string[], etag: string): boolean => etags.inclu
 export function checkRead(conditions: ReadConditions, { etag, modifiedMs, versionId }: ObjectRow, key: string): void {
   const { ifMatch, ifNoneMatch, ifModifiedSinceMs, ifUnmodifiedSinceMs } = conditions;
   const details = { etag, modifiedMs, versionId };
-  const isChanged =
-    ifMatch === undefined
-      ? ifUnmodifiedSinceMs !== undefined && seconds(modifiedMs) > seconds(ifUnmodifiedSinceMs)
-      : !matches(ifMatch, etag);
+  const isChanged = ifMatch === undefined ? isNewer(modifiedMs, ifUnmodifiedSinceMs) : !matches(ifMatch, etag);
   if (isChanged) throw new Refusal("precondition-failed", `Cannot read ${key}: it has changed`, details);
   const isSame =
     ifNoneMatch === undefined
@@ -26,17 +23,21 @@ export function checkRead(conditions: ReadConditions, { etag, modifiedMs, versio
 
 /** HTTP's dates have no parts of seconds. */
 const seconds = (ms: number): number => Math.floor(ms / 1_000);
+const isNewer = (ms: number, thanMs: number | undefined): boolean =>
+  thanMs !== undefined && seconds(ms) > seconds(thanMs);
 
 /** Fails with `precondition-failed`, and with `no-such-object` if there is nothing that could match. */
 export function checkWrite(conditions: WriteConditions, newest: ObjectRow | undefined, key: string): void {
-  const { ifMatch, ifNoneMatch } = conditions;
+  const { ifMatch, ifNoneMatch, ifUnmodifiedSinceMs } = conditions;
   const object = newest?.isDeleteMarker === true ? undefined : newest;
   if (ifNoneMatch !== undefined && object !== undefined) {
     throw new Refusal("precondition-failed", `Cannot write ${key}: it exists`, { etag: object.etag });
   }
-  if (ifMatch === undefined) return;
-  if (object === undefined) throw new Refusal("no-such-object", `Cannot write ${key}: it does not exist`);
-  if (!matches([ifMatch], object.etag)) {
+  if (object === undefined) {
+    if (ifMatch !== undefined) throw new Refusal("no-such-object", `Cannot write ${key}: it does not exist`);
+  } else if (
+    ifMatch === undefined ? isNewer(object.modifiedMs, ifUnmodifiedSinceMs) : !matches([ifMatch], object.etag)
+  ) {
     throw new Refusal("precondition-failed", `Cannot write ${key}: it has changed`, { etag: object.etag });
   }
 }

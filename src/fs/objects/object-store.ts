@@ -218,6 +218,8 @@ export interface WriteConditions {
   readonly ifMatch?: string;
   /** Only `*`: there must be no object. */
   readonly ifNoneMatch?: "*";
+  /** Has no meaning beside `ifMatch`, or if there is no object. */
+  readonly ifUnmodifiedSinceMs?: number;
 }
 
 export interface NewObject extends ObjectName, ObjectAttributes {

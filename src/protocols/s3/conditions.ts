@@ -24,11 +24,12 @@ export function readConditions(headers: Headers, prefix = ""): ReadConditions {
   };
 }
 
-/** Fails with NotImplemented. */
+/** `If-Modified-Since` has a meaning only for reads (RFC 9110, section 13.1.3). Fails with NotImplemented. */
 export function writeConditions(headers: Headers): { readonly conditions?: WriteConditions } {
   const match = headers["if-match"];
   const noneMatch = headers["if-none-match"];
-  if (match === undefined && noneMatch === undefined) return {};
+  const unmodified = timeOf(headers["if-unmodified-since"]);
+  if (match === undefined && noneMatch === undefined && unmodified === undefined) return {};
   if (noneMatch !== undefined && noneMatch.trim() !== "*") {
     throw new S3Error("NotImplemented", "If-None-Match on writes supports only *");
   }
@@ -36,6 +37,7 @@ export function writeConditions(headers: Headers): { readonly conditions?: Write
     conditions: {
       ...(match === undefined ? {} : { ifMatch: bareEtag(match) }),
       ...(noneMatch === undefined ? {} : { ifNoneMatch: "*" }),
+      ...(unmodified === undefined ? {} : { ifUnmodifiedSinceMs: unmodified }),
     },
   };
 }
@@ -54,7 +56,8 @@ function etagsOf(value: string | undefined): readonly string[] | undefined {
 
 /** A date that cannot be read has no meaning (RFC 9110, section 13.1.3). */
 function timeOf(value: string | undefined): number | undefined {
-  const ms = Date.parse(value ?? "");
+  if (value === undefined) return undefined;
+  const ms = Date.parse(value);
   return Number.isNaN(ms) ? undefined : ms;
 }
 

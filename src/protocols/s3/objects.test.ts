@@ -2,7 +2,7 @@
 import { Readable } from "node:stream";
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { S3Rig } from "../testing/s3-rig.ts";
+import { rawCall, S3Rig } from "../testing/s3-rig.ts";
 
 let rig: S3Rig;
 let client: s3.S3Client;
@@ -203,6 +203,28 @@ describe("conditions", () => {
     await drop((await head("once")).ETag ?? "");
     await expect(head("once")).rejects.toEqual(refused(404));
   });
+
+  test("of writes, by date", async () => {
+    const statusOf = async (method: string, sinceMs: number, more = {}): Promise<number> => {
+      const headers = { "if-unmodified-since": new Date(sinceMs).toUTCString(), ...more };
+      return (await rawCall(rig.endpoint, { method, path: "/photos/dated", headers, key: rig.admin })).status;
+    };
+    expect(await statusOf("PUT", 0), "there is nothing that could be newer").toBe(200);
+    const { LastModified, ETag } = await head("dated");
+    const ms = Number(LastModified);
+    for (const method of ["PUT", "DELETE"]) expect(await statusOf(method, ms - 1_000)).toBe(412);
+    expect(await statusOf("PUT", ms)).toBe(200);
+    expect(await statusOf("DELETE", 0, { "if-match": ETag }), "an ETag is more exact").toBe(204);
+  });
+});
+
+test.each(["photos.localhost:7400", "photos.s3.example.com"])("the bucket may be in the host: %s", async (host) => {
+  const call = { headers: { host }, key: rig.admin };
+  expect((await rawCall(rig.endpoint, { ...call, method: "PUT", path: "/by/host", body: host })).status).toBe(200);
+  expect(await textOf(await get("by/host"))).toBe(host);
+  expect((await rawCall(rig.endpoint, { ...call, path: "/?list-type=2&prefix=by" })).text).toContain(
+    "<Key>by/host</Key>",
+  );
 });
 
 describe("checksums", () => {
