@@ -279,3 +279,11 @@ describe("getN()", () => {
     expect(ring.getN(key, 2)).toContain("c");
   });
 });
+
+it("point 11 of node1 is not point 1 of node11 (buraksezer/consistent)", () => {
+  const nodes = [{ id: "node1", weight: 2 }, { id: "node11" }];
+  const ring = new Ring({ nodes, virtualNodes: 10 });
+  const points = Array.from({ length: 20 }, (_, i) => Math.imul(i, 0x9e3779b1));
+  for (const seed of points) expect(ring.nodes[ring.locate(hashText("node1", seed))]?.id).toBe("node1");
+  for (const seed of points.slice(0, 10)) expect(ring.nodes[ring.locate(hashText("node11", seed))]?.id).toBe("node11");
+});

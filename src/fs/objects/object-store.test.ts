@@ -104,6 +104,24 @@ test("keys of 1,024 bytes fit, whatever is in them", async () => {
   for (const [i, key] of keys.entries()) expect(await world.text(key)).toBe(`text ${i}`);
 });
 
+test("a file stays a file, whatever comes and goes in a folder of the same name (MinIO 21268)", async () => {
+  const world = await worldWith("a", "a/b");
+  const listed = (): Promise<unknown> => world.until(world.store.list({ bucket: "photos", delimiter: "/", limit: 9 }));
+  expect(await listed()).toMatchObject({ objects: [{ key: "a" }], prefixes: ["a/"] });
+  await world.until(world.store.delete(world.nameOf("a/b")));
+  expect(await listed()).toMatchObject({ objects: [{ key: "a" }], prefixes: [] });
+  expect(await world.text("a")).toBe("the text of a");
+});
+
+test("a folder of more than 1,024 files is renamed with all of them (SeaweedFS 468)", async () => {
+  const world = await worldWith(...Array.from({ length: 1_100 }, (_, i) => `old/${1_000 + i}`));
+  await world.until(world.store.rename("photos", "old/", "new/"));
+  const first = await world.until(world.store.list({ bucket: "photos", limit: 1_000 }));
+  const rest = await world.until(world.store.list({ bucket: "photos", limit: 1_000, continuation: first.next ?? "" }));
+  const keys = [...first.objects, ...rest.objects].map(({ key }) => key);
+  expect(keys).toEqual(Array.from({ length: 1_100 }, (_, i) => `new/${1_000 + i}`));
+});
+
 test("O1: a new version `null` replaces the old one, also if that is not the newest", async () => {
   const world = await worldWith();
   const { store } = world;

@@ -215,7 +215,7 @@ async function run(steps: readonly Step[], segmentBytes: number): Promise<void> 
 const runs = Number(process.env["BLOB_RUNS"] ?? (process.env["ALTHING_LONG"] === "1" ? 2_000 : 50));
 
 describe("blobs with power failures", () => {
-  it("keeps what it acknowledged, whole, and nothing that was deleted (SeaweedFS 7036)", {
+  it("keeps what it acknowledged, whole, and nothing that was deleted (SeaweedFS 7036, 297)", {
     timeout: 3_600_000,
   }, async () => {
     await fc.assert(

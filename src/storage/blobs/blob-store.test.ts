@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
+import { Prng } from "../../base/prng.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
 import { BLOCK_BYTES } from "./blob-format.ts";
@@ -118,6 +119,29 @@ describe("damage", () => {
       expect(world.store.stats).toMatchObject({ blobs: 1, damaged: 0 });
       await restart();
     }
+  });
+
+  test("B6: a power failure at any step of a repair leaves the damaged copy or the good one, and all others", async () => {
+    let step = 0;
+    for (let isDone = false; !isDone; step++) {
+      world = new BlobWorld(kernels);
+      await world.open();
+      for (const counter of [1, 2]) await world.put(blob(counter), 900);
+      await restart();
+      const { path, offset } = locate(contentOf(blob(1), 900));
+      world.disk.rot(path, offset, 1);
+      expect(await codeOf(world.store.read(blob(1)))).toBe("DATA_CORRUPT");
+      world.disk.losePowerAfter(step);
+      const repair = codeOf(world.put(blob(1), 900, true)).then((code) => code === undefined);
+      isDone = (await Promise.race([repair, settle()])) === true;
+      world.disk.crash(new Prng(step));
+      await world.open();
+      const code = await codeOf(world.store.read(blob(1)));
+      expect(isDone ? [undefined] : [undefined, "DATA_CORRUPT"], `step ${step}`).toContain(code);
+      await world.put(blob(1), 900, true);
+      for (const id of [blob(1), blob(2)]) expect(await world.store.read(id)).toEqual(contentOf(id, 900));
+    }
+    expect(step).toBeGreaterThan(2);
   });
 
   test("B4: a segment with a damaged blob stays until the blob is replaced", async () => {

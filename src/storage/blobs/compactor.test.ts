@@ -110,7 +110,7 @@ test("B1: what a start has found is what later starts find", async () => {
   }
 });
 
-test("B4: a segment stays if a copy cannot be read back, and goes after the next deletion in it (SeaweedFS 9490, 9928)", async () => {
+test("B4: a segment stays if a copy cannot be read back, and goes after the next deletion in it (SeaweedFS 9490, 9928, 6356)", async () => {
   const world = await prepared();
   const source = world.disk.names().find((name) => name.endsWith(".blobs")) ?? "";
   let isDamaged = false;
