@@ -72,6 +72,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
   const { store, references, liveSessions, mustHave, listMax = LIST_MAX } = options;
   const version = options.version();
   const pace = pacer(options);
+  await store?.settled(); // on a slow disk the last blobs of a writer that has died would come behind the audit, and stay for a day
   const before = new Set<number>();
   for (let part = 0; store !== undefined && part < INDEX_PARTS; part++) {
     const blobs = store.blobsOf(part);

@@ -8,6 +8,7 @@ import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import { BlobWorld, contentOf } from "../../storage/blobs/testing/blob-world.ts";
 import type { Extent } from "../contents/content-store.ts";
 import { CopyFetcher } from "../contents/copy-fetcher.ts";
+import { audit } from "./audit.ts";
 import { FilesReporter } from "./files-report.ts";
 import { Upkeep } from "./upkeep.ts";
 import type { UpkeepState } from "./upkeep-nodes.ts";
@@ -233,6 +234,19 @@ describe("Upkeep", () => {
     duringScan = async () => undefined;
     await untilAudited();
     expect(placesOf(blob(2))).toEqual([]);
+  });
+
+  it("sees orphans that still wait for the disk when the audit begins", async () => {
+    const { store } = site(1).world;
+    for (let session = 100; session < 200; session++) void put(1, blob(1, session));
+    const { orphans } = await audit({
+      ...{ clock: { laterTurn: (next) => next() }, store, seed: 1, blobBytes: 8_000, signal: new AbortController().signal },
+      references: async function* () {},
+      liveSessions: async () => live,
+      mustHave: () => true,
+      version: () => 1,
+    });
+    expect(orphans).toHaveLength(100);
   });
 
   it("U3: does not touch a session that has begun during the audit", async () => {

@@ -267,6 +267,11 @@ export class BlobStore {
     return count;
   }
 
+  /** Resolves when the puts that are under way now have ended. */
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.#pending.values());
+  }
+
   /** Resolves when there is no garbage left that is worth copying. For tests and tools. */
   compacted(): Promise<void> {
     return this.#compactor.idle();
