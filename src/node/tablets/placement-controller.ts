@@ -15,7 +15,7 @@ import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { SlotTable } from "../../ring/slot-table.ts";
 import { eligibleNodes } from "./node-records.ts";
-import { betterReplicas, nextSlotTable, slotTable, slotTableUpdate } from "./placement.ts";
+import { betterReplicas, nextSlotTable, SLOTS_NAME, slotTable, slotTableUpdate } from "./placement.ts";
 
 export interface PlacementControllerOptions {
   readonly ports: Pick<Ports, "clock" | "observer">;
@@ -59,8 +59,9 @@ export class PlacementController {
   }
 
   #checkSoon(): void {
-    const { map, meta, ports } = this.#options;
-    if (this.#isClosed || this.#timer !== undefined || !meta.isReadyLeader || !map().isBootstrapped) return;
+    const { directory, meta, ports } = this.#options;
+    if (this.#isClosed || this.#timer !== undefined || !meta.isReadyLeader) return;
+    if (directory.get(SLOTS_NAME) === undefined) return; // not the map: it hears of the first table after this listener
     this.#timer = ports.clock.timer(WAIT_MS, () => {
       this.#timer = undefined;
       this.#updating = this.#update();
