@@ -323,6 +323,19 @@ describe("Upkeep", () => {
     expect(await site(4).upkeep.keeps([blob(1)], version)).toEqual([]);
   });
 
+  it("K6: a file that gets its name just after the audit of a new table moves too", async () => {
+    await untilAudited();
+    for (const node of [1, 2, 3]) await put(node, blob(1));
+    live.add(7);
+    [owners, version] = [[2, 3, 4], 2];
+    await clock.advance(900);
+    for (const node of ids) expect((await site(node).upkeep.state()).auditedVersion).toBe(2);
+    name(blob(1));
+    await untilAudited();
+    await untilAudited();
+    expect(placesOf(blob(1))).toEqual([2, 3, 4]);
+  });
+
   it("K3: the next node takes the place of an absent owner", async () => {
     for (const node of [1, 2, 3]) await put(node, blob(1));
     name(blob(1));

@@ -15,6 +15,8 @@
  * K4. No garbage is deleted while a backup holds the blobs (`holds.ts`). Another audit follows then.
  * K5. A node ends its old sessions also if nobody writes through it any more. Otherwise what its last process left, and the blobs of deleted copies,
  *     would stay for ever. An audit does not wait for that, because a full disk refuses the new session.
+ * K6. The first audit under a new slot table is followed by another one, `checkMs` later. A file whose blobs went to the old owners may get its name
+ *     just after the first one has looked.
  *
  * Example for K2: blob b moves from A, B, C to B, C, D. A finds that it need not have b, and asks B, C and D.
  *     D has no copy yet: A tells D to fetch it, and keeps its own
@@ -67,6 +69,8 @@ export interface UpkeepTuning {
 }
 
 const CHECK_MS = 60_000;
+/** K6: no table was before this one. */
+const FIRST_VERSION = 1;
 /** Looks at the slot table in this time: who drains a node waits for what follows. */
 const LOOKS = 12;
 const ABSENT_MS: number = 10 * 60_000;
@@ -93,6 +97,8 @@ export class Upkeep {
   #hasMore = false;
   /** K2: copies that other nodes should have instead. Those that the owners do not have yet are asked for again and again. */
   #surplus: Pick<AuditResult, "surplus" | "version"> = { surplus: [], version: 0 };
+  /** K6. */
+  #needsSecondAudit = false;
   /** What the last complete audit was about (K1). */
   #audited:
     | { readonly situation: string; readonly version: number; readonly atMs: number; readonly tookMs: number }
@@ -167,7 +173,10 @@ export class Upkeep {
     if (this.#isDue(situation, nowMs)) {
       const isCut = await this.#audit(absent, situation);
       const tookMs = ports.clock.monotonicMs() - nowMs;
-      if (!isCut) this.#audited = { situation, version, atMs: nowMs, tookMs };
+      if (!isCut) {
+        this.#needsSecondAudit = version !== (this.#audited?.version ?? FIRST_VERSION);
+        this.#audited = { situation, version, atMs: nowMs, tookMs };
+      }
     }
     for (const id of (await store())?.damagedBlobs ?? []) this.#missing.set(blobIdText(id), id);
     await this.#fetchMissing(version);
@@ -182,7 +191,8 @@ export class Upkeep {
     const sinceMs = nowMs - this.#audited.atMs;
     if (sinceMs > AUDIT_EVERY_MS) return true;
     const isUnfinished = this.#gone.size > this.#lost || this.#hasHeldOrphans || this.#hasMore;
-    const isOther = this.#audited.situation !== situation || isUnfinished;
+    const isSecond = this.#needsSecondAudit && sinceMs >= (this.#options.tuning?.checkMs ?? CHECK_MS); // K6
+    const isOther = this.#audited.situation !== situation || isUnfinished || isSecond;
     return isOther && sinceMs >= (this.#options.tuning?.restShare ?? REST_SHARE) * this.#audited.tookMs;
   }
 

@@ -211,7 +211,7 @@ export function filesScenario(
   const work = async (c: Client, busyUntilMs: number): Promise<void> => {
     while (!c.stopping) {
       await c.sleep(1 + c.random.below(100));
-      if (c.nowMs > busyUntilMs && stored.length > 0) {
+      if (c.nowMs > busyUntilMs && stored.some(({ isDeleting }) => !isDeleting)) {
         await c.sleep(400);
         if ((await readOne(c, c.random.pick(stored), c.anyNode())) === undefined) c.progress();
         continue;
