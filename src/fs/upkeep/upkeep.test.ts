@@ -240,7 +240,13 @@ describe("Upkeep", () => {
     const { store } = site(1).world;
     for (let session = 100; session < 200; session++) void put(1, blob(1, session));
     const { orphans } = await audit({
-      ...{ clock: { laterTurn: (next) => next() }, store, seed: 1, blobBytes: 8_000, signal: new AbortController().signal },
+      ...{
+        clock: { laterTurn: (next) => next() },
+        store,
+        seed: 1,
+        blobBytes: 8_000,
+        signal: new AbortController().signal,
+      },
       references: async function* () {},
       liveSessions: async () => live,
       mustHave: () => true,

@@ -99,7 +99,10 @@ export class FileMove<TNode extends MovingNode> {
   }
 }
 
-async function answered<TNode extends SimNode, T>(client: SimClient<TNode>, work: (node: TNode) => Promise<T>): Promise<T> {
+async function answered<TNode extends SimNode, T>(
+  client: SimClient<TNode>,
+  work: (node: TNode) => Promise<T>,
+): Promise<T> {
   for (;;) {
     const call = await client.call(client.anyNode(), work, patient);
     if (call.type === "answer") return call.value;
