@@ -45,6 +45,7 @@ export class CopyFetcher {
 
   /** Fetches the blobs when it is their turn. */
   add(ids: readonly BlobId[]): void {
+    if (this.#isClosed) return; // no worker would take them, and the loop below would never end
     for (const id of ids) {
       if (this.#waiting.size + this.#later.length >= QUEUE_MAX) break; // Y2
       this.#waiting.set(blobIdText(id), id);

@@ -342,6 +342,14 @@ describe("Upkeep", () => {
     expect(placesOf(blob(1))).toEqual([2, 3, 4]);
   });
 
+  it("a node that shuts down fetches nothing, although others still ask it to", async () => {
+    await put(1, blob(1));
+    site(2).fetcher.close();
+    site(2).fetcher.add([blob(1)]);
+    await untilAudited();
+    expect(placesOf(blob(1))).not.toContain(2);
+  });
+
   it("K3: the next node takes the place of an absent owner", async () => {
     for (const node of [1, 2, 3]) await put(node, blob(1));
     name(blob(1));
