@@ -97,7 +97,7 @@ async function putBatch(tx: DatabaseTransaction<string>, target: RowTarget, batc
       "KEY_EXISTS",
       `Cannot write keyspace:${prefix}: it has rows by now, and a job replaces nothing`,
     );
-  const plain = tx.withValues(jsonValues);
+  const plain = tx.withValues(jsonValues, "programs");
   for (const [key, value] of batch.rows) plain.put(key, value);
   if (batch.isLast && pointer !== undefined) plain.put(keyPrefix(pointer), keyPrefix(prefix) as JsonCompatible); // it was JSON
   if (batch.isLast || receipt !== WRITING) tx.put(receiptOf(job), batch.isLast ? DONE : WRITING);
@@ -135,7 +135,7 @@ export const receiptOf = (job: string): Key => jobKey("receipt", job);
 
 async function keysBelow(tx: DatabaseTransaction<string>, prefix: string, limit: number): Promise<readonly Key[]> {
   const keys: Key[] = [];
-  for await (const [key] of tx.withValues(byteValues).scan({ prefix: keyPrefix(prefix), limit })) keys.push(key);
+  for await (const [key] of tx.withValues(byteValues, "programs").scan({ prefix: keyPrefix(prefix), limit })) keys.push(key);
   return keys;
 }
 

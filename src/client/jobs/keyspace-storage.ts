@@ -146,7 +146,7 @@ export class KeyspaceStorage implements JobStorage {
 
   readonly transact: Transact = async (work) => {
     const { db } = await this.#database();
-    return await certain(() => db.withValues(textValues).transaction(work));
+    return await certain(() => db.withValues(textValues, "own").transaction(work));
   };
 
   put(): Promise<void> {
