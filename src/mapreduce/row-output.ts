@@ -135,7 +135,8 @@ export const receiptOf = (job: string): Key => jobKey("receipt", job);
 
 async function keysBelow(tx: DatabaseTransaction<string>, prefix: string, limit: number): Promise<readonly Key[]> {
   const keys: Key[] = [];
-  for await (const [key] of tx.withValues(byteValues, "programs").scan({ prefix: keyPrefix(prefix), limit })) keys.push(key);
+  for await (const [key] of tx.withValues(byteValues, "programs").scan({ prefix: keyPrefix(prefix), limit }))
+    keys.push(key);
   return keys;
 }
 
