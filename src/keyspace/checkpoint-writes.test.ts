@@ -47,3 +47,17 @@ test("deleted rows of a child stay, although the horizon of its parent has passe
   await store.durable.checkpoint(meta);
   expect(open(2).get(utf8("z"), timestamp(25))?.timestamp).toBe(20);
 });
+
+test("deleted rows of a child stay, although its keys have come back by a merge before the checkpoint", async () => {
+  const { store, open } = await withDeletions(0);
+  const child = { tablet: groupId(2), at: utf8("m"), meta, isKnown: false, onDurable: () => undefined };
+  store.split({ ...child, side: () => "parent" });
+  const elsewhere = await withDeletions(Number.POSITIVE_INFINITY); // a node that is ahead of this one
+  elsewhere.store.split({ ...child, side: () => "parent" });
+  await elsewhere.store.durable.checkpoint(meta);
+  const right = elsewhere.open(2);
+  for (const tablet of [store, right]) tablet.raiseHorizon(timestamp(30));
+  expect(store.mergeRight(right.pack())).toEqual([]);
+  await store.durable.checkpoint(meta);
+  expect(open(2).get(utf8("z"), timestamp(25))?.timestamp).toBe(20); // this replica has its whole log to apply
+});

@@ -36,8 +36,11 @@ export interface CheckpointPort {
   readonly keys: TabletKeys;
   /** Lets other work run in between. */
   readonly pause: () => Promise<void>;
-  /** Of the checkpoint. The memtable may also have keys of a child, whose horizon is that of the time of the split. */
-  readonly range: KeyRange;
+  /**
+   * What the tablet still has of this piece; undefined: nothing. The other keys of the memtable are a child's, whose horizon
+   * is that of the time of the split. That holds also if a merge has brought these keys back, as another piece.
+   */
+  readonly range: KeyRange | undefined;
   readonly horizon: Timestamp;
 }
 
@@ -87,7 +90,8 @@ function noteDeletion(
   before: Uint8Array | undefined,
   { engine, keys, range, horizon }: CheckpointPort,
 ): boolean {
-  if (!containsKey(range, key) || (before !== undefined && timestampOf(before) > timestamp)) return false;
+  if (range === undefined || !containsKey(range, key)) return false;
+  if (before !== undefined && timestampOf(before) > timestamp) return false;
   if (timestamp > horizon) {
     if (before !== undefined) batch.keptBytes += 2 * (key.length + before.length) + MARKER_BYTES;
     return false;

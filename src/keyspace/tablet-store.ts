@@ -318,14 +318,18 @@ export class TabletStore implements MergeableTablet {
     const oldCopy = installed === undefined ? undefined : this.#engine.createTombstone(installed.oldSpans);
     const leaving = this.#pieces.takeLeaving();
     const pieces = [...this.#pieces.all, ...leaving];
-    const frozen = pieces.map((piece) => ({ memtable: piece.freeze(), keys: piece.keys }));
+    const frozen = pieces.map((piece) => ({
+      memtable: piece.freeze(),
+      keys: piece.keys,
+      range: leaving.includes(piece) ? undefined : piece.range,
+    }));
     this.#splits = [];
     this.#view = this.#newView();
     const batch: CheckpointBatch = { writes: [], keptBytes: 0, removedBytes: 0 };
     try {
       const { writes } = batch;
-      for (const { memtable, keys } of frozen) {
-        await checkpointWrites(batch, memtable, { engine: this.#engine, keys, pause: this.#pause, range, horizon });
+      for (const { memtable, ...piece } of frozen) {
+        await checkpointWrites(batch, memtable, { ...piece, engine: this.#engine, pause: this.#pause, horizon });
       }
       writes.push({ type: "put", key: headKey(this.tablet), value: headBytes });
       if (installed !== undefined && oldCopy !== undefined) {
