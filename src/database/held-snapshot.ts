@@ -13,14 +13,14 @@
  */
 import { assert } from "../base/assert.ts";
 import { hexOf } from "../base/bytes.ts";
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import { type Timestamp, timestamp } from "../base/timestamp.ts";
 import { isEmptyRange, type KeyRange } from "../keyspace/key-range.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { Random } from "../ports/random.ts";
 import type { Row, TransactionService } from "../txn/transaction-service.ts";
 import type { Database } from "./database.ts";
-import { textOfKey } from "./database-key.ts";
+import { type Key, textOfKey } from "./database-key.ts";
 import { nextPageRows, PAGE_ROWS, rangeAfter } from "./database-transaction.ts";
 import { TransactionCalls } from "./transaction-calls.ts";
 import { jsonOf } from "./value-codec.ts";
@@ -113,20 +113,27 @@ export class SnapshotHolds {
       const name = textOfKey(key);
       const known = this.#seen.get(name);
       const sinceMs = known?.beat === beat ? known.sinceMs : nowMs;
-      if (nowMs - sinceMs >= SILENT_MS) {
-        const isOver = await this.#db.transaction(async (tx) => {
-          const holds = tx.withValues(rows, "own");
-          const last = await holds.get(key);
-          if (last?.beat === beat) holds.delete(key);
-          return last === undefined || last.beat === beat;
-        });
-        if (isOver) continue; // otherwise its holder has just come back, and still needs the snapshot
-      }
       seen.set(name, { beat, sinceMs });
+      if (nowMs - sinceMs >= SILENT_MS && (await this.#remove(key, beat))) continue;
       if (oldest === undefined || at < oldest) oldest = at;
     }
     this.#seen = seen;
     return oldest === undefined ? undefined : timestamp(oldest);
+  }
+
+  /** H2. False: its holder has just come back, and still needs the snapshot. */
+  async #remove(key: Key, beat: number): Promise<boolean> {
+    try {
+      return await this.#db.transaction(async (tx) => {
+        const holds = tx.withValues(rows, "own");
+        const last = await holds.get(key);
+        if (last?.beat === beat) holds.delete(key);
+        return last === undefined || last.beat === beat;
+      });
+    } catch (error) {
+      if (hasCode(error, "DISK_FULL")) return true; // the row stays until there is room, which only a higher horizon makes
+      throw error;
+    }
   }
 }
 

@@ -13,6 +13,9 @@ import { type KvSimNode, kvRun } from "../../src/cli/simulation/kv-scenario.ts";
 import { EtcdError } from "../../src/coordination/etcd-error.ts";
 import { CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest } from "../../src/coordination/messages.ts";
 import type { Database } from "../../src/database/database.ts";
+import { encodeKey } from "../../src/database/database-key.ts";
+import { holdSnapshot, SILENT_MS } from "../../src/database/held-snapshot.ts";
+import type { Keyspace } from "../../src/node/tablets/keyspace.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { upperLayerEngines } from "../../src/sim/testing/engines.ts";
@@ -103,51 +106,96 @@ async function overwriteRows(client: Client): Promise<void> {
   }
 }
 
-/** Fills the disks with rows that are all different, and deletes them. History is ten minutes. */
-async function fillAndDeleteRows(client: Client): Promise<void> {
-  const value = "x".repeat(4_000);
-  const attempt = async (work: (db: Database) => Promise<unknown>): Promise<"done" | "full" | "other"> => {
-    await client.sleep(client.random.below(80));
-    const result = await client.call(client.anyNode(), async ({ node: { keyspace } }) => {
-      assert(keyspace !== undefined, "a node with state has a database");
-      return await work(keyspace.database);
-    });
-    if (result.type === "answer") client.progress();
-    if (result.type === "answer") return "done";
-    return result.type === "error" && hasCode(result.error, "DISK_FULL") ? "full" : "other";
-  };
-  const untilDone = async (work: (db: Database) => Promise<unknown>): Promise<void> => {
-    const sinceMs = client.nowMs;
-    while (!client.stopping && (await attempt(work)) !== "done") {
-      assert(client.nowMs - sinceMs < ROWS_RECOVER_WITHIN_MS, "deleted rows make room on a full disk");
-      await client.sleep(500);
-    }
-  };
+type Work = (db: Database, keyspace: Keyspace) => Promise<unknown>;
+const row = "x".repeat(4_000);
+
+async function attempt(client: Client, work: Work): Promise<"done" | "full" | "other"> {
+  await client.sleep(client.random.below(80));
+  const result = await client.call(client.anyNode(), async ({ node: { keyspace } }) => {
+    assert(keyspace !== undefined, "a node with state has a database");
+    return await work(keyspace.database, keyspace);
+  });
+  if (result.type === "answer") client.progress();
+  if (result.type === "answer") return "done";
+  return result.type === "error" && hasCode(result.error, "DISK_FULL") ? "full" : "other";
+}
+
+async function untilDone(client: Client, work: Work, withinMs = ROWS_RECOVER_WITHIN_MS): Promise<void> {
+  const sinceMs = client.nowMs;
+  while (!client.stopping && (await attempt(client, work)) !== "done") {
+    assert(client.nowMs - sinceMs < withinMs, "deleted rows make room on a full disk");
+    await client.sleep(withinMs / 60);
+  }
+}
+
+/** Fills the disks with rows that are all different. Returns their number. */
+async function fillRows(client: Client): Promise<number> {
   let rows = 0;
   for (let before = -1; rows > before; await client.sleep(3_000)) {
     before = rows; // the log gives some space back after a while
-    while (!client.stopping && (await attempt((db) => db.put(["row", rows], value))) !== "full") rows++;
+    while (!client.stopping && (await attempt(client, (db) => db.put(["a", rows], row))) !== "full") rows++;
   }
-  await untilDone((db) =>
-    db.transaction(async (tx) => {
-      for (let row = 0; row < rows; row++) tx.delete(["row", row]);
-    }),
-  );
-  for (let row = 0; row < rows / 2; row++) await untilDone((db) => db.put(["again", row], value));
-  assert(!client.stopping, "the run is long enough");
-  while (!client.stopping) await untilDone(async (db) => await db.get("more")).then(() => client.sleep(1_000));
+  return rows;
 }
 
-test.each([1, 2])("disks filled by rows have room again when these are deleted, seed %i", async (seed) => {
-  const { scenario } = kvRun({ seed, nodes: 3, durationMs: 180_000, staleReads: false, faults: [], limits });
+function deleteRows(client: Client, rows: number): Promise<void> {
+  return untilDone(client, (db) =>
+    db.transaction(async (tx) => {
+      for (let i = 0; i < rows; i++) tx.delete(["a", i]);
+    }),
+  );
+}
+
+/** History is ten minutes. `empty` returns how many rows it has deleted; then half as many new ones must find room. */
+async function runWithRows(seed: number, waitMs: number, empty: (client: Client) => Promise<number>): Promise<void> {
+  const durationMs = 180_000 + waitMs;
+  const { scenario } = kvRun({ seed, nodes: 3, durationMs, staleReads: false, faults: [], limits });
   await runSimulation<KvSimNode>({
     ...scenario,
     isReady: (nodes) => nodes.some(({ node }) => node.group.isReadyLeader),
     disk: { capacityBytes: (12 + 4 * seed) * 100_000 },
     clients: 1,
-    client: fillAndDeleteRows,
+    client: async (client) => {
+      const rows = await empty(client);
+      for (let i = 0; i < rows / 2; i++) {
+        await untilDone(client, (db) => db.put(["again", i], row), ROWS_RECOVER_WITHIN_MS + waitMs);
+      }
+      assert(!client.stopping, "the run is long enough");
+      while (!client.stopping) await untilDone(client, (db) => db.get("more")).then(() => client.sleep(1_000));
+    },
   });
-});
+}
+
+async function fillAndDeleteRows(client: Client): Promise<number> {
+  const rows = await fillRows(client);
+  await deleteRows(client, rows);
+  return rows;
+}
+
+test.each([1, 2])("disks filled by rows have room again when these are deleted, seed %i", (seed) =>
+  runWithRows(seed, 0, fillAndDeleteRows),
+);
+
+test("deleted rows make room when a held snapshot has ended, although its row cannot be deleted", () =>
+  runWithRows(1, SILENT_MS, async (client) => {
+    await untilDone(client, (db, { service }) => holdSnapshot(service, db, { bytes: (size) => new Uint8Array(size) }));
+    return await fillAndDeleteRows(client);
+  }));
+
+test("deleted rows make room although the holds are in a new tablet, which waits for that room", () =>
+  runWithRows(1, SILENT_MS + 30_000, async (client) => {
+    const rows = 130;
+    for (let i = 0; i < rows; i++) await untilDone(client, (db) => db.put(["a", i], row));
+    await client.sleep(35_000); // they are in a checkpoint
+    await deleteRows(client, rows);
+    await attempt(client, async (_, { admin }) => {
+      const [first] = await admin.tablets();
+      assert(first !== undefined, "there is a tablet");
+      await admin.split(first.tablet, encodeKey("split", ["a", rows], 100));
+    });
+    expect(await attempt(client, (db) => db.put("more", row))).toBe("full");
+    return rows;
+  }));
 
 describe.each(upperLayerEngines)("disks filled by the cluster on %s", (consensus) => {
   test.each([1, 2, 3, 4, 5])("have room again when the data is deleted, seed %i", async (seed) => {

@@ -8,6 +8,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
+import { SILENT_MS } from "../../database/held-snapshot.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import { sleep, type Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
@@ -23,7 +24,7 @@ export interface GcControllerOptions {
   readonly calls: Pick<TabletCallClient, "call">;
   /** How long overwritten versions can still be read. */
   readonly historyMs: number;
-  /** The oldest snapshot that somebody holds. If it fails, nothing is removed in this round. Default: there is none. */
+  /** The oldest snapshot that somebody holds. If it fails, nothing is removed in this round (but see `#oldestHeld`). Default: there is none. */
   readonly held?: () => Promise<Timestamp | undefined>;
 }
 
@@ -47,6 +48,8 @@ export class GcController {
   #safePoint: GcSafePoint | undefined;
   /** The next round is for a full disk. */
   #isHurried = false;
+  /** For so long, rounds for a full disk have not been able to read the holds. */
+  #blindMs = 0;
   #isClosed = false;
 
   constructor(options: GcControllerOptions) {
@@ -90,18 +93,36 @@ export class GcController {
   }
 
   async #runRound(keptMs: number): Promise<void> {
-    const { map, meta, timestamps, historyMs, ports, held } = this.#options;
+    const { map, meta, timestamps, historyMs, ports } = this.#options;
     if (!map().isBootstrapped || !meta.isReadyLeader) return;
     this.#safePoint ??= new GcSafePoint(historyMs);
     const safePoint = this.#safePoint;
     try {
       const now = await timestamps.next();
-      const marks = safePoint.next(now, ports.clock.monotonicMs(), await held?.(), keptMs);
+      const marks = safePoint.next(now, ports.clock.monotonicMs(), await this.#oldestHeld(keptMs < historyMs), keptMs);
       if (marks !== undefined) safePoint.answered(await this.#callAll(marks));
     } catch (error) {
       if (!(error instanceof AlthingError)) throw error;
       if (error.code !== "CLOSED")
         ports.observer.observe({ type: "gc-horizon-delayed", level: "warn", why: error.message });
+    }
+  }
+
+  /**
+   * The holds may be in a tablet that was just split off. That one waits for a checkpoint, and on a full disk the checkpoint
+   * waits for the horizon. No hold can be renewed on a full disk, so after `SILENT_MS` all have ended, read or not.
+   */
+  async #oldestHeld(isHurried: boolean): Promise<Timestamp | undefined> {
+    const { held, ports } = this.#options;
+    const startMs = ports.clock.monotonicMs();
+    try {
+      const oldest = await held?.();
+      this.#blindMs = 0;
+      return oldest;
+    } catch (error) {
+      this.#blindMs = isHurried ? this.#blindMs + HURRIED_ROUND_MS + ports.clock.monotonicMs() - startMs : 0;
+      if (error instanceof AlthingError && this.#blindMs >= SILENT_MS) return undefined;
+      throw error;
     }
   }
 
