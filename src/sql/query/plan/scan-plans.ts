@@ -213,7 +213,8 @@ function pathOf(
   );
   const share = [...narrowing].reduce((product, condition) => product * planner.shareOf(condition), 1);
   const rows = isOne ? 1 : Math.max(1, all * share);
-  const direction = directionOf(index, span, columns, wish.order, isUnique);
+  const hasNoTies = isUnique && (secondary === undefined || !mayRepeatNulls(node.table, secondary, span));
+  const direction = directionOf(index, span, columns, wish.order, hasNoTies);
   // with LIMIT and the right order a scan ends early: a tenth, until we know better
   const taken =
     wish.limit !== undefined && (direction !== undefined || wish.order === undefined)
@@ -224,13 +225,20 @@ function pathOf(
   return { index, secondary, span, direction, rows, cost, total: cost + sorting };
 }
 
+/** Null equals nothing, so even a unique index may have many entries with it. */
+function mayRepeatNulls({ columns }: Table, { key, nullsAreEqual }: Index, { equal }: Span): boolean {
+  const isNotNull = (column: number | undefined): boolean =>
+    columns.some((one) => one.number === column && one.isNotNull);
+  return !nullsAreEqual && key.some(({ column }, i) => equal[i]?.operator !== "=" && !isNotNull(column));
+}
+
 /** Whether the index has the wished order, from its beginning or from its end. Columns with one value do not count. */
 function directionOf(
   index: StoredIndex,
   span: Span,
   columns: readonly IndexColumn[],
   order: readonly SortKey[] | undefined,
-  isUnique: boolean,
+  hasNoTies: boolean,
 ): Path["direction"] {
   if (
     order === undefined ||
@@ -246,7 +254,7 @@ function directionOf(
     if (fixed.has(key)) continue;
     const part = index.key[at];
     // all columns of a unique index: no two rows are left to sort
-    if (part === undefined) return isUnique && index.key.length > 0 ? (direction ?? "forward") : undefined;
+    if (part === undefined) return hasNoTies && index.key.length > 0 ? (direction ?? "forward") : undefined;
     if (columns[at]?.key !== key) return undefined;
     const isSame = part.isDescending === isDescending && part.nullsFirst === nullsFirst;
     const isTurned = part.isDescending !== isDescending && part.nullsFirst !== nullsFirst;
