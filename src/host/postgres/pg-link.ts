@@ -4,6 +4,8 @@
  *
  * G1. A statement is repeated until the server has answered, or until it was away for `patienceMs`.
  * G2. A broken connection never ends the process, whether it was in use or not.
+ * G3. A try whose connection broke takes no effect after a later statement. It may still be on its way, or wait in the server; so the server's
+ *     process of that connection is ended first.
  */
 import type { Client, ClientConfig, Pool, PoolClient } from "pg";
 import { AlthingError } from "../../base/errors.ts";
@@ -25,6 +27,12 @@ const CONNECTIONS = 4;
 const SETTINGS =
   "set default_transaction_isolation = 'read committed'; set enable_seqscan = off; set enable_hashjoin = off; set enable_mergejoin = off; set jit = off; set plan_cache_mode = force_generic_plan";
 
+/** Names a process of the server. Its id alone may be another one's later, and behind a pooler it may serve another program. */
+const BACKEND = "concat_ws(' ', pid, extract(epoch from backend_start), application_name)";
+const OWN_BACKEND = `select ${BACKEND} as name from pg_stat_activity where pid = pg_backend_pid()`;
+/** Returns a row for each that was still there. */
+const END_BACKENDS = `select pg_terminate_backend(pid) from pg_stat_activity where ${BACKEND} = any($1) and pid <> pg_backend_pid()`;
+
 type Driver = Pick<typeof import("pg"), "Client" | "Pool">;
 
 export interface PgLinkOptions {
@@ -37,7 +45,10 @@ export class PgLink implements PostgresLink {
   readonly #patienceMs: number;
   readonly #config: ClientConfig;
   readonly #pool: Pool;
-  readonly #prepared = new WeakSet<PoolClient>();
+  /** Of connections that are prepared. */
+  readonly #backends = new WeakMap<PoolClient, string>();
+  /** G3: backends that may still carry out a statement. */
+  readonly #lost = new Set<string>();
   readonly #listeners = new Set<Listener>();
   #isClosed = false;
 
@@ -102,14 +113,15 @@ export class PgLink implements PostgresLink {
     const endMs = performance.now() + this.#patienceMs;
     let mayBeDone = false;
     for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-      let isSent = false;
+      let sentTo: string | undefined;
       let error: unknown;
       try {
         if (this.#isClosed) throw new AlthingError("CLOSED", "Cannot use PostgreSQL: the journal was closed");
         const client = await this.#pool.connect();
         try {
-          await this.#prepare(client);
-          isSent = true;
+          const backend = await this.#prepare(client);
+          await this.#endLost(client);
+          sentTo = backend;
           const result = await work(client);
           client.release();
           return result;
@@ -120,19 +132,34 @@ export class PgLink implements PostgresLink {
       } catch (cause) {
         error = cause;
       }
-      const verdict = error instanceof AlthingError ? error : verdictOn(error, isSent);
+      const verdict = error instanceof AlthingError ? error : verdictOn(error, sentTo !== undefined);
       if (verdict instanceof Error) throw verdict;
       mayBeDone ||= verdict === "lost";
+      if (verdict === "lost" && sentTo !== undefined) this.#lost.add(sentTo);
       if (performance.now() >= endMs) throw this.#awayError(error, mayBeDone);
       await new Promise((resolve) => void setTimeout(resolve, pauseMs));
     }
   }
 
-  async #prepare(client: PoolClient): Promise<void> {
-    if (this.#prepared.has(client)) return;
+  /** Resolves with the name of its backend. */
+  async #prepare(client: PoolClient): Promise<string> {
+    const known = this.#backends.get(client);
+    if (known !== undefined) return known;
     client.on("error", () => undefined); // G2: the query fails too, and that is enough
     await client.query(SETTINGS);
-    this.#prepared.add(client);
+    const { rows } = await client.query<SqlRow>(OWN_BACKEND);
+    const backend = String(rows[0]?.["name"]);
+    this.#backends.set(client, backend);
+    return backend;
+  }
+
+  /** G3. Fails until they are gone, so the caller tries again after a pause. */
+  async #endLost(client: PoolClient): Promise<void> {
+    if (this.#lost.size === 0) return;
+    const lost = [...this.#lost];
+    const { rows } = await client.query(END_BACKENDS, [lost]);
+    if (rows.length > 0) throw new Error("the server's process of a broken connection has not ended yet");
+    for (const backend of lost) this.#lost.delete(backend);
   }
 
   #awayError(cause: unknown, mayBeDone: boolean): AlthingError {

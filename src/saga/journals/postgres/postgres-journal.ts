@@ -78,7 +78,8 @@ export class PostgresJournal implements Journal {
   }
 
   async join(worker: string, served: readonly Served[] = []): Promise<void> {
-    await this.#link.query(sql.join, [worker, JSON.stringify(served)]);
+    const ended = await this.#link.query(sql.join, [worker, JSON.stringify(served)]);
+    if (ended.length > 0) throw endedError();
     this.#tell(WORK);
   }
 

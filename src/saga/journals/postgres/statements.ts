@@ -26,9 +26,14 @@ const briefView = ["input", "data"].reduce(
 );
 const open = `status in ('running', 'compensating', 'stuck')`;
 
+/** J2: a repetition does not revive a worker that was ended meanwhile, and returns a row then. One that is forgotten already has never had a run. */
 export const join: SqlStatement = statement(
   "join",
-  `insert into althing_saga.worker (id, beat, served) values ($1, 0, $2) on conflict do nothing`,
+  `with ended as (select id from althing_saga.ended_worker where id = $1), joined as (
+  insert into althing_saga.worker (id, beat, served) select $1, 0, $2 where not exists (select from ended)
+  on conflict do nothing
+)
+select id from ended`,
 );
 
 export const deployed: SqlStatement = statement("deployed", `select distinct served from althing_saga.worker`);
