@@ -7,7 +7,7 @@
  *     so it is never removed while somebody does.
  */
 import { existsSync, utimesSync, writeFileSync } from "node:fs";
-import { mkdir, readdir, readFile, readlink, rm, stat, writeFile } from "node:fs/promises";
+import { lstat, mkdir, readdir, readFile, readlink, rm, writeFile } from "node:fs/promises";
 import { hostname, uptime } from "node:os";
 import { basename, dirname, join } from "node:path";
 
@@ -39,8 +39,8 @@ export function keepFolder(folder: string, output: string): void {
 
 /** A2. Whether a job may go on with it. What other users have put into a folder for all does not count. */
 export async function isKept(folder: string, forMs: number = TAKEN_MS): Promise<boolean> {
-  const found = await stat(join(folder, KEPT)).catch(() => undefined);
-  if (found === undefined || found.uid !== (process.getuid?.() ?? found.uid)) return false;
+  const found = await lstat(join(folder, KEPT)).catch(() => undefined);
+  if (found?.isFile() !== true || found.uid !== (process.getuid?.() ?? found.uid)) return false;
   return Date.now() - found.mtimeMs < Math.min(forMs, uptime() * 1_000);
 }
 

@@ -1,7 +1,7 @@
 /** Jobs whose command is killed, and is run again. The job itself kills it, so that it happens at a known task. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, utimes, writeFile } from "node:fs/promises";
+import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, symlink, utimes, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -130,4 +130,11 @@ test("A2 L3 a folder with a journal is kept from other jobs, but not for ever", 
   await claimFolder(path("job-own"), "job-");
   const left = (await readdir(folder)).filter((name) => name.startsWith("job-"));
   expect(left.sort()).toEqual(["job-new", "job-own", "job-used"]);
+});
+
+test("A2 a link to a mark of ours, which any user can make, does not make a folder ours", async () => {
+  for (const name of ["own", "job-foreign"]) await leave(name);
+  await rm(path("job-foreign/.kept"));
+  await symlink(path("own/.kept"), path("job-foreign/.kept"));
+  expect(await keptFolders(folder, "job-", "output")).toEqual([]);
 });
