@@ -14,7 +14,7 @@ import { LocalStorage } from "./local-storage.ts";
 import { recordStarts } from "./record-starts.ts";
 import { type JobRunEvent, type RunJobOptions, runJobFile } from "./run-job.ts";
 import { Storages } from "./storages.ts";
-import { splitCommand } from "./streaming.ts";
+import { splitCommand } from "./shipped-commands.ts";
 
 const oddJob = fileURLToPath(new URL("./testing/odd-job.ts", import.meta.url));
 const chainJob = fileURLToPath(new URL("./testing/chain-job.ts", import.meta.url));

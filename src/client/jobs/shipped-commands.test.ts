@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, readdir, rm, stat, utimes, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { packCommands } from "./shipped-commands.ts";
 import { hashOf, unpackProgram } from "./shipped-program.ts";
 
@@ -27,4 +27,23 @@ test("programs travel with the files that they name and with those that are adde
   await utimes(absolute.combiner, 1, 1);
   expect(packCommands(absolute), "R1 of `run-job.ts`").not.toEqual(before);
   expect(() => packCommands({ ...commands, files: ["missing"] })).toThrow("Cannot send missing");
+});
+
+test.each([
+  ["./my\\ map", "my map"],
+  [`"./it's"`, "it's"],
+  ["installed --fast", "bin/installed"],
+])("R1 of `run-job.ts`: the mapper %s is another program when its file has changed", async (mapper, name) => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-commands-"));
+  vi.stubEnv("PATH", join(folder, "bin"));
+  onTestFinished(async () => {
+    vi.unstubAllEnvs();
+    await rm(folder, { recursive: true, force: true });
+  });
+  await mkdir(join(folder, "bin"));
+  await writeFile(join(folder, name), "old");
+  await utimes(join(folder, name), 1, 1);
+  const before = packCommands({ mapper, reducer: undefined, folder });
+  await writeFile(join(folder, name), "new");
+  expect(packCommands({ mapper, reducer: undefined, folder })).not.toEqual(before);
 });

@@ -3,7 +3,7 @@
  * are the files that a command names, and what `--file` adds, as `-files` of Hadoop Streaming does. All other programs must be installed on the nodes.
  */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
-import { dirname, isAbsolute, join, relative, resolve } from "node:path";
+import { delimiter, dirname, isAbsolute, join, relative, resolve } from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 
 /** Two programs instead of a module. */
@@ -25,17 +25,18 @@ export type PackedProgram = { readonly text: string } | { readonly refusal: stri
 export interface ShippedCommands {
   readonly commands: Pick<StreamingCommands, "mapper" | "reducer" | "combiner">;
   readonly files: readonly { readonly name: string; readonly mode: number; readonly base64: string }[];
-  /** When the files with absolute paths were changed. They do not travel, but a job that was killed must not go on with others. */
+  /** When the files with absolute paths or in `PATH` were changed. They do not travel, but a job that was killed must not go on with others. */
   readonly installed: readonly number[];
 }
 
 export const PROGRAM_BYTES_MAX: number = 32 * 1024 * 1024;
 
-/** Fails with NOT_FOUND if a file that the user has added is not there. */
+/** Fails with NOT_FOUND if a file that the user has added is not there, and with REQUEST_INVALID for an open quote. */
 export function packCommands(streaming: StreamingCommands): PackedProgram {
   const { mapper, reducer, combiner, folder, files: added = [] } = streaming;
   // Also in the command of a shell, and behind `--flag=`.
   const words = [mapper, reducer, combiner].flatMap((command = "") => [
+    ...splitCommand(command),
     ...command.split(/[\s"'|;&<>()=]+/),
     ...command.split(/["']/),
   ]);
@@ -52,7 +53,11 @@ export function packCommands(streaming: StreamingCommands): PackedProgram {
     mode: stats.mode & 0o777,
     base64: readFileSync(join(folder, name), "base64"),
   }));
-  const installed = words.filter((word) => isAbsolute(word) && isFile(word)).map((path) => statSync(path).mtimeMs);
+  const searched = (process.env["PATH"] ?? "").split(delimiter);
+  const installed = words
+    .flatMap((word) => (isAbsolute(word) ? word : searched.map((place) => resolve(folder, place, word))))
+    .filter(isFile)
+    .map((path) => statSync(path).mtimeMs);
   const shipped: ShippedCommands = { commands: { mapper, reducer, combiner }, files, installed };
   return { text: JSON.stringify(shipped) };
 }
@@ -66,6 +71,29 @@ export function unpackCommands({ commands, files }: ShippedCommands, folder: str
     writeFileSync(path, base64, { encoding: "base64", mode: mode | 0o600 });
   }
   return { ...commands, folder };
+}
+
+/** Splits at spaces, with quotes and backslashes as in a shell, but without a shell: `|`, `*` and `$` mean themselves. */
+export function splitCommand(command: string): readonly string[] {
+  const words: string[] = [];
+  let word: string | undefined;
+  let quote: string | undefined;
+  for (let i = 0; i < command.length; i++) {
+    const character = command.charAt(i);
+    if (character === "\\" && quote !== "'" && i + 1 < command.length) word = (word ?? "") + command.charAt(++i);
+    else if (quote !== undefined) {
+      if (character === quote) quote = undefined;
+      else word = (word ?? "") + character;
+    } else if (character === '"' || character === "'") {
+      quote = character;
+      word ??= "";
+    } else if (/\s/.test(character)) {
+      if (word !== undefined) words.push(word);
+      word = undefined;
+    } else word = (word ?? "") + character;
+  }
+  if (quote !== undefined) throw new AlthingError("REQUEST_INVALID", `Cannot run ${command}: a quote is not closed`);
+  return word === undefined ? words : [...words, word];
 }
 
 /** The file, or all below the folder. */

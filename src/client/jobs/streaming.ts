@@ -29,6 +29,7 @@ import { type AnyJob, job } from "../../mapreduce/job.ts";
 import { Slice, slice } from "../../mapreduce/slice.ts";
 import { type Split, storedRange, type TaskOrder } from "../../mapreduce/master/task-messages.ts";
 import type { StreamingCommands } from "./executor-messages.ts";
+import { splitCommand } from "./shipped-commands.ts";
 
 const TAB = 9;
 const NEWLINE = Uint8Array.of(10);
@@ -43,29 +44,6 @@ const startErrors: ReadonlyMap<string, string> = new Map([
 export function streamingJob({ reducer }: StreamingCommands): AnyJob {
   const common = { name: "streaming", input: byteLines(), key: slice, value: slice, map: () => undefined };
   return (reducer === undefined ? job(common) : job({ ...common, reduce: () => undefined })) as unknown as AnyJob;
-}
-
-/** Splits at spaces, with quotes and backslashes as in a shell, but without a shell: `|`, `*` and `$` mean themselves. */
-export function splitCommand(command: string): readonly string[] {
-  const words: string[] = [];
-  let word: string | undefined;
-  let quote: string | undefined;
-  for (let i = 0; i < command.length; i++) {
-    const character = command.charAt(i);
-    if (character === "\\" && quote !== "'" && i + 1 < command.length) word = (word ?? "") + command.charAt(++i);
-    else if (quote !== undefined) {
-      if (character === quote) quote = undefined;
-      else word = (word ?? "") + character;
-    } else if (character === '"' || character === "'") {
-      quote = character;
-      word ??= "";
-    } else if (/\s/.test(character)) {
-      if (word !== undefined) words.push(word);
-      word = undefined;
-    } else word = (word ?? "") + character;
-  }
-  if (quote !== undefined) throw new AlthingError("REQUEST_INVALID", `Cannot run ${command}: a quote is not closed`);
-  return word === undefined ? words : [...words, word];
 }
 
 interface ProgramOptions {
