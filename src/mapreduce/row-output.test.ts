@@ -67,6 +67,7 @@ test("each line becomes a row below the prefix", async () => {
 test("Y1 a record that fits into no row keeps all the others out", async () => {
   for (const [bad, why] of [
     ["7\n", /the record has no key/],
+    ["word\t7\n", /Cannot make a row of word\t7: it is no JSON/],
     ['{"key":{"a":1},"value":1}\n', /Cannot store a row/],
     [`{"key":"${"x".repeat(2_000)}","value":1}\n`, /Cannot store a row/],
   ] as const) {
@@ -74,6 +75,14 @@ test("Y1 a record that fits into no row keeps all the others out", async () => {
     await expect(rows.store([...large, bad], pointed)).rejects.toThrow(why);
     expect(rows.seen).toEqual([]);
   }
+});
+
+test("Y1 a record does not take the row of another one", async () => {
+  const rows = new Rows();
+  await expect(rows.store([linesOf(3), '{"key":[1]}\n'])).rejects.toThrow('two records have the key ["n",1]');
+  const acrossBatches = [linesOf(49_000), '{"key":48999}\n'];
+  await expect(rows.store(acrossBatches, pointed)).rejects.toThrow("two records");
+  expect(rows.seen).toEqual([]);
 });
 
 test("Y3 rows appear in one transaction, or are refused", async () => {

@@ -2,7 +2,7 @@
  * Rows of the transactional keyspace as the output of a job. The last stage writes lines of JSON into files, as for `jsonlOutput()`, and when all of them are
  * there, they become rows.
  *
- * Y1. No row is written before every record was seen to fit into one.
+ * Y1. No row is written before every record was seen to fit into one. Two with the same key are refused, if they are neighbours or fit into one transaction.
  * Y2. Each transaction reads the job's receipt, a row that says how far it is. So a master can go on where another one has died, and no job writes among
  *     the rows of somebody else.
  * Y3. The rows appear in one transaction. More than fit into one are refused, unless the job has a pointer: a row that gets their prefix with the last of them.
@@ -147,6 +147,12 @@ const tooMany = (prefix: string): AlthingError =>
       `With --pointer '["current"]' they are written in parts, and that row names them when all are there`,
   );
 
+const twice = (prefix: string, key: string): AlthingError =>
+  new AlthingError(
+    "REQUEST_INVALID",
+    `Cannot write keyspace:${prefix}: two records have the key ${key}, and a row has one value; emit each key once`,
+  );
+
 /** At least one. */
 async function* batchesIn(
   storage: JobStorage,
@@ -157,14 +163,19 @@ async function* batchesIn(
   const first = keyPrefix(prefix);
   let rows: (readonly [Key, JsonCompatible])[] = [];
   let bytes = 0;
+  const keys = new Set<string>();
   for (const file of await storage.list(folder)) {
     for await (const line of linesOf(storage.read(file, 0))) {
       const { key, value, size } = rowOf(first, line);
+      const name = JSON.stringify(key);
+      if (keys.has(name)) throw twice(prefix, name);
       if (rows.length >= most.rows || (rows.length > 0 && bytes + size > most.bytes)) {
         yield { rows, isLast: false };
         rows = [];
         bytes = 0;
+        keys.clear();
       }
+      keys.add(name);
       rows.push([key, value]);
       bytes += size;
     }
@@ -177,7 +188,13 @@ function rowOf(
   line: Uint8Array,
 ): { readonly key: Key; readonly value: JsonCompatible; readonly size: number } {
   const text = fromUtf8(line);
-  const record: unknown = JSON.parse(text);
+  let record: unknown;
+  try {
+    record = JSON.parse(text);
+  } catch (cause) {
+    const why = 'it is no JSON; print lines like {"key":"a","value":1}';
+    throw new AlthingError("REQUEST_INVALID", `Cannot make a row of ${text.slice(0, 100)}: ${why}`, { cause });
+  }
   if (typeof record !== "object" || record === null || !("key" in record)) {
     throw new AlthingError("REQUEST_INVALID", `Cannot make a row of ${text.slice(0, 100)}: the record has no key`);
   }

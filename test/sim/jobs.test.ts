@@ -106,7 +106,9 @@ it("Y4 M3 a job that fails among its rows leaves none, also if its master dies w
   const first = world.start("1");
   const { files, cluster } = world;
   const { staging } = await world.submit("a", 1, '["counts"]', { pointer: '["current"]' });
-  const many = Array.from({ length: 14 }, (_, key) => `${JSON.stringify({ key, value: "x".repeat(1e6) })}\n`).join("");
+  const many = Array.from({ length: 14 }, (_, i) => `${JSON.stringify({ key: 2 * i, value: "x".repeat(1e6) })}\n`).join(
+    "",
+  );
   let reads = 0;
   files.onRead = (path) => {
     if (path.endsWith("0")) files.write(path, many);
