@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { groupId, incarnation, nodeId } from "../../base/ids.ts";
+import { sleep } from "../../ports/clock.ts";
 import {
   type FakeConnection,
   FakeNetwork,
@@ -170,3 +171,18 @@ test.each(["breaks", "falls silent"])(
     expect(carried(world.connection(2), "later")).toBe(true);
   },
 );
+
+test("U1: it stays while only replies come over it, one after the other", async () => {
+  const world = new World();
+  const [one, two] = await world.pair();
+  const service = CallService.jobRuns;
+  two.calls.handle(service, async (request) => {
+    await sleep(world.clock, 50 * (request[0] ?? 0)); // a slow disk
+    return request;
+  });
+  const replies = Promise.allSettled(
+    Array.from({ length: 40 }, (_, i) => one.calls.call(TWO, service, Uint8Array.of(i), { isBulk: true })),
+  );
+  for (let i = 0; i < 50; i++) await world.clock.advance(50);
+  expect((await replies).filter(({ status }) => status === "rejected")).toEqual([]);
+});

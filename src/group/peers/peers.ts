@@ -453,7 +453,7 @@ export class Peers {
     listener.frame(from.id, frame, isStranger);
   }
 
-  /** U1: watches every open connection, but sends heartbeats only on the one that frames go out on. */
+  /** U1: watches every open connection, but sends heartbeats only on those that frames go out on. Replies go out on an accepted bulk connection. */
   *#openConnections(): Generator<{
     readonly activity: ConnectionActivity;
     ping(): void;
@@ -463,7 +463,7 @@ export class Peers {
       const bulk = this.bulk.linksOf(peer.id);
       for (const link of [peer.dialled, peer.accepted, bulk?.dialled, bulk?.accepted]) {
         if (link === undefined) continue;
-        const isSending = link === (peer.dialled ?? peer.accepted) || link === bulk?.dialled;
+        const isSending = link === (peer.dialled ?? peer.accepted) || link.isBulk;
         const { receivedBytes } = link.connection;
         if (receivedBytes > link.activity.receivedBytes) link.activity.hasReceived = true; // U2
         link.activity.receivedBytes = receivedBytes;
