@@ -37,6 +37,8 @@ export interface CoreDriverListener {
    * persist something.
    */
   mustWake?(): void;
+  /** Too few voters are connected for a leader. */
+  lacksMajority?(): boolean;
 }
 
 export class CoreDriver {
@@ -221,7 +223,10 @@ export class CoreDriver {
   }
 
   get #tickSlackMs(): number {
-    return this.core.deadlineMs === this.#punctualMs ? 0 : this.slackMs;
+    const { slackMs } = this;
+    if (slackMs === 0 || this.core.deadlineMs === this.#punctualMs) return 0;
+    // A leader takes each very late tick for a pause too, so one that is cut off would never step down (E2).
+    return this.isLeader && this.#listener.lacksMajority?.() === true ? 0 : slackMs;
   }
 
   get #isTickless(): boolean {

@@ -70,6 +70,7 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
       stepped: () => this.#leaderTracker.stepped(),
       endOfTurn: (nowMs) => this.#turn(nowMs),
       mustWake: () => this.#quiescence.wake("something to do"),
+      lacksMajority: () => this.#majority.isLacking,
     });
     this.#applier = new Applier({
       clock,
@@ -246,6 +247,11 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
   /** Somebody needs the group, so it no longer waits for its turn to wake (Z5 of `awake-groups.ts`). */
   hurry(): void {
     this.#quiescence.wakeIfPostponed("it is needed");
+  }
+
+  /** `holders` of the settings may name other nodes now. A group that has let its turn pass gets another one. */
+  holdersChanged(): void {
+    this.#quiescence.holdersChanged();
   }
 
   // ---------------------------------------------------------------- writes

@@ -274,6 +274,11 @@ export class Quiescence implements WaitingGroup {
     if (!this.#port.lacksMajority() || holders?.().includes(self) === false) this.wake("its turn");
   }
 
+  /** `takeTurn` may decide otherwise now. */
+  holdersChanged(): void {
+    if (this.#state.type === "postponed" && !this.#driver.closed) this.#driver.settings.awake?.enqueue(this);
+  }
+
   wakeIfPostponed(why: string): void {
     if (this.#state.type === "postponed") this.wake(why);
   }

@@ -4,6 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
+import { nodeId } from "../../src/base/ids.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
 import { containsKey } from "../../src/keyspace/key-range.ts";
 import { FIRST_TABLET } from "../../src/keyspace/tablet-map.ts";
@@ -92,6 +93,62 @@ describe.each(upperLayerEngines)("more tablets than may be awake, on %s", (conse
     expect(scenario.tally.tablets).toBe(TABLETS);
     expect(reasons).toContain("its turn");
     expect(mostInTurns).toBeLessThanOrEqual(TABLETS / 2);
+  });
+
+  test("a leader that is cut off steps down, however late the ticks of its node are (Z8)", async () => {
+    const leading = async ({ replicas }: Keyspace): Promise<number> =>
+      [...replicas].filter(({ group }) => group.isLeader).length;
+    const counts: number[] = [];
+    const operations = async (client: Client): Promise<void> => {
+      const beganMs = client.nowMs;
+      await at(client, 1, (keyspace) => keyspace.bootstrap());
+      await client.sleep(500);
+      await split(client, 0, 16);
+      await client.sleep(beganMs + FAULT_MS + 100 - client.nowMs);
+      counts.push(await at(client, 1, leading));
+      await at(client, 1, async ({ replicas }) => {
+        for (const { group } of replicas) group.hurry();
+      });
+      await client.sleep(5_000);
+      counts.push(await at(client, 1, leading));
+    };
+    const cuts = [2, 3].flatMap((other) => [[1, other] as const, [other, 1] as const]);
+    const faults: Fault[] = [{ type: "partition", shape: "isolate", cuts, breaks: true, atMs: FAULT_MS, forMs: 6_000 }];
+    const shape = { awakeGroupsMax: 1, durationMs: 15_000, loads: [] };
+    await runSimulation(keyspaceScenario(1, { consensus, operations, faults, network: calmNetwork, ...shape }));
+    expect(counts.map((count) => count > 0)).toEqual([true, false]);
+  });
+
+  test("a replica that has let its turn pass is given up when its node hears that the tablet has moved", async () => {
+    const held = async ({ replicas }: Keyspace): Promise<number> => [...replicas].length;
+    const counts: number[] = [];
+    const operations = async (client: Client): Promise<void> => {
+      const beganMs = client.nowMs;
+      const moveAll = (to: readonly number[]): Promise<void> =>
+        at(client, 4, async ({ admin, descriptors }) => {
+          for (const { tablet } of descriptors) await admin.move(tablet, to.map(nodeId));
+        });
+      await at(client, 1, (keyspace) => keyspace.bootstrap());
+      await client.sleep(500);
+      await split(client, 0, 2);
+      await moveAll([1, 2, 3]);
+      await client.sleep(beganMs + FAULT_MS - 100 - client.nowMs);
+      await client.call(1, ({ node }) => node.group.checkpoint());
+      counts.push(await at(client, 1, held));
+      await client.sleep(2_000);
+      await moveAll([4, 5]);
+      await client.sleep(beganMs + FAULT_MS + 14_000 - client.nowMs);
+      counts.push(await at(client, 1, held));
+    };
+    // Node 1 returns when the other members that it knows are away. Stalled disks delay the election, and so the news.
+    const faults: Fault[] = [
+      crash(1, 8_000),
+      ...[2, 3].map((node) => ({ ...crash(node, 9_000), atMs: FAULT_MS + 6_000 })),
+      ...[4, 5].map((node) => ({ type: "stalled-disk", node, atMs: FAULT_MS + 6_000, forMs: 3_000 }) as const),
+    ];
+    const shape = { nodes: 5, awakeGroupsMax: 1, durationMs: 24_000, loads: [] };
+    await runSimulation(keyspaceScenario(1, { consensus, operations, faults, network: calmNetwork, ...shape }));
+    expect(counts).toEqual([2, 0]);
   });
 });
 

@@ -143,7 +143,9 @@ export class TabletReplicas<Service extends ReplicaService> {
   directoryChanged(changed: readonly GroupId[]): void {
     for (const tablet of changed) {
       this.#unsettled.add(tablet);
-      this.get(tablet)?.directoryChanged();
+      const open = this.#replicas.get(tablet);
+      open?.replica.group.holdersChanged();
+      open?.service.directoryChanged();
     }
     this.#isChangedAgain = true;
     if (this.#tellTimer === undefined) this.#tellSome();
