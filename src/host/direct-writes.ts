@@ -34,10 +34,8 @@ export class DirectWrites {
     this.#idle = undefined;
     try {
       const headBytes = (PAGE_BYTES - (offset % PAGE_BYTES)) % PAGE_BYTES;
-      const bytes = gather(
-        buffers,
-        memory.subarray(0, headBytes || Math.min(BUFFER_BYTES, length - (length % PAGE_BYTES))),
-      );
+      const wanted = headBytes > 0 ? headBytes : Math.min(BUFFER_BYTES, length - (length % PAGE_BYTES));
+      const bytes = gather(buffers, memory.subarray(0, wanted));
       if (headBytes > 0) return (await writeFd(fd, bytes, 0, bytes.length, offset)).bytesWritten; // O1
       return await this.#writePages(fd, bytes, offset);
     } finally {
