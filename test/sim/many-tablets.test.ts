@@ -4,6 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
+import { hasCode } from "../../src/base/errors.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
 import { containsKey } from "../../src/keyspace/key-range.ts";
@@ -124,10 +125,19 @@ describe.each(upperLayerEngines)("more tablets than may be awake, on %s", (conse
     const counts: number[] = [];
     const operations = async (client: Client): Promise<void> => {
       const beganMs = client.nowMs;
-      const moveAll = (to: readonly number[]): Promise<void> =>
-        at(client, 4, async ({ admin, descriptors }) => {
-          for (const { tablet } of descriptors) await admin.move(tablet, to.map(nodeId));
-        });
+      const moveAll = async (to: readonly number[]): Promise<void> => {
+        for (const { tablet } of await at(client, 4, async ({ descriptors }) => descriptors)) {
+          for (; ; await client.sleep(20)) {
+            const call = await client.call(4, ({ keyspace }) => keyspace.admin.move(tablet, to.map(nodeId)));
+            if (call.type === "answer") break;
+            assert(
+              call.type === "error" && hasCode(call.error, "CONFLICT"),
+              "only the cluster's own move is in the way",
+              call,
+            );
+          }
+        }
+      };
       await at(client, 1, (keyspace) => keyspace.bootstrap());
       await client.sleep(500);
       await split(client, 0, 2);
