@@ -14,6 +14,7 @@ const retryTexts: Readonly<Record<RetryReason, string>> = {
   forbidden: "another node rolled it back because this process was silent for too long, or it is too old",
   contention: "other transactions came first, again and again",
   unavailable: "a tablet did not answer in time",
+  "disk-full": "the disk of a tablet's leader has no room for it, so delete rows or add space",
 };
 
 const NOTHING = "nothing of it has happened";
@@ -27,10 +28,11 @@ export function errorOf(outcome: Failure): AlthingError {
         "OUTCOME_UNKNOWN",
         "Cannot tell whether the transaction was committed: no answer came in time; read its keys before you repeat it",
       );
-    case "retry":
-      return new AlthingError("TXN_RETRY", `Cannot commit the transaction: ${retryTexts[outcome.why]}; ${NOTHING}`, {
-        details: { why: outcome.why },
-      });
+    case "retry": {
+      const { why } = outcome;
+      const text = `Cannot commit the transaction: ${retryTexts[why]}; ${NOTHING}`;
+      return new AlthingError(why === "disk-full" ? "DISK_FULL" : "TXN_RETRY", text, { details: { why } });
+    }
     case "aborted":
       return abortError(outcome.why);
   }

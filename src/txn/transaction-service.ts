@@ -266,7 +266,9 @@ export type RetryReason =
   /** Other transactions came first, again and again. */
   | "contention"
   /** A tablet did not accept its work in time. */
-  | "unavailable";
+  | "unavailable"
+  /** The leader of a tablet has no room for its writes. Running it again at once does not help. */
+  | "disk-full";
 
 export type AbortReason =
   | { readonly type: "deadlock"; readonly with: readonly TransactionId[] }

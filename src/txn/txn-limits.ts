@@ -38,6 +38,8 @@ export interface TxnLimits
 
 /** Why a tablet refuses a lock when it has `locksMax`. */
 export const TOO_MANY_LOCKS = "too many row locks in this tablet";
+/** Why a tablet is unavailable for a write that would reach into the reserve of its leader's disk. */
+export const NO_ROOM = "the disk of the tablet's leader is full";
 /** Why a write is refused. */
 export const tooManyRows = (rowsMax: number): string =>
   `a transaction may write ${rowsMax} keys (limits.transactionRowsMax); nothing of it was changed, so write them in several transactions`;

@@ -96,7 +96,7 @@ async function overwriteRows(client: Client): Promise<void> {
       client.progress();
     } else if (result.type === "error" && hasCode(result.error, "DISK_FULL")) {
       expect(result.error.message).toMatch(
-        /^Cannot write: the disks? of nodes? [123 and,]+ (is|are) full; nothing was/,
+        /^Cannot write: the disks? of nodes? [123 and,]+ (is|are) full; nothing was|leader has no room for it.*nothing of it has/,
       );
       fullSinceMs ??= client.nowMs;
       const waitedMs = client.nowMs - fullSinceMs;
@@ -148,8 +148,6 @@ function deleteRows(client: Client, rows: number): Promise<void> {
 
 /** History is ten minutes. `empty` returns how many rows it has deleted; then half as many new ones must find room. */
 async function runWithRows(seed: number, waitMs: number, empty: (client: Client) => Promise<number>): Promise<void> {
-  // How long the filling takes is luck. A leader may have room for no further row, and yet not be full (U1 of `store-room.ts`). Then
-  // no alarm is raised, and each put waits until its time is over. That can last a minute, until other writes fill the disk.
   const durationMs = 180_000 + waitMs;
   const { scenario } = kvRun({ seed, nodes: 3, durationMs, staleReads: false, faults: [], limits });
   await runSimulation<KvSimNode>({

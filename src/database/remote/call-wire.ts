@@ -119,6 +119,7 @@ const retries = [
   "forbidden",
   "contention",
   "unavailable",
+  "disk-full",
 ] as const satisfies readonly RetryReason[];
 const aborts = [
   "deadlock",

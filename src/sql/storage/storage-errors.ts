@@ -6,7 +6,7 @@ import type { AlthingError, ErrorCode } from "../../base/errors.ts";
 import type { RetryReason, TransactionOutcome } from "../../txn/transaction-service.ts";
 import { SqlError } from "../sql-error.ts";
 
-const retryDetails: Readonly<Record<RetryReason, string>> = {
+const retryDetails: Readonly<Record<Exclude<RetryReason, "disk-full">, string>> = {
   changed: "Another transaction has changed what this one has read.",
   intent: "Another transaction was writing the same row.",
   forbidden: "The transaction was silent for too long, or it is too old.",
@@ -26,6 +26,10 @@ export function outcomeError(
         hint: "Read what it would have changed before you run it again.",
       });
     case "retry": {
+      if (outcome.why === "disk-full") {
+        const hint = "The transaction has changed nothing. Delete rows, or add space.";
+        return new SqlError("53100", "could not commit: the disk of a tablet's leader has no room for it", { hint });
+      }
       const why = hasValidated ? "read/write dependencies among transactions" : "concurrent update";
       return new SqlError("40001", `could not serialize access due to ${why}`, {
         detail: retryDetails[outcome.why],

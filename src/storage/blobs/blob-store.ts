@@ -209,7 +209,10 @@ export class BlobStore {
     }
     if (!this.#options.hasRoomFor(recordBytes(bodyBytes))) {
       this.#compactor.noteRefusal();
-      throw new AlthingError("DISK_FULL", `Cannot store blob ${text}: the disk has less free space than the reserve`);
+      throw new AlthingError(
+        "DISK_FULL",
+        `Cannot store blob ${text}: it would leave too little free space beside the reserve of the disk`,
+      );
     }
     const pendingMax = this.#options.pendingBytesMax ?? PENDING_BYTES_MAX;
     if (this.#log.pendingBytes > 0 && this.#log.pendingBytes + bodyBytes > pendingMax) {

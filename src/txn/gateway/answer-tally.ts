@@ -4,6 +4,7 @@
  */
 import type { SendEffect } from "../retried-request.ts";
 import type { Decision, Refusal, TabletAnswer } from "../tablet-protocol.ts";
+import { NO_ROOM } from "../txn-limits.ts";
 
 export interface Tally {
   readonly open: Set<number>;
@@ -11,6 +12,8 @@ export interface Tally {
   decision: Decision | undefined;
   isLater: boolean;
   isUnavailable: boolean;
+  /** A tablet is unavailable for that reason. */
+  lacksRoom: boolean;
   isElsewhere: boolean;
   isUnknown: boolean;
 }
@@ -22,6 +25,7 @@ export function tallyOf(sends: readonly SendEffect[]): Tally {
     decision: undefined,
     isLater: false,
     isUnavailable: false,
+    lacksRoom: false,
     isElsewhere: false,
     isUnknown: false,
   };
@@ -53,6 +57,7 @@ export function countAnswer(tally: Tally, answer: TabletAnswer): void {
       return;
     case "unavailable":
       tally.isUnavailable = true;
+      tally.lacksRoom ||= answer.why === NO_ROOM;
       return;
     default:
       // `unknown`, or an answer that does not fit the request: neither says what happened.

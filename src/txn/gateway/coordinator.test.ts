@@ -10,6 +10,7 @@ import type { Decision, TabletAnswer } from "../tablet-protocol.ts";
 import { PlainRouting } from "../testing/plain-routing.ts";
 import { transactionId } from "../transaction-id.ts";
 import type { TransactionOutcome } from "../transaction-service.ts";
+import { NO_ROOM } from "../txn-limits.ts";
 import type { CommitWork } from "./commit-work.ts";
 import { Coordinator, type CoordinatorEffect, defaultCoordinatorOptions } from "./coordinator.ts";
 
@@ -205,6 +206,14 @@ describe("Coordinator", () => {
     expect(coordinator.step({ type: "tick", nowMs: 1_000 }).map(({ type }) => type)).toEqual(["timestamp"]);
     const sends = coordinator.step({ type: "timestamp", at: timestamp(101), nowMs: 1_000 });
     expect(sends.map((effect) => effect.type === "send" && effect.request.type)).toEqual(["prepare", "prepare"]);
+  });
+
+  it("names a full disk that stays full for half a second", () => {
+    const rig = new Rig("plain", workOf(["a"]));
+    for (let tries = 0; tries < 6; tries++) rig.timestamp().answer({ type: "unavailable", why: NO_ROOM }).tick(500);
+    expect(rig.outcomes).toEqual([]);
+    rig.timestamp().answer({ type: "unavailable", why: NO_ROOM });
+    expect(rig.outcomes).toEqual([{ type: "retry", why: "disk-full" }]);
   });
 
   const probing = (): Rig => new Rig("plain", workOf(["a"])).timestamp().answer({ type: "unknown" });

@@ -366,6 +366,9 @@ export class Coordinator {
     if (tally.isLater && ++this.#laterCount > this.#options.laterMax) {
       return this.#abort({ type: "retry", why: "contention" }, nowMs);
     }
+    // Not at the first refusal: the log may be about to give space back.
+    const hasWaited = this.#pauseMs >= this.#options.retryMsMax;
+    if (tally.lacksRoom && hasWaited) return this.#abort({ type: "retry", why: "disk-full" }, nowMs);
     return tally.isUnavailable || tally.isElsewhere ? this.#pause(nowMs) : this.#askTimestamp();
   }
 

@@ -43,7 +43,7 @@ import type {
   Write,
 } from "../tablet-protocol.ts";
 import { processOf, transactionId } from "../transaction-id.ts";
-import { defaultTxnLimits, type TxnLimits } from "../txn-limits.ts";
+import { defaultTxnLimits, NO_ROOM, type TxnLimits } from "../txn-limits.ts";
 import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
 import { type FreshTimestamps, LeaderLifecycle } from "./leader-lifecycle.ts";
 import { type PendingRequest, PendingRequests } from "./pending-requests.ts";
@@ -492,6 +492,6 @@ const rejections: Readonly<Record<RejectReason, string>> = {
   "no-leader": "the tablet has no leader",
   overloaded: "too many writes wait in the tablet",
   "too-large": "the command is over the limit of the tablet's log",
-  "disk-full": "the disk of the tablet's leader is full",
+  "disk-full": NO_ROOM,
   closed: "the tablet is closed on this node",
 };
