@@ -106,8 +106,9 @@ describe("a folder", () => {
   });
 
   test("that was interrupted goes on with the parts that are missing, in and out", async () => {
-    let pieces = 0;
-    contents.pace = () => (++pieces > 200 ? diskFull() : Promise.resolve());
+    // Only the last part fails. A count of pieces could fail all three, because they travel at the same time.
+    await writeFile(at("site", "large"), Buffer.alloc(20 * 1024 * 1024, "x").fill("y", 19 * 1024 * 1024));
+    contents.pace = (piece) => (piece.includes("y".charCodeAt(0)) ? diskFull() : Promise.resolve());
     expect(await run("put", at("site", "large"), "box")).toMatchObject({
       code: 1,
       stderr: expect.stringContaining("the disk is full"),
@@ -120,7 +121,7 @@ describe("a folder", () => {
     expect(await ok("put", at("site", "large"), "box")).toMatch(/^stored 1 file, 20 MiB/);
     expect(sent).toBeLessThan(20 * 1024 * 1024);
 
-    pieces = 0;
+    let pieces = 0;
     contents.pace = () => (++pieces > 18 ? diskFull() : Promise.resolve());
     expect(await run("get", "box/large", at("out"))).toMatchObject({ code: 1 });
     expect((await readdir(folder)).filter((name) => name.endsWith(".part"))).toHaveLength(1);
