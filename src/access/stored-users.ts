@@ -120,6 +120,10 @@ export class StoredUsers implements Users {
     return this.#empty.isEmpty;
   }
 
+  refresh(): Promise<void> {
+    return this.#options.directory.refresh({ signal: this.#closing.signal });
+  }
+
   #record(name: string): UserRecord | undefined {
     const entry = this.#options.directory.get(userRow(name));
     if (entry === undefined) return undefined;

@@ -55,6 +55,8 @@ export interface Users {
    * served. False while this node cannot know it.
    */
   readonly isEmpty: boolean;
+  /** Resolves when this node has heard of every change that was made before. Fails with the errors of `Directory.refresh`. */
+  refresh(): Promise<void>;
 
   /**
    * Fails with KEY_EXISTS, REQUEST_INVALID, CONFLICT, and the errors of `Directory.update`. So do the methods below, or

@@ -2,7 +2,7 @@
 import { createHmac, hash } from "node:crypto";
 import * as s3 from "@aws-sdk/client-s3";
 import { getSignedUrl } from "@aws-sdk/s3-request-presigner";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import type { AccessKey } from "../../access/users.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { type RawAnswer, type RawCall, rawCall, S3Rig } from "../testing/s3-rig.ts";
@@ -89,6 +89,14 @@ describe("a signature", () => {
     expect(await put({ key: eve })).toBe(200);
     await rig.users.remove("eve");
     expect(await put({ key: eve })).toBe("InvalidAccessKeyId");
+  });
+
+  test("S3: of a key that this node has not heard of yet is accepted when it has caught up", async () => {
+    const key = { ...rig.admin, id: "AKIALATE" };
+    const late = vi.spyOn(rig.users, "refresh");
+    late.mockImplementationOnce(async () => void (await rig.users.createKey(key.user, key)));
+    expect(await put({ key })).toBe(200);
+    late.mockRestore();
   });
 });
 

@@ -17,6 +17,8 @@
  *
  * S1. Nothing of a request's body is read before the permission is clear.
  * S2. Whoever may not list a bucket learns nothing about its names: a missing object is AccessDenied to them.
+ * S3. The key of a signed request is called unknown only after this node has caught up. Clients do not repeat such a request, and a node that has just
+ *     started, or a follower, may not have heard of the key yet.
  */
 import type { Action, Users } from "../../access/users.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
@@ -69,7 +71,14 @@ export class S3Service {
   async answer(raw: RawRequest): Promise<S3Answer | S3Error> {
     let cors = NO_HEADERS;
     try {
-      const request = this.#authenticate(raw);
+      let request: S3Request;
+      try {
+        request = this.#authenticate(raw);
+      } catch (error) {
+        if (!(error instanceof S3Error) || error.code !== "InvalidAccessKeyId") throw error;
+        await this.#options.users.refresh(); // S3
+        request = this.#authenticate(raw);
+      }
       cors = await this.#judgePage(raw, request);
       if (raw.method === "OPTIONS") return { status: 200, headers: cors };
       const answer = await this.#perform(request);
