@@ -279,7 +279,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       expect(await page.getByText("straggler").count()).toBe(1);
       await page.getByRole("button", { name: "Cancel" }).click();
       await page.getByRole("button", { name: "Yes, Cancel" }).click();
-      await expect.poll(() => client.db.withValues(textValues).get(key("cancel", "job2"))).toBe("");
+      await expect.poll(() => client.db.withValues(textValues, "own").get(key("cancel", "job2"))).toBe("");
     });
 
     test("a saga waits for an answer, gets one, and another is compensated", async () => {
@@ -446,7 +446,7 @@ async function putJob({ db }: Client): Promise<void> {
     counters: { INPUT_RECORDS: 7 },
     endedMs: createdMs + 900,
   };
-  await db.withValues(textValues).transaction((tx) => {
+  await db.withValues(textValues, "own").transaction((tx) => {
     tx.put(key("job", "job1"), pack(header));
     tx.put(key("state", "job1"), pack(state));
     tx.put(key("ended", state.endedMs, "job1"), "");
