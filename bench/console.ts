@@ -196,7 +196,9 @@ async function viewersPart(browser: Browser, cluster: ConsoleCluster, seconds: n
     const runs = (watched[at] ?? []).map(costsOf);
     const [own = 0, ...others] = rest.map((_, i) => median(runs.map((costs) => costs[i] ?? 0)));
     const all =
-      runs.length === 1 ? "" : ` (the median of ${runs.map((costs) => Math.max(...costs).toFixed(2)).join(", ")})`;
+      runs.length === 1
+        ? ""
+        : ` (each node's median of three runs; their busiest nodes had ${runs.map((costs) => Math.max(...costs).toFixed(2)).join(", ")})`;
     const other = Math.max(...others);
     return `| ${place} | ${own.toFixed(2)} | ${other.toFixed(2)} | ${holds(Math.max(own, other) < 1)}${all} |`;
   });
