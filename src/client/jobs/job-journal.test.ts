@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { claimFolder, keepFolder, keptFolders, machine } from "./abandoned-folders.ts";
+import { WORK } from "./executor-messages.ts";
 import { JobJournal } from "./job-journal.ts";
 import { type RunJobOptions, runJobFile } from "./run-job.ts";
 
@@ -114,7 +115,7 @@ async function leave(name: string): Promise<JobJournal> {
 test("L1 L2 one of two processes gets a journal, without the line that is not whole", async () => {
   const entry = { type: "master", epoch: 1 } as const;
   await (await leave("job-dead")).logOf(0).append([entry]);
-  await appendFile(path("job-dead/work/journal"), '{"type":"entr');
+  await appendFile(join(path("job-dead"), WORK, "journal"), '{"type":"entr');
   for (const name of ["one", "two"]) await mkdir(path(name));
   expect(await new JobJournal(path("one"), "another output").takeOver("job-")).toBeUndefined();
   const journals = ["one", "two"].map((name) => new JobJournal(path(name), "output"));

@@ -11,7 +11,7 @@
  */
 import { AssertionError } from "../../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
-import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { AlthingError, type ErrorCode, messageOf } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { ByteGate } from "../../fs/contents/byte-gate.ts";
 import { NODE_AWAY, RUN_RANGES_MAX } from "../../database/remote/api-path.ts";
@@ -125,7 +125,7 @@ export class JobRuns {
       }
     } catch (error) {
       if (error instanceof AssertionError || (error instanceof AlthingError && error.code === "NOT_FOUND")) throw error;
-      throw gone([run], error instanceof Error ? error.message : String(error));
+      throw gone([run], messageOf(error));
     }
     if (length < bytes.length) throw gone([run], "it is shorter than it should be");
   }

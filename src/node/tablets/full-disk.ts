@@ -3,8 +3,7 @@
  * follower with a full disk could not keep up with the others.
  * Source  etcd's alarm NOSPACE; ADR 39.
  * Owns    this node's reasons for the alarms about rows, and the error, which comes before anything is sent. A tablet's
- *         leader with a full disk refuses writes too, but its answer is `unavailable`, so the client would try again until
- *         its time is over.
+ *         leader with a full disk refuses writes too, but the gateway tries again for a moment, and cannot name the node.
  * Leaves  measuring to `storage/wal/free-space-monitor.ts`; which writes count as deletions to `keyspace/making-room.ts`.
  *
  * A deleted row stays as an old version, and a checkpoint writes it once more. So deleting needs room before it gives some:

@@ -33,11 +33,11 @@ const CALL_MS = 2_000;
 const ROUNDS = 2;
 /** The number of tablets that are called at the same time. */
 const TOGETHER = 16;
+/** Between two such groups of calls, because each call wakes its tablet. */
+const PAUSE_MS = 100;
 /** While a full disk waits for garbage to be removed: the history that is kept, and the time between two rounds. */
 const HURRIED_HISTORY_MS = 10_000;
 const HURRIED_ROUND_MS = 1_000;
-/** Between two such groups of calls, because each call wakes its tablet. */
-const PAUSE_MS = 100;
 
 export class GcController {
   readonly #options: GcControllerOptions;
