@@ -3,7 +3,7 @@
  * Source  ADR 18 (reader threads) and ADR 31.
  *
  * D1. The thread sees what the tablet itself would return at that timestamp. Its view of the engine is opened later than the memtables were copied, so
- *     each version is in one of the two, or in both.
+ *     each version is in one of the two, or in both. This needs the versions of a key to arrive in the order of their timestamps, as a leader writes them.
  * D2. Rows may leave the engine before the thread has its view: by garbage collection, after a split, or with their replica. So its answer counts only
  *     if the tablet could still serve the same read when the answer has come (`isStillValid`).
  *

@@ -36,8 +36,18 @@ const spaces: readonly RowSpace[] = ["intent", "record", "refusal"];
 
 const valueOf = (prng: Prng): Uint8Array => new Uint8Array(prng.pick([0, 1, 20, 20, 300])).fill(prng.below(256));
 
-const textOf = (rows: Iterable<readonly [Uint8Array, Version]>): string =>
-  [...rows].map(([key, { timestamp: at, value }]) => (value === undefined ? "" : `${hexOf(key)}@${at} `)).join("");
+const textOf = (rows: Iterable<readonly [Uint8Array, Version]>, leftOut: ReadonlySet<string>): string =>
+  [...rows]
+    .filter(([key, { value }]) => value !== undefined && !leftOut.has(hexOf(key)))
+    .map(([key, { timestamp: at }]) => `${hexOf(key)}@${at} `)
+    .join("");
+
+interface Handed {
+  readonly handed: HandedRange;
+  readonly at: Timestamp;
+  readonly rows: string;
+  readonly leftOut: ReadonlySet<string>;
+}
 
 /** A random sequence of operations on one node. */
 export class StoreLife {
@@ -49,7 +59,9 @@ export class StoreLife {
   #now = 100;
   #tablets = 1;
   /** Ranges that were handed over, and that their thread has not read yet. */
-  #handed: { readonly handed: HandedRange; readonly at: Timestamp; readonly rows: string }[] = [];
+  #handed: Handed[] = [];
+  /** Keys that got a value below a deletion. The store allows it, but no leader does it, and D1 does not cover it. */
+  readonly #belowDeletion = new Set<string>();
 
   constructor(node: TabletNode, prng: Prng, reopen: () => Promise<Engine>) {
     this.#isTidy = prng.chance(0.5);
@@ -85,14 +97,17 @@ export class StoreLife {
   /** D1, D2 of `handed-range.ts`: whenever the thread reads, it finds what the tablet had, or its answer does not count. */
   #handOver({ store, naive }: Replica): void {
     this.#handed = this.#handed.filter(({ handed }) => handed.isStillValid()).slice(-4);
-    for (const { handed, rows } of this.#handed) {
+    for (const { handed, rows, leftOut } of this.#handed) {
       const found = openHandedRange(new ByteReader(handed.bytes), this.node.engine, (key) => nodeKernels.latin1(key));
-      assert(textOf(found) === rows, "a reader thread sees what the tablet would return");
+      const seen = textOf(found, leftOut);
+      assert(seen === rows, "a reader thread sees what the tablet would return", { seen, rows });
     }
     if (store === undefined || this.#now % 3 !== 0) return;
     const at = timestamp(Math.max(naive.horizon, this.#now - (this.#now % 4)));
     const handed = store.handOver({ range: store.range, at, unsavedKeysMax: 1 + (this.#now % 7) });
-    if (handed !== undefined) this.#handed.push({ handed, at, rows: textOf(naive.scan(handed.range, { at })) });
+    if (handed === undefined) return;
+    const leftOut = new Set(this.#belowDeletion);
+    this.#handed.push({ handed, at, leftOut, rows: textOf(naive.scan(handed.range, { at }), leftOut) });
   }
 
   async #gcStep({ store }: Replica): Promise<void> {
@@ -112,6 +127,8 @@ export class StoreLife {
       this.node.execute(replica, { type: "read", key, at: time, found: naive.get(key, time)?.timestamp });
     }
     const version: Version = { timestamp: timestamp(at), value: prng.chance(0.3) ? undefined : valueOf(prng) };
+    const later = [...naive.versions(singleKeyRange(key))].filter((row) => row.timestamp > at);
+    if (later.some((row) => naive.get(key, row.timestamp)?.value === undefined)) this.#belowDeletion.add(hexOf(key));
     this.#handed = this.#handed.filter((one) => one.at < at); // a leader writes nothing below a read
     this.node.execute(replica, { type: "put", key, version });
   }
