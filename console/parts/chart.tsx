@@ -1,5 +1,5 @@
 /** Curves over time, with the events of the cluster as lines across them. */
-import { useEffect, useRef } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import type { JSX } from "preact";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
@@ -51,33 +51,37 @@ export function Chart({
 }: ChartProps): JSX.Element {
   const place = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(undefined);
-  const marks = useRef(events);
-  const legend = useRef<HTMLSpanElement>(null);
+  const shown = useRef({ x, curves, events });
   const colors = useShared(theme);
-  marks.current = events;
+  shown.current = { x, curves, events };
+  const data = (): uPlot.AlignedData =>
+    [[...shown.current.x], ...shown.current.curves.map(({ values }) => [...values])] as uPlot.AlignedData;
 
-  useEffect(() => {
+  // The plot is made when its width is known, and with its data, so that opening the page draws it only once.
+  useLayoutEffect(() => {
     const element = place.current;
     if (element === null) return undefined;
-    const made = makePlot(element, { title, curves, show, isWhole, isLogarithmic }, () => marks.current);
-    plot.current = made;
-    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }));
+    const observer = new ResizeObserver(([entry]) => {
+      const width = Math.max(Math.floor(entry?.contentRect.width ?? 0), 100);
+      const look = { title, curves, show, isWhole, isLogarithmic };
+      plot.current ??= makePlot(element, look, { width, data: data(), events: () => shown.current.events });
+      if (plot.current.width !== width) plot.current.setSize({ width, height: HEIGHT });
+    });
     observer.observe(element);
     return () => {
       observer.disconnect();
-      made.destroy();
+      plot.current?.destroy();
+      plot.current = undefined;
     };
   }, [colors]); // the colours are drawn into the picture
 
-  useEffect(() => {
-    plot.current?.setData([[...x], ...curves.map(({ values }) => [...values])] as uPlot.AlignedData);
-  }, [x, colors]);
+  useLayoutEffect(() => plot.current?.setData(data()), [x]);
 
   return (
     <figure class="chart" aria-label={title}>
       <figcaption>
         <h3>{title}</h3>
-        <span class="legend" ref={legend}>
+        <span class="legend">
           {curves.map(({ name, color, values }) => {
             const last = values.findLast((value) => value !== null);
             return (
@@ -94,10 +98,16 @@ export function Chart({
   );
 }
 
+interface Content {
+  readonly width: number;
+  readonly data: uPlot.AlignedData;
+  readonly events: () => readonly ClusterEvent[];
+}
+
 function makePlot(
   element: HTMLElement,
   { title, curves, show, isWhole, isLogarithmic }: Required<Omit<ChartProps, "x" | "events">>,
-  events: () => readonly ClusterEvent[],
+  { width, data, events }: Content,
 ): uPlot {
   const style = getComputedStyle(document.documentElement);
   const color = (name: string): string => style.getPropertyValue(`--${name}`).trim();
@@ -108,7 +118,7 @@ function makePlot(
     ticks: { show: false },
   };
   const options: uPlot.Options = {
-    width: Math.max(element.clientWidth, 100),
+    width,
     height: HEIGHT,
     legend: { show: false },
     cursor: { y: false, points: { size: 5 }, sync: { key: "time" }, drag: { x: false, y: false } },
@@ -146,7 +156,7 @@ function makePlot(
       setCursor: [(plot) => tell(plot, element, curves, show)],
     },
   };
-  const made = new uPlot(options, [[], ...curves.map(() => [])] as unknown as uPlot.AlignedData, element);
+  const made = new uPlot(options, data, element);
   made.root.setAttribute("role", "img");
   made.root.setAttribute("aria-label", title);
   return made;
