@@ -165,6 +165,12 @@ describe("AdminService refuses", () => {
       message: `Cannot split tablet ${LEFT}: the key must be in its range and must not be its first key`,
     },
     {
+      what: "a split at a key that is longer than any",
+      ask: split(RIGHT, "x".repeat(1_025)),
+      code: "REQUEST_INVALID",
+      message: `Cannot split tablet ${RIGHT}: the key has 1025 bytes, and keyBytesMax is 1024`,
+    },
+    {
       what: "a split before all keys",
       ask: split(LEFT, ""),
       code: "REQUEST_INVALID",

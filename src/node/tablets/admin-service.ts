@@ -13,6 +13,7 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
+import { defaultLimits } from "../../config/limits.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
@@ -97,6 +98,12 @@ export class AdminService implements KeyspaceAdmin {
   async split(tablet: GroupId, wanted: Uint8Array | undefined): Promise<{ readonly right: GroupId }> {
     const { map } = this.#options;
     const descriptor = this.#descriptorOf("split", tablet);
+    const { keyBytesMax } = defaultLimits; // no node allows more
+    if (wanted !== undefined && wanted.length > keyBytesMax) {
+      throw invalid(
+        `Cannot split tablet ${tablet}: the key has ${wanted.length} bytes, and keyBytesMax is ${keyBytesMax}`,
+      );
+    }
     const at = wanted ?? (await this.#halfwayKey(descriptor));
     const { range } = descriptor;
     if (!containsKey(range, at) || containsKey({ from: at, to: undefined }, range.from)) {
