@@ -276,3 +276,4 @@ export type ComputeRequest = Extract<TabletRequest, { readonly type: "compute" }
 
 /** A request that a tablet's leader can often answer from memory. */
 export type ReadRequest = Extract<TabletRequest, { readonly type: "read" | "scan" }>;
+export type RowLockRequest = Extract<TabletRequest, { readonly type: "lock" }>;

@@ -95,6 +95,8 @@ export interface PlainTransaction {
    * CLOSED, REQUEST_INVALID (the transaction had ended already), or an error of the timestamp oracle.
    */
   run(writes: readonly PlainWrite[], step: TransactionStep): Promise<StepResult>;
+  /** The same, with a promise only if the step has to wait. It fails by its promise. Absent in clients of a remote gateway. */
+  runSoon?(writes: readonly PlainWrite[], step: TransactionStep): StepResult | Promise<StepResult>;
   /** Once, as the last call. Fails as `run` does, and with REQUEST_TOO_LARGE. */
   commit(writes: readonly PlainWrite[]): Promise<TransactionOutcome>;
   /**

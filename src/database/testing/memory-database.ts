@@ -43,9 +43,9 @@ export class MemoryCluster {
   }
 
   /** The error that `work` fails with. */
-  async failureOf(work: Promise<unknown>): Promise<unknown> {
+  async failureOf(work: unknown): Promise<unknown> {
     return await this.until(
-      work.then(
+      Promise.resolve(work).then(
         (value) => new Error(`it did not fail: ${JSON.stringify(value)}`),
         (error: unknown) => error,
       ),

@@ -38,6 +38,7 @@ class Cluster {
           return () => undefined;
         },
         readNow: () => undefined,
+        lockNow: () => undefined,
         leader: undefined,
       };
       Object.defineProperty(local, "leader", { get: () => this.leaders.get(id) });

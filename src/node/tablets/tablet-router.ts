@@ -18,7 +18,7 @@ import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { DeadlockMessage } from "../../txn/deadlock.ts";
 import type { Routing, TabletLink } from "../../txn/tablet-link.ts";
-import type { ReadRequest, TabletAnswer, TabletRequest } from "../../txn/tablet-protocol.ts";
+import type { ReadRequest, RowLockRequest, TabletAnswer, TabletRequest } from "../../txn/tablet-protocol.ts";
 import {
   decodeAnswer,
   decodeDeadlockMessage,
@@ -35,6 +35,7 @@ export interface LocalTablet {
   readonly leader: NodeId | undefined;
   handle(request: TabletRequest, timeoutMs: number, done: (answer: TabletAnswer) => void): () => void;
   readNow(request: ReadRequest): TabletAnswer | undefined;
+  lockNow(request: RowLockRequest): TabletAnswer | undefined;
 }
 
 export interface TabletRouterOptions {
@@ -99,8 +100,17 @@ export class TabletRouter implements TabletLink {
   }
 
   readNow(key: Uint8Array, request: ReadRequest): TabletAnswer | undefined {
+    return this.#localAt(key)?.readNow(request);
+  }
+
+  lockNow(request: RowLockRequest): TabletAnswer | undefined {
+    const here = this.#localAt(request.key);
+    return here?.leader === this.#options.nodeId ? here.lockNow(request) : undefined;
+  }
+
+  #localAt(key: Uint8Array): LocalTablet | undefined {
     const known = this.#options.map();
-    return known.isBootstrapped ? this.#options.local(known.at(key).descriptor.tablet)?.readNow(request) : undefined;
+    return known.isBootstrapped ? this.#options.local(known.at(key).descriptor.tablet) : undefined;
   }
 
   tell(process: number, message: DeadlockMessage): void {

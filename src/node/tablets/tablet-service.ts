@@ -17,7 +17,13 @@ import type { RecoveryDriver } from "../../txn/recovery/recovery-driver.ts";
 import { computeInThread } from "../../txn/tablet/row-programs.ts";
 import { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TabletLink } from "../../txn/tablet-link.ts";
-import type { ComputeRequest, ReadRequest, TabletAnswer, TabletRequest } from "../../txn/tablet-protocol.ts";
+import type {
+  ComputeRequest,
+  ReadRequest,
+  RowLockRequest,
+  TabletAnswer,
+  TabletRequest,
+} from "../../txn/tablet-protocol.ts";
 import type { TxnLimits } from "../../txn/txn-limits.ts";
 import type { TabletLeaderInfo } from "./keyspace-admin.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
@@ -78,6 +84,11 @@ export class TabletService {
   /** As `TabletServer.readNow`. */
   readNow(request: ReadRequest): TabletAnswer | undefined {
     return this.server.readNow(request);
+  }
+
+  /** As `TabletServer.lockNow`. */
+  lockNow(request: RowLockRequest): TabletAnswer | undefined {
+    return this.server.lockNow(request);
   }
 
   /** As `TabletServer.handle`. */

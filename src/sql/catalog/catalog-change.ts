@@ -10,7 +10,7 @@
 import { assert } from "../../base/assert.ts";
 import { SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
-import type { SqlStatement } from "../storage/sql-transaction.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
 import {
   type CatalogHeader,
   type CatalogStore,

@@ -4,6 +4,7 @@ import type { RowLockState, TransactionService } from "../../txn/transaction-ser
 import type { Table } from "../catalog/relation.ts";
 import type { Execution } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
+import type { Soon } from "../soon.ts";
 import type { StatementWrites } from "../storage/statement-reads.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeWork } from "./change-work.ts";
@@ -20,11 +21,13 @@ export interface ChangeSession {
   rowNumber(): bigint;
   nextValue(sequence: number): bigint | Promise<bigint>;
   /** Before the first row of a table is written. */
-  lockForWrites(table: Table): Promise<void>;
+  lockForWrites(table: Table): Soon<void>;
+  /** The statement has changed a batch of rows. A promise, if the rest of the node should have a turn now. */
+  spend(rows: number): Promise<void> | undefined;
   /** For many new rows of a table that only this transaction can see (`private-load.ts`). undefined: others see it, or a savepoint could take them back. */
   loadsInto(table: Table): TransactionService | undefined;
   /** Locks rows that the statement has read and is about to change, and the table with the first of them. */
-  lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): Promise<readonly RowLockState[]>;
+  lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]>;
   /** Another statement of the same transaction, which sees what this one has done. For the actions of foreign keys. */
   run(sql: string, parameters: readonly SqlValue[], types: readonly number[]): Promise<readonly SqlRow[]>;
   /**

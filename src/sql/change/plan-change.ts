@@ -3,8 +3,7 @@ import type { Node } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { ChangeBinding } from "../query/change-rows.ts";
 import { parameterTypesOf } from "../query/plan-query.ts";
-import type { ChangePlan, ChangePlanner, PlanContext, QueryPlan, QueryRows } from "../query/query-plan.ts";
-import type { SqlRow } from "../session/sql-session.ts";
+import type { ChangePlan, ChangePlanner, PlanContext, QueryPlan } from "../query/query-plan.ts";
 import { notSupported } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { MoreRows, ParsedStatement } from "../syntax/parse-statement.ts";
@@ -49,12 +48,12 @@ function withMoreRows(
   const insert = as(node, "InsertStmt");
   const select = as(insert?.selectStmt, "SelectStmt");
   assert(insert !== undefined && select !== undefined, "only the rows of an INSERT come in parts");
-  return async function* run(execution) {
-    let count = yield* first.run(execution);
+  return async (execution, give) => {
+    let count = await first.run(execution, give);
     for (let part = 0; part < more.count; part++) {
       const valuesLists = [...more.lists(part)];
       const statement = { ...insert, selectStmt: { SelectStmt: { ...select, valuesLists } } };
-      count += yield* planInsert(statement, new ChangeBinding(context, text, undefined), context).run(execution);
+      count += await planInsert(statement, new ChangeBinding(context, text, undefined), context).run(execution, give);
     }
     return count;
   };
@@ -74,23 +73,7 @@ export function changesInWith(text: string): ChangePlanner {
       const node = statement as Node; // the parser's, as the contract says
       const { binding: inner } = binding as { readonly binding: { readonly context: PlanContext } };
       const change = new ChangeBinding(inner.context, text, undefined, binding);
-      const { columns, run } = planNode(node, change, inner.context);
-      return { columns, run: (execution) => rowsOf(run(execution)) };
-    },
-  };
-}
-
-function rowsOf(run: AsyncGenerator<readonly SqlRow[], number>): QueryRows {
-  return {
-    next: async () => {
-      for (;;) {
-        const { done, value } = await run.next();
-        if (done === true) return undefined;
-        if (typeof value !== "number" && value.length > 0) return value;
-      }
-    },
-    close: async () => {
-      await run.return(0);
+      return planNode(node, change, inner.context);
     },
   };
 }

@@ -2,7 +2,7 @@
 import type { DeleteStmt } from "@pgsql/types";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
-import { lockTargets } from "./lock-targets.ts";
+import { changeTargets } from "./change-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
 import { TableWriter } from "./table-writer.ts";
 
@@ -14,18 +14,9 @@ export function planDelete(statement: DeleteStmt, change: ChangeBinding, context
   return {
     columns: returning?.columns,
     shown: { title: `Delete on ${table.name}`, source: targets.shown },
-    async *run(plain) {
-      let count = 0;
-      for await (const { rows, execution } of lockTargets(targets, plain, "update")) {
-        const results = [];
-        for (const row of rows) {
-          await writer.remove(row[0] as Uint8Array, row.slice(2, 2 + width), execution);
-          if (returning !== undefined) results.push(await returning.evaluate(row, execution));
-        }
-        count += rows.length;
-        yield results;
-      }
-      return count;
-    },
+    run: changeTargets(targets, "update", async (row, execution) => {
+      await writer.remove(row[0] as Uint8Array, row.slice(2, 2 + width), execution); // the key
+      return row;
+    }),
   };
 }

@@ -7,6 +7,7 @@ import type { Column, Table } from "../catalog/relation.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import { DEFAULT_VALUE, type PlanContext, type QueryRows, RowChanged } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
+import { follow, type Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -36,7 +37,7 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   return {
     columns: returning?.columns,
     shown: { title: `Insert on ${table.name}`, source: source?.shown },
-    async *run(plain) {
+    run: async (plain, give) => {
       const execution = changing(plain);
       const sink = conflict === undefined ? new RowSink(writer, execution) : undefined;
       if (sink === undefined) await execution.session.lockForWrites(table);
@@ -47,7 +48,8 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
           const next = given.next();
           const batch = next instanceof Promise ? await next : next;
           if (batch === undefined) {
-            await sink?.finish();
+            const finished = sink?.finish();
+            if (finished !== undefined) await finished;
             return count;
           }
           const rows: SqlRow[] = [];
@@ -56,21 +58,23 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
             rows.push(row instanceof Promise ? await row : row);
           }
           const written = conflict === undefined ? rows : await conflict(rows, execution);
-          await sink?.add(rows);
+          const added = sink?.add(rows);
+          if (added !== undefined) await added;
           count += written.length;
-          if (returning === undefined) yield [];
-          else {
+          if (returning !== undefined && written.length > 0) {
             const results: SqlRow[] = [];
             for (const row of written) results.push(await returning.evaluate(row, execution));
-            yield results;
+            await give(results);
           }
           execution.check?.();
-          await execution.pause?.();
+          const pause = execution.session.spend(rows.length);
+          if (pause !== undefined) await pause;
         }
       } catch (error) {
         throw sink?.failure(error) ?? error;
       } finally {
-        await given.close();
+        const closed = given.close();
+        if (closed !== undefined) await closed;
       }
     },
   };
@@ -95,9 +99,11 @@ class RowSink {
     this.#load = service && new PrivateLoad(writer, execution, service);
   }
 
-  async add(rows: readonly SqlRow[]): Promise<void> {
-    const load = this.#load;
-    if (load === undefined) return await this.#insert(rows);
+  add(rows: readonly SqlRow[]): Soon<void> {
+    return this.#load === undefined ? this.#insert(rows) : this.#addTo(this.#load, rows);
+  }
+
+  async #addTo(load: PrivateLoad, rows: readonly SqlRow[]): Promise<void> {
     if (!load.hasBegun) {
       for (const row of rows) this.#waiting.push(row);
       if (this.#waiting.length < LOAD_ROWS) return;
@@ -111,17 +117,19 @@ class RowSink {
     }
   }
 
-  async #insert(rows: readonly SqlRow[]): Promise<void> {
-    await this.#execution.session.lockForWrites(this.#writer.table);
-    for (const row of rows) {
-      const inserted = this.#writer.insert(row, this.#execution);
-      if (inserted instanceof Promise) await inserted;
+  #insert(rows: readonly SqlRow[]): Soon<void> {
+    return follow(this.#execution.session.lockForWrites(this.#writer.table), () => this.#insertFrom(rows, 0));
+  }
+
+  #insertFrom(rows: readonly SqlRow[], from: number): Soon<void> {
+    for (let i = from; i < rows.length; i++) {
+      const inserted = this.#writer.insert(rows[i] as SqlRow, this.#execution); // by the bound
+      if (inserted instanceof Promise) return inserted.then(() => this.#insertFrom(rows, i + 1));
     }
   }
 
-  async finish(): Promise<void> {
-    if (this.#load?.hasBegun === true) await this.#load.finish();
-    else await this.#insert(this.#waiting);
+  finish(): Soon<void> {
+    return this.#load?.hasBegun === true ? this.#load.finish() : this.#insert(this.#waiting);
   }
 
   /** The statement must not run again once rows of it are in the table (R1 of `session/statement-runner.ts`). */
@@ -200,14 +208,9 @@ export function rowCompletion(
       row[place] = value;
     }
     for (const place of others) setDefault(place);
-    if (computing !== undefined) return Promise.all(computing).then(async () => completed(writer, row, execution));
-    return completed(writer, row, execution);
+    if (computing !== undefined) return Promise.all(computing).then(() => writer.complete(row, execution));
+    return writer.complete(row, execution);
   };
-}
-
-function completed(writer: TableWriter, row: SqlValue[], execution: ChangeExecution): SqlRow | Promise<SqlRow> {
-  const checked = writer.complete(row, execution);
-  return checked instanceof Promise ? checked.then(() => row) : row;
 }
 
 function fixedColumn({ name, identity }: Column, why: string): SqlError {

@@ -3,11 +3,12 @@ import type { UpdateStmt } from "@pgsql/types";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { Assigned, PlanContext } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
+import { follow, type Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
+import { changeTargets } from "./change-targets.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
-import { lockTargets } from "./lock-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
 import { isKey, TableWriter } from "./table-writer.ts";
 
@@ -22,24 +23,14 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
   return {
     columns: returning?.columns,
     shown: { title: `Update on ${table.name}`, source: targets.shown },
-    async *run(plain) {
-      let count = 0;
-      for await (const { rows, execution } of lockTargets(targets, plain, changesKeys ? "update" : "no-key-update")) {
-        const results: SqlRow[] = [];
-        for (const row of rows) {
-          const before = row.slice(2, 2 + width);
-          const after = await assign(before, row.slice(assignedAt), execution);
-          await writer.update(row[0] as Uint8Array, before, after, execution); // the key
-          if (returning === undefined) continue;
-          results.push(
-            await returning.evaluate([row[0] ?? null, row[1] ?? null, ...after, ...row.slice(2 + width)], execution),
-          );
-        }
-        count += rows.length;
-        yield results;
-      }
-      return count;
-    },
+    run: changeTargets(targets, changesKeys ? "update" : "no-key-update", (row, execution) => {
+      const before = row.slice(2, 2 + width);
+      return follow(assign(before, row.slice(assignedAt), execution), (after) =>
+        follow(writer.update(row[0] as Uint8Array, before, after, execution), () =>
+          returning === undefined ? row : [row[0] ?? null, row[1] ?? null, ...after, ...row.slice(2 + width)],
+        ),
+      );
+    }),
   };
 }
 
@@ -48,7 +39,7 @@ export function assignments(
   writer: TableWriter,
   assigned: readonly Assigned[],
   context: PlanContext,
-): (before: SqlRow, values: SqlRow, execution: ChangeExecution) => Promise<SqlRow> {
+): (before: SqlRow, values: SqlRow, execution: ChangeExecution) => Soon<SqlRow> {
   const { table } = writer;
   const places = assigned.map(({ column }) => table.columns.findIndex(({ number }) => number === column));
   for (const [i, place] of places.entries()) {
@@ -66,15 +57,14 @@ export function assignments(
     }
   }
   const defaults = new ColumnDefaults(context, table);
-  return async (before, values, execution) => {
+  const byDefault = places.filter((_, i) => assigned[i]?.isDefault === true);
+  const setDefaults = async (after: SqlValue[], execution: ChangeExecution): Promise<void> => {
+    for (const place of byDefault) after[place] = await defaults.value(place, execution);
+  };
+  return (before, values, execution) => {
     const after: SqlValue[] = [...before];
-    for (const [i, place] of places.entries()) {
-      if (assigned[i]?.isDefault === true) {
-        const value = defaults.value(place, execution);
-        after[place] = value instanceof Promise ? await value : value;
-      } else after[place] = values[i] ?? null;
-    }
-    await writer.complete(after, execution);
-    return after;
+    for (let i = 0; i < places.length; i++) after[places[i] as number] = values[i] ?? null; // by the bound
+    if (byDefault.length === 0) return writer.complete(after, execution);
+    return setDefaults(after, execution).then(() => writer.complete(after, execution));
   };
 }

@@ -1,9 +1,8 @@
 /** What planning INSERT, UPDATE or DELETE gives. Types only. */
-import type { Execution } from "../query/query-plan.ts";
-import type { ResultColumn, SqlRow } from "../session/sql-session.ts";
+import type { ChangePlan } from "../query/query-plan.ts";
+import type { ResultColumn } from "../session/sql-session.ts";
 
-/** Rows of RETURNING as they are done; the result is how many rows were changed. */
-export type ChangeRun = (execution: Execution) => AsyncGenerator<readonly SqlRow[], number>;
+export type ChangeRun = ChangePlan["run"];
 
 export interface PlannedChange {
   /** undefined: there is no RETURNING. */

@@ -12,6 +12,7 @@ import type { Column, Index, Table } from "../catalog/relation.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import type { SqlRow } from "../session/sql-session.ts";
+import type { Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import { type EntryOfIndex, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../storage/table-entries.ts";
 import { decodeConstant, encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
@@ -110,12 +111,13 @@ export class TableWriter {
   }
 
   /** Computes generated columns in place, and checks the row. Fails with 23502 or 23514. A promise only if an expression needs one. */
-  complete(values: SqlValue[], execution: ChangeExecution): void | Promise<void> {
+  complete(values: SqlValue[], execution: ChangeExecution): Soon<SqlRow> {
     if (this.#generated.length + this.#checks.length > 0) return this.#evaluate(values, execution);
     this.#checkNulls(values, execution);
+    return values;
   }
 
-  async #evaluate(values: SqlValue[], execution: ChangeExecution): Promise<void> {
+  async #evaluate(values: SqlValue[], execution: ChangeExecution): Promise<SqlRow> {
     for (const { position, expression } of this.#generated) {
       const value = expression.evaluate(values, execution);
       values[position] = value instanceof Promise ? await value : value;
@@ -131,6 +133,7 @@ export class TableWriter {
         });
       }
     }
+    return values;
   }
 
   #checkNulls(values: SqlRow, execution: ChangeExecution): void {
@@ -194,8 +197,8 @@ export class TableWriter {
     return entries instanceof Promise ? entries.then(insertAll) : insertAll(entries);
   }
 
-  /** `before` are the values of the stored row, which the statement has locked. */
-  async update(key: Uint8Array, before: SqlRow, after: SqlRow, execution: ChangeExecution): Promise<void> {
+  /** `before` are the values of the stored row, which the statement has locked. A promise only if the table has other indexes. */
+  update(key: Uint8Array, before: SqlRow, after: SqlRow, execution: ChangeExecution): Soon<void> {
     const { writes, work } = execution;
     const newKey = this.table.rows.key.length === 0 ? key : this.keyOf(after, execution);
     const bytes = encodeRow(after, this.storedColumns, this.#types);
@@ -207,6 +210,17 @@ export class TableWriter {
     } else if (!writes.update(key, bytes, this.#changesKeys(before, after) ? "update" : "no-key-update")) {
       throw work.duplicateOf(key);
     }
+    if (this.#indexes.length === 0) return work.noteUpdated(this.table, before, after, this);
+    return this.#updateEntries({ key, newKey }, before, after, execution);
+  }
+
+  async #updateEntries(
+    { key, newKey }: { readonly key: Uint8Array; readonly newKey: Uint8Array },
+    before: SqlRow,
+    after: SqlRow,
+    execution: ChangeExecution,
+  ): Promise<void> {
+    const { writes, work } = execution;
     const old = new Map((await this.#entries(before, key, execution)).map((entry) => [entry.index.oid, entry]));
     for (const entry of await this.#entries(after, newKey, execution)) {
       const previous = old.get(entry.index.oid);

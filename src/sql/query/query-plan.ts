@@ -119,8 +119,8 @@ export interface ChangePlanner {
 export interface ChangePlan {
   /** Of RETURNING; undefined: there is none, and nobody can select from it. */
   readonly columns: readonly ResultColumn[] | undefined;
-  /** Makes the change and gives the rows of RETURNING. It runs to its end even if nobody reads them. */
-  run(execution: Execution): QueryRows;
+  /** Makes the change, and says how many rows it has changed. `give` gets the rows of RETURNING as they are done. */
+  readonly run: (execution: Execution, give: (rows: readonly SqlRow[]) => unknown) => Promise<number>;
 }
 
 /** An expression over rows of some shape. It gives a promise only if it has to wait: for a sub-query, or for a function such as nextval. */

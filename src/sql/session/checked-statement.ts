@@ -8,9 +8,9 @@ import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import { decodeHeader, headerKey } from "../catalog/catalog-store.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
-import { follow } from "../query/run/operator.ts";
+import { follow, type Soon } from "../soon.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
-import type { SqlStatement } from "../storage/sql-transaction.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } from "../storage/statement-reads.ts";
 
 /** The statement has done nothing yet, and runs again with the newest catalog. */
@@ -47,7 +47,7 @@ export class CheckedStatement implements StatementWrites {
   readonly #inner: SqlStatement;
   readonly #header: CatalogHeaderRow;
   readonly #version: number | undefined;
-  #check: Promise<void> | undefined;
+  #check: Soon<void> | undefined;
   #isChecked: boolean;
 
   constructor(inner: SqlStatement, { header, version }: CheckedCatalog) {
@@ -62,12 +62,12 @@ export class CheckedStatement implements StatementWrites {
     return this.#isChecked;
   }
 
-  get(keys: readonly Uint8Array[]): StoredValues | Promise<StoredValues> {
+  get(keys: readonly Uint8Array[]): Soon<StoredValues> {
     return this.#isChecked ? this.#inner.get(keys) : this.#firstGet(keys);
   }
 
   /** One call for the rows and the version. */
-  #firstGet(keys: readonly Uint8Array[]): StoredValues | Promise<StoredValues> {
+  #firstGet(keys: readonly Uint8Array[]): Soon<StoredValues> {
     return follow(this.#inner.get([...keys, this.#header.key]), (values) => {
       this.#compare(values.at(-1));
       return values.slice(0, -1);
@@ -79,9 +79,8 @@ export class CheckedStatement implements StatementWrites {
     yield* this.#inner.scan(range, options);
   }
 
-  async lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): Promise<readonly RowLockState[]> {
-    if (!this.#isChecked) await this.check();
-    return await this.#inner.lock(keys, strength, wait);
+  lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): Soon<readonly RowLockState[]> {
+    return follow(this.check(), () => this.#inner.lock(keys, strength, wait));
   }
 
   async getLocked(keys: readonly Uint8Array[], strength: LockStrength): Promise<readonly (Uint8Array | undefined)[]> {
@@ -110,10 +109,8 @@ export class CheckedStatement implements StatementWrites {
   }
 
   /** Fails with CatalogOutdated. */
-  async check(): Promise<void> {
-    if (this.#isChecked) return;
-    this.#check ??= (async () => void (await this.#firstGet([])))();
-    await this.#check;
+  check(): Soon<void> {
+    if (!this.#isChecked) return (this.#check ??= follow(this.#firstGet([]), () => undefined));
   }
 
   #compare(bytes: Uint8Array | undefined): void {
@@ -124,24 +121,23 @@ export class CheckedStatement implements StatementWrites {
   }
 
   /** L5. Once for each table in a transaction. */
-  async lockForWrites({ rows }: Table): Promise<void> {
-    await this.check();
+  lockForWrites({ rows }: Table): Soon<void> {
+    const inner = this.#inner;
     const key = storagePrefix(rows.storage);
-    if (!this.#inner.hasSnapshot) await this.#inner.get([key]); // a lock compares with the snapshot, so there has to be one
-    const [state] = await this.#inner.lock([key], "key-share", "wait");
-    if (state !== "locked") throw tableChanged();
+    // A lock compares with the snapshot, so there has to be one.
+    const read = follow(this.check(), () => (inner.hasSnapshot ? undefined : inner.get([key])));
+    const locked = follow(read, () => inner.lock([key], "key-share", "wait"));
+    return follow(locked, (states) => void withoutTable(states));
   }
 
   /** The same, and the first rows in one call. The statement has read them, so the catalog was right at its snapshot. */
-  async lockFirstRows(
-    { rows }: Table,
-    keys: readonly Uint8Array[],
-    strength: LockStrength,
-  ): Promise<readonly RowLockState[]> {
-    const states = await this.#inner.lock(keys, strength, "wait", storagePrefix(rows.storage));
-    if (states.at(-1) !== "locked") throw tableChanged();
-    return states.slice(0, -1);
+  lockFirstRows({ rows }: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]> {
+    return follow(this.#inner.lock(keys, strength, "wait", storagePrefix(rows.storage)), withoutTable);
   }
 }
 
-const tableChanged = (): CatalogOutdated => new CatalogOutdated("the table has been changed");
+/** The last state is that of the table's key. */
+function withoutTable(states: readonly RowLockState[]): readonly RowLockState[] {
+  if (states.at(-1) !== "locked") throw new CatalogOutdated("the table has been changed");
+  return states.slice(0, -1);
+}

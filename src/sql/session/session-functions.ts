@@ -5,6 +5,7 @@
 import { sleep } from "../../ports/clock.ts";
 import type { Sequence } from "../catalog/relation.ts";
 import type { Execution, SessionFunction } from "../query/query-plan.ts";
+import { follow } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
@@ -56,11 +57,8 @@ function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promi
     return value;
   };
   // Another node may have given the sequence a new storage with RESTART. In the old one the values would begin again some day (V1).
-  const { checked } = execution;
-  const next = checked.isChecked
-    ? owner.parts.sequences.next(sequence)
-    : checked.check().then(() => owner.parts.sequences.next(sequence));
-  return next instanceof Promise ? next.then(note) : note(next);
+  const next = follow(execution.checked.check(), () => owner.parts.sequences.next(sequence));
+  return follow(next, note);
 }
 
 async function setValue(

@@ -5,11 +5,17 @@ import type { RowLockState, TransactionService } from "../../txn/transaction-ser
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { ChangeSession } from "../change/change-execution.ts";
+import { follow, type Soon } from "../soon.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { SharedParts } from "./session-context.ts";
 import type { SqlRow } from "./sql-session.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
+
+/** A pause takes a whole turn, and the node grants one a turn. So it comes only after about a millisecond of work. */
+const PAUSE_ROWS = 128;
+/** A batch costs as much as so many rows, beside its rows. */
+const BATCH_ROWS = 8;
 
 /** Runs statements that belong to another one. */
 export interface InnerStatements {
@@ -50,23 +56,31 @@ export class StatementChanges implements ChangeSession {
     return this.#parts.sequences.next(sequence);
   }
 
-  async lockForWrites(table: Table): Promise<void> {
-    if (!this.#needsLock(table)) return;
-    await this.#place.checked.lockForWrites(table);
-    this.#locked(table);
+  lockForWrites(table: Table): Soon<void> {
+    if (this.#needsLock(table)) return follow(this.#place.checked.lockForWrites(table), () => this.#locked(table));
+  }
+
+  /** Counted for the transaction, because many small statements may follow each other without waiting for anything. */
+  spend(rows: number): Promise<void> | undefined {
+    const { block } = this.#place;
+    block.rowsSincePause += BATCH_ROWS + rows;
+    if (block.rowsSincePause < PAUSE_ROWS) return undefined;
+    block.rowsSincePause = 0;
+    return this.#parts.pause?.();
   }
 
   loadsInto(table: Table): TransactionService | undefined {
     return this.#place.block.isPrivate(table.rows.storage) ? this.#parts.transactions : undefined;
   }
 
-  async lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): Promise<readonly RowLockState[]> {
+  lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]> {
     if (keys.length === 0) return [];
     const { checked } = this.#place;
-    if (!this.#needsLock(table)) return await checked.lock(keys, strength, "wait");
-    const states = await checked.lockFirstRows(table, keys, strength);
-    this.#locked(table);
-    return states;
+    if (!this.#needsLock(table)) return checked.lock(keys, strength, "wait");
+    return follow(checked.lockFirstRows(table, keys, strength), (states) => {
+      this.#locked(table);
+      return states;
+    });
   }
 
   #needsLock({ rows: { storage } }: Table): boolean {
@@ -78,7 +92,7 @@ export class StatementChanges implements ChangeSession {
 
   #locked({ rows }: Table): void {
     const { block } = this.#place;
-    block.state = { ...block.state, lockedTables: new Set([...block.state.lockedTables, rows.storage]) };
+    block.state = { ...block.state, lockedTables: new Set(block.state.lockedTables).add(rows.storage) };
   }
 
   async run(sql: string, parameters: readonly SqlValue[], types: readonly number[]): Promise<readonly SqlRow[]> {

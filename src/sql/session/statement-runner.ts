@@ -28,6 +28,7 @@ import { changeOperator, explain } from "../query/explain.ts";
 import { planQuery } from "../query/plan-query.ts";
 import { type Execution, type PlanContext, type QueryRows, RowChanged } from "../query/query-plan.ts";
 import type { Operator } from "../query/run/operator.ts";
+import { follow, type Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
@@ -181,7 +182,7 @@ export class StatementRunner implements StatementServices {
     if (isDdl(statement.node)) {
       return { type: "done", tag: await this.#ddl(statement, block, (ddl) => runDdl(ddl, statement.node)) };
     }
-    const catalog = await this.setup.catalog(block);
+    const catalog = this.setup.knownCatalog(block) ?? (await this.setup.catalog(block));
     let planned = this.#known(statement, catalog, parameterTypes);
     if (planned === undefined) {
       const asked = await this.#answers.question(statement, block, catalog);
@@ -286,26 +287,21 @@ export class StatementRunner implements StatementServices {
     { plan }: Extract<PlannedStatement, { readonly type: "change" }>,
     execution: SessionExecution,
   ): Promise<{ readonly rows: readonly SqlRow[]; readonly count: number }> {
-    const run = plan.run(execution);
     const kept = new KeptRows(execution);
-    for (;;) {
-      const { done, value } = await run.next();
-      if (done === true) {
-        if (!execution.checked.isChecked) await execution.checked.check(); // it has not read a table
-        await this.#finish(execution);
-        return { rows: kept.rows, count: value as number }; // the generator's result
-      }
-      kept.add(value as readonly SqlRow[]);
-    }
+    const count = await plan.run(execution, (rows) => kept.add(rows));
+    if (!execution.checked.isChecked) await execution.checked.check(); // it has not read a table
+    const finished = this.#finish(execution);
+    if (finished !== undefined) await finished;
+    return { rows: kept.rows, count };
   }
 
   /** Writes everything, then keeps the constraints. */
-  async #finish(execution: SessionExecution): Promise<void> {
-    const { work, block } = execution;
-    const duplicate = await execution.statement.finish();
-    if (duplicate !== undefined) throw work.duplicateOf(duplicate);
-    const checks = work.takeChecks();
-    if (checks.length > 0) await this.constraints.afterStatement(checks, block);
+  #finish({ work, block, statement }: SessionExecution): Soon<void> {
+    return follow(statement.finish(), (duplicate) => {
+      if (duplicate !== undefined) throw work.duplicateOf(duplicate);
+      const checks = work.takeChecks();
+      return checks.length > 0 ? this.constraints.afterStatement(checks, block) : undefined;
+    });
   }
 
   async commit(block: TransactionBlock): Promise<void> {
@@ -409,7 +405,7 @@ export class StatementRunner implements StatementServices {
         execution,
         service: this.#session.parts.transactions,
         isPrivate,
-        finish: () => this.#finish(execution),
+        finish: async () => await this.#finish(execution),
       });
     });
   }

@@ -10,7 +10,8 @@ import type { Table } from "../catalog/relation.ts";
 import { ChangeWork } from "../change/change-work.ts";
 import { type PlanContext, RowChanged } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
-import { type SqlStatement, SqlTransaction } from "../storage/sql-transaction.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
+import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { SessionWaits } from "../storage/session-waits.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -126,10 +127,14 @@ export class StatementSetup {
     return this.#session.settings.path;
   }
 
+  knownCatalog(block: TransactionBlock): CatalogVersion | undefined {
+    const { parts, database } = this.#session;
+    return block.state.draft?.catalog ?? block.catalog ?? parts.store.newest(database.oid);
+  }
+
   async catalog(block: TransactionBlock): Promise<CatalogVersion> {
     const { parts, database } = this.#session;
-    const known = block.state.draft?.catalog ?? block.catalog ?? parts.store.newest(database.oid);
-    return known ?? (await parts.store.load(database.oid, block.transaction.statement()));
+    return this.knownCatalog(block) ?? (await parts.store.load(database.oid, block.transaction.statement()));
   }
 
   context(block: TransactionBlock, catalog: CatalogVersion, parameterTypes: readonly number[]): PlanContext {

@@ -59,6 +59,8 @@ export class TransactionBlock {
   isFailed = false;
   /** A statement has run, so the level is fixed. */
   isUsed = false;
+  /** What its statements have changed since the rest of the node has had a turn. */
+  rowsSincePause = 0;
   state: BlockState;
   readonly #first: BlockState;
   /** How many portals the process had made when it began. */

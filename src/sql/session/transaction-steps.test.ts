@@ -34,7 +34,7 @@ test("a transaction of TPC-B sends one read a statement, and one lock a row and 
     INSERT INTO history VALUES (1, 1, 3, 5, CURRENT_TIMESTAMP);
     COMMIT`;
   await stepsOf(server, session, text);
-  expect(await stepsOf(server, session, text)).toEqual({ oracle: 0, lock: 7, "one-phase-commit": 1 });
+  expect(await stepsOf(server, session, text)).toEqual({ oracle: 0, "one-phase-commit": 1 });
   server.cluster.link.readsNow = false; // as if another node led the tablet
   expect(await stepsOf(server, session, text)).toEqual({ oracle: 6, read: 5, lock: 7, "one-phase-commit": 1 });
 });

@@ -5,7 +5,8 @@ import { AlthingError } from "../../base/errors.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { storageRange } from "./row-keys.ts";
-import { type SqlStatement, SqlTransaction } from "./sql-transaction.ts";
+import type { SqlStatement } from "./sql-statement.ts";
+import { SqlTransaction } from "./sql-transaction.ts";
 
 const key = (text: string): Uint8Array => utf8(text);
 const all = { from: key(""), to: undefined };
@@ -165,7 +166,7 @@ describe("SqlStatement.finish()", () => {
     ours.insert(key("a"), key("2"));
     const finished = ours.finish();
     let isDone = false;
-    void finished.then(() => {
+    void Promise.resolve(finished).then(() => {
       isDone = true;
     });
     await cluster.pass(60_000);
@@ -329,7 +330,7 @@ describe("SqlTransaction", () => {
     };
     expect(() => write(20)).toThrow("would write more than");
     await write(10).finish();
-    await expect(write(10).finish()).rejects.toMatchObject({ sqlState: "54000" });
+    expect(() => write(10).finish()).toThrow(expect.objectContaining({ sqlState: "54000" }));
   });
 
   test("a statement that reads beside its transaction has one snapshot, and later ones see what was written (K3)", async () => {

@@ -1,5 +1,5 @@
 /**
- * How a running statement reaches stored rows. Contract only; `sql-transaction.ts` implements it on `txn/transaction-service.ts`.
+ * How a running statement reaches stored rows. Contract only; `sql-statement.ts` implements it on `txn/transaction-service.ts`.
  *
  * Every statement has one snapshot for all of its reads, however many calls they take, and it does not see its own writes: an UPDATE that moves rows
  * forward in an index would meet them again (the Halloween problem), and `INSERT INTO t SELECT … FROM t` would never end. What earlier statements of
@@ -8,6 +8,7 @@
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
+import type { Soon } from "../soon.ts";
 
 export type StoredValues = readonly (Uint8Array | undefined)[];
 export type StoredRow = readonly [key: Uint8Array, value: Uint8Array];
@@ -15,7 +16,7 @@ export type StoredRow = readonly [key: Uint8Array, value: Uint8Array];
 /** All of it fails with `SqlError`. */
 export interface StatementReads {
   /** One value for each key; undefined: there is none. A promise only if it has to wait. Several calls at once are fine. */
-  get(keys: readonly Uint8Array[]): StoredValues | Promise<StoredValues>;
+  get(keys: readonly Uint8Array[]): Soon<StoredValues>;
   /** Pages of rows in the order of their keys; the next page is on its way while the caller works on one. */
   scan(range: KeyRange, options?: ScanOptions): AsyncIterable<readonly StoredRow[]>;
 }
@@ -39,7 +40,7 @@ export interface StatementWrites extends StatementReads {
    * Locks rows that the statement has read. `changed`: somebody has written or deleted the row since the statement's snapshot. Then a statement at READ
    * COMMITTED begins again as a new one; at the higher levels this fails with 40001. `busy`: only with `skip`, and the row is not locked.
    */
-  lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): Promise<readonly RowLockState[]>;
+  lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): Soon<readonly RowLockState[]>;
   /** Locks keys, whether they exist or not, and reads what they hold now: newer than the snapshot at READ COMMITTED. */
   getLocked(keys: readonly Uint8Array[], strength: LockStrength): Promise<readonly (Uint8Array | undefined)[]>;
 

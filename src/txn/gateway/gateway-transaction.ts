@@ -44,8 +44,8 @@ export interface GatewayContext {
   ended(id: TransactionId): void;
   /** Sends a request; the answer goes to `answer`. Returns a function that withdraws a lock request. */
   send(transaction: GatewayTransaction, effect: SendEffect): () => void;
-  /** The answer to a read, if nobody has to be asked or waited for. Otherwise it has to be sent. */
-  readNow(effect: SendEffect): TabletAnswer | undefined;
+  /** The answer to a read or a lock request, if nobody has to be asked or waited for. Otherwise it has to be sent. */
+  answerNow(effect: SendEffect): TabletAnswer | undefined;
   /** The gateway has had this timestamp from the oracle. */
   hasSeen(at: Timestamp): boolean;
 }
@@ -54,8 +54,8 @@ interface StepCall {
   readonly type: "step";
   readonly writes: readonly PlainWrite[];
   readonly step: TransactionStep;
-  readonly resolve: (result: StepResult) => void;
-  readonly reject: (error: AlthingError) => void;
+  resolve: (result: StepResult) => void;
+  reject: (error: AlthingError) => void;
 }
 
 interface CommitCall {
@@ -129,6 +129,20 @@ export class GatewayTransaction implements PlainTransaction {
 
   run(writes: readonly PlainWrite[], step: TransactionStep): Promise<StepResult> {
     return new Promise((resolve, reject) => this.#enqueue({ type: "step", writes, step, resolve, reject }));
+  }
+
+  runSoon(writes: readonly PlainWrite[], step: TransactionStep): StepResult | Promise<StepResult> {
+    let end: StepResult | AlthingError | undefined;
+    const ended = (how: StepResult | AlthingError): void => {
+      end = how;
+    };
+    const call: StepCall = { type: "step", writes, step, resolve: ended, reject: ended };
+    this.#enqueue(call);
+    if (end !== undefined) return end instanceof AlthingError ? Promise.reject(end) : end;
+    return new Promise((resolve, reject) => {
+      call.resolve = resolve;
+      call.reject = reject;
+    });
   }
 
   commit(writes: readonly PlainWrite[]): Promise<TransactionOutcome> {
@@ -304,7 +318,7 @@ export class GatewayTransaction implements PlainTransaction {
     for (const effect of effects) {
       switch (effect.type) {
         case "send": {
-          const answer = effect.request.type === "read" ? this.#gateway.readNow(effect) : undefined;
+          const answer = this.#gateway.answerNow(effect);
           if (answer === undefined) this.#send(effect);
           else (answers ??= []).push([effect.id, answer]);
           break;

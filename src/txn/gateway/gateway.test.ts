@@ -43,7 +43,7 @@ describe("Gateway", () => {
     }
   });
 
-  it("sends nothing but locks and the commit where this process leads everything (Y4)", async () => {
+  it("sends nothing but the commit where this process leads everything (Y4)", async () => {
     const both = { type: "read", keys: [utf8("a"), utf8("z")] } as const;
     for (const level of ["serializable", "repeatable-read", "read-committed"] as const) {
       const cluster = new MemoryCluster(["m"]);
@@ -54,7 +54,7 @@ describe("Gateway", () => {
       expect(await cluster.until(locked)).toMatchObject({ values: [undefined, utf8("own")] });
       expect((await cluster.until(transaction.commit([put("a", "1")]))).type).toBe("committed");
       expect(cluster.link.oracleCalls).toBe(0);
-      expect(typesOf(cluster).filter((type) => type === "read")).toEqual([]);
+      expect(typesOf(cluster).filter((type) => type === "read" || type === "lock")).toEqual([]);
       await cluster.pass(50);
       expect([await valueOf(cluster, "a"), await valueOf(cluster, "z")]).toEqual(["1", "own"]);
     }

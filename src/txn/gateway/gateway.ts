@@ -125,9 +125,12 @@ export class Gateway implements TransactionService {
       unblocked: (transaction, key) => void this.#detector.step({ type: "unblocked", transaction, key }),
       ended: (transaction) => this.#ended(transaction),
       send: (transaction, effect) => this.#send(transaction, effect),
-      readNow: ({ key, request }) => {
-        const isSmall = request.type === "read" && request.keys.length <= KEYS_NOW_MAX;
-        return isSmall && this.#closing === undefined ? link.readNow?.(key, request) : undefined;
+      answerNow: ({ key, request }) => {
+        if (this.#closing !== undefined) return undefined;
+        if (request.type === "lock") return link.lockNow?.(request);
+        return request.type === "read" && request.keys.length <= KEYS_NOW_MAX
+          ? link.readNow?.(key, request)
+          : undefined;
       },
       hasSeen: (at) => at <= this.#newest,
     };

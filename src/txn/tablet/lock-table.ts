@@ -142,6 +142,16 @@ export class LockTable {
     return "waiting";
   }
 
+  /** As `acquire`, if nobody waits for the key and no holder conflicts. False: nothing was done. */
+  acquireIfFree(transaction: TransactionId, name: string, strength: LockStrength): boolean {
+    const rank = rankOf(strength);
+    const lock = this.#locks.get(name);
+    if (this.entries >= this.#entriesMax) return false;
+    if (lock !== undefined && (lock.waiters.length > 0 || !this.#isFree(lock, transaction, rank, 0))) return false;
+    this.#hold(lock ?? this.#lock(name), transaction, rank);
+    return true;
+  }
+
   /**
    * Releases a hint, and removes the transaction's own waiting requests for the key (`dropped`). Returns the requests
    * that are granted by it.

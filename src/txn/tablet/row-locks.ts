@@ -20,7 +20,7 @@ import { assert } from "../../base/assert.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
-import type { Refusal, TabletAnswer, TabletRequest, TabletWork, TransactionId } from "../tablet-protocol.ts";
+import type { Refusal, RowLockRequest, TabletAnswer, TabletWork, TransactionId } from "../tablet-protocol.ts";
 import { processOf } from "../transaction-id.ts";
 import { TOO_MANY_LOCKS, type TxnLimits } from "../txn-limits.ts";
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
@@ -29,8 +29,6 @@ import { valueOf } from "./stored-value.ts";
 import { TransactionHeartbeats } from "./transaction-heartbeats.ts";
 import { intentOn, intentStrength } from "./transaction-records.ts";
 import type { Blocker } from "./write-conflicts.ts";
-
-type RowLockRequest = Extract<TabletRequest, { readonly type: "lock" }>;
 
 export interface RowLocksPort {
   readonly state: TabletState;
@@ -89,6 +87,15 @@ export class RowLocks {
     return this.#table.edges(sinceMs);
   }
 
+  /** The grant, if nobody has to be waited for; undefined: the transaction has no more than before. */
+  requestNow({ transaction, key, strength }: RowLockRequest, nowMs: number): TabletAnswer | undefined {
+    const name = this.#port.latin1(key);
+    this.#pinWriter(key, name);
+    if (!this.#table.acquireIfFree(transaction, name, strength)) return undefined;
+    this.#heartbeats.heard(transaction, nowMs);
+    return this.#lockedAnswer(transaction, key, name);
+  }
+
   request(id: number, request: RowLockRequest, nowMs: number): void {
     const { transaction, key, strength, waitMs } = request;
     this.#heartbeats.heard(transaction, nowMs);
@@ -100,7 +107,7 @@ export class RowLocks {
     // Its sender has given it up, or has got this answer before it asked again.
     for (const each of replaced) if (this.#waiting.delete(each)) this.#port.answer(each, { type: "unknown" });
     if (reply === "full") return this.#port.answer(id, { type: "unavailable", why: TOO_MANY_LOCKS });
-    if (reply === "granted") return this.#port.answer(id, this.#lockedAnswer(transaction, key));
+    if (reply === "granted") return this.#port.answer(id, this.#lockedAnswer(transaction, key, name));
     this.#waiting.set(id, request);
     if (waitMs <= 0) return this.#refuse(id, "timeout");
     const intent = intentOn(this.#port.state, key);
@@ -254,8 +261,8 @@ export class RowLocks {
     if (intent !== undefined) this.#table.pin(intent.transaction, name, intentStrength(intent));
   }
 
-  #lockedAnswer(transaction: TransactionId, key: Uint8Array): TabletAnswer {
-    const grant = this.#table.grantOf(transaction, this.#port.latin1(key));
+  #lockedAnswer(transaction: TransactionId, key: Uint8Array, name = this.#port.latin1(key)): TabletAnswer {
+    const grant = this.#table.grantOf(transaction, name);
     assert(grant !== undefined, "a lock that was granted is held", { transaction });
     const newest = this.#port.state.latest(key);
     const value = newest?.value === undefined ? undefined : valueOf(newest.value);

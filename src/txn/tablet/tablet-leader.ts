@@ -43,6 +43,7 @@ import type {
   ComputeRequest,
   ReadRequest,
   Refusal,
+  RowLockRequest,
   TabletAnswer,
   TabletRequest,
   TabletWork,
@@ -264,6 +265,12 @@ export class TabletLeader {
       case "stage":
         return this.#commit(id, request);
     }
+  }
+
+  /** The grant of a lock that is free; undefined: it has to be requested. */
+  lockNow(request: RowLockRequest, nowMs: number): TabletAnswer | undefined {
+    if (this.#phase !== "open" || faultOf(request, this.#limits) !== undefined) return undefined;
+    return containsKey(this.#state.range, request.key) ? this.#locks.requestNow(request, nowMs) : undefined;
   }
 
   // Reading

@@ -36,6 +36,7 @@ import type { TabletLink } from "../tablet-link.ts";
 import type {
   Decision,
   ReadRequest,
+  RowLockRequest,
   TabletAnswer,
   TabletRequest,
   TabletWork,
@@ -214,6 +215,17 @@ export class TabletServer {
     const answer = this.#lifecycle.leader?.readNow(request);
     if (answer === undefined || !this.#options.group.mayReadNow()) return undefined;
     this.#lastRequestMs = this.#options.clock.monotonicMs();
+    return answer;
+  }
+
+  /** Like every lock, it needs no proof of leadership: the commit checks it. */
+  lockNow(request: RowLockRequest): TabletAnswer | undefined {
+    if (this.#behindLarge !== undefined) return undefined;
+    const nowMs = this.#options.clock.monotonicMs();
+    const answer = this.#lifecycle.leader?.lockNow(request, nowMs);
+    if (answer === undefined) return undefined;
+    this.#lastRequestMs = nowMs;
+    this.#tickWithin(LOCK_TICK_MS, nowMs);
     return answer;
   }
 

@@ -20,7 +20,7 @@ import { computeRows, type ProgramRun } from "../tablet/row-programs.ts";
 import { decodeCommand } from "../tablet/tablet-command-codec.ts";
 import { TabletLeader } from "../tablet/tablet-leader.ts";
 import type { TabletLink } from "../tablet-link.ts";
-import type { ReadRequest, TabletAnswer, TabletRequest } from "../tablet-protocol.ts";
+import type { ReadRequest, RowLockRequest, TabletAnswer, TabletRequest } from "../tablet-protocol.ts";
 import { processOf } from "../transaction-id.ts";
 import { defaultTxnLimits } from "../txn-limits.ts";
 import { PlainRouting } from "./plain-routing.ts";
@@ -87,6 +87,11 @@ export class MemoryLink implements TabletLink {
 
   readNow(key: Uint8Array, request: ReadRequest): TabletAnswer | undefined {
     return this.readsNow ? this.#tablets.get(this.routing.at(key).tablet)?.leader.readNow(request) : undefined;
+  }
+
+  lockNow(request: RowLockRequest): TabletAnswer | undefined {
+    const tablet = this.readsNow ? this.#tablets.get(this.routing.at(request.key).tablet) : undefined;
+    return tablet?.leader.lockNow(request, this.clock.monotonicMs());
   }
 
   /** Sets who receives the messages for a process. */

@@ -8,6 +8,7 @@
 import { type KeyRange, prefixRange, successor } from "../../../keyspace/key-range.ts";
 import { compareBytes, concatBytes } from "../../../base/bytes.ts";
 import type { StoredIndex } from "../../catalog/relation.ts";
+import { follow, type Soon } from "../../soon.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { keyColumnsOf } from "../../storage/table-entries.ts";
 import { encodeKey, type KeyColumn } from "../../values/key-codec.ts";
@@ -17,7 +18,7 @@ import type { Expression } from "../bound/bound-tree.ts";
 import { constantOf, isVolatile, keyOf, variablesIn } from "../bound/expression.ts";
 import { compileSoon } from "../run/compile-expression.ts";
 import type { ComputeSoon } from "../run/compute.ts";
-import { allOf, batchRows, follow, type Soon } from "../run/operator.ts";
+import { allOf, batchRows } from "../run/operator.ts";
 import type { Place } from "../run/place.ts";
 import { type Runtime, workUnitsMax } from "../run/runtime.ts";
 import { type Sortable, sortItems } from "../run/sort.ts";

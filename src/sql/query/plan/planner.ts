@@ -16,9 +16,9 @@ import { variablesOf } from "../bound/query-node.ts";
 import type { PlanContext } from "../query-plan.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import { lockRows } from "../run/lock-rows.ts";
-import { type Operator, positionsOf, type ShownOperator } from "../run/operator.ts";
+import { batchRows, type Operator, positionsOf, type ShownOperator } from "../run/operator.ts";
 import { type Frame, Place, type Slots } from "../run/place.ts";
-import { filter, limit, oneRow, project, projectSoon, values } from "../run/row-operators.ts";
+import { fewValues, filter, limit, oneRow, project, projectSoon, values } from "../run/row-operators.ts";
 import { distinct, setOperation } from "../run/row-sets.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { type CompiledSet, functionScan, projectSet } from "../run/set-functions.ts";
@@ -104,8 +104,14 @@ export class Planner implements Planning {
       }
       case "values": {
         const place = this.placeOver({ variables: [] }, frame);
-        const rows = node.rows.map((row) => row.map((e) => compileSoon(e, place)));
-        return plain(values(node.variables, rows, this.shown("Values Scan", [], rows.length, rows.length * 0.01)));
+        const { rows, variables } = node;
+        const shown = this.shown("Values Scan", [], rows.length, rows.length * 0.01);
+        if (rows.length <= batchRows && !rows.some((row) => row.some(mayWait))) {
+          const computes = rows.map((row) => row.map((e) => compile(e, place)));
+          return plain(fewValues(variables, computes, shown));
+        }
+        const computes = rows.map((row) => row.map((e) => compileSoon(e, place)));
+        return plain(values(variables, computes, shown));
       }
       case "functions": {
         const place = this.placeOver({ variables: [] }, frame);

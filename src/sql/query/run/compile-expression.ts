@@ -2,13 +2,14 @@
  * Expressions become closures over a row. They are synchronous, except those that contain a sub-query or a function of the session: only the nodes above
  * it may give a promise, so CASE, AND and OR still compute nothing that they do not need.
  */
+import { follow, type Soon } from "../../soon.ts";
 import type { MapKey, SqlType } from "../../values/sql-type.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { childrenOf, isVolatile, mapChildren, variableOf, variablesIn } from "../bound/expression.ts";
 import { arrayOfItems, elementAt, sliceOf } from "./array-values.ts";
 import type { Compute, ComputeSoon } from "./compute.ts";
-import { allOf, follow, type Soon } from "./operator.ts";
+import { allOf } from "./operator.ts";
 import type { Place } from "./place.ts";
 import type { Runtime } from "./runtime.ts";
 import { compileSubquery } from "./subquery.ts";

@@ -1,7 +1,7 @@
 /** What a compiled expression is. */
 import type { SqlRow } from "../../session/sql-session.ts";
+import type { Soon } from "../../soon.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
-import type { Soon } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
 export type Compute = (row: SqlRow, runtime: Runtime) => SqlValue;

@@ -6,8 +6,8 @@
  * Source  O'Neil et al. 1996, "The Log-Structured Merge-Tree"; Bloom 1970
  */
 import { concatBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
+import type { Soon } from "../../soon.ts";
 import { hashOf } from "../../values/comparison.ts";
-import type { Soon } from "./operator.ts";
 import type { RowKey } from "./row-map.ts";
 import type { Runtime } from "./runtime.ts";
 import type { TemporaryFile } from "./temporary-files.ts";

@@ -1,4 +1,5 @@
 /** FOR UPDATE and its like: rows are locked as they are taken, so LIMIT 1 locks one row. */
+import type { RowLockState } from "../../../txn/transaction-service.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { RowLock } from "../bound/bound-tree.ts";
@@ -27,17 +28,15 @@ export function lockRows(
         at += rows.length;
         for (const [i, { strength, wait, table }] of locks.entries()) {
           const position = positions[i] as number; // one for each lock
-          const states = await writes
-            .lock(
-              rows.map((row) => row[position] as Uint8Array),
-              strength,
-              wait,
-            )
-            .catch((error: unknown) => {
-              throw error instanceof SqlError && error.sqlState === "55P03" && wait === "nowait"
-                ? new SqlError("55P03", `could not obtain lock on row in relation "${table.name}"`, error.fields)
-                : error;
-            });
+          const keys = rows.map((row) => row[position] as Uint8Array);
+          let states: readonly RowLockState[];
+          try {
+            states = await writes.lock(keys, strength, wait);
+          } catch (error) {
+            throw error instanceof SqlError && error.sqlState === "55P03" && wait === "nowait"
+              ? new SqlError("55P03", `could not obtain lock on row in relation "${table.name}"`, error.fields)
+              : error;
+          }
           if (states.includes("changed")) throw rowChanged;
           rows = rows.filter((_row: SqlRow, r) => states[r] === "locked");
         }

@@ -4,17 +4,12 @@
  * `next` gives a promise only where it has to wait. A point read therefore costs one promise, and the operators above it none.
  */
 import type { SqlRow } from "../../session/sql-session.ts";
+import { follow, type Soon } from "../../soon.ts";
 import type { Expression, SortKey, Variable } from "../bound/bound-tree.ts";
 import type { Execution } from "../query-plan.ts";
 import { Runtime } from "./runtime.ts";
 
 export type Batch = readonly SqlRow[];
-export type Soon<T> = T | Promise<T>;
-
-/** `map` of the value, at once if it is there. */
-export function follow<T, R>(value: Soon<T>, map: (value: T) => Soon<R>): Soon<R> {
-  return value instanceof Promise ? value.then(map) : map(value);
-}
 
 /** Goes on with all values, and waits only if one of them is not there yet. */
 export function allOf<T, R>(values: readonly Soon<T>[], map: (values: readonly T[]) => R): Soon<R> {

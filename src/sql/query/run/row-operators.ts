@@ -1,6 +1,7 @@
 /** Operators that look at one row at a time: select list, conditions, VALUES, LIMIT. */
 
 import type { SqlRow } from "../../session/sql-session.ts";
+import type { Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";
@@ -15,7 +16,6 @@ import {
   type Operator,
   open,
   type ShownOperator,
-  type Soon,
 } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
@@ -126,6 +126,26 @@ export function filter(input: Operator, condition: ComputeSoon, mayWait: boolean
     isDirect: input.isDirect === true && !mayWait,
     open: (runtime) => mapped(input, runtime, (batch) => (mayWait ? keepSoon(batch, runtime) : keep(batch, runtime))),
   };
+}
+
+/** At most one batch of rows whose values never wait: most INSERT statements have these. */
+export function fewValues(
+  variables: readonly Variable[],
+  rows: readonly (readonly Compute[])[],
+  shown: ShownOperator,
+): Operator {
+  const none: SqlRow = [];
+  const begin = (runtime: Runtime): Cursor => {
+    let isDone = rows.length === 0;
+    const next = (): Soon<Batch | undefined> => {
+      if (isDone) return undefined;
+      isDone = true;
+      const batch = rows.map((row) => row.map((compute) => compute(none, runtime)));
+      return runtime.spend(batch.length)?.then(() => batch) ?? batch;
+    };
+    return { next, close: () => undefined };
+  };
+  return { variables, shown, open: begin };
 }
 
 export function values(

@@ -4,7 +4,8 @@
  */
 import { ByteWriter } from "../../../base/bytes.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
-import { type Batch, batchRows, type Soon } from "./operator.ts";
+import type { Soon } from "../../soon.ts";
+import { type Batch, batchRows } from "./operator.ts";
 import type { RowFormat } from "./row-file.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 import type { TemporaryFile } from "./temporary-files.ts";

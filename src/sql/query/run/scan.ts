@@ -2,6 +2,7 @@
 import type { KeyRange } from "../../../keyspace/key-range.ts";
 import type { Table } from "../../catalog/relation.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
+import { follow, type Soon } from "../../soon.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
 import { rowOfEntry } from "../../storage/table-entries.ts";
 import { RowReader, type StoredColumn } from "../../values/row-codec.ts";
@@ -9,16 +10,7 @@ import type { SqlTypes } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
-import {
-  type Batch,
-  batchRows,
-  emptyCursor,
-  follow,
-  fromGenerator,
-  type Operator,
-  type ShownOperator,
-  type Soon,
-} from "./operator.ts";
+import { type Batch, batchRows, emptyCursor, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
 import { type Runtime, workUnitsMax } from "./runtime.ts";
 
 /** Beginning a range costs as much as so many rows. */

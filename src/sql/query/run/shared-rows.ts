@@ -88,9 +88,7 @@ export function withShared(
         const store = new RowStore(runtime, () => new RowFormat(types, runtime.environment.types));
         const rows = new SharedRows(store, undefined);
         changed.push(rows);
-        const cursor = plan.run(runtime.execution);
-        for (let batch = await cursor.next(); batch !== undefined; batch = await cursor.next()) await store.add(batch);
-        await cursor.close();
+        await plan.run(runtime.execution, (batch) => store.add(batch));
         if (cte === undefined) continue;
         runtime.forget(cte);
         runtime.kept(cte, () => rows);

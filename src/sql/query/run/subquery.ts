@@ -2,6 +2,7 @@
  * Queries inside of expressions. One that reads nothing of the outer row runs at most once, when its value is needed first. The others run again for
  * other values of the outer columns, and results for the last few thousand of those are kept.
  */
+import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
@@ -10,7 +11,7 @@ import { conjunctsOf, isVolatile, variableOf, variablesIn } from "../bound/expre
 import { arrayOfItems } from "./array-values.ts";
 import type { Compute, ComputeSoon } from "./compute.ts";
 import { KeySet } from "./key-set.ts";
-import { type Batch, batchesOf, batchRows, follow, type Operator, open, positionsOf, type Soon } from "./operator.ts";
+import { type Batch, batchesOf, batchRows, type Operator, open, positionsOf } from "./operator.ts";
 import { Frame, type Place } from "./place.ts";
 import { rowFormat } from "./row-file.ts";
 import { keyMaker, type RowKey } from "./row-map.ts";

@@ -5,22 +5,14 @@
  * when it is. So they have no effects.
  * Source  PostgreSQL 15, src/backend/executor/nodeWindowAgg.c, for what frames contain.
  */
+import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable, WindowCall, WindowFrame } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
-import {
-  type Batch,
-  batchesOf,
-  batchRows,
-  follow,
-  fromGenerator,
-  type Operator,
-  type ShownOperator,
-  type Soon,
-} from "./operator.ts";
+import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
 import { type RowFormat, rowFormat } from "./row-file.ts";
 import { RowStore } from "./row-store.ts";
 import type { Runtime } from "./runtime.ts";

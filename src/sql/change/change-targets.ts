@@ -1,0 +1,50 @@
+/** The rows of UPDATE and DELETE, locked before anything happens to them. */
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { rowChanged, type TargetRows } from "../query/query-plan.ts";
+import type { SqlRow } from "../session/sql-session.ts";
+import type { Soon } from "../soon.ts";
+import { type ChangeExecution, changing } from "./change-execution.ts";
+import type { ChangeRun } from "./planned-change.ts";
+
+/**
+ * `change` gives the row as RETURNING sees it.
+ * The run fails with RowChanged if a row has changed since the statement has read it: the session runs it again.
+ * A row that another part of the statement has changed is left out: `WITH u AS (UPDATE t …) UPDATE t …` changes each row once.
+ */
+export function changeTargets(
+  targets: TargetRows,
+  strength: LockStrength,
+  change: (row: SqlRow, execution: ChangeExecution) => Soon<SqlRow>,
+): ChangeRun {
+  const { table, returning } = targets;
+  return async (plain, give) => {
+    const execution = changing(plain);
+    const { session, writes } = execution;
+    const source = targets.run(execution);
+    let count = 0;
+    try {
+      for (;;) {
+        const next = source.next();
+        const rows = next instanceof Promise ? await next : next;
+        if (rows === undefined) return count;
+        const keys = rows.map((row) => row[0] as Uint8Array); // the first column of target rows
+        const states = session.lockRows(table, keys, strength);
+        if ((states instanceof Promise ? await states : states).includes("changed")) throw rowChanged;
+        const results: SqlRow[] = [];
+        for (const row of rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
+          const changed = change(row, execution);
+          const after = changed instanceof Promise ? await changed : changed;
+          count++;
+          if (returning !== undefined) results.push(await returning.evaluate(after, execution));
+        }
+        if (results.length > 0) await give(results);
+        execution.check?.();
+        const pause = session.spend(rows.length);
+        if (pause !== undefined) await pause;
+      }
+    } finally {
+      const closed = source.close();
+      if (closed !== undefined) await closed;
+    }
+  };
+}
