@@ -48,6 +48,8 @@ const protocolError = (message: string): SqlError => new SqlError("08P01", messa
 /** Collects bytes, and gives whole messages. Never fails. */
 export class MessageReader {
   #pieces: Buffer[] = [];
+  /** Bytes of the first piece that are done. */
+  #from = 0;
   #length = 0;
   /** Bytes of the next message, once its header is there. */
   #wanted = 5;
@@ -65,29 +67,32 @@ export class MessageReader {
 
   /** All that has come, for the start-up message: it has no letter. */
   get head(): Buffer {
-    return this.#joined();
+    return this.#joined().subarray(this.#from);
   }
 
   skip(bytes: number): void {
-    this.#pieces = [this.#joined().subarray(bytes)];
+    this.#from += bytes;
     this.#length -= bytes;
+    if (this.#length > 0) return;
+    this.#pieces = [];
+    this.#from = 0;
   }
 
   /** undefined: more bytes are needed. A message that makes no sense comes at its turn, because the answers to those before it come first. */
   next(): ClientMessage | undefined {
     if (this.#length < this.#wanted) return undefined;
     const all = this.#joined();
-    const letter = String.fromCharCode(all[0] as number); // five bytes are there
-    const length = all.readUInt32BE(1) + 1;
+    const from = this.#from;
+    const letter = String.fromCharCode(all[from] as number); // five bytes are there
+    const length = all.readUInt32BE(from + 1) + 1;
     const wrong = this.#checkHeader(letter, length);
     if (wrong !== undefined) return { type: "invalid", letter, error: wrong, isLast: true };
     this.#wanted = length;
-    if (all.length < length) return undefined;
-    this.#pieces = all.length === length ? [] : [all.subarray(length)];
-    this.#length = all.length - length;
+    if (this.#length < length) return undefined;
+    this.skip(length);
     this.#wanted = 5;
     try {
-      return decode(letter, new Fields(all.subarray(5, length)));
+      return decode(letter, new Fields(all, from + 5, from + length));
     } catch (error) {
       if (!(error instanceof SqlError)) throw error;
       return { type: "invalid", letter, error, isLast: false };
@@ -105,26 +110,32 @@ export class MessageReader {
   #joined(): Buffer {
     const [first] = this.#pieces;
     if (first !== undefined && this.#pieces.length === 1) return first;
+    if (first !== undefined) this.#pieces[0] = first.subarray(this.#from);
     const all = Buffer.concat(this.#pieces, this.#length);
     this.#pieces = [all];
+    this.#from = 0;
     return all;
   }
 }
 
+/** The body of one message: a part of `bytes`, because a view of its own would cost more than reading most of them. */
 class Fields {
   readonly #bytes: Buffer;
-  #at = 0;
+  readonly #end: number;
+  #at: number;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, from: number, end: number) {
     this.#bytes = bytes;
+    this.#at = from;
+    this.#end = end;
   }
 
   text(): string {
-    const end = this.#bytes.indexOf(0, this.#at);
-    if (end < 0) throw protocolError("invalid string in message");
-    const bytes = this.#bytes.subarray(this.#at, end);
+    const from = this.#at;
+    const end = this.#bytes[from] === 0 ? from : this.#bytes.indexOf(0, from);
+    if (end < 0 || end >= this.#end) throw protocolError("invalid string in message");
     this.#at = end + 1;
-    return textOfBytes(bytes);
+    return end === from ? "" : textOfBytes(this.#bytes.subarray(from, end));
   }
 
   u8(): number {
@@ -144,19 +155,19 @@ class Fields {
 
   #skip(length: number): number {
     const at = this.#at;
-    if (at + length > this.#bytes.length) throw protocolError("insufficient data left in message");
+    if (at + length > this.#end) throw protocolError("insufficient data left in message");
     this.#at = at + length;
     return at;
   }
 
   raw(length: number): Buffer {
-    if (length < 0 || this.#at + length > this.#bytes.length) throw protocolError("insufficient data left in message");
+    if (length < 0 || this.#at + length > this.#end) throw protocolError("insufficient data left in message");
     this.#at += length;
     return this.#bytes.subarray(this.#at - length, this.#at);
   }
 
   rest(): Buffer {
-    return this.raw(this.#bytes.length - this.#at);
+    return this.raw(this.#end - this.#at);
   }
 
   numbers(): readonly number[] {
@@ -168,7 +179,7 @@ class Fields {
   }
 
   end(): void {
-    if (this.#at !== this.#bytes.length) throw protocolError("invalid message format");
+    if (this.#at !== this.#end) throw protocolError("invalid message format");
   }
 }
 

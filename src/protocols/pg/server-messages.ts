@@ -33,7 +33,9 @@ export class MessageWriter {
   /** What was written since the last call. The writer does not touch it again. */
   take(): Buffer {
     const taken = this.#buffer.subarray(0, this.#length);
-    this.#buffer = Buffer.allocUnsafe(FIRST_BYTES);
+    // Most answers have a few dozen bytes, so many share a buffer.
+    const hasRoom = this.#buffer.length <= FIRST_BYTES && this.#buffer.length - this.#length >= FIRST_BYTES / 8;
+    this.#buffer = hasRoom ? this.#buffer.subarray(this.#length) : Buffer.allocUnsafe(FIRST_BYTES);
     this.#length = 0;
     return taken;
   }
