@@ -51,8 +51,10 @@ describe("SortedLayer", () => {
     const views: (readonly [SortedLayer<Entry>, ReadonlyMap<string, number>])[] = [];
     for (let i = 0; i < 3_000; i++) {
       const name = nameOf(pick(prng, i));
+      expect(layer.get(name)?.value).toBe(map.get(name));
       layer.put({ name, value: i });
       map.set(name, i);
+      expect(layer.get(name)?.value).toBe(i); // not what it has found a moment ago
       if (i % 700 === 650) views.push([layer.view(), new Map(map)]);
     }
     compare(layer, map, prng);

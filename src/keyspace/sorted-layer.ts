@@ -7,6 +7,7 @@
 import { assert } from "../base/assert.ts";
 
 const CHUNK_MAX = 128;
+const RECENT_MAX = 256;
 
 export interface Named {
   readonly name: string;
@@ -28,6 +29,8 @@ export class SortedLayer<E extends Named> {
   readonly #chunks: Chunk<E>[];
   #era = 0;
   #count: number;
+  /** What `get` has found lately. A transaction looks at each of its keys five times, and a search meets memory that no cache of the processor has. */
+  #recent: Map<string, E | undefined> | undefined;
 
   constructor(chunks: Chunk<E>[] = [], count = 0) {
     this.#chunks = chunks;
@@ -41,6 +44,17 @@ export class SortedLayer<E extends Named> {
   get(name: string): E | undefined {
     const last = this.#chunks.at(-1)?.entries.at(-1);
     if (last === undefined || last.name < name) return undefined; // a load writes one key behind the other
+    if (this.#count <= CHUNK_MAX) return this.#search(name);
+    const recent = (this.#recent ??= new Map<string, E | undefined>());
+    const known = recent.get(name);
+    if (known !== undefined || recent.has(name)) return known;
+    const entry = this.#search(name);
+    if (recent.size >= RECENT_MAX) recent.clear();
+    recent.set(name, entry);
+    return entry;
+  }
+
+  #search(name: string): E | undefined {
     const entries = this.#chunks[this.#chunkOf(name)]?.entries;
     if (entries === undefined) return undefined;
     const entry = entries[lowerBound(entries, name)];
@@ -50,6 +64,7 @@ export class SortedLayer<E extends Named> {
   /** Replaces an entry of the same name. */
   put(entry: E): void {
     const { name } = entry;
+    if (this.#recent?.has(name) === true) this.#recent.set(name, entry);
     if (this.#chunks.length === 0) this.#chunks.push({ entries: [], era: this.#era });
     const index = this.#chunkOf(name);
     const entries = this.#writable(index);

@@ -17,7 +17,7 @@ import { assert } from "../base/assert.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import type { EngineReader } from "../storage/engine/engine.ts";
-import { EVERY_KEY, isEmptyRange, isOneKey, type KeyRange } from "./key-range.ts";
+import { containsKey, EVERY_KEY, isEmptyRange, isOneKey, type KeyRange } from "./key-range.ts";
 import { type MemtableView, type RowEntry, rowsOf } from "./memtable.ts";
 import type { Cursor } from "./sorted-layer.ts";
 import { olderKeyOf, olderTimestampOf, type TabletKeys } from "./stored-keys.ts";
@@ -188,12 +188,19 @@ export class TabletView implements ContentView {
   }
 
   row(space: RowSpace, key: Uint8Array): Uint8Array | undefined {
+    if (space === "intent" && this.#hasNoIntent && containsKey(this.range, key)) return undefined;
     const name = space === "intent" ? this.nameOf(key) : this.#latin1(key);
     for (const layer of this.#layers) {
       const entry = rowsOf(layer, space).get(name);
       if (entry !== undefined) return entry.bytes;
     }
     return this.#hasStored(space) ? this.#engine.get(this.#keys.row(space, key)) : undefined;
+  }
+
+  /** Commits within one tablet leave none. */
+  get #hasNoIntent(): boolean {
+    for (const { intents } of this.#layers) if (intents.count > 0) return false;
+    return this.#isStored.intent === false;
   }
 
   /** V3 */
