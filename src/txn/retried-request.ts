@@ -50,7 +50,8 @@ export class RetriedRequest {
   readonly target: KeyedRequest;
   readonly #ids: RequestIds;
   readonly #pace: Pace;
-  readonly #sent = new Set<number>();
+  /** Attempts without an answer: mostly one. */
+  #sent: readonly number[] = [];
   #pauseMs: number;
   #againMs: number | undefined;
 
@@ -63,18 +64,19 @@ export class RetriedRequest {
 
   send(): SendEffect {
     const id = this.#ids.next();
-    this.#sent.add(id);
+    this.#sent = this.#sent.length === 0 ? [id] : [...this.#sent, id];
     this.#againMs = undefined;
-    return { type: "send", id, ...this.target };
+    const { key, request } = this.target;
+    return { type: "send", id, key, request };
   }
 
   has(id: number): boolean {
-    return this.#sent.has(id);
+    return this.#sent.includes(id);
   }
 
   /** undefined: the answer was not conclusive, and the request will be sent again. */
   take(id: number, answer: TabletAnswer, nowMs: number): FinalAnswer | undefined {
-    this.#sent.delete(id);
+    this.#sent = this.#sent.filter((other) => other !== id);
     if (answer.type !== "unknown" && answer.type !== "unavailable" && answer.type !== "elsewhere") return answer;
     this.pause(nowMs);
     return undefined;

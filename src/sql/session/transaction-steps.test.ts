@@ -38,3 +38,16 @@ test("a transaction of TPC-B sends one read a statement, and one lock a row and 
   server.cluster.link.readsNow = false; // as if another node led the tablet
   expect(await stepsOf(server, session, text)).toEqual({ oracle: 6, read: 5, lock: 7, "one-phase-commit": 1 });
 });
+
+test("a small transaction takes no turn of the node for itself, and one with many small statements leaves some to others", async () => {
+  const server = new MemoryServer();
+  let pauses = 0;
+  const session = await server.connect(server.newServer(2, { pause: () => Promise.resolve(void pauses++) }));
+  await session.run("CREATE TABLE t (id int PRIMARY KEY, n int)");
+  const changes = "INSERT INTO t VALUES (1, 0); UPDATE t SET n = 1 WHERE id = 1; DELETE FROM t WHERE id = 1;";
+  pauses = 0;
+  expect(await session.run(changes)).toEqual(["INSERT 0 1", "UPDATE 1", "DELETE 1"]);
+  expect(pauses).toBe(0);
+  await session.run(changes.repeat(20));
+  expect(pauses).toBe(4);
+});

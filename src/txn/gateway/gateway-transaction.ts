@@ -26,6 +26,7 @@ import type {
   TransactionOutcome,
   TransactionStep,
 } from "../transaction-service.ts";
+import type { ReadNow } from "./statement-now.ts";
 import { Transaction, type TransactionEffect, type TransactionOptions } from "./transaction.ts";
 import type { Savepoint } from "./transaction-state.ts";
 
@@ -46,6 +47,8 @@ export interface GatewayContext {
   send(transaction: GatewayTransaction, effect: SendEffect): () => void;
   /** The answer to a read or a lock request, if nobody has to be asked or waited for. Otherwise it has to be sent. */
   answerNow(effect: SendEffect): TabletAnswer | undefined;
+  /** A few keys, in whatever tablets they are. */
+  readonly readNow: ReadNow;
   /** The gateway has had this timestamp from the oracle. */
   hasSeen(at: Timestamp): boolean;
 }
@@ -255,9 +258,11 @@ export class GatewayTransaction implements PlainTransaction {
   }
 
   #runStatement(machine: Transaction, statement: Statement): void {
-    const id = ++this.#statements;
     const at = "at" in statement ? statement.at : undefined;
     if (at !== undefined && this.#gateway.hasSeen(at)) machine.hasRead(at); // perhaps with `readNow`, beside the transaction
+    const result = machine.runNow(statement, this.#gateway.readNow);
+    if (result !== undefined) return this.#statementDone(result, machine);
+    const id = ++this.#statements;
     this.#runEffects(machine.step({ type: "statement", id, statement, nowMs: this.#gateway.nowMs() }));
   }
 

@@ -132,6 +132,7 @@ export class Gateway implements TransactionService {
           ? link.readNow?.(key, request)
           : undefined;
       },
+      readNow: (read) => (read.type === "read" && read.keys.length <= KEYS_NOW_MAX ? this.readNow(read) : undefined),
       hasSeen: (at) => at <= this.#newest,
     };
   }

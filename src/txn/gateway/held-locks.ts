@@ -10,6 +10,7 @@
  * 15. T1 locks a again, and the grant says 15. T1 keeps 10: its commit finds the version 15 and fails. Had it
  * remembered 15, T2's update would be lost.
  */
+import { compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { keyName } from "../key-name.ts";
 import { rankOf } from "../lock-strength.ts";
@@ -90,6 +91,6 @@ export class HeldLocks {
         else if (rankOf(lock.strength) < rankOf(strength)) checks.set(name, { ...lock, strength, seen: snapshot });
       }
     }
-    return [...checks].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, check]) => check);
+    return [...checks.values()].sort((a, b) => compareBytes(a.key, b.key));
   }
 }

@@ -83,7 +83,7 @@ export class StatementRun {
   #refusedFromMs = Number.NEGATIVE_INFINITY;
   #refusedAtMs = Number.NEGATIVE_INFINITY;
   /** `lock-rows`: what happened to keys that are not simply locked, by key name. */
-  readonly #rowStates = new Map<string, RowLockState>();
+  #rowStates: Map<string, RowLockState> | undefined;
 
   constructor(id: number, statement: Statement, state: TransactionState, nowMs: number) {
     this.id = id;
@@ -250,9 +250,10 @@ export class StatementRun {
     // granted while another transaction's write of the key is being committed. The higher levels read the key at their snapshot, because only a read
     // raises the timestamp cache. Without it a write could be placed below the snapshot once the lock is released (G4
     // of `tablet-leader.ts`).
-    if (strength !== "key-share" && usesLockedValues) this.#found.set(keyName(key), value);
+    if (strength !== "key-share" && usesLockedValues && this.#statement.type !== "lock-rows")
+      this.#found.set(keyName(key), value);
     const isLater = seen > snapshot && snapshot !== TIMESTAMP_ZERO;
-    if (isLater) this.#rowStates.set(keyName(key), "changed");
+    if (isLater) (this.#rowStates ??= new Map()).set(keyName(key), "changed");
     // READ COMMITTED does not start again for a lost lock: a newer snapshot does not undo the loss, and the commit
     // detects it.
     if (isLater || (wasLost && !this.#mayRestart)) this.#isOutdated = true;
@@ -278,7 +279,7 @@ export class StatementRun {
         return done({ type: "locked" });
       case "lock-rows": {
         const { keys, shared } = statement;
-        const stateOf = (key: Uint8Array): RowLockState => this.#rowStates.get(keyName(key)) ?? "locked";
+        const stateOf = (key: Uint8Array): RowLockState => this.#rowStates?.get(keyName(key)) ?? "locked";
         const states = keys.map(stateOf);
         if (shared !== undefined) states.push(stateOf(shared));
         return done({ type: "row-locks", states });
@@ -452,7 +453,7 @@ export class StatementRun {
     if (final.type === "lock-refused") {
       const { holders } = final;
       if (final.why === "timeout" && this.#statement.type === "lock-rows" && this.#statement.skipsLocked) {
-        this.#rowStates.set(keyName(lock.key), "busy");
+        (this.#rowStates ??= new Map()).set(keyName(lock.key), "busy");
         open.splice(at, 1);
         return open.length === 0 ? [unblocked, ...this.#locked()] : [unblocked];
       }

@@ -36,6 +36,7 @@ import {
   defaultCoordinatorOptions,
 } from "./coordinator.ts";
 import { statementFault } from "./statement-check.ts";
+import { type ReadNow, statementNow } from "./statement-now.ts";
 import { type StatementEffect, StatementRun } from "./statement-run.ts";
 import { type Savepoint, type StatementOptions, TransactionState } from "./transaction-state.ts";
 
@@ -94,12 +95,13 @@ type Phase =
   | { readonly type: "ended"; readonly outcome: TransactionOutcome };
 
 const NOTHING: readonly TransactionEffect[] = [];
+const OPEN: Phase = { type: "open" };
 
 export class Transaction {
   readonly id: TransactionId;
   readonly #options: TransactionOptions;
   readonly #state: TransactionState;
-  #phase: Phase = { type: "open" };
+  #phase: Phase = OPEN;
   #heartbeatAtMs = 0;
   /** Statements whose results the client has. */
   #answered = 0;
@@ -138,6 +140,15 @@ export class Transaction {
     if (at > this.#state.newestSnapshot) this.#state.newestSnapshot = at;
   }
 
+  /** The result of a statement that needs no request. undefined: nothing was done, and `step` has to run it. */
+  runNow(statement: Statement, read: ReadNow): StatementResult | undefined {
+    if (this.#phase.type !== "open" || (statement.type !== "read" && statement.type !== "write")) return undefined;
+    if (statementFault(statement, this.#state.buffer, this.#options.limits) !== undefined) return undefined;
+    const result = statementNow(statement, this.#state, read);
+    if (result !== undefined) this.#answered++;
+    return result;
+  }
+
   savepoint(): Savepoint {
     assert(this.#phase.type === "open", "a savepoint is taken between statements", { phase: this.#phase.type });
     const savepoint = this.#state.savepoint();
@@ -156,7 +167,7 @@ export class Transaction {
     assert(type === "open" || type === "failed", "rolling back to a savepoint is done between statements", { type });
     this.#state.savepoints.length = this.#placeOf(savepoint) + 1;
     this.#state.undoWrites(savepoint);
-    this.#phase = { type: "open" };
+    this.#phase = OPEN;
     return this.#state.dropLocks(savepoint.locks);
   }
 
@@ -206,20 +217,16 @@ export class Transaction {
   }
 
   #ran(run: StatementRun, effects: readonly StatementEffect[]): readonly TransactionEffect[] {
-    return effects.flatMap((effect): readonly TransactionEffect[] => {
-      switch (effect.type) {
-        case "done":
-          this.#phase = { type: "open" };
-          this.#answered++;
-          return [{ type: "result", id: run.id, result: effect.result }];
-        case "failed":
-          return this.#fail(run, effect.outcome);
-        case "send":
-        case "timestamp":
-        case "unblocked":
-          return [effect];
-      }
-    });
+    const all: TransactionEffect[] = [];
+    for (const effect of effects) {
+      if (effect.type === "done") {
+        this.#phase = OPEN;
+        this.#answered++;
+        all.push({ type: "result", id: run.id, result: effect.result });
+      } else if (effect.type === "failed") for (const each of this.#fail(run, effect.outcome)) all.push(each);
+      else all.push(effect);
+    }
+    return all;
   }
 
   #fail(run: StatementRun, outcome: TransactionOutcome): readonly TransactionEffect[] {

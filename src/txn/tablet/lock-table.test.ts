@@ -51,6 +51,21 @@ describe("strengthsConflict()", () => {
 });
 
 describe("LockTable", () => {
+  test("a lock that is taken at once passes no holder, no pin, no waiting request and no limit (L1, L2)", () => {
+    const rig = new Rig(3);
+    const { table } = rig;
+    expect(table.acquireIfFree(A, "k", "share")).toBe(true);
+    expect(table.acquireIfFree(B, "k", "update")).toBe(false);
+    rig.ask(B, "update");
+    expect(table.acquireIfFree(C, "k", "share")).toBe(false);
+    table.pin(D, "written", "update");
+    expect(table.acquireIfFree(C, "written", "key-share")).toBe(false);
+    expect(table.acquireIfFree(C, "free", "update")).toBe(true);
+    expect(table.acquireIfFree(C, "too many", "update")).toBe(false);
+    expect([table.namesOf(C), table.size]).toEqual([["free"], 3]);
+    table.check();
+  });
+
   test("a reader does not overtake a waiting writer (L2)", () => {
     const rig = new Rig();
     expect(rig.ask(A, "share")[0]).toBe("granted");

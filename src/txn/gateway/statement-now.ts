@@ -1,0 +1,49 @@
+/**
+ * Statements at READ COMMITTED that end in the step in which they begin: writes that are only buffered, and reads that this process can answer
+ * (`read-now.ts`). They need neither requests nor a timeout.
+ * Leaves  all others to `statement-run.ts`, which would give the same results for these.
+ * Source  PostgreSQL's documentation, section 13.2.1 (each statement has a new snapshot, and sees the writes of its own transaction).
+ */
+import type { PlainRead, ReadAnswer, Statement, StatementResult } from "../transaction-service.ts";
+import type { TransactionState } from "./transaction-state.ts";
+
+export type ReadNow = (read: PlainRead) => ReadAnswer | undefined;
+
+const WRITTEN: StatementResult = { type: "written" };
+
+/** undefined: not in this way, and nothing was done. */
+export function statementNow(
+  statement: Statement,
+  state: TransactionState,
+  read: ReadNow,
+): StatementResult | undefined {
+  if (state.options.level !== "read-committed") return undefined;
+  if (statement.type === "read") return statement.lock === undefined ? valuesNow(statement, state, read) : undefined;
+  if (statement.type !== "write") return undefined;
+  for (const { locks, ifAbsent } of statement.writes) if (locks === true || ifAbsent === true) return undefined;
+  state.write(statement.writes);
+  return WRITTEN;
+}
+
+/** M1 of `transaction.ts`. */
+function valuesNow(
+  { keys, at: wanted, written: before }: Extract<Statement, { readonly type: "read" }>,
+  state: TransactionState,
+  read: ReadNow,
+): StatementResult | undefined {
+  if (wanted !== undefined && wanted > state.newestSnapshot) return undefined;
+  const { buffer } = state;
+  const written = before ?? buffer.position;
+  const own = keys.map((key) => buffer.get(key, written));
+  const others = keys.filter((_, i) => own[i] === undefined);
+  const answer = read(
+    wanted === undefined ? { type: "read", keys: others } : { type: "read", keys: others, at: wanted },
+  );
+  if (answer?.type !== "values") return undefined;
+  const { at } = answer;
+  state.snapshot = at;
+  if (wanted === undefined) state.newestSnapshot = at;
+  let next = 0;
+  const values = own.map((write) => (write === undefined ? answer.values[next++] : write.value));
+  return written === 0 ? { type: "values", values, at } : { type: "values", values, at, written };
+}
