@@ -136,6 +136,8 @@ describe("Gateway", () => {
     expect(cluster.link.clock.timerCount).toBe(idle);
     await cluster.until(transaction.run([], lock("a")));
     expect(cluster.link.clock.timerCount).toBeGreaterThan(idle);
+    await cluster.pass(100);
+    expect(typesOf(cluster)).not.toContain("heartbeat"); // most transactions have ended by now
     await cluster.pass(10_000); // longer than a tablet keeps locks without a heartbeat
     expect(typesOf(cluster)).toContain("heartbeat");
     expect(cluster.link.busy).toBe(1);

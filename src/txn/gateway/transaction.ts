@@ -102,7 +102,8 @@ export class Transaction {
   readonly #options: TransactionOptions;
   readonly #state: TransactionState;
   #phase: Phase = OPEN;
-  #heartbeatAtMs = 0;
+  /** Set by the first tick. A lock request counts as a heartbeat, so a short transaction sends none. */
+  #heartbeatAtMs: number | undefined;
   /** Statements whose results the client has. */
   #answered = 0;
   #outcome: TransactionOutcome | undefined;
@@ -250,6 +251,7 @@ export class Transaction {
 
   #tick(nowMs: number): readonly TransactionEffect[] {
     const phase = this.#phase;
+    this.#heartbeatAtMs ??= nowMs + this.#options.heartbeatMs;
     const heartbeats = nowMs >= this.#heartbeatAtMs ? this.#sendHeartbeats(nowMs) : NOTHING;
     return phase.type === "running" ? [...heartbeats, ...this.#ran(phase.run, phase.run.tick(nowMs))] : heartbeats;
   }
