@@ -193,8 +193,8 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/session/statement-runner.ts",
-        find: "    const duplicate = await execution.statement.finish();\n    if (duplicate !== undefined) throw work.duplicateOf(duplicate);",
-        replace: "    await execution.statement.finish();",
+        find: "      if (duplicate !== undefined) throw work.duplicateOf(duplicate);\n",
+        replace: "",
       },
     ],
     why: "INSERT of a key that exists says that it has worked",

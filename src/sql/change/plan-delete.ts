@@ -2,7 +2,7 @@
 import type { DeleteStmt } from "@pgsql/types";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
-import { changeTargets } from "./change-targets.ts";
+import { changeLocked } from "./lock-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
 import { TableWriter } from "./table-writer.ts";
 
@@ -14,7 +14,7 @@ export function planDelete(statement: DeleteStmt, change: ChangeBinding, context
   return {
     columns: returning?.columns,
     shown: { title: `Delete on ${table.name}`, source: targets.shown },
-    run: changeTargets(targets, "update", async (row, execution) => {
+    run: changeLocked(targets, "update", async (row, execution) => {
       await writer.remove(row[0] as Uint8Array, row.slice(2, 2 + width), execution); // the key
       return row;
     }),

@@ -7,8 +7,8 @@ import { follow, type Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
-import { changeTargets } from "./change-targets.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
+import { changeLocked } from "./lock-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
 import { isKey, TableWriter } from "./table-writer.ts";
 
@@ -23,7 +23,7 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
   return {
     columns: returning?.columns,
     shown: { title: `Update on ${table.name}`, source: targets.shown },
-    run: changeTargets(targets, changesKeys ? "update" : "no-key-update", (row, execution) => {
+    run: changeLocked(targets, changesKeys ? "update" : "no-key-update", (row, execution) => {
       const before = row.slice(2, 2 + width);
       return follow(assign(before, row.slice(assignedAt), execution), (after) =>
         follow(writer.update(row[0] as Uint8Array, before, after, execution), () =>

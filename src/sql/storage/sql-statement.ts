@@ -283,7 +283,7 @@ export class SqlStatement implements StatementWrites {
   }
 
   /**
-   * K2. The end of a statement that has succeeded. Returns the key of an entry that should be new and exists already; then the statement has failed. Waits
+   * The end of a statement that has succeeded (K2). Returns the key of an entry that should be new and exists already; then the statement has failed. Waits
    * for transactions that are writing the same new entries, or remove them.
    */
   finish(): Soon<Uint8Array | undefined> {

@@ -11,7 +11,7 @@ import type { ChangeRun } from "./planned-change.ts";
  * The run fails with RowChanged if a row has changed since the statement has read it: the session runs it again.
  * A row that another part of the statement has changed is left out: `WITH u AS (UPDATE t …) UPDATE t …` changes each row once.
  */
-export function changeTargets(
+export function changeLocked(
   targets: TargetRows,
   strength: LockStrength,
   change: (row: SqlRow, execution: ChangeExecution) => Soon<SqlRow>,
@@ -28,8 +28,9 @@ export function changeTargets(
         const rows = next instanceof Promise ? await next : next;
         if (rows === undefined) return count;
         const keys = rows.map((row) => row[0] as Uint8Array); // the first column of target rows
-        const states = session.lockRows(table, keys, strength);
-        if ((states instanceof Promise ? await states : states).includes("changed")) throw rowChanged;
+        const locked = session.lockRows(table, keys, strength);
+        const states = locked instanceof Promise ? await locked : locked;
+        if (states.includes("changed")) throw rowChanged;
         const results: SqlRow[] = [];
         for (const row of rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
           const changed = change(row, execution);
