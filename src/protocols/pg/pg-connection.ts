@@ -108,8 +108,8 @@ export class PgConnection {
   }
 
   /** Tells the client, and closes. */
-  async shutDown(): Promise<void> {
-    this.#stream.writer.error(new SqlError("57P01", "terminating connection due to administrator command"), "FATAL");
+  async shutDown(why: SqlError = new SqlError("57P01", "terminating connection due to administrator command")): Promise<void> {
+    this.#stream.writer.error(why, "FATAL");
     this.#stream.end();
     await this.#session?.close();
   }
@@ -159,6 +159,7 @@ export class PgConnection {
         notice: (notice) => this.#stream.writer.notice(notice),
         notification: (notification) => this.#notified(notification),
         setting: (name, value) => this.#stream.writer.parameterStatus(name, value),
+        terminated: (error) => void this.shutDown(error),
       },
     });
     this.#session = session;

@@ -15,7 +15,7 @@ import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import type { AdvisoryLocks, HeldAdvisoryLocks } from "./advisory-locks.ts";
+import type { AdvisoryLocks } from "./advisory-locks.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { Cursor } from "./cursor.ts";
 import type { Notifications } from "./notifications.ts";
@@ -33,7 +33,6 @@ export interface SharedParts extends SqlServerOptions {
   readonly store: CatalogStore;
   readonly plans: PlanCache;
   readonly sequences: SequenceValues;
-  readonly advisoryLocks: AdvisoryLocks;
   readonly rowNumbers: RowNumbers;
   readonly notifications: Notifications;
   temporaryFiles(): TemporaryFiles | undefined;
@@ -50,7 +49,7 @@ export interface SessionContext {
   readonly environment: SqlEnvironment;
   /** Setting them tells the client. Inside of a transaction they go back with it. */
   settings: SessionSettings;
-  readonly advisoryLocks: HeldAdvisoryLocks;
+  readonly advisoryLocks: AdvisoryLocks;
   /** LISTEN. */
   readonly channels: Set<string>;
   readonly cursors: Map<string, Cursor>;

@@ -12,7 +12,6 @@ import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
 import type { SequenceValues } from "./sequence-values.ts";
 import { serverVersion } from "./settings.ts";
-import { sessionWaits } from "./advisory-locks.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { noteNotification } from "./tell.ts";
 
@@ -126,25 +125,11 @@ function advisoryFunctions(): readonly SessionFunction[] {
       for (const waits of [true, false]) {
         const start = waits ? "pg_" : "pg_try_";
         const result = waits ? "void" : "bool";
-        for (const [kind, take] of [
-          ["", "take"],
-          ["_xact", "takeForTransaction"],
-        ] as const) {
+        for (const kind of ["", "_xact"]) {
           found.push(
             define(`${start}advisory${kind}_lock${end}(${list})`, result, async ({ owner, block }, ...args) => {
-              const isTaken = await owner.parts.advisoryLocks[take](
-                owner.advisoryLocks,
-                owner.database.oid,
-                keyOf(args),
-                {
-                  isShared,
-                  waits,
-                  block,
-                  others: sessionWaits(owner),
-                  lockTimeoutMs: () => owner.settings.number("lock_timeout"),
-                  running: (transaction) => owner.alsoCancel(transaction),
-                },
-              );
+              const lock = { key: keyOf(args), isShared };
+              const isTaken = await owner.advisoryLocks.take(lock, waits, kind === "" ? undefined : block);
               return waits ? "" : isTaken;
             }),
           );
@@ -152,7 +137,7 @@ function advisoryFunctions(): readonly SessionFunction[] {
       }
       found.push(
         define(`pg_advisory_unlock${end}(${list})`, "bool", ({ owner }, ...args) => {
-          if (owner.parts.advisoryLocks.give(owner.advisoryLocks, keyOf(args), isShared)) return true;
+          if (owner.advisoryLocks.give({ key: keyOf(args), isShared })) return true;
           const kind = isShared ? "ShareLock" : "ExclusiveLock";
           owner.listener.notice({
             severity: "WARNING",
@@ -248,7 +233,7 @@ const all: readonly SessionFunction[] = [
   }),
   ...advisoryFunctions(),
   define("pg_advisory_unlock_all()", "void", ({ owner }) => {
-    owner.parts.advisoryLocks.giveAll(owner.advisoryLocks);
+    owner.advisoryLocks.giveAll();
     return "";
   }),
 ];

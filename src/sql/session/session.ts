@@ -16,7 +16,7 @@ import { openStatements, type ParsedText, parsedText } from "../syntax/packed-st
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import type { HeldAdvisoryLocks } from "./advisory-locks.ts";
+import { AdvisoryLocks } from "./advisory-locks.ts";
 import type { Cursor } from "./cursor.ts";
 import { Portal, type Prepared, type RowGuard, type StatementRun } from "./portal.ts";
 import { keepPrepared } from "./prepared-statements.ts";
@@ -54,7 +54,7 @@ export class Session implements SqlSession, SessionContext {
   readonly user: string;
   readonly listener: SqlListener;
   readonly runner: StatementRunner;
-  readonly advisoryLocks: HeldAdvisoryLocks = { held: new Map() };
+  readonly advisoryLocks: AdvisoryLocks;
   /** LISTEN. */
   readonly channels: Set<string> = new Set();
   readonly cursors: Map<string, Cursor> = new Map();
@@ -82,6 +82,8 @@ export class Session implements SqlSession, SessionContext {
   #isInQuery = false;
   #idleTimer: Timer | undefined;
   #isClosed = false;
+  /** Why it was closed, if its client did not want that. */
+  #terminated: SqlError | undefined;
 
   constructor(parts: SharedParts, database: SqlDatabase, options: SqlSessionOptions, identity: SessionIdentity) {
     this.parts = parts;
@@ -92,6 +94,7 @@ export class Session implements SqlSession, SessionContext {
     this.cancelKey = identity.cancelKey;
     this.#closed = identity.closed;
     this.#settings = SessionSettings.begin(options.user, parts.timeZones, options.settings);
+    this.advisoryLocks = new AdvisoryLocks(this);
     this.runner = new StatementRunner(this);
     this.report();
   }
@@ -201,7 +204,7 @@ export class Session implements SqlSession, SessionContext {
 
   #end(settings: SessionSettings): void {
     this.#block = undefined;
-    this.parts.advisoryLocks.transactionEnded(this.advisoryLocks);
+    this.advisoryLocks.unpin(0);
     this.#settings = settings.withoutLocal();
     for (const portal of this.portals.values()) if (!portal.isHeld) this.#forget(portal);
     this.report();
@@ -400,7 +403,8 @@ export class Session implements SqlSession, SessionContext {
   }
 
   #checkOpen(): void {
-    if (this.#isClosed) throw new SqlError("57P01", "terminating connection due to administrator command");
+    if (!this.#isClosed) return;
+    throw this.#terminated ?? new SqlError("57P01", "terminating connection due to administrator command");
   }
 
   #start(): void {
@@ -454,6 +458,8 @@ export class Session implements SqlSession, SessionContext {
     } finally {
       timer?.cancel();
       this.#isTimedOut = false;
+      const leaving = this.advisoryLocks.settled();
+      if (leaving !== undefined) await leaving;
     }
   }
 
@@ -499,7 +505,7 @@ export class Session implements SqlSession, SessionContext {
   #failed(): void {
     const block = this.#block;
     if (block === undefined) return;
-    if (block.isExplicit) block.fail();
+    if (block.isExplicit) this.advisoryLocks.unpin(block.fail().advisoryPins ?? 0);
     else this.rollBack();
   }
 
@@ -526,6 +532,13 @@ export class Session implements SqlSession, SessionContext {
     this.#endWaiting();
   }
 
+  terminate(error: SqlError): void {
+    if (this.#isClosed) return;
+    this.#terminated = error;
+    void this.close();
+    this.listener.terminated?.(error);
+  }
+
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -534,10 +547,11 @@ export class Session implements SqlSession, SessionContext {
     this.#parsing?.abort();
     this.rollBack(); // first, because a portal may wait for a lock
     this.#otherTransaction?.rollBack(); // else it would get its advisory lock later, and nobody would give that back
-    this.parts.advisoryLocks.giveAll(this.advisoryLocks);
+    this.advisoryLocks.close();
     this.#closed();
     for (const portal of this.portals.values()) await portal.close().catch(() => undefined);
     this.portals.clear();
+    await this.advisoryLocks.settled();
   }
 }
 

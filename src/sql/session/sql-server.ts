@@ -11,7 +11,6 @@ import { TemporaryFiles } from "../query/run/temporary-files.ts";
 import { SqlError } from "../sql-error.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
-import { AdvisoryLocks } from "./advisory-locks.ts";
 import { LongTransactions } from "./long-transactions.ts";
 import { outlineOf, type RelationOutline } from "./outline.ts";
 import { Notifications } from "./notifications.ts";
@@ -45,7 +44,6 @@ export class LocalSqlServer implements SqlServer {
       store: new CatalogStore(transactions),
       plans: new PlanCache(),
       sequences: new SequenceValues(transactions),
-      advisoryLocks: new AdvisoryLocks(transactions, clock),
       rowNumbers: new RowNumbers(clock, options.random),
       temporaryFiles: () => this.#temporaryFiles,
       notifications: new Notifications({ transactions, clock, random, sessions }),

@@ -10,6 +10,7 @@
  * Calls run one after the other, in the order in which they were made. All of them fail with `SqlError`. Where the result may be no promise, it is one only if
  * there is something to wait for: a client sends four messages for a statement, and most of them need nothing but what is here.
  */
+import type { SqlError } from "../sql-error.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -44,6 +45,8 @@ export interface SqlListener {
   notification(notification: SqlNotification): void;
   /** A setting that clients are told about has another value: `TimeZone`, `client_encoding`, … Called for each of them when the session begins. */
   setting(name: string, value: string): void;
+  /** The session has ended itself, because it has lost an advisory lock. Later calls fail with this error too. */
+  terminated?(error: SqlError): void;
 }
 
 export interface SqlNotice {

@@ -310,6 +310,8 @@ export class StatementRunner implements StatementServices {
     const { notifications, channels } = block.state;
     if (channels !== undefined && channels.size > 0) await parts.notifications.listen(this.#session);
     if (notifications.length > 0) await parts.notifications.write(this.#session, block.transaction, notifications);
+    const fenced = this.#session.advisoryLocks.fence(block);
+    if (fenced !== undefined) await fenced;
     await block.transaction.commit();
     const { draft } = block.state;
     if (draft !== undefined) parts.store.keep(database.oid, draft.catalog.with(draft.committedVersion, []));

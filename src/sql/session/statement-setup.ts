@@ -12,12 +12,10 @@ import { type PlanContext, RowChanged } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
-import type { SessionWaits } from "../storage/session-waits.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
-import { sessionWaits } from "./advisory-locks.ts";
 import { catalogNames } from "./catalog-names.ts";
 import { CatalogHeaderRow, CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { referencesTo } from "./child-references.ts";
@@ -42,13 +40,11 @@ export class StatementSetup {
   readonly #session: SessionContext;
   readonly #inner: InnerStatements;
   readonly header: CatalogHeaderRow;
-  readonly waits: SessionWaits;
   #fixed: FixedEnvironment | undefined;
 
   constructor(session: SessionContext, inner: InnerStatements) {
     this.#session = session;
     this.#inner = inner;
-    this.waits = sessionWaits(session);
     this.header = new CatalogHeaderRow(session.database.oid);
   }
 
@@ -88,7 +84,7 @@ export class StatementSetup {
       pause: session.parts.pause,
       plainRows: session.parts.plainRows,
       tabletStarts: (range) => session.parts.placement?.(range).map(({ from }) => from) ?? [],
-      waits: this.waits,
+      waits: session.advisoryLocks,
     });
   }
 

@@ -31,13 +31,8 @@ export interface BlockState {
   readonly lockedTables: ReadonlySet<number>;
   /** SET CONSTRAINTS, by number of the constraint. */
   readonly constraintModes: ReadonlyMap<number, "deferred" | "immediate">;
-  /** Of `pg_advisory_xact_lock`, the newest first. */
-  readonly advisoryKeys?: AdvisoryKeys | undefined;
-}
-
-interface AdvisoryKeys {
-  readonly key: string;
-  readonly before: AdvisoryKeys | undefined;
+  /** How often it has taken a lock with `pg_advisory_xact_lock` and its like. */
+  readonly advisoryPins?: number;
 }
 
 interface NamedSavepoint {
@@ -98,10 +93,11 @@ export class TransactionBlock {
     return !this.isExplicit && !this.isUsed && !this.hasChanged;
   }
 
-  /** An error ends it at once if there is no savepoint to go back to, so that others need not wait for its locks. */
-  fail(): void {
+  /** An error ends it at once if there is no savepoint to go back to, so that others need not wait for its locks. Returns what can be saved. */
+  fail(): BlockState {
     this.isFailed = true;
     if (this.#savepoints.length === 0) this.transaction.rollBack();
+    return this.#savepoints.at(-1)?.state ?? this.#first;
   }
 
   /** The transaction has made this storage, and no savepoint could take it back: rows may be written there at once. */

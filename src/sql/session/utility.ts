@@ -123,6 +123,7 @@ async function controlTransaction(session: SessionContext, statement: Transactio
       return done("RELEASE");
     case "TRANS_STMT_ROLLBACK_TO":
       session.closePortals(await explicitBlock(session, "ROLLBACK TO SAVEPOINT").rollBackTo(name));
+      session.advisoryLocks.unpin(session.block?.state.advisoryPins ?? 0);
       session.report(); // settings go back too
       return done("ROLLBACK");
     default:
@@ -267,7 +268,7 @@ function discard(session: SessionContext, target: string | undefined): string {
     session.sequenceValues.clear();
     session.channels.clear();
     session.parts.notifications.forget(session);
-    session.parts.advisoryLocks.giveAll(session.advisoryLocks);
+    session.advisoryLocks.giveAll();
     return "DISCARD ALL";
   }
   if (target === "DISCARD_SEQUENCES") session.sequenceValues.clear();

@@ -122,6 +122,10 @@ export class SqlTransaction {
     return this.#begun;
   }
 
+  get hasWritten(): boolean {
+    return this.#hasWritten;
+  }
+
   /** For `SessionWaits`. undefined: it has no locks. */
   get holder(): PlainTransaction | undefined {
     return this.#isOver ? undefined : this.#begun;
@@ -241,11 +245,10 @@ export class SqlTransaction {
 
   #start(writes: readonly PlainWrite[], step: TransactionStep): Soon<StepResult> {
     const [plain, waits, waitMs] = [this.#plain, this.#waits, lockWaitOf(step)];
-    const others = waitMs === 0 ? undefined : waits?.holders().filter((other) => other !== plain);
-    if (waits === undefined || others === undefined || others.length === 0)
+    if (waits === undefined || waitMs === 0 || !waits.hasOthers(plain))
       return plain.runSoon?.(writes, step) ?? plain.run(writes, step);
     const key = (this.#waitKey ??= waits.newKey());
-    return callBeside(plain, () => plain.run(writes, step), others, { clock: waits.clock, key, waitMs });
+    return callBeside(plain, () => plain.run(writes, step), waits, key);
   }
 
   #apply(writes: readonly PlainWrite[]): void {

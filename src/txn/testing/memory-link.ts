@@ -154,6 +154,11 @@ export class MemoryLink implements TabletLink {
     return await work;
   }
 
+  /** Each tablet gets a new leader, which knows no locks. Open requests are answered `unknown`. */
+  changeLeaders(): void {
+    for (const tablet of this.#tablets.values()) tablet.changeLeader(this.#next());
+  }
+
   /** Number of locks, waiting requests and entries in flight, in all tablets. */
   get busy(): number {
     let busy = 0;
@@ -185,7 +190,7 @@ export class MemoryLink implements TabletLink {
 }
 
 class MemoryTablet {
-  readonly leader: TabletLeader;
+  leader: TabletLeader;
   readonly state: NaiveTablet;
   readonly #participant: Participant;
   readonly #clock: Clock;
@@ -197,7 +202,17 @@ class MemoryTablet {
     this.state = state;
     this.#clock = clock;
     this.#participant = new Participant({ state, split: () => assert(false, "these tablets are not split") });
-    this.leader = new TabletLeader({ state, term: TERM, low, limits: defaultTxnLimits, latin1: keyName });
+    this.leader = this.#newLeader(low);
+  }
+
+  #newLeader(low: Timestamp): TabletLeader {
+    return new TabletLeader({ state: this.state, term: TERM, low, limits: defaultTxnLimits, latin1: keyName });
+  }
+
+  changeLeader(low: Timestamp): void {
+    this.leader = this.#newLeader(low);
+    for (const reply of this.#replies.values()) reply(UNKNOWN);
+    this.#replies.clear();
   }
 
   receive(request: TabletRequest, reply: (answer: TabletAnswer) => void): () => void {
