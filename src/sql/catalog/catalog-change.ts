@@ -128,17 +128,20 @@ export class CatalogChange {
     this.#busy.set(rows.storage, name);
   }
 
+  checkNotRefused({ storage }: { readonly storage: number }): void {
+    const busy = this.#busy.get(storage);
+    if (busy === undefined) return;
+    throw new SqlError("55006", `cannot ALTER TABLE "${busy}" because it has pending trigger events`, {
+      hint: "SET CONSTRAINTS ALL IMMEDIATE checks them now.",
+    });
+  }
+
   /**
    * L5. Before the rows of a table are read for the change. Tables that the transaction has made itself need it too: they may have been committed. 55006
    * for tables that were refused.
    */
   async lockTable({ storage }: { readonly storage: number }): Promise<void> {
-    const busy = this.#busy.get(storage);
-    if (busy !== undefined) {
-      throw new SqlError("55006", `cannot ALTER TABLE "${busy}" because it has pending trigger events`, {
-        hint: "SET CONSTRAINTS ALL IMMEDIATE checks them now.",
-      });
-    }
+    this.checkNotRefused({ storage });
     const key = storagePrefix(storage);
     await this.statement.getLocked([key], "update");
     this.statement.remove(key); // nothing is there; what counts is the version

@@ -101,6 +101,11 @@ export class CatalogStore {
     return this.#newest.get(database);
   }
 
+  /** The same for all databases that were used here. */
+  allNewest(): ReadonlyMap<Oid, CatalogVersion> {
+    return this.#newest;
+  }
+
   /** L2. The catalog at the snapshot of a statement. */
   async load(database: Oid, reads: StatementReads): Promise<CatalogVersion> {
     const [bytes] = await reads.get([headerKey(database)]);

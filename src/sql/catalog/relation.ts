@@ -57,6 +57,12 @@ export interface Table extends Relation {
   readonly constraints: readonly Constraint[];
   /** Planned rows and pages come from here; undefined before the first ANALYZE. */
   readonly statistics?: TableStatistics;
+  /** What writers keep already, and an ALTER TABLE is checking (`announced-checks.ts`): constraints that are not validated, and columns without nulls. */
+  readonly announced?: {
+    readonly id: number;
+    readonly constraints: readonly Oid[];
+    readonly notNull: readonly number[];
+  };
 }
 
 export interface Column {

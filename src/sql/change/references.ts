@@ -5,7 +5,7 @@
 import type { Catalog } from "../catalog/catalog.ts";
 import type { ForeignKey, Table } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
-import type { StatementWrites } from "../storage/statement-reads.ts";
+import type { StatementReads, StatementWrites } from "../storage/statement-reads.ts";
 import { indexEntry, rowKey } from "../storage/table-entries.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -68,23 +68,23 @@ const columnTypes = ({ catalog }: ReferenceContext, table: Table, columns: reado
 const textOf = (values: readonly SqlValue[], types: readonly SqlType[], { environment }: ReferenceContext): string =>
   values.map((value, i) => (value === null ? "null" : (types[i]?.textOf(value, environment) ?? ""))).join(", ");
 
-/** `areStored`: the children are stored rows that DDL looks at, so nobody has removed them meanwhile. */
+/** `stored`: the children are stored rows that DDL looks at, so nobody has removed them meanwhile. Parents are read from its `parents` without locks. */
 export async function checkChildren(
   checks: readonly ChildCheck[],
   context: ReferenceContext,
-  areStored = false,
+  stored?: { readonly parents: StatementReads | undefined },
 ): Promise<void> {
   const wanted = checks.flatMap((check) => {
     const parent = context.catalog.relationOf(check.reference.parent);
     return parent?.kind === "table" ? { check, parent, key: parentKey(check, parent, context) } : [];
   });
   const keys = wanted.flatMap(({ key }) => key ?? []);
-  const values = await context.writes.getLocked(keys, "key-share");
+  const values = await (stored?.parents?.get(keys) ?? context.writes.getLocked(keys, "key-share"));
   const found = new Set(keys.filter((_, i) => values[i] !== undefined));
   for (const { check, parent, key } of wanted) {
     if (key !== undefined && found.has(key)) continue;
     // An action of another reference, or a later statement of the transaction, may have removed or changed the child again.
-    if (!areStored && !(await hasChild(check, context))) continue;
+    if (stored === undefined && !(await hasChild(check, context))) continue;
     const { reference, table } = check;
     const names = reference.columns.map(
       (number) => table.columns.find((column) => column.number === number)?.name ?? "",

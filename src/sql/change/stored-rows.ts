@@ -53,19 +53,22 @@ export class StoredRows implements RowChanges {
     return this.#options.isBulk;
   }
 
-  async hasRows(table: Table): Promise<boolean> {
-    for await (const page of this.#pages(table, 1)) if (page.length > 0) return true;
-    return false;
+  async hasMoreRows(table: Table, count: number): Promise<boolean> {
+    let left = count;
+    for await (const page of this.#pages(table, undefined, count + 1)) left -= page.length;
+    return left < 0;
   }
 
-  async *#pages(table: Table, limit?: number): AsyncGenerator<readonly (readonly [Uint8Array, Uint8Array])[]> {
+  async *#pages(
+    table: Table,
+    reads: StatementReads = this.#options.newReads(table),
+    limit?: number,
+  ): AsyncGenerator<readonly (readonly [Uint8Array, Uint8Array])[]> {
     const { execution } = this.#options;
-    for await (const page of this.#options
-      .newReads(table)
-      .scan(tableRange(table.rows.storage), limit === undefined ? {} : { limit })) {
+    for await (const page of reads.scan(tableRange(table.rows.storage), limit === undefined ? {} : { limit })) {
       yield page;
-      execution.check?.();
       await execution.pause?.();
+      execution.check?.();
     }
   }
 
@@ -92,16 +95,21 @@ export class StoredRows implements RowChanges {
   }
 
   async checkRows(table: Table, checks: RowChecks): Promise<void> {
-    const check = this.#checksOf(table, checks);
+    const reads = this.#options.newReads(table);
+    const check = this.#checksOf(table, checks, checks.isAtOneMoment === true ? reads : undefined);
     const reader = new TableWriter(this.#options.context(), table).reader();
-    for await (const page of this.#pages(table)) {
+    for await (const page of this.#pages(table, reads)) {
       const rows = page.map(([, stored]) => reader.open(stored).values());
       await check(rows);
     }
   }
 
   /** For the first row that does not fit: 23502, 23514 or 23503. */
-  #checksOf(table: Table, { notNull, constraints }: RowChecks): (rows: readonly SqlRow[]) => Promise<void> {
+  #checksOf(
+    table: Table,
+    { notNull, constraints }: RowChecks,
+    parents?: StatementReads,
+  ): (rows: readonly SqlRow[]) => Promise<void> {
     const { execution } = this.#options;
     const context = this.#options.context();
     const places = notNull.map((number) => table.columns.findIndex((column) => column.number === number));
@@ -141,7 +149,7 @@ export class StoredRows implements RowChanges {
       );
       if (checks.length === 0) return;
       const { writes, session } = execution;
-      await checkChildren(checks, { ...context, session, writes }, true);
+      await checkChildren(checks, { ...context, session, writes }, { parents });
     };
   }
 

@@ -137,10 +137,11 @@ export class TableWriter {
   }
 
   #checkNulls(values: SqlRow, execution: ChangeExecution): void {
-    const { columns } = this.table;
+    const { columns, announced } = this.table;
     for (let i = 0; i < columns.length; i++) {
       const column = columns[i] as Column; // by the bound
-      if (column.isNotNull && (values[i] ?? null) === null) throw this.#nullError(column, values, execution);
+      const isNotNull = column.isNotNull || announced?.notNull.includes(column.number) === true;
+      if (isNotNull && (values[i] ?? null) === null) throw this.#nullError(column, values, execution);
     }
   }
 

@@ -3,7 +3,8 @@
  * Source  PostgreSQL 15, ATExecCmd() and its like in src/backend/commands/tablecmds.c, for the rules and the messages.
  */
 import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
-import type { Column, Constraint, IndexPart, StoredExpression, Table } from "../catalog/relation.ts";
+import { announcedTables } from "../catalog/announced-checks.ts";
+import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
@@ -12,13 +13,20 @@ import { encodeConstant } from "../values/row-codec.ts";
 import { checkDefault, defineColumn } from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import { type DdlContext, nameOfRange } from "./ddl-context.ts";
-import { dropDependents, dropSequences, namesColumn, withoutReferences } from "./dependents.ts";
+import { dropDependents, dropSequences, withoutReferences } from "./dependents.ts";
 import { freeName } from "./object-names.ts";
 import { alteredSequence, columnSequence } from "./sequences.ts";
 import { columnExpression } from "./stored-expression.ts";
 import { changeRows, dropColumn, noWork, readsColumn, type Work } from "./table-changes.ts";
+import { needsColumn } from "./view-columns.ts";
+import { integers, isWider } from "./wider-types.ts";
 
-export async function alterTable(ddl: DdlContext, statement: AlterTableStmt): Promise<string> {
+/** `fewRows`: the statement adds only checks. If the table has more rows, they are only announced, and `publishChecks` has to follow. */
+export async function alterTable(
+  ddl: DdlContext,
+  statement: AlterTableStmt,
+  fewRows?: number,
+): Promise<{ readonly tag: string; readonly announced?: number }> {
   const tag =
     statement.objtype === "OBJECT_VIEW"
       ? "ALTER VIEW"
@@ -29,7 +37,7 @@ export async function alterTable(ddl: DdlContext, statement: AlterTableStmt): Pr
   if (found === undefined) {
     if (statement.missing_ok !== true) throw ddl.missing(statement.relation);
     ddl.notice("42P01", `relation "${nameOfRange(statement.relation)}" does not exist, skipping`);
-    return tag;
+    return { tag };
   }
   const commands = (statement.cmds ?? []).flatMap((node) => as(node, "AlterTableCmd") ?? []);
   if (found.kind !== "table") {
@@ -37,18 +45,46 @@ export async function alterTable(ddl: DdlContext, statement: AlterTableStmt): Pr
       if (command.subtype !== "AT_ChangeOwner") throw ddl.error("42809", `"${found.name}" is not a table`);
       ddl.change.put({ ...found, owner: command.newowner?.rolename ?? ddl.user });
     }
-    return tag;
+    return { tag };
   }
-  await ddl.change.lockTable(found.rows);
+  // Writers keep a constraint that is NOT VALID, so they may go on while it is validated.
+  const onlyValidates = ddl.rows.seesCopies && commands.every(({ subtype }) => subtype === "AT_ValidateConstraint");
+  if (onlyValidates) ddl.change.checkNotRefused(found.rows);
+  else await ddl.change.lockTable(found.rows);
   const work = noWork();
   let table = found;
   for (const command of commands.toSorted((a, b) => passOf(a) - passOf(b))) {
     table = await alter(ddl, table, command, work);
   }
   if (work.newTypes.size > 0) table = withNewTypes(ddl, table, work);
-  await changeRows(ddl, found, table, work);
-  return tag;
+  const hasChecks = work.newConstraints.length + work.newNotNull.length > 0;
+  if (fewRows === undefined || !hasChecks || !(await ddl.rows.hasMoreRows(found, fewRows))) {
+    await changeRows(ddl, found, table, work);
+    return { tag };
+  }
+  const constraints = work.newConstraints.map(({ oid }) => oid);
+  const announced = { id: ddl.change.newOid(), constraints, notNull: work.newNotNull };
+  ddl.change.put({ ...withValidated(table, constraints, false), columns: found.columns, announced });
+  return { tag, announced: announced.id };
 }
+
+/** Checks the rows for what was announced, without the lock of the table. False: it has been withdrawn. */
+export async function publishChecks(ddl: DdlContext, id: number): Promise<boolean> {
+  const found = announcedTables(ddl.change.catalog).find(({ announced }) => announced?.id === id);
+  if (found?.announced === undefined) return false;
+  const { announced, ...table } = found;
+  const { notNull } = announced;
+  const constraints = table.constraints.filter(({ oid }) => announced.constraints.includes(oid));
+  await ddl.rows.checkRows(table, { notNull, constraints, isAtOneMoment: true });
+  const columns = table.columns.map((it) => (notNull.includes(it.number) ? { ...it, isNotNull: true } : it));
+  ddl.change.put({ ...withValidated(table, announced.constraints, true), columns });
+  return true;
+}
+
+const withValidated = (table: Table, oids: readonly Oid[], isValidated: boolean): Table => ({
+  ...table,
+  constraints: table.constraints.map((it) => (oids.includes(it.oid) ? { ...it, isValidated } : it)),
+});
 
 /** The parts of one statement happen in this order, however they are written: what goes, types, new columns, keys, and what may need them. */
 function passOf({ subtype, def }: AlterTableCmd): number {
@@ -200,15 +236,15 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
   return changed;
 }
 
-/** A constant stands once in the catalog for all rows that exist. Other defaults are computed for each of them. */
+/** A constant, or `now()`, stands once in the catalog for all rows that exist. Volatile defaults are computed for each of them. */
 async function withInitialValue(ddl: DdlContext, table: Table, column: Column, work: Work): Promise<Column> {
   const expression = column.default ?? column.generated;
-  if (column.identity !== undefined) work.values.set(column.number, `nextval(${String(column.sequence)}::regclass)`);
-  if (expression === undefined) return column;
+  if (column.sequence !== undefined) work.values.set(column.number, `nextval(${column.sequence}::regclass)`);
+  if (expression === undefined || column.sequence !== undefined) return column;
   const plan = { ...ddl.plan, catalog: ddl.change.catalog };
   const clause = column.generated === undefined ? "DEFAULT expressions" : "column generation expressions";
   const bound = columnExpression(plan, table, expression, column, clause);
-  if (!bound.isImmutable || bound.columns.length > 0) {
+  if (bound.isVolatile || bound.columns.length > 0) {
     work.values.set(column.number, expression.sql);
     return column;
   }
@@ -249,7 +285,7 @@ function changeType(ddl: DdlContext, table: Table, name: string, definition: Col
     throw ddl.error("0A000", "cannot alter type of a column used by a generated column");
   }
   for (const view of ddl.change.catalog.objects()) {
-    if (view.kind === "view" && view.reads.includes(table.oid) && namesColumn(view, table, column.number)) {
+    if (view.kind === "view" && needsColumn(ddl, view, table, column.number)) {
       throw ddl.error("0A000", "cannot alter type of a column used by a view or rule");
     }
   }
@@ -268,17 +304,28 @@ function changeType(ddl: DdlContext, table: Table, name: string, definition: Col
       hint: `You might need to specify "USING ${quoted === `"${name}"` && /^[a-z_][a-z0-9_]*$/.test(name) ? name : quoted}::${type.nameWith(typmod)}".`,
     });
   }
-  work.values.set(column.number, expression.sql);
+  const isPlain = using === undefined || isCastOf(ddl, using, target);
+  const isComputedFrom = ({ key, where }: Index): boolean =>
+    [where, ...key.map((part) => part.expression)].some((it) => it !== undefined && usesIt(it));
+  const keepsRows =
+    isPlain && isWider(column, target) && !work.values.has(column.number) && !table.indexes.some(isComputedFrom);
+  if (!keepsRows) work.values.set(column.number, expression.sql);
   const { missing: _, ...plain } = column;
-  const changed = { ...plain, type: type.oid, typmod };
+  const changed = { ...(keepsRows ? column : plain), type: type.oid, typmod };
   if (column.default !== undefined) columnExpression(plan, table, column.default, changed, "DEFAULT expressions");
-  const isSameValue = using === undefined && isInteger(type.oid) && isInteger(column.type);
+  const isSameValue = keepsRows || (isPlain && integers.includes(type.oid) && integers.includes(column.type));
   work.newTypes.set(column.number, isSameValue);
   return withColumn(table, changed);
 }
 
-/** int2, int4, int8. */
-const isInteger = (type: number): boolean => [21, 23, 20].includes(type);
+/** `USING a::bigint`, as migrators write it. */
+function isCastOf(ddl: DdlContext, using: Node, column: Pick<Column, "name" | "type" | "typmod">): boolean {
+  const cast = as(using, "TypeCast");
+  const fields = as(cast?.arg, "ColumnRef")?.fields;
+  if (fields?.length !== 1 || as(fields[0], "String")?.sval !== column.name) return false;
+  const { type, typmod } = ddl.type(cast?.typeName);
+  return type.oid === column.type && typmod === column.typmod;
+}
 
 /** When all columns have their new types: the types of index columns follow, and checks and references have to be true again. */
 function withNewTypes(ddl: DdlContext, table: Table, work: Work): Table {

@@ -11,12 +11,12 @@ import { SqlError } from "../sql-error.ts";
 import { positionOf } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
 
-/** What DDL needs to have done to stored rows. The statement holds the lock of the table (L5 of `catalog-change.ts`). */
+/** What DDL needs to have done to stored rows. The statement holds the lock of the table (L5 of `catalog-change.ts`), unless it checks what writers keep already. */
 export interface RowChanges {
   /** Whether rows that were copied can be read by the same transaction: not above READ COMMITTED. */
   readonly seesCopies: boolean;
-  /** Whether the table has a row. */
-  hasRows(table: Table): Promise<boolean>;
+  /** Whether the table has more rows than that. */
+  hasMoreRows(table: Table, count: number): Promise<boolean>;
   /** Adds an entry for each row. 23505 if two rows have the same key of a unique index. */
   fillIndex(table: Table, index: Index): Promise<void>;
   /** 23502, 23514 or 23503 for the first row that does not fit. */
@@ -32,6 +32,8 @@ export interface RowChecks {
   /** Numbers of columns that must have values. */
   readonly notNull: readonly number[];
   readonly constraints: readonly Constraint[];
+  /** Parents are read at the snapshot of the children, and are not locked. Whoever changes either side later keeps the references. */
+  readonly isAtOneMoment?: boolean;
 }
 
 export interface DdlOptions {

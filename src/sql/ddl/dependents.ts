@@ -3,6 +3,7 @@ import type { Column, Oid, Table, View } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { objectsIn } from "./stored-names.ts";
+import { needsColumn } from "./view-columns.ts";
 
 /** 2BP01 without CASCADE; with it the client is told. `what`: as in messages, `column a of table t`. */
 function tellOrRefuse(ddl: DdlContext, what: string, dependents: readonly string[], isCascade: boolean): void {
@@ -47,12 +48,7 @@ export function dropDependents(
   };
   noteReferences(table, withoutReferences(table, indexes));
   for (const other of ddl.change.catalog.objects()) {
-    if (
-      other.kind === "view" &&
-      column !== undefined &&
-      other.reads.includes(table.oid) &&
-      namesColumn(other, table, column)
-    ) {
+    if (other.kind === "view" && column !== undefined && needsColumn(ddl, other, table, column)) {
       views.push(other);
       dependents.push(`view ${other.name} depends on ${what}`);
     }
@@ -73,12 +69,6 @@ export const withoutReferences = (table: Table, indexes: ReadonlySet<Oid>): Tabl
   ...table,
   constraints: table.constraints.filter((it) => !(it.type === "foreign-key" && indexes.has(it.parentIndex))),
 });
-
-/** Views are stored with all their columns by name, so the name tells. A column of another table with this name keeps the view too. */
-export function namesColumn(view: View, table: Table, number: number): boolean {
-  const name = table.columns.find((column) => column.number === number)?.name ?? "";
-  return new RegExp(`(^|[^\\w"])"?${name.replace(/[.*+?^${}()|[\]\\]/g, "\\$&")}"?([^\\w"]|$)`).test(view.query.sql);
-}
 
 /** Whether the default takes values from one of these sequences. */
 export const takesFrom = (ddl: DdlContext, { default: value }: Column, sequences: ReadonlySet<Oid>): boolean =>

@@ -5,13 +5,14 @@
  * Stored expressions are text, so a column that gets another name gets it there too.
  */
 import type { AlterObjectSchemaStmt, AlterOwnerStmt, CommentStmt, Node, RenameStmt } from "@pgsql/types";
-import type { CatalogObject, StoredExpression, Table } from "../catalog/relation.ts";
+import type { CatalogObject, StoredExpression, Table, View } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { columnOf } from "./constraints.ts";
 import { type DdlContext, nameOfRange } from "./ddl-context.ts";
 import { rangeOf } from "./drop.ts";
 import { followRenames, mapExpressions, rewritten } from "./stored-names.ts";
+import { putWithViews } from "./view-columns.ts";
 
 const tags: Readonly<Record<string, string>> = {
   OBJECT_TABLE: "ALTER TABLE",
@@ -61,10 +62,10 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
         if (isOptional !== true) throw ddl.missing(range);
         return skip(`relation "${nameOfRange(range)}" does not exist`);
       }
-      if (table.kind !== "table") throw notSupported("renaming a column of a view");
-      await change.lockTable(table.rows);
-      change.put(renameColumn(ddl, table, subname, name));
-      return tag;
+      if (table.kind === "sequence") throw ddl.error("42809", `cannot rename columns of relation "${table.name}"`);
+      if (table.kind === "table") await change.lockTable(table.rows);
+      putWithViews(ddl, renameColumn(ddl, table, subname, name));
+      return tagOf(statement.relationType);
     }
     case "OBJECT_TABCONSTRAINT": {
       const table = ddl.table(range);
@@ -122,15 +123,14 @@ function renameIndex(ddl: DdlContext, range: RenameStmt["relation"], name: strin
   return true;
 }
 
-function renameColumn(ddl: DdlContext, table: Table, before: string, name: string): Table {
-  const column = columnOf(ddl, table, before, `column "${before}" does not exist`);
+function renameColumn(ddl: DdlContext, table: Table | View, before: string, name: string): Table | View {
+  if (!table.columns.some((column) => column.name === before))
+    throw ddl.error("42703", `column "${before}" does not exist`);
   if (table.columns.some((other) => other.name === name)) {
     throw ddl.error("42701", `column "${name}" of relation "${table.name}" already exists`);
   }
-  for (const view of ddl.change.catalog.objects()) {
-    if (view.kind === "view" && view.reads.includes(table.oid))
-      throw notSupported("renaming a column of a table that a view reads");
-  }
+  const withName = <T extends { readonly name: string }>(it: T): T => (it.name === before ? { ...it, name } : it);
+  if (table.kind === "view") return { ...table, columns: table.columns.map(withName) };
   // Expressions of a table name its columns alone or behind the table's name.
   const renamed = (expression: StoredExpression): StoredExpression =>
     rewritten(expression, "expression", (node) => {
@@ -139,8 +139,7 @@ function renameColumn(ddl: DdlContext, table: Table, before: string, name: strin
       last.sval = name;
       return true;
     });
-  const columns = table.columns.map((it) => (it.number === column.number ? { ...it, name } : it));
-  return mapExpressions({ ...table, columns }, renamed);
+  return mapExpressions({ ...table, columns: table.columns.map(withName) }, renamed);
 }
 
 function userTypeOf(

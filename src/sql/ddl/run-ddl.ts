@@ -40,7 +40,7 @@ const ddlTags: ReadonlySet<string> = new Set([
 export async function runDdl(ddl: DdlContext, node: Node): Promise<string> {
   if ("CreateStmt" in node) return await createTable(ddl, node.CreateStmt);
   if ("IndexStmt" in node) return await createIndex(ddl, node.IndexStmt);
-  if ("AlterTableStmt" in node) return await alterTable(ddl, node.AlterTableStmt);
+  if ("AlterTableStmt" in node) return (await alterTable(ddl, node.AlterTableStmt)).tag;
   if ("CreateSeqStmt" in node) return await createSequence(ddl, node.CreateSeqStmt);
   if ("AlterSeqStmt" in node) return await alterSequence(ddl, node.AlterSeqStmt);
   if ("ViewStmt" in node) return createView(ddl, node.ViewStmt);

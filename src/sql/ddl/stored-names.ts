@@ -1,7 +1,7 @@
 /**
  * Names in stored expressions and views. They are text, so what gets another name gets it there too, and what is dropped is looked for there.
  */
-import type { Node } from "@pgsql/types";
+import type { Node, RangeVar } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogObject, Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { planQuery } from "../query/plan-query.ts";
@@ -63,10 +63,46 @@ export function rewritten(
 }
 
 /** The tree was just parsed, so nobody else has it. */
-function visit(value: unknown, work: (node: Node) => void): void {
+export function visit(value: unknown, work: (node: Node) => void): void {
   if (typeof value !== "object" || value === null) return;
   if (!Array.isArray(value)) work(value as Node); // fields of nodes are harmless: they have no tag
   for (const inner of Object.values(value)) visit(inner, work);
+}
+
+export interface ViewText {
+  /** Just parsed, so nobody else has it. */
+  readonly node: Node;
+  /** Where it names relations, and not queries of WITH. */
+  readonly ranges: readonly (readonly [RangeVar, Oid])[];
+  /** The columns that it needs, also through other views. */
+  readonly columns: readonly { readonly tableOid: Oid; readonly columnNumber: number }[];
+}
+
+/** What the names in the query of a view mean. undefined: it cannot be read with this catalog. */
+export function readView(context: PlanContext, { sql, searchPath }: StoredExpression): ViewText | undefined {
+  const node = parseStatements(sql)[0]?.node;
+  const select = as(node, "SelectStmt");
+  if (node === undefined || select === undefined) return undefined;
+  const named = new Map<object, Oid>();
+  const columns: ViewText["columns"][number][] = [];
+  try {
+    planQuery(select, sql, {
+      ...context,
+      searchPath,
+      noteRelation: (range, oid) => void named.set(range, oid),
+      noteColumn: (column) => void columns.push(column),
+    });
+  } catch (error) {
+    if (!(error instanceof SqlError)) throw error;
+    return undefined;
+  }
+  const ranges: (readonly [RangeVar, Oid])[] = [];
+  visit(node, (inner) => {
+    const range = as(inner, "RangeVar");
+    const oid = range && named.get(range);
+    if (range !== undefined && oid !== undefined) ranges.push([range, oid]);
+  });
+  return { node, ranges, columns };
 }
 
 /** Fields of nodes have no tag. This is how a TypeName is known among them. */
@@ -149,8 +185,9 @@ export function followRenames(ddl: DdlContext, before: Catalog): void {
     return schema === before.schemaOf(found.schema)?.name && now.name === found.name ? undefined : [schema, now.name];
   };
   const change =
-    (path: readonly string[], table: Table | undefined): ChangeNode =>
+    (stored: StoredExpression, table: Table | undefined): ChangeNode =>
     (node, ctes) => {
+      const path = stored.searchPath;
       // CHECK (t.a > 0) names the table itself
       const column = as(node, "ColumnRef");
       const oldName = before.relationOf(table?.oid ?? 0)?.name;
@@ -176,9 +213,15 @@ export function followRenames(ddl: DdlContext, before: Catalog): void {
       }
       const range = as(node, "RangeVar");
       const { relname = "", schemaname } = range ?? {};
-      if (range === undefined || (schemaname === undefined && ctes.has(relname))) return false;
+      if (range === undefined) return false;
       const now = nowOf(before.relation(relname, schemaname === undefined ? path : [schemaname]));
       if (now === undefined) return false;
+      const mayBeCte = schemaname === undefined && ctes.has(relname);
+      if (
+        mayBeCte &&
+        !readView({ ...ddl.plan, catalog: before }, stored)?.ranges.some(([it]) => it.location === range.location)
+      )
+        return false;
       range.alias ??= { aliasname: relname };
       [range.schemaname, range.relname] = now;
       return true;
@@ -187,7 +230,7 @@ export function followRenames(ddl: DdlContext, before: Catalog): void {
     const searchPath = stored.searchPath.map(schemaNow);
     const isSame = searchPath.every((name, i) => name === stored.searchPath[i]);
     const kind = table === undefined ? "query" : "expression";
-    return rewritten(isSame ? stored : { ...stored, searchPath }, kind, change(stored.searchPath, table));
+    return rewritten(isSame ? stored : { ...stored, searchPath }, kind, change(stored, table));
   };
   putChanged(
     ddl,

@@ -8,6 +8,7 @@ import { notSupported } from "../sql-error.ts";
 import { keyOfRows, withRows } from "./create-table.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { dropDependents, dropSequences } from "./dependents.ts";
+import { putWithViews } from "./view-columns.ts";
 
 /** What the commands ask to have done with the rows. */
 export interface Work {
@@ -97,7 +98,11 @@ export async function changeRows(ddl: DdlContext, before: Table, after: Table, w
   const checks = { notNull, constraints: work.newConstraints.filter(({ type }) => type !== "foreign-key") };
   if (isCopied) {
     table = await withNewStorage(ddl, table);
-    await ddl.rows.copyRows(before, table, work.values, checks);
+    // The old rows have the constants of new columns too.
+    const added = table.columns.filter(
+      ({ number, missing }) => number >= before.columnNumberNext && missing !== undefined,
+    );
+    await ddl.rows.copyRows({ ...before, columns: [...before.columns, ...added] }, table, work.values, checks);
     ddl.change.discardStorage(...new Set([before.rows.storage, ...before.indexes.map(({ storage }) => storage)]));
   } else {
     for (const index of work.newIndexes) {
@@ -107,13 +112,15 @@ export async function changeRows(ddl: DdlContext, before: Table, after: Table, w
     ddl.change.discardStorage(...gone);
     if (checks.notNull.length + checks.constraints.length > 0) await ddl.rows.checkRows(table, checks);
   }
-  ddl.change.put(table);
+  putWithViews(ddl, table);
   // References come last: the parent may be this table, and its key an index that was just made.
   if (references.length + work.fromChildren.length === 0) return;
   if (!ddl.rows.seesCopies && (isCopied || work.newIndexes.length > 0)) {
     throw notSupported("a foreign key for rows that the same statement writes, above READ COMMITTED,");
   }
-  if (references.length > 0) await ddl.rows.checkRows(table, { notNull: [], constraints: references });
+  // With new values a reference that exists is looked at again, and its parent is not locked.
+  const isAtOneMoment = ddl.rows.seesCopies && work.newTypes.size === 0;
+  if (references.length > 0) await ddl.rows.checkRows(table, { notNull: [], constraints: references, isAtOneMoment });
   for (const { child, constraint } of work.fromChildren) {
     const other = ddl.change.catalog.relationOf(child);
     if (other?.kind !== "table") continue;

@@ -10,6 +10,7 @@ import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { putWithViews } from "./view-columns.ts";
 
 export function createView(ddl: DdlContext, statement: ViewStmt): string {
   const { view: name, query, aliases, replace } = statement;
@@ -45,7 +46,7 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
     if (before?.kind !== "view") throw ddl.error("42809", `"${plain}" is not a view`);
     checkColumns(ddl, before, columns);
   }
-  ddl.change.put({
+  putWithViews(ddl, {
     oid: before?.oid ?? ddl.change.newOid(),
     kind: "view",
     schema: schema.oid,

@@ -30,6 +30,9 @@ export interface PlanContext {
   readonly changes?: ChangePlanner;
   /** Told what each `*` stands for, so that a view can be stored with the columns that its tables have now. */
   readonly noteStar?: (star: object, columns: readonly StarColumn[]) => void;
+  /** Told where a relation is named, and which columns are, so that views can follow their tables. */
+  readonly noteRelation?: (range: object, relation: Oid) => void;
+  readonly noteColumn?: (column: { readonly tableOid: Oid; readonly columnNumber: number }) => void;
   /** The user, for current_user and its like. */
   readonly user?: string;
   readonly database?: string;
@@ -135,6 +138,8 @@ export interface TableExpression extends RowExpression {
   /** Numbers of the columns that it reads. */
   readonly columns: readonly number[];
   readonly isImmutable: boolean;
+  /** It may have another value for each row. `now()` is neither. */
+  readonly isVolatile: boolean;
 }
 
 /** RETURNING over rows of a given shape. */

@@ -11,7 +11,7 @@ import { coerce, toKnown } from "./bind/coercion.ts";
 import { scanOf } from "./bind/from.ts";
 import { type Clause, Scope } from "./bind/scope.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
-import { some, startOf, variablesIn } from "./bound/expression.ts";
+import { isVolatile, some, startOf, variablesIn } from "./bound/expression.ts";
 import type { PlanContext, TableExpression } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
 
@@ -39,7 +39,7 @@ export function planTableExpression(
       (e.type === "call" && e.call.volatility !== "immutable") ||
       (e.type === "cast" && e.cast.volatility !== "immutable"),
   );
-  return { ...rowExpression(binding, expression, variables), columns, isImmutable };
+  return { ...rowExpression(binding, expression, variables), columns, isImmutable, isVolatile: isVolatile(expression) };
 }
 
 export function planStoredExpression(

@@ -238,7 +238,8 @@ export class AdvisoryLocks implements SessionWaits {
     const lost = missing.find((held) => this.#held.get(nameOf(held)) === held);
     if (lost === undefined) return;
     const error = new SqlError("57P01", `terminating connection because its advisory lock ${lost.key} was lost`, {
-      detail: "This node did not answer for some seconds, and another session has taken the lock. Nothing was committed since.",
+      detail:
+        "This node did not answer for some seconds, and another session has taken the lock. Nothing was committed since.",
       hint: "Connect again, and take the lock again.",
     });
     this.#session.terminate(error);

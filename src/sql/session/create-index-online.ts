@@ -23,7 +23,7 @@ import type { StoredRow } from "../storage/statement-reads.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SessionContext, SessionExecution } from "./session-context.ts";
 
-const PORTION_ROWS = 500;
+export const PORTION_ROWS = 500;
 
 /** Where the next portion begins. A rewritten table has another storage, and is begun again. */
 interface Place {

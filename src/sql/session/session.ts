@@ -331,7 +331,7 @@ export class Session implements SqlSession, SessionContext {
   portal(name: string): Portal {
     const found = this.portals.get(name);
     if (found !== undefined) return found;
-    throw new SqlError("34000", name === "" ? 'portal "" does not exist' : `cursor "${name}" does not exist`);
+    throw new SqlError("34000", `portal "${name}" does not exist`);
   }
 
   async execute(name: string, rowsMax: number, endsHere = false): Promise<SqlResult> {

@@ -5,6 +5,7 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
+import { withdrawAbandoned } from "../catalog/announced-checks.ts";
 import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { StorageCleaner } from "../catalog/dropped-storages.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
@@ -28,6 +29,7 @@ export class LocalSqlServer implements SqlServer {
   readonly #sessions = new Map<number, Session>();
   readonly #cleaner: StorageCleaner;
   readonly #longTransactions: LongTransactions;
+  readonly #stop = new AbortController();
   #temporaryFiles: TemporaryFiles | undefined;
   #counter = 0;
   #ready: Promise<void> | undefined;
@@ -97,6 +99,7 @@ export class LocalSqlServer implements SqlServer {
 
   /** Ends all sessions. */
   async close(): Promise<void> {
+    this.#stop.abort();
     this.#cleaner.close();
     this.#longTransactions.close();
     this.#parts.notifications.close();
@@ -105,7 +108,7 @@ export class LocalSqlServer implements SqlServer {
   }
 
   async #start(): Promise<void> {
-    const { store, firstDatabase, disk, transactions } = this.#parts;
+    const { store, firstDatabase, disk, transactions, clock } = this.#parts;
     await loadParser();
     await store.ensureDatabase(firstDatabase.name, firstDatabase.owner);
     const first = await newSnapshot(transactions).catch((error: unknown) => {
@@ -113,6 +116,7 @@ export class LocalSqlServer implements SqlServer {
     });
     if (disk !== undefined) this.#temporaryFiles = await TemporaryFiles.open(disk, "sql-temporary");
     void this.#cleaner.run();
+    void withdrawAbandoned(transactions, store, clock, this.#stop.signal);
     void this.#longTransactions.run(first);
   }
 

@@ -12,6 +12,7 @@
  */
 import type { RangeVar, TypeName } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
+import { withdrawChecks } from "../catalog/announced-checks.ts";
 import { CatalogChange } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table, TableStatistics } from "../catalog/relation.ts";
@@ -33,6 +34,7 @@ import { SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { addsOnlyChecks, alterTableOnline, type Definition } from "./alter-table-online.ts";
 import { TableSample } from "./analyze.ts";
 import { CatalogAnswers } from "./catalog-answers.ts";
 import { CatalogOutdated } from "./checked-statement.ts";
@@ -115,11 +117,32 @@ export class StatementRunner implements StatementServices {
       }
       return { type: "done", tag: await createIndexOnline(session, statement, node.IndexStmt) };
     }
+    if (
+      isAlone &&
+      "AlterTableStmt" in node &&
+      session.begin().level === "read-committed" &&
+      addsOnlyChecks(node.AlterTableStmt)
+    ) {
+      const define = (definition: Definition): Promise<StatementRun> =>
+        this.#runAgain(statement, options, true, definition);
+      return await alterTableOnline(session, statement, node.AlterTableStmt, define);
+    }
+    return await this.#runAgain(statement, options, isAlone);
+  }
+
+  /** R1 */
+  async #runAgain(
+    statement: ParsedStatement,
+    options: RunOptions,
+    isAlone: boolean,
+    definition?: Definition,
+  ): Promise<StatementRun> {
+    const session = this.#session;
     for (let attempt = 1; ; attempt++) {
       const block = session.begin();
       block.isUsed = true;
       try {
-        const run = await this.#runOnce(statement, options, block, isAlone);
+        const run = await this.#runOnce(statement, options, block, isAlone, definition);
         // Before the client gets the rows of RETURNING, because it could not forget them if the commit failed.
         if (isAlone && (run.type !== "rows" || run.isComplete === true)) await session.commit();
         return run;
@@ -178,16 +201,23 @@ export class StatementRunner implements StatementServices {
     { place, parameters, parameterTypes, described }: RunOptions,
     block: TransactionBlock,
     isAlone: boolean,
+    definition: Definition | undefined,
   ): Promise<StatementRun> {
     if (isDdl(statement.node)) {
-      return { type: "done", tag: await this.#ddl(statement, block, (ddl) => runDdl(ddl, statement.node)) };
+      const work = definition?.work ?? ((ddl: DdlContext): Promise<string> => runDdl(ddl, statement.node));
+      return { type: "done", tag: await this.#ddl(statement, block, work, definition?.announced) };
     }
     const catalog = this.setup.knownCatalog(block) ?? (await this.setup.catalog(block));
     let planned = this.#known(statement, catalog, parameterTypes);
     if (planned === undefined) {
+      const { plans, pause } = this.#session.parts;
+      const isLarge = !plans.mayKeep(statement.text); // as in `describe`
+      if (isLarge) await pause?.();
       const asked = await this.#answers.question(statement, block, catalog);
       if (asked !== undefined) return await this.#answers.run(asked, parameters, block);
+      if (isLarge) await pause?.();
       planned = await this.#plan(statement, { place, parameterTypes }, block, catalog);
+      if (isLarge) await pause?.();
       // A simple query with $1. Planned without parameters, it fails and says where.
       if (shapeOf(planned).parameterTypes.length > parameters.length) {
         const context = { ...this.setup.context(block, catalog, []), hasParameters: false };
@@ -426,6 +456,7 @@ export class StatementRunner implements StatementServices {
     });
     const plain = block.transaction.statement();
     const change = await CatalogChange.begin(database.oid, parts.store, plain, block.state.draft);
+    withdrawChecks(change);
     for (const [oid, statistics] of found) {
       const table = change.catalog.relationOf(oid);
       if (table?.kind === "table") change.put({ ...table, statistics }); // it may be gone by now
@@ -453,13 +484,21 @@ export class StatementRunner implements StatementServices {
     statement: ParsedStatement,
     block: TransactionBlock,
     work: (ddl: DdlContext) => Promise<T>,
+    announced?: number,
   ): Promise<T> {
     const { parts, database, user, listener } = this.#session;
     if (block.isReadOnly) throw readOnly("DDL");
     const plain = block.transaction.statement();
     const change = await CatalogChange.begin(database.oid, parts.store, plain, block.state.draft);
+    if (block.state.draft === undefined) withdrawChecks(change, announced);
     for (const { table } of block.state.deferredChecks) change.refuse(table);
-    const execution = this.setup.execution(block, change.catalog, [], plain);
+    const execution: SessionExecution = {
+      ...this.setup.execution(block, change.catalog, [], plain),
+      /** A new column takes its values from a sequence that this statement has made. */
+      get catalog() {
+        return change.catalog;
+      },
+    };
     const context = (): PlanContext => this.setup.context(block, change.catalog, []);
     const rows = new StoredRows({
       context,

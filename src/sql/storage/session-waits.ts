@@ -10,7 +10,12 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { PlainTransaction, StepResult, TransactionOutcome, TransactionStep } from "../../txn/transaction-service.ts";
+import type {
+  PlainTransaction,
+  StepResult,
+  TransactionOutcome,
+  TransactionStep,
+} from "../../txn/transaction-service.ts";
 
 /** Most waits are over by then. */
 const ALONE_MS = 200;
@@ -78,7 +83,10 @@ export async function callBeside(
     if (!state.hasKey) return;
     for (const other of waits.holders()) {
       if (other === waiter || asked.has(other)) continue;
-      asked.set(other, ask(other).then(() => asked.delete(other)));
+      asked.set(
+        other,
+        ask(other).then(() => asked.delete(other)),
+      );
     }
   };
   let timer = waits.clock.timer(ALONE_MS, askAll);

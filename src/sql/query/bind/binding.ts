@@ -65,6 +65,12 @@ export class Binding {
     if (this.context.reuse !== undefined) this.context.reuse.isPossible = false;
   }
 
+  /** The statement names this column. */
+  named(column: Expression): Expression {
+    if (column.type === "variable") this.context.noteColumn?.(column.variable);
+    return column;
+  }
+
   /** A built-in type. */
   type(name: string): SqlType {
     let type = this.#types.get(name);

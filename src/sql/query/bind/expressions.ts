@@ -186,7 +186,7 @@ export function wholeRow(binding: Binding, table: ScopeTable): Expression {
   const row: Expression = {
     type: "row",
     args: table.columns.map(({ expression }) => expression),
-    names: table.columns.map(({ name }) => name),
+    names: (isWhole ? relation.columns : table.columns).map(({ name }) => name),
     dataType,
     typmod: -1,
   };
@@ -217,9 +217,11 @@ export function expandStar(binding: Binding, scope: Scope, star: ColumnRef): Sco
   const tables = tablesOfStar(binding, scope, star);
   binding.context.noteStar?.(
     star,
-    tables.flatMap(({ name: table, columns }) => columns.map(({ name }) => ({ table, name }))),
+    tables.flatMap((table) => table.columns.map(({ name }) => ({ table: table.name, name }))),
   );
-  return tables.flatMap(({ columns }) => columns);
+  const columns = tables.flatMap((table) => table.columns);
+  for (const { expression } of columns) binding.named(expression);
+  return columns;
 }
 
 function tablesOfStar(binding: Binding, scope: Scope, { fields = [], location }: ColumnRef): readonly ScopeTable[] {

@@ -105,6 +105,7 @@ export function bindTable(binding: Binding, scope: Scope, range: RangeVar): From
     return withPresence(binding, node, [tableOf(binding, alias, relname, variables)]);
   }
   const relation = findRelation(binding, schemaname, relname, location);
+  binding.context.noteRelation?.(range, relation.oid);
   const schema = binding.catalog.schemaOf(relation.schema)?.name;
   if (relation.kind === "view") return bindView(binding, relation as View, alias, schema);
   if (relation.kind === "sequence") return bindView(binding, sequenceView(relation.oid, relname), alias, schema);
@@ -404,7 +405,7 @@ function mergeColumn(
     const found = columns.filter((column) => column.name === name);
     if (found.length > 1)
       throw new SqlError("42702", `common column name "${name}" appears more than once in ${side} table`);
-    if (found[0] !== undefined) return found[0].expression;
+    if (found[0] !== undefined) return binding.named(found[0].expression);
     throw new SqlError("42703", `column "${name}" specified in USING clause does not exist in ${side} table`);
   };
   const [left, right] = [find(lefts, "left"), find(rights, "right")];

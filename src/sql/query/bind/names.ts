@@ -19,7 +19,7 @@ export function findColumn(
       table.hasPlainColumns ? table.columns.filter((column) => column.name === name) : [],
     );
     if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
-    if (found[0] !== undefined) return located(found[0].expression, location);
+    if (found[0] !== undefined) return located(binding.named(found[0].expression), location);
   }
   return undefined;
 }
@@ -49,7 +49,7 @@ export function findQualified(
 ): Expression | undefined {
   const found = table.columns.filter((column) => column.name === name);
   if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
-  return found[0] && located(found[0].expression, location);
+  return found[0] && located(binding.named(found[0].expression), location);
 }
 
 /** The same column, with the place where it is named now. */

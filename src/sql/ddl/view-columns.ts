@@ -1,0 +1,95 @@
+/**
+ * Columns in the text of views. A view goes on to call a column by the name that it had: after `RENAME b TO c`, `FROM t` becomes `FROM t t(a, b)`. So no name
+ * in the text changes its meaning, also not in USING or NATURAL. Such a list goes by places, so it follows dropped and new columns too.
+ * Source  set_relation_column_names() in src/backend/utils/adt/ruleutils.c of PostgreSQL 15, which writes views with such lists.
+ */
+import type { Node, RangeVar } from "@pgsql/types";
+import type { Column, Table, View } from "../catalog/relation.ts";
+import { notSupported } from "../sql-error.ts";
+import { textOfNode } from "../syntax/deparse.ts";
+import { as, namesOf } from "../syntax/node-tag.ts";
+import type { DdlContext } from "./ddl-context.ts";
+import { readView, visit } from "./stored-names.ts";
+
+type Columns = readonly Pick<Column, "number" | "name">[];
+
+/** A view that cannot be read may need any column of its tables. */
+export function needsColumn(ddl: DdlContext, view: View, { oid }: Table, number: number): boolean {
+  if (!view.reads.includes(oid)) return false;
+  const text = readView({ ...ddl.plan, catalog: ddl.change.catalog }, view.query);
+  return text?.columns.some(({ tableOid, columnNumber }) => tableOid === oid && columnNumber === number) ?? true;
+}
+
+/** Stores the table or view, and the views that read it as they have to be for its columns. */
+export function putWithViews(ddl: DdlContext, relation: Table | View): void {
+  const { change } = ddl;
+  const { catalog } = change;
+  const old = catalog.relationOf(relation.oid);
+  change.put(relation);
+  if (old === undefined || old.kind === "sequence") return;
+  const shapeOf = (columns: Columns): string => JSON.stringify(columns.map(({ number, name }) => [number, name]));
+  if (shapeOf(old.columns) === shapeOf(relation.columns)) return;
+  const readers: View[] = [];
+  for (const view of catalog.objects()) {
+    if (view.kind !== "view" || !view.reads.includes(relation.oid)) continue;
+    const text = readView({ ...ddl.plan, catalog }, view.query);
+    if (text === undefined) continue;
+    const changed = text.ranges.filter(
+      ([range, oid]) => oid === relation.oid && keepNames(text.node, range, old.columns, relation.columns),
+    );
+    const now = changed.length === 0 ? view : { ...view, query: { ...view.query, sql: textOfNode(text.node) } };
+    if (now !== view) change.put(now);
+    readers.push(now);
+  }
+  // `(t).b` names a field of the row's type, which no list can rename.
+  const broken = readers.find(({ query }) => readView({ ...ddl.plan, catalog: change.catalog }, query) === undefined);
+  if (broken === undefined) return;
+  throw notSupported(`this change of the columns of ${relation.name} under the view ${broken.name}`).with({
+    hint: "Nothing was changed. Drop the view, and make it again afterwards.",
+  });
+}
+
+/** Gives `range` the list that it needs for the columns `after`. False: it has that list. */
+function keepNames(query: Node, range: RangeVar, before: Columns, after: Columns): boolean {
+  const listed = namesOf(range.alias?.colnames);
+  const known = new Map(before.map(({ number, name }, i) => [number, listed[i] ?? name]));
+  // A new column must not take a name that means something else.
+  const taken = new Set(after.flatMap(({ number }) => known.get(number) ?? []));
+  const bare = bareNames(query);
+  const names = after.map(({ number, name }) => {
+    let free = known.get(number);
+    if (free !== undefined) return free;
+    free = bare === "any" ? `${name.slice(0, 12)}_${range.location ?? 0}_${number}` : name;
+    for (let n = 1; taken.has(free) || (bare !== "any" && bare.has(free)); n++) free = `${name.slice(0, 12)}_${n}`;
+    taken.add(free);
+    return free;
+  });
+  const list = names.slice(0, names.findLastIndex((name, i) => name !== after[i]?.name) + 1);
+  if (JSON.stringify(list) === JSON.stringify(listed)) return false;
+  const aliasname = range.alias?.aliasname ?? range.relname ?? "";
+  if (range.alias === undefined) withoutSchema(query, aliasname);
+  range.alias = list.length === 0 ? { aliasname } : { aliasname, colnames: list.map((sval) => ({ String: { sval } })) };
+  return true;
+}
+
+/** Names of columns that stand without their table. `any`: a NATURAL join looks at all. */
+function bareNames(query: Node): ReadonlySet<string> | "any" {
+  const names = new Set<string>();
+  const natural: Node[] = [];
+  visit(query, (node) => {
+    const join = as(node, "JoinExpr");
+    if (join?.isNatural === true) natural.push(node);
+    const fields = as(node, "ColumnRef")?.fields;
+    for (const name of namesOf(fields?.length === 1 ? fields : join?.usingClause)) names.add(name);
+  });
+  return natural.length > 0 ? "any" : names;
+}
+
+/** `public.t.a` becomes `t.a`, because an alias has no schema. */
+function withoutSchema(query: Node, table: string): void {
+  visit(query, (node) => {
+    const column = as(node, "ColumnRef");
+    const fields = column?.fields ?? [];
+    if (column !== undefined && as(fields.at(-2), "String")?.sval === table) column.fields = fields.slice(-2);
+  });
+}

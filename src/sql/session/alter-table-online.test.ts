@@ -1,0 +1,131 @@
+/** Which forms of ALTER TABLE keep writers waiting, and what is left of checks that were announced. */
+import { describe, expect, test } from "vitest";
+import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { MemoryServer } from "./testing/memory-server.ts";
+
+const FEW_ROWS = 2;
+
+/** `a` stops at each page of rows that it has read, from `stopsAt` on, until `goOn`. */
+async function setUp(isStill = false) {
+  const server = new MemoryServer();
+  const gate = { stopsAt: Number.POSITIVE_INFINITY, pages: 0, opened: Promise.withResolvers<void>() };
+  const pause = (): Promise<void> => (++gate.pages >= gate.stopsAt ? gate.opened.promise : Promise.resolve());
+  const clock = new ManualClock();
+  const still = isStill ? { clock, transactions: server.cluster.newGateway({ clock }) } : {};
+  const a = await server.connect(server.newServer(2, { indexPortionRows: FEW_ROWS, pause, ...still }));
+  const b = await server.connect();
+  await b.run(`create table p (id int primary key); insert into p values (1), (2), (3);
+    create table t (id int primary key, n int, s varchar(5)); insert into t values (1, 1), (2, 2), (3, 2);
+    set lock_timeout = 100`);
+  const starts = async (text: string, stopsAt: number) => {
+    Object.assign(gate, { stopsAt, pages: 0 });
+    const result = a.start(text);
+    await server.cluster.pass(100);
+    const goOn = async (): Promise<string | undefined> => {
+      gate.opened.resolve();
+      return (await server.until(result)).at(-1);
+    };
+    return { hasStopped: gate.pages >= stopsAt, goOn };
+  };
+  return { server, a, b, starts };
+}
+
+const checks = [
+  ["add check (n < 9)", "insert into t values (9, 9)", "23514"],
+  ["alter n set not null", "insert into t values (9, null)", "23502"],
+  ["add foreign key (n) references p", "insert into t values (9, 9)", "23503"],
+  ["add foreign key (n) references p", "delete from p where id = 2", "23503"],
+];
+
+describe.each(checks)("%s, and %s", (command, breaks, sqlState) => {
+  const text = `alter table t ${command}`;
+
+  test("O2: writers go on while the rows are checked, and keep it", async () => {
+    const { b, starts } = await setUp();
+    const { hasStopped, goOn } = await starts(text, 2);
+    expect(hasStopped).toBe(true);
+    expect(await b.run("insert into t values (4, 3); delete from t where n = 1; delete from p where id = 1")).toEqual([
+      "INSERT 0 1",
+      "DELETE 1",
+      "DELETE 1",
+    ]);
+    expect((await b.run(breaks))[0]).toContain(sqlState);
+    expect(await goOn()).toBe("ALTER TABLE");
+    expect((await b.run(breaks))[0]).toContain(sqlState);
+    await b.run("comment on table t is 'withdraws what is only announced'");
+    expect((await b.run(breaks))[0]).toContain(sqlState);
+  });
+
+  test("O1: nothing is left after a row that breaks it", async () => {
+    const { a, b } = await setUp();
+    await b.run(breaks);
+    expect((await a.run(text))[0]).toContain(sqlState);
+    expect(await b.run("insert into t values (10, null), (11, 11)")).toEqual(["INSERT 0 2"]);
+  });
+
+  test("O1: nothing is left after a cancel", async () => {
+    const { a, b, starts } = await setUp();
+    const { goOn } = await starts(text, 2);
+    a.session.cancel();
+    expect(await goOn()).toMatch(/^57014/);
+    expect((await b.run(breaks))[0]).not.toContain(sqlState);
+  });
+
+  test("O1: nothing is left soon after its node has fallen silent", async () => {
+    const { server, b, starts } = await setUp(true);
+    await starts(text, 2);
+    expect((await b.run(breaks))[0]).toContain(sqlState);
+    await server.cluster.pass(11_000);
+    expect((await b.run(breaks))[0]).not.toContain(sqlState);
+  });
+});
+
+test("O1: a statement that waits for the catalog withdraws the checks, and they are made in one step", async () => {
+  const { server, b, starts } = await setUp();
+  const { goOn } = await starts("alter table t add constraint small check (n < 9)", 1);
+  const other = b.start("set lock_timeout = 0; alter table t add m int; insert into t values (9, 9)");
+  await server.cluster.pass(100);
+  expect(await goOn()).toMatch(/^23514/);
+  expect((await server.until(other)).at(-1)).toBe("INSERT 0 1");
+});
+
+test.each(["check (n < 9)", "foreign key (n) references p"])("VALIDATE of %s lets writers go on", async (what) => {
+  const { b, starts } = await setUp();
+  await b.run(`alter table t add constraint c ${what} not valid`);
+  const { hasStopped, goOn } = await starts("begin; alter table t validate constraint c; commit", 1);
+  expect(hasStopped).toBe(true);
+  expect(await b.run("delete from t where n = 1; delete from p where id = 1")).toEqual(["DELETE 1", "DELETE 1"]);
+  expect(await goOn()).toBe("COMMIT");
+});
+
+// The table in `docs/guide/sql.md`.
+test.each([
+  "add m int not null default 5",
+  "add at timestamptz not null default now()",
+  "drop s",
+  "alter id type bigint",
+  "alter s type varchar(9) using s::varchar(9)",
+  "alter s type text",
+  "add check (n < 9) not valid",
+])("%s reads no row", async (command) => {
+  const { starts } = await setUp();
+  const { hasStopped, goOn } = await starts(`alter table t ${command}`, 1);
+  expect([hasStopped, await goOn()]).toEqual([false, "ALTER TABLE"]);
+});
+
+test.each([
+  "add m serial",
+  "add m uuid default gen_random_uuid()",
+  "add m int generated always as (n + 1) stored",
+  "alter n type text",
+  "add unique (id, n)",
+  "drop constraint t_pkey",
+  "add foreign key (n) references p on delete cascade",
+  "add check (n < 9); select 1",
+])("%s keeps writers waiting, and no readers", async (command) => {
+  const { b, starts } = await setUp();
+  const { hasStopped, goOn } = await starts(`alter table t ${command}`, 1);
+  expect(hasStopped || (await goOn())).toBe(true);
+  expect(await b.run("select count(*) from t; delete from t")).toEqual(["3", expect.stringMatching(/^55P03/)]);
+  expect(await goOn()).toMatch(/^(ALTER TABLE|1)$/);
+});
