@@ -42,10 +42,10 @@ export interface StatementParser {
 const VALUES_AT_ONCE = 2_048;
 
 /**
- * Of one piece, without its texts. It is planned in one turn, and a node that is silent for seconds loses its groups. This is `IN (…)` with some 300,000
- * numbers.
+ * Of one piece, without its texts. It is planned in one turn, and a node that is silent for half a second may lose its groups. This is `IN (…)` with some
+ * 150,000 numbers, and leaves room for 65,535 parameters.
  */
-const TREE_CHARACTERS_MAX = 16 * 1024 * 1024;
+const TREE_CHARACTERS_MAX = 8 * 1024 * 1024;
 
 /** Throws as `parseStatements` does. The other arguments are for tests. */
 export function packStatements(

@@ -21,9 +21,11 @@ export function bindWith(binding: Binding, scope: Scope, clause: WithClause): (n
   const ctes: Cte[] = [];
   const changes: WithChange[] = [];
   const ordered = clause.recursive === true ? byDependency(binding, nodes) : nodes;
+  const known = new Map(scope.ctes);
+  scope.ctes = known;
   for (const node of ordered) {
     const entry = bindCte(binding, scope, node, clause.recursive === true);
-    scope.ctes = new Map([...scope.ctes, [entry.cte.name, entry]]);
+    known.set(entry.cte.name, entry);
     if (entry.change === undefined) ctes.push(entry.cte);
     else changes.push(entry.change);
   }

@@ -17,6 +17,8 @@ interface Relation {
   readonly node: QueryNode;
   readonly ids: ReadonlySet<number>;
   readonly rows: number;
+  /** The conditions that name one of its variables, and all variables of each. */
+  readonly conditions: readonly { readonly condition: Expression; readonly ids: readonly number[] }[];
 }
 
 /** What one set of relations gives when it is joined in the best order. */
@@ -61,12 +63,13 @@ function collect(node: QueryNode, relations: QueryNode[], conditions: Expression
 }
 
 function ordered(nodes: readonly QueryNode[], conditions: readonly Expression[], planning: Estimates): QueryNode {
-  const relations = nodes.map(
-    (node): Relation => ({ node, ids: new Set(variablesOf(node).map(({ id }) => id)), rows: guess(node, planning) }),
-  );
-  const order =
-    relations.length <= exactMax ? exact(relations, conditions, planning) : greedy(relations, conditions, planning);
-  const left = [...conditions];
+  let left = conditions.map((condition) => ({ condition, ids: [...variablesIn(condition)] }));
+  const relations = nodes.map((node): Relation => {
+    const ids = new Set(variablesOf(node).map(({ id }) => id));
+    const own = left.filter((it) => it.ids.some((id) => ids.has(id)));
+    return { node, ids, rows: guess(node, planning), conditions: own };
+  });
+  const order = relations.length <= exactMax ? exact(relations, planning) : greedy(relations, planning);
   const have = new Set<number>();
   const all = new Set(relations.flatMap(({ ids }) => [...ids]));
   let tree: QueryNode | undefined;
@@ -77,11 +80,13 @@ function ordered(nodes: readonly QueryNode[], conditions: readonly Expression[],
       tree = node;
       continue;
     }
-    const ready = left.filter((e) => [...variablesIn(e)].every((id) => have.has(id) || !all.has(id)));
-    for (const e of ready) left.splice(left.indexOf(e), 1);
+    const isReady = (it: { readonly ids: readonly number[] }): boolean =>
+      it.ids.every((id) => have.has(id) || !all.has(id));
+    const ready = left.filter(isReady).map(({ condition }) => condition);
+    left = left.filter((it) => !isReady(it));
     tree = { type: "join", kind: "inner", left: tree, right: node, condition: conjunction(ready), isLateral: false };
   }
-  const rest = conjunction(left);
+  const rest = conjunction(left.map(({ condition }) => condition));
   const whole = tree as QueryNode; // there are two relations at least
   return rest === undefined ? whole : { type: "filter", input: whole, condition: rest };
 }
@@ -123,24 +128,13 @@ function guess(node: QueryNode, planning: Estimates): number {
 }
 
 /** The rows when one more relation joins those of `have`. */
-function joinedRows(
-  rows: number,
-  have: ReadonlySet<number>,
-  next: Relation,
-  conditions: readonly Expression[],
-  planning: Estimates,
-): number {
-  const between = conditions.filter((e) => {
-    const ids = [...variablesIn(e)];
-    return (
-      ids.some((id) => next.ids.has(id)) &&
-      ids.some((id) => have.has(id)) &&
-      ids.every((id) => have.has(id) || next.ids.has(id))
-    );
-  });
+function joinedRows(rows: number, have: ReadonlySet<number>, next: Relation, planning: Estimates): number {
+  const between = next.conditions.filter(
+    ({ ids }) => ids.some((id) => have.has(id)) && ids.every((id) => have.has(id) || next.ids.has(id)),
+  );
   return Math.max(
     1,
-    between.reduce((product, e) => product * planning.shareOf(e), rows * next.rows),
+    between.reduce((product, { condition }) => product * planning.shareOf(condition), rows * next.rows),
   );
 }
 
@@ -148,11 +142,7 @@ function idsOf(relations: readonly Relation[], order: readonly number[]): Readon
   return new Set(order.flatMap((number) => [...(relations[number] as Relation).ids]));
 }
 
-function exact(
-  relations: readonly Relation[],
-  conditions: readonly Expression[],
-  planning: Estimates,
-): readonly number[] {
+function exact(relations: readonly Relation[], planning: Estimates): readonly number[] {
   const best = new Map<number, Best>(relations.map(({ rows }, i) => [1 << i, { order: [i], rows, cost: rows }]));
   const all = (1 << relations.length) - 1;
   for (let set = 1; set <= all; set++) {
@@ -161,7 +151,7 @@ function exact(
     const have = idsOf(relations, from.order);
     for (const [i, relation] of relations.entries()) {
       if ((set & (1 << i)) !== 0) continue;
-      const rows = joinedRows(from.rows, have, relation, conditions, planning);
+      const rows = joinedRows(from.rows, have, relation, planning);
       const cost = from.cost + rows + relation.rows;
       const known = best.get(set | (1 << i));
       if (known === undefined || cost < known.cost) best.set(set | (1 << i), { order: [...from.order, i], rows, cost });
@@ -170,11 +160,7 @@ function exact(
   return best.get(all)?.order ?? relations.map((_, i) => i);
 }
 
-function greedy(
-  relations: readonly Relation[],
-  conditions: readonly Expression[],
-  planning: Estimates,
-): readonly number[] {
+function greedy(relations: readonly Relation[], planning: Estimates): readonly number[] {
   const left = new Set(relations.keys());
   const first = [...left].reduce((a, b) => ((relations[b] as Relation).rows < (relations[a] as Relation).rows ? b : a));
   const order = [first];
@@ -182,9 +168,7 @@ function greedy(
   let { rows } = relations[first] as Relation;
   while (left.size > 0) {
     const have = idsOf(relations, order);
-    const sizes = [...left].map(
-      (i) => [i, joinedRows(rows, have, relations[i] as Relation, conditions, planning)] as const,
-    );
+    const sizes = [...left].map((i) => [i, joinedRows(rows, have, relations[i] as Relation, planning)] as const);
     const [next, size] = sizes.reduce((a, b) => (b[1] < a[1] ? b : a));
     order.push(next);
     left.delete(next);
