@@ -203,6 +203,22 @@ describe("messages that make no sense", () => {
     }
   });
 
+  test("are named as PostgreSQL names them", async () => {
+    await using port = new TestPort();
+    const client = await port.login();
+    for (const [type, bytes, error] of [
+      ["bool", [], "08P01 no data left in message"],
+      ["jsonb", [], "08P01 insufficient data left in message"],
+      ["numeric", [0, 1, 0, 0, 0, 0, 0, 0], "08P01 insufficient data left in message"],
+      ["numeric", [0, 0, 0, 0, 9, 9, 0, 0], '22P03 invalid sign in external "numeric" value'],
+    ] as const) {
+      client.send(parse(`select $1::${type}`), bind([Uint8Array.from(bytes)], { formats: [1] }), execute(), sync);
+      expect(await client.ready()).toEqual(["1", `ERROR ${error}`, "Z I"]);
+    }
+    client.send(execute("p"), sync);
+    expect(await client.ready()).toEqual(['ERROR 34000 portal "p" does not exist', "Z I"]);
+  });
+
   test("33,000 parameters are described", async () => {
     await using port = new TestPort();
     const client = await port.login();

@@ -108,7 +108,9 @@ export class PgConnection {
   }
 
   /** Tells the client, and closes. */
-  async shutDown(why: SqlError = new SqlError("57P01", "terminating connection due to administrator command")): Promise<void> {
+  async shutDown(
+    why: SqlError = new SqlError("57P01", "terminating connection due to administrator command"),
+  ): Promise<void> {
     this.#stream.writer.error(why, "FATAL");
     this.#stream.end();
     await this.#session?.close();

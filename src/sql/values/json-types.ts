@@ -1,7 +1,7 @@
 /** json keeps its text as it came; jsonb keeps what it says. */
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
-import { defineType } from "./define-type.ts";
+import { binaryView, defineType } from "./define-type.ts";
 import { checkJson, parseJson } from "./json-parser.ts";
 import { jsonbText } from "./jsonb-text.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -38,7 +38,8 @@ export const jsonbType: SqlType = defineType({
   parse: (text) => new Jsonb(parseJson(text)),
   binaryOf: (value: Jsonb) => concatBytes([Uint8Array.of(VERSION), utf8(jsonbText(value.root))]),
   readBinary(bytes) {
-    if (bytes[0] !== VERSION) throw new SqlError("XX000", `unsupported jsonb version number ${bytes[0] ?? 0}`);
+    const version = binaryView(bytes.subarray(0, 1), 1).getUint8(0);
+    if (version !== VERSION) throw new SqlError("XX000", `unsupported jsonb version number ${version}`);
     return new Jsonb(parseJson(textOfBytes(bytes.subarray(1))));
   },
 });

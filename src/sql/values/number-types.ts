@@ -1,6 +1,6 @@
 /** boolean and the numbers. */
 import { SqlError } from "../sql-error.ts";
-import { binaryView, defineType, fixedBytes, invalidBinary } from "./define-type.ts";
+import { binaryView, defineType, fixedBytes } from "./define-type.ts";
 import { float4Text, float8Text, parseFloatText } from "./float-text.ts";
 import type { Numeric } from "./numeric.ts";
 import {
@@ -26,7 +26,10 @@ export const boolType: SqlType = defineType({
   textOf: (value: boolean) => (value ? "t" : "f"),
   parse: parseBoolean,
   binaryOf: (value: boolean) => Uint8Array.of(value ? 1 : 0),
-  readBinary: (bytes) => binaryView(bytes, 1).getUint8(0) !== 0,
+  readBinary(bytes) {
+    if (bytes.length === 0) throw new SqlError("08P01", "no data left in message");
+    return binaryView(bytes, 1).getUint8(0) !== 0;
+  },
 });
 
 /** Any beginning of a word that is no beginning of another. */
@@ -154,7 +157,6 @@ export const numericType: SqlType = defineType({
   binaryOf: (value: Numeric) => numericBytes(value),
   readBinary(bytes, typmod) {
     const value = readNumeric(bytes);
-    if (value === undefined) throw invalidBinary('invalid digit in external "numeric" value');
     return typmod < 0 ? value : fitNumeric(value, typmod);
   },
   coerce: (value: Numeric, typmod) => fitNumeric(value, typmod),

@@ -1,5 +1,6 @@
 /** Reads and writes numeric: text, the protocol's binary format, and the modifier of `numeric(p,s)`. */
 import { SqlError } from "../sql-error.ts";
+import { binaryView, invalidBinary } from "./define-type.ts";
 import { Numeric } from "./numeric.ts";
 import { digitCount, divideRounded, tenTo } from "./powers-of-ten.ts";
 
@@ -113,23 +114,24 @@ function shorts(values: readonly number[]): Uint8Array {
   return bytes;
 }
 
-/** Undefined for bytes that are not a numeric. */
-export function readNumeric(bytes: Uint8Array): Numeric | undefined {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  if (bytes.length < 8) return undefined;
-  const count = view.getUint16(0);
-  const weight = view.getInt16(2);
-  const sign = view.getUint16(4);
-  const scale = view.getUint16(6);
-  if (bytes.length !== 8 + 2 * count || scale > NUMERIC_SCALE_MAX) return undefined;
+/** Fails with 08P01 and 22P03. */
+export function readNumeric(bytes: Uint8Array): Numeric {
+  const head = binaryView(bytes.subarray(0, 8), 8);
+  const count = head.getUint16(0);
+  const weight = head.getInt16(2);
+  const sign = head.getUint16(4);
+  const scale = head.getUint16(6);
+  const invalid = (part: string): SqlError => invalidBinary(`invalid ${part} in external "numeric" value`);
+  if (!Object.values<number>(SIGN).includes(sign)) throw invalid("sign");
+  if (scale > NUMERIC_SCALE_MAX) throw invalid("scale");
+  const view = binaryView(bytes, 8 + 2 * count);
   if (sign === SIGN.nan) return Numeric.NAN;
   if (sign === SIGN.infinity) return Numeric.INFINITY;
   if (sign === SIGN["-infinity"]) return Numeric.NEGATIVE_INFINITY;
-  if (sign !== SIGN.positive && sign !== SIGN.negative) return undefined;
   let digits = "";
   for (let i = 0; i < count; i++) {
     const group = view.getUint16(8 + 2 * i);
-    if (group >= 10_000) return undefined;
+    if (group >= 10_000) throw invalid("digit");
     digits += String(group).padStart(DIGITS_PER_GROUP, "0");
   }
   // The value is digits · 10^shift; digits beyond the scale are cut off, as numeric_recv does.
