@@ -2,6 +2,8 @@
 import type { Mutant } from "./mutant.ts";
 
 const concurrency = "src/sql/session/concurrency.test.ts";
+const advisory = "src/sql/session/advisory-locks.test.ts";
+const alterOnline = "src/sql/session/alter-table-online.test.ts";
 const notifications = "src/sql/session/notifications.test.ts";
 const connection = "src/protocols/pg/pg-connection.test.ts";
 const programs = "src/sql/query/programs/row-program.test.ts";
@@ -289,5 +291,47 @@ export const sqlMutants: readonly Mutant[] = [
       },
     ],
     why: "a transaction that asks again for a lock goes to the end of the queue, behind those who wait for it",
+  },
+  {
+    name: "advisory-lock-without-claim",
+    engine: "unit",
+    invariant: "sql C1",
+    test: advisory,
+    edits: [
+      {
+        file: "src/sql/session/advisory-claims.ts",
+        find: "  if (blockers.length > 0) return blockers;\n",
+        replace: "",
+      },
+    ],
+    why: "a new leader gives an advisory lock to a second session",
+  },
+  {
+    name: "advisory-lock-without-fence",
+    engine: "unit",
+    invariant: "sql C2",
+    test: advisory,
+    edits: [
+      {
+        file: "src/sql/session/advisory-locks.ts",
+        find: "if (transaction.hasWritten) return this.#verify(transaction, true);",
+        replace: "if (transaction.hasWritten) return undefined;",
+      },
+    ],
+    why: "a session on a paused node commits after another one has taken its advisory lock",
+  },
+  {
+    name: "announced-not-null-not-kept",
+    engine: "unit",
+    invariant: "sql O2",
+    test: alterOnline,
+    edits: [
+      {
+        file: "src/sql/change/table-writer.ts",
+        find: " || announced?.notNull.includes(column.number) === true",
+        replace: "",
+      },
+    ],
+    why: "a null is written while SET NOT NULL checks the other rows",
   },
 ];

@@ -1,19 +1,22 @@
 /**
- * SQL on whole nodes under faults: crashes, partitions, pauses, clocks that jump, and tablets that split and move. `lib/sql-load.ts` says what must hold.
+ * SQL on whole nodes under faults: crashes, partitions, pauses, clocks that jump, and tablets that split and move. Each load says what must hold.
  * To run more seeds, or one again: `ALTHING_SQL_SEED=300 ALTHING_SQL_SEEDS=200 npx vitest run test/sim/sql.test.ts`.
  */
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test, vi } from "vitest";
 import { storeWorks } from "../../src/coordination/reader/reader-works.ts";
 import type { Ports } from "../../src/ports/ports.ts";
 import { withReaders } from "../../src/sim/sim-reader.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
 import { openRowProgram } from "../../src/sql/query/programs/row-program.ts";
+import { ScanAhead } from "../../src/sql/storage/scan-ahead.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import type { EngineOpener } from "../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { rowProgramWorks } from "../../src/txn/tablet/row-programs.ts";
-import { keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { advisoryLoad } from "./lib/advisory-load.ts";
+import { type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { scanLoad } from "./lib/scan-load.ts";
 import { sqlLoad } from "./lib/sql-load.ts";
 
 const firstSeed = Number(process.env["ALTHING_SQL_SEED"] ?? 1);
@@ -28,26 +31,39 @@ const engines = (ports: Ports): EngineOpener =>
 
 beforeAll(loadParser); // the only thing that takes real time
 
-test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-  "lists that grow through SQL, seed %i",
-  async (seed) => {
-    const { level = "serializable", ...shape } = shapeOf(seed);
-    const load = sqlLoad({ seed, level, repeatChance: 0.3 });
-    const scenario = keyspaceScenario(seed, {
-      ...shape,
-      level,
-      durationMs: DURATION_MS,
-      loads: [load],
-      clients: 4,
-      engines,
-    });
-    try {
-      await runSimulation(scenario);
-    } catch (cause) {
-      const what = cause instanceof Error ? cause.message : String(cause);
-      const replay = `ALTHING_SQL_SEED=${seed} npx vitest run test/sim/sql.test.ts`;
-      throw new Error(`${what.replace(/Replay it with: .*/, "")}\nReplay it with: ${replay}`);
-    }
-    expect(scenario.tally.committed).toBeGreaterThan(0);
-  },
-);
+const allSeeds = Array.from({ length: seeds }, (_, i) => firstSeed + i);
+
+async function run(seed: number, options: KeyspaceRunOptions): Promise<void> {
+  const scenario = keyspaceScenario(seed, { ...options, engines });
+  try {
+    await runSimulation(scenario);
+  } catch (cause) {
+    const what = cause instanceof Error ? cause.message : String(cause);
+    const replay = `ALTHING_SQL_SEED=${seed} npx vitest run test/sim/sql.test.ts`;
+    throw new Error(`${what.replace(/Replay it with: .*/, "")}\nReplay it with: ${replay}`);
+  }
+  expect(scenario.tally.committed).toBeGreaterThan(0);
+}
+
+test.each(allSeeds)("lists that grow through SQL, seed %i", async (seed) => {
+  const { level = "serializable", ...shape } = shapeOf(seed);
+  const load = sqlLoad({ seed, level, repeatChance: 0.3 });
+  await run(seed, { ...shape, level, durationMs: DURATION_MS, loads: [load], clients: 4 });
+});
+
+// Long enough for a pause in which a holder loses its lock.
+test.each(allSeeds)("turns under an advisory lock, seed %i", async (seed) => {
+  await run(seed, { ...shapeOf(seed), durationMs: 4 * DURATION_MS, loads: [advisoryLoad()], clients: 4 });
+});
+
+test("scans that read ahead, in pages of one to three rows", async () => {
+  const taken = vi.spyOn(ScanAhead.prototype, "take");
+  for (const seed of allSeeds) {
+    const shape = shapeOf(seed);
+    const tuning = { ...shape.tuning, pageRowsMax: 1 + (seed % 3) };
+    await run(seed, { ...shape, tuning, durationMs: 2 * DURATION_MS, loads: [scanLoad()], clients: 3 });
+  }
+  const pages = taken.mock.settledResults.filter(({ type, value }) => type === "fulfilled" && value !== undefined);
+  taken.mockRestore();
+  if (firstSeed === 1) expect(pages.length).toBeGreaterThan(0);
+});

@@ -32,6 +32,7 @@ import { simKernels } from "../../../src/sim/sim-kernels.ts";
 import { simTimeZones } from "../../../src/sim/sim-time-zones.ts";
 import type { Scenario } from "../../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
+import { rangesOverlap } from "../../../src/keyspace/key-range.ts";
 import { LocalSqlServer } from "../../../src/sql/session/sql-server.ts";
 import type { SqlServer } from "../../../src/sql/session/sql-session.ts";
 import type { EngineOpener } from "../../../src/storage/engine/engine.ts";
@@ -437,6 +438,11 @@ async function startNode(
     node: config.id,
     firstDatabase: { name: "althing", owner: "althing" },
     plainRows: 1,
+    indexPortionRows: 1,
+    placement: (range) =>
+      keyspace.descriptors
+        .filter((tablet) => rangesOverlap(tablet.range, range))
+        .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
   });
   const close = async (): Promise<void> => {
     await sql.close();

@@ -29,8 +29,11 @@ const definitions = [
   "alter table lists drop column if exists note",
   "create index if not exists by_size on lists (cardinality(list), name)",
   "drop index if exists by_size",
+  // Announced, checked beside the writers, and published.
+  "alter table lists alter column name set not null",
+  "alter table lists alter column name drop not null",
   // Both copy all rows into another storage.
-  "alter table lists alter column mark type bigint",
+  "alter table lists alter column mark type numeric",
   "alter table lists alter column mark type int",
   "analyze lists",
 ];
@@ -115,7 +118,7 @@ export function sqlLoad({ seed, level, repeatChance }: LoadOptions): Load & { re
 }
 
 /** Runs `work` in a session of its own at some node. */
-async function inSession<R>(
+export async function inSession<R>(
   client: Client,
   work: (session: SqlSession) => Promise<R>,
 ): Promise<{ readonly end: End; readonly value?: R }> {
@@ -174,7 +177,7 @@ async function read(session: SqlSession, key: string, way: number): Promise<read
   return rows.map(([value]) => value as number); // an int
 }
 
-async function rowsOf(session: SqlSession, text: string): Promise<readonly (readonly SqlValue[])[]> {
+export async function rowsOf(session: SqlSession, text: string): Promise<readonly (readonly SqlValue[])[]> {
   const found: (readonly SqlValue[])[] = [];
   for await (const result of session.query(text)) {
     if (result.type !== "rows") continue;
