@@ -33,7 +33,8 @@ beforeAll(loadParser); // the only thing that takes real time
 
 const allSeeds = Array.from({ length: seeds }, (_, i) => firstSeed + i);
 
-async function run(seed: number, options: KeyspaceRunOptions): Promise<void> {
+/** How many transactions were committed. */
+async function run(seed: number, options: KeyspaceRunOptions): Promise<number> {
   const scenario = keyspaceScenario(seed, { ...options, engines });
   try {
     await runSimulation(scenario);
@@ -42,18 +43,25 @@ async function run(seed: number, options: KeyspaceRunOptions): Promise<void> {
     const replay = `ALTHING_SQL_SEED=${seed} npx vitest run test/sim/sql.test.ts`;
     throw new Error(`${what.replace(/Replay it with: .*/, "")}\nReplay it with: ${replay}`);
   }
-  expect(scenario.tally.committed).toBeGreaterThan(0);
+  return scenario.tally.committed;
 }
 
 test.each(allSeeds)("lists that grow through SQL, seed %i", async (seed) => {
   const { level = "serializable", ...shape } = shapeOf(seed);
   const load = sqlLoad({ seed, level, repeatChance: 0.3 });
-  await run(seed, { ...shape, level, durationMs: DURATION_MS, loads: [load], clients: 4 });
+  expect(await run(seed, { ...shape, level, durationMs: DURATION_MS, loads: [load], clients: 4 })).toBeGreaterThan(0);
 });
 
-// Long enough for a pause in which a holder loses its lock.
+/** One node after the other, for so long that its holders lose their locks. */
+const longPauses = [0, 1, 2, 3, 4, 5].map(
+  (i) => ({ type: "pause", atMs: 3_000 + 11_000 * i, node: 1 + (i % 3), forMs: 9_000 }) as const,
+);
+
 test.each(allSeeds)("turns under an advisory lock, seed %i", async (seed) => {
-  await run(seed, { ...shapeOf(seed), durationMs: 4 * DURATION_MS, loads: [advisoryLoad()], clients: 4 });
+  // With the short history of other runs, a transaction is too old to commit after a pause.
+  const silence = seed % 2 === 0 ? { faults: longPauses, tuning: {}, durationMs: 70_000 } : {};
+  const shape = { ...shapeOf(seed), durationMs: 4 * DURATION_MS, ...silence };
+  expect(await run(seed, { ...shape, loads: [advisoryLoad()], clients: 6 })).toBeGreaterThan(0);
 });
 
 test("scans that read ahead, in pages of one to three rows", async () => {

@@ -182,6 +182,10 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       cockroachdb: yes,
     },
     {
+      name: "renaming a column under a view",
+      sql: "create view ages as select age from people; alter table people rename age to years; select age from ages",
+    },
+    {
       name: "unique, partial, descending and expression indexes, INCLUDE",
       sql: "create unique index on people (lower(name) desc) include (age) where age > 0",
       cockroachdb: yes,

@@ -1,5 +1,5 @@
 /**
- * Sessions that take turns by an advisory lock. Each holder writes a few rows, at READ COMMITTED and without a conflict of their own: only the lock keeps
+ * Sessions that take turns by an advisory lock. Each holder writes a few rows, without a conflict of their own: only the lock keeps
  * others out. A row has the number of its turn, and how many rows its holder saw when it got the lock.
  *
  * What must hold (C1 and C2 of `sql/session/advisory-claims.ts`), if two holders never commit side by side:
@@ -10,6 +10,9 @@ import { assert } from "../../../src/base/assert.ts";
 import type { SqlSession } from "../../../src/sql/session/sql-session.ts";
 import type { Client, Load } from "./keyspace-loads.ts";
 import { inSession, rowsOf } from "./sql-load.ts";
+
+/** A turn has a dozen statements, and each may meet another paused node. */
+const TURN_MS = 90_000;
 
 interface Turn {
   readonly seen: number;
@@ -33,8 +36,11 @@ export function advisoryLoad(): Load {
     if (isTaken === false) return;
     const seen = await count();
     for (let row = random.between(1, 3); row > 0; row--) {
-      await rowsOf(session, `select pg_sleep(${random.below(500) / 1_000})`);
-      if (!isShared) await rowsOf(session, `insert into turns values (${turn}, ${row}, ${String(seen)})`);
+      // Such a commit does not need its row locks. So after a pause nothing but the fence stops it.
+      const begin = isOfTransaction || random.chance(0.3) ? "" : "begin isolation level serializable;";
+      const insert = isShared ? "" : `${begin} insert into turns values (${turn}, ${row}, ${String(seen)});`;
+      const commit = isShared || begin === "" ? "" : "commit";
+      await rowsOf(session, `${insert} select pg_sleep(${random.below(500) / 1_000}); ${commit}`);
     }
     const last = await count();
     if (isOfTransaction || isShared) await rowsOf(session, "commit");
@@ -44,7 +50,7 @@ export function advisoryLoad(): Load {
 
   return {
     step: async (client) => {
-      if (isMade) return (await inSession(client, (session) => hold(client, session))).end;
+      if (isMade) return (await inSession(client, (session) => hold(client, session), TURN_MS)).end;
       const create = "create table if not exists turns (turn int, n int, seen int, primary key (turn, n))";
       const { end } = await inSession(client, (session) => rowsOf(session, create));
       isMade ||= end === "committed";

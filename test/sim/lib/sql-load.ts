@@ -121,6 +121,7 @@ export function sqlLoad({ seed, level, repeatChance }: LoadOptions): Load & { re
 export async function inSession<R>(
   client: Client,
   work: (session: SqlSession) => Promise<R>,
+  timeoutMs: number = CALL_MS,
 ): Promise<{ readonly end: End; readonly value?: R }> {
   const node = client.anyNode();
   const call = await client.call(
@@ -139,7 +140,7 @@ export async function inSession<R>(
         await session.close();
       }
     },
-    { timeoutMs: CALL_MS },
+    { timeoutMs },
   );
   switch (call.type) {
     case "answer":
