@@ -1,5 +1,6 @@
 /** What programs do with `node.sql` beside one statement after the other. */
 import { expect, test } from "vitest";
+import { ManualClock } from "../sim/testing/manual-clock.ts";
 import { MemoryServer } from "../sql/session/testing/memory-server.ts";
 import { sqlOf } from "./sql.ts";
 import { SqlSessions } from "./sql-sessions.ts";
@@ -71,4 +72,16 @@ test("a statement that is still waiting when its transaction ends is given up", 
   expect(await server.until(Promise.all(late))).toMatchObject([{ sqlState: "57014" }, { sqlState: "25P01" }]);
   await other.run("rollback");
   expect(await ids()).toEqual([]);
+});
+
+test("a session that has lost an advisory lock says so once, and is replaced", async () => {
+  const memory = new MemoryServer();
+  const clock = new ManualClock();
+  const sessions = new SqlSessions(memory.newServer(2, { clock, transactions: memory.cluster.newGateway({ clock }) }));
+  const run = (text: string) => memory.until(sessions.run({ session: undefined, text, parameters: [] }));
+  await run("select pg_advisory_lock(1)");
+  await (await memory.connect()).run("select pg_advisory_lock(1)"); // the time of the first node stands still
+  await clock.advance(1_000);
+  await expect(run("select 1")).rejects.toMatchObject({ sqlState: "57P01" });
+  expect((await run("select 1")).rows).toEqual([["1"]]);
 });

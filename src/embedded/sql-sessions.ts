@@ -24,7 +24,9 @@ const silent = { notice: () => undefined, notification: () => undefined, setting
 export class SqlSessions implements SqlService {
   readonly #server: SqlServer;
   readonly #free: SqlSession[] = [];
-  readonly #waiting: ((session: SqlSession) => void)[] = [];
+  readonly #waiting: ((session: SqlSession | Promise<SqlSession>) => void)[] = [];
+  /** They have lost an advisory lock. One more statement hears of that, and then they go. */
+  readonly #terminated = new WeakSet<SqlSession>();
   readonly #owned = new Map<number, Owned>();
   #count = 0;
   #numbers = 0;
@@ -39,7 +41,14 @@ export class SqlSessions implements SqlService {
     if (this.#count >= SESSIONS_MAX) return await new Promise((resolve) => this.#waiting.push(resolve));
     this.#count++;
     try {
-      return await this.#server.open({ user: "althing", database: "althing", settings: new Map(), listener: silent });
+      const listener = { ...silent, terminated: () => void this.#terminated.add(session) };
+      const session: SqlSession = await this.#server.open({
+        user: "althing",
+        database: "althing",
+        settings: new Map(),
+        listener,
+      });
+      return session;
     } catch (error) {
       this.#count--;
       throw error;
@@ -48,7 +57,10 @@ export class SqlSessions implements SqlService {
 
   #give(session: SqlSession): void {
     const next = this.#waiting.shift();
-    if (next === undefined) this.#free.push(session);
+    if (this.#terminated.has(session)) {
+      this.#count--;
+      next?.(this.#take());
+    } else if (next === undefined) this.#free.push(session);
     else next(session);
   }
 
