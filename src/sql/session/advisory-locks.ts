@@ -194,7 +194,10 @@ export class AdvisoryLocks implements SessionWaits {
     const counted = absent.map((id) => [id, (wait.absences.get(id) ?? 0) + 1] as const);
     wait.absences = new Map([...[...gone].map((id) => [id, ABSENCES_MAX] as const), ...counted]);
     const present = blockers.filter((_, i) => busy[i] === true);
-    if (present.length === 0) return void (await sleep(this.clock, RETRY_MS));
+    if (present.length === 0) {
+      await sleep(this.clock, RETRY_MS);
+      return undefined;
+    }
     if (!wait.waits) return false;
     // A real wait, so that deadlocks are found.
     const round = this.#forStatement(Math.min(wait.untilMs, this.clock.monotonicMs() + ROUND_MS), this);

@@ -156,7 +156,7 @@ export const numericType: SqlType = defineType({
   },
   binaryOf: (value: Numeric) => numericBytes(value),
   readBinary(bytes, typmod) {
-    const value = readNumeric(bytes);
+    const value = readNumeric((size, isAll) => binaryView(isAll ? bytes : bytes.subarray(0, size), size));
     return typmod < 0 ? value : fitNumeric(value, typmod);
   },
   coerce: (value: Numeric, typmod) => fitNumeric(value, typmod),

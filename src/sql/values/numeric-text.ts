@@ -1,6 +1,5 @@
 /** Reads and writes numeric: text, the protocol's binary format, and the modifier of `numeric(p,s)`. */
 import { SqlError } from "../sql-error.ts";
-import { binaryView, invalidBinary } from "./define-type.ts";
 import { Numeric } from "./numeric.ts";
 import { digitCount, divideRounded, tenTo } from "./powers-of-ten.ts";
 
@@ -114,17 +113,17 @@ function shorts(values: readonly number[]): Uint8Array {
   return bytes;
 }
 
-/** Fails with 08P01 and 22P03. */
-export function readNumeric(bytes: Uint8Array): Numeric {
-  const head = binaryView(bytes.subarray(0, 8), 8);
+/** `viewOf` gives so many bytes, and fails if they are missing, or if they should be all and are not. Fails with 22P03. */
+export function readNumeric(viewOf: (size: number, isAll: boolean) => DataView): Numeric {
+  const head = viewOf(8, false);
   const count = head.getUint16(0);
   const weight = head.getInt16(2);
   const sign = head.getUint16(4);
   const scale = head.getUint16(6);
-  const invalid = (part: string): SqlError => invalidBinary(`invalid ${part} in external "numeric" value`);
+  const invalid = (part: string): SqlError => new SqlError("22P03", `invalid ${part} in external "numeric" value`);
   if (!Object.values<number>(SIGN).includes(sign)) throw invalid("sign");
   if (scale > NUMERIC_SCALE_MAX) throw invalid("scale");
-  const view = binaryView(bytes, 8 + 2 * count);
+  const view = viewOf(8 + 2 * count, true);
   if (sign === SIGN.nan) return Numeric.NAN;
   if (sign === SIGN.infinity) return Numeric.INFINITY;
   if (sign === SIGN["-infinity"]) return Numeric.NEGATIVE_INFINITY;
