@@ -81,8 +81,8 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/change/references.ts",
-        find: 'await context.writes.getLocked(keys, "key-share");',
-        replace: "await context.writes.get(keys);",
+        find: 'context.writes.getLocked(keys, "key-share")',
+        replace: "context.writes.get(keys)",
       },
     ],
     why: "a parent is deleted while a new child waits for its commit",
