@@ -111,6 +111,7 @@ function storedOf(value: Uint8Array): Uint8Array {
 const key = { id: "AKIDBENCH", secret: "a secret of the benchmark", user: "bench" };
 const users = {
   isEmpty: false,
+  isCurrent: true,
   accessKey: () => key,
   user: () => ({ name: "bench", isAdmin: true, rights: [] }),
 } as unknown as Users; // what requests ask for

@@ -120,8 +120,13 @@ export class StoredUsers implements Users {
     return this.#empty.isEmpty;
   }
 
-  refresh(): Promise<void> {
-    return this.#options.directory.refresh({ signal: this.#closing.signal });
+  get isCurrent(): boolean {
+    return this.#isCurrent;
+  }
+
+  async refresh(): Promise<void> {
+    await this.#options.directory.refresh({ signal: this.#closing.signal });
+    this.#isCurrent = true;
   }
 
   #record(name: string): UserRecord | undefined {
@@ -135,13 +140,11 @@ export class StoredUsers implements Users {
   }
 
   async #catchUp(): Promise<void> {
-    const { directory, ports } = this.#options;
+    const { ports } = this.#options;
     const { signal } = this.#closing;
     while (!signal.aborted) {
       try {
-        await directory.refresh({ signal });
-        this.#isCurrent = true;
-        return;
+        return await this.refresh();
       } catch (error) {
         if (!(error instanceof AlthingError)) throw error;
         if (hasCode(error, "CLOSED") || hasCode(error, "DATA_CORRUPT")) return; // the node is about to stop

@@ -55,6 +55,8 @@ export interface Users {
    * served. False while this node cannot know it.
    */
   readonly isEmpty: boolean;
+  /** False until this node has heard of every change that was made before its start. */
+  readonly isCurrent: boolean;
   /** Resolves when this node has heard of every change that was made before. Fails with the errors of `Directory.refresh`. */
   refresh(): Promise<void>;
 
@@ -84,7 +86,12 @@ export function hasRight(user: User, action: Action, bucket: string, key: string
   );
 }
 
-/** Then SQL wants a password of everybody, because a name without one would be a way around the others. */
-export const hasPasswords = (users: Users | undefined): boolean =>
-  users?.list({ limit: Number.POSITIVE_INFINITY }).some(({ name }) => users.passwordVerifier(name) !== undefined) ===
-  true;
+/**
+ * Then SQL wants a password of everybody, because a name without one would be a way around the others. This node catches up first, or it could let
+ * somebody in without a password, or refuse a new one. Fails as `refresh` does.
+ */
+export async function hasPasswords(users: Users | undefined): Promise<boolean> {
+  if (users === undefined || users.isEmpty) return false;
+  await users.refresh();
+  return users.list({ limit: Number.POSITIVE_INFINITY }).some(({ name }) => users.passwordVerifier(name) !== undefined);
+}

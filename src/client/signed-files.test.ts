@@ -1,7 +1,7 @@
 /** Rights over the file API: who signs with an access key may do what its user may, and strangers nothing. */
 import type { IncomingMessage } from "node:http";
 import { PutBucketPolicyCommand } from "@aws-sdk/client-s3";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { AccessKey } from "../access/users.ts";
 import { ObjectWorld } from "../fs/testing/object-world.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
@@ -109,6 +109,14 @@ test("a signature with another secret, for another body or from an unknown key i
   expect(await callApi(rig.server.address, "POST", "files/stat", "{}", { headers: signed })).toMatchObject({
     status: 400,
   });
+});
+
+test("a key that this node has not heard of yet is accepted when it has caught up", async () => {
+  const key = { ...rig.admin, id: "AKIALATE" };
+  const late = vi.spyOn(rig.users, "refresh");
+  late.mockImplementationOnce(async () => void (await rig.users.createKey(key.user, key)));
+  expect(await filesOf(key).text("open/a/1 ü.txt")).toBe("one");
+  late.mockRestore();
 });
 
 test("unsigned requests are for the node's own machine", async () => {

@@ -98,16 +98,16 @@ function callsWith(key: Uint8Array): readonly TransactionCall[] {
 
 test("O2 no call of a client names a row of files or SQL; only scans of tables have a door", () => {
   const denied = expect.objectContaining({ code: "ACCESS_DENIED" }) as Error;
-  const mayRead = (): void => undefined;
+  const mayRead = (): Promise<void> => Promise.resolve();
   const table = Uint8Array.of(0x60, 0, 0, 0, 42);
   for (const key of [encodeTuple(["fs", "b", "photos"]), table]) {
     for (const call of callsWith(key)) expect(() => checkRows(call, mayRead)).toThrow(denied);
   }
-  for (const call of callsWith(encodeTuple(["althing saga", "run"]))) checkRows(call);
+  for (const call of callsWith(encodeTuple(["althing saga", "run"]))) expect(checkRows(call)).toBeUndefined();
   const scan = { type: "scan", reverse: false, limit: 1 } as const;
   for (const range of [FILE_ROWS, { from: EMPTY_BYTES, to: undefined }]) {
     expect(() => checkRows(run({ ...scan, range }), mayRead)).toThrow(denied);
   }
-  checkRows(run({ ...scan, range: prefixRange(table) }), mayRead);
+  expect(checkRows(run({ ...scan, range: prefixRange(table) }), mayRead)).toBeInstanceOf(Promise);
   expect(() => checkRows(run({ ...scan, range: prefixRange(table) }))).toThrow(denied);
 });

@@ -5,20 +5,27 @@ import type { TransactionStep } from "../../txn/transaction-service.ts";
 import { hasGuardedKeys, isGuardedKey, SQL_ROWS } from "../own-rows.ts";
 import type { TransactionCall } from "./call-wire.ts";
 
-/** Fails with ACCESS_DENIED. So does `checkReader`, if the client may not read all tables: the input of a job may be one. */
-export function checkRows({ action, options }: TransactionCall, checkReader: () => void = refuse): void {
+/**
+ * Fails with ACCESS_DENIED. So does `checkReader`, if the client may not read all tables: the input of a job may be one. Its promise is returned if it was
+ * asked.
+ */
+export function checkRows(
+  { action, options }: TransactionCall,
+  checkReader: () => Promise<void> = refuse,
+): Promise<void> | undefined {
   if (options.readBefore?.keys.some(isGuardedKey) === true) refuse();
   if (action.type === "watch" && action.keys.some(namesGuardedKey)) refuse();
   if ("writes" in action && action.writes.some(namesGuardedKey)) refuse();
-  if ("step" in action) checkStep(action.step, checkReader);
+  return "step" in action ? checkStep(action.step, checkReader) : undefined;
 }
 
-function checkStep(step: TransactionStep, checkReader: () => void): void {
+function checkStep(step: TransactionStep, checkReader: () => Promise<void>): Promise<void> | undefined {
   if ("keys" in step && step.keys.some(isGuardedKey)) refuse();
   if ("writes" in step && step.writes.some(namesGuardedKey)) refuse();
-  if (!("range" in step) || !hasGuardedKeys(step.range)) return;
-  if (step.type === "scan" && step.lock === undefined && containsRange(SQL_ROWS, step.range)) checkReader();
-  else refuse();
+  if (!("range" in step) || !hasGuardedKeys(step.range)) return undefined;
+  return step.type === "scan" && step.lock === undefined && containsRange(SQL_ROWS, step.range)
+    ? checkReader()
+    : refuse();
 }
 
 const namesGuardedKey = ({ key }: { readonly key: Uint8Array }): boolean => isGuardedKey(key);

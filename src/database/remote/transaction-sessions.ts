@@ -80,8 +80,9 @@ export class TransactionSessions {
    * Fails with AlthingError: as the gateway does, and with CLOSED, GROUP_OVERLOADED, CONFLICT, ACCESS_DENIED. The call has done
    * nothing then. `checkReader`: as for `checkRows`.
    */
-  async answer(call: TransactionCall, checkReader?: () => void): Promise<CallAnswer> {
-    checkRows(call, checkReader);
+  async answer(call: TransactionCall, checkReader?: () => Promise<void>): Promise<CallAnswer> {
+    const checking = checkRows(call, checkReader);
+    if (checking !== undefined) await checking;
     const handle = keyName(call.handle);
     const { action, number } = call;
     if (action.type === "heartbeat") {

@@ -45,7 +45,7 @@ export function serveBlobCopy(
   if (request.method !== "GET" || (path !== HOLD_PATH && id === undefined)) return false;
   request.resume();
   const answer = async (): Promise<void> => {
-    source.guard?.checkAll(request); // M3
+    await source.guard?.checkAll(request); // M3
     await (id === undefined ? hold(source, response) : sendBlob(source, id, response));
   };
   answer().catch((error: unknown) => {

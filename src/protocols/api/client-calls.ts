@@ -67,7 +67,8 @@ export class ClientCalls {
     response: ServerResponse,
   ): Promise<void> {
     try {
-      const checkReader = (): void => this.#options.guard?.checkAll(response.req, "read tables without SQL");
+      const checkReader = async (): Promise<void> =>
+        await this.#options.guard?.checkAll(response.req, "read tables without SQL");
       const call = callOf(body, bytesMax);
       if (call.action.type === "watch") longPolls.add(response);
       respondBytes(response, encodeCallAnswer(await this.#sessions.answer(call, checkReader)));

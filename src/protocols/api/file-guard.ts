@@ -19,6 +19,7 @@ import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { isFromHere } from "../address.ts";
+import { keyOf, whenCaughtUp } from "../s3/authentication.ts";
 import { factsOf, isAllowed } from "../s3/permission.ts";
 import type { PolicyFacts } from "../s3/policy.ts";
 import { S3Error } from "../s3/s3-error.ts";
@@ -47,7 +48,7 @@ type Wishes = { readonly [Name in FileCallName]: (request: FileCalls[Name]["requ
 
 /** G1. Complete for every call: a new one does not compile without its wishes. */
 export const wishesOf: Wishes = {
-  buckets: () => [], // `FileGuard.mayKnow` leaves out the others
+  buckets: () => [], // `FileGuard.known` leaves out the others
   "create-bucket": ({ bucket }) => [["manage", bucket, { action: CREATE }]],
   "remove-bucket": ({ bucket }) => [["manage", bucket, { action: "s3:DeleteBucket" }]],
   stat: ({ path }) => [["read", path]],
@@ -104,7 +105,7 @@ export class FileGuard {
 
   /** G1. Fails with ACCESS_DENIED, and with NOT_FOUND if there is no such bucket. */
   async check(request: IncomingMessage, wishes: readonly FileWish[]): Promise<void> {
-    const caller = this.#callerOf(request);
+    const caller = await this.#callerOf(request);
     if (caller.type === "everybody") return;
     for (const [right, path, { action = s3Actions[right], isPrefix = false } = {}] of wishes) {
       const { bucket, key } = bucketAndPrefix("use", path);
@@ -127,21 +128,24 @@ export class FileGuard {
   }
 
   /** For the contents of all files, or of all tables, at once. Fails with ACCESS_DENIED. */
-  checkAll(request: IncomingMessage, doing = "save all files"): void {
-    const caller = this.#callerOf(request, doing);
+  async checkAll(request: IncomingMessage, doing = "save all files"): Promise<void> {
+    const caller = await this.#callerOf(request, doing);
     if (caller.type === "everybody" || (caller.type === "user" && caller.user.isAdmin)) return;
     throw new AlthingError("ACCESS_DENIED", `Cannot ${doing}: the user of this access key is no administrator`);
   }
 
-  /** Whether the sender of the request may hear of a bucket. */
-  mayKnow(request: IncomingMessage, bucket: string): boolean {
-    const caller = this.#callerOf(request);
-    if (caller.type !== "user") return true;
-    return caller.user.isAdmin || caller.user.rights.some((right) => right.bucket === "*" || right.bucket === bucket);
+  /** The buckets that the sender of the request may hear of. */
+  async known<Bucket extends { readonly name: string }>(
+    request: IncomingMessage,
+    buckets: readonly Bucket[],
+  ): Promise<readonly Bucket[]> {
+    const caller = await this.#callerOf(request);
+    if (caller.type !== "user" || caller.user.isAdmin) return buckets;
+    return buckets.filter(({ name }) => caller.user.rights.some(({ bucket }) => bucket === "*" || bucket === name));
   }
 
-  /** Fails with ACCESS_DENIED. */
-  #callerOf(request: IncomingMessage, doing = "use files here"): Caller {
+  /** Fails with ACCESS_DENIED, and as `Users.refresh` does. */
+  async #callerOf(request: IncomingMessage, doing = "use files here"): Promise<Caller> {
     const { users } = this.#options;
     const { method = "", url = "" } = request;
     const [path = "", query = ""] = url.split("?", 2);
@@ -153,11 +157,9 @@ export class FileGuard {
         const why = "requests from other machines must be signed with an access key";
         throw new AlthingError("ACCESS_DENIED", `Cannot ${doing}: ${why}`);
       }
-      const key = users.accessKey(claim.accessKeyId);
-      const user = key === undefined ? undefined : users.user(key.user);
-      if (key === undefined || user === undefined) throw new S3Error("InvalidAccessKeyId");
-      this.#verifier.verify(signed, claim, key.secret);
-      return { type: "user", user };
+      const { caller, secret } = await whenCaughtUp(users, () => keyOf(users, claim.accessKeyId));
+      this.#verifier.verify(signed, claim, secret);
+      return caller;
     } catch (cause) {
       if (!(cause instanceof S3Error)) throw cause;
       throw new AlthingError("ACCESS_DENIED", `Cannot ${doing}: ${cause.message}`, { cause });

@@ -69,7 +69,7 @@ export function fileRoutes(files: FileService, guard: FileGuard | undefined): re
       await guard?.check(request, wishesOf[name](parsed));
       const answer = await files.call(name, parsed, { signal });
       return guard !== undefined && "buckets" in answer
-        ? { buckets: answer.buckets.filter((bucket) => guard.mayKnow(request, bucket.name)) }
+        ? { buckets: await guard.known(request, answer.buckets) }
         : answer;
     },
   });

@@ -59,16 +59,21 @@ export function serveKeyspaceCopy(
 ): boolean {
   if (request.method !== "GET" || request.url !== COPY_PATH) return false;
   request.resume();
-  let refusal: AlthingError | undefined; // asked now, because a signature counts only for some minutes
+  void refusalOf(guard, request).then((refusal) => answer(keyspaceCopy(keyspace, refusal), observer, response));
+  return true;
+}
+
+/** Asked at the beginning, because a signature counts only for some minutes. */
+async function refusalOf(guard: CopySource["guard"], request: IncomingMessage): Promise<AlthingError | undefined> {
   try {
-    guard?.checkAll(request, "save files and tables");
+    await guard?.checkAll(request, "save files and tables");
+    return undefined;
   } catch (error) {
     if (!(error instanceof AlthingError)) throw error;
+    if (error.code !== "ACCESS_DENIED") return error;
     const next = "run it on a node's machine, or with an administrator's access key";
-    refusal = new AlthingError(error.code, `${error.message}; ${next}`, { cause: error });
+    return new AlthingError(error.code, `${error.message}; ${next}`, { cause: error });
   }
-  void answer(keyspaceCopy(keyspace, refusal), observer, response);
-  return true;
 }
 
 async function answer(

@@ -53,7 +53,7 @@ async function send(
   response: ServerResponse,
   [, node = "", job = "", named = ""]: readonly string[],
 ): Promise<void> {
-  guard?.checkAll(request); // M2
+  await guard?.checkAll(request); // M2
   if (Number(node) === 0) throw new AlthingError("REQUEST_INVALID", "Cannot read a run: there is no node 0");
   const ranges = named.split(",").map((range) => {
     const [, attempt = "", file = "", from = 0, to = 0] =

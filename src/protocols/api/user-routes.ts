@@ -60,12 +60,13 @@ export function userRoutes(users: Users): readonly ApiRoute[] {
     {
       method: "GET",
       path: "users/{}",
-      answer: (call) => {
+      answer: async (call) => {
         const name = nameOf(call);
         parseRequest(none, call.input, `show ${name}`);
+        if (users.user(name) === undefined) await users.refresh(); // another node may just have made the user
         const user = users.user(name);
         if (user === undefined) throw new AlthingError("NOT_FOUND", `Cannot show ${name}: there is no such user`);
-        return Promise.resolve(userJson(users, user));
+        return userJson(users, user);
       },
     },
     {

@@ -91,7 +91,9 @@ test("whoever closes the page cancels the statement", async () => {
 });
 
 test("Q1 nobody comes in who would need a password elsewhere", async () => {
-  const users = { list: () => [{ name: "ann" }], passwordVerifier: () => "SCRAM-SHA-256$…" } as unknown as Users;
+  const heardOf: object[] = [];
+  const refresh = async (): Promise<void> => void heardOf.push({ name: "ann" }); // this node is behind
+  const users = { refresh, list: () => heardOf, passwordVerifier: () => "SCRAM-SHA-256$…" } as unknown as Users;
   for (const input of [{ users }, { trustsLocal: false }]) {
     await expect(call("GET", {}, input)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
     await expect(call("POST", { text: "select 1" }, input)).rejects.toMatchObject({ code: "ACCESS_DENIED" });

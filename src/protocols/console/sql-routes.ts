@@ -65,8 +65,8 @@ const outlineFields = fields({ database: v.optional(text, "althing") });
 const runFields = fields({ database: v.optional(text, "althing"), text });
 
 export function sqlRoutes({ sql, users, trustsLocal }: SqlRoutesOptions): readonly ApiRoute[] {
-  const check = (): void => {
-    if (trustsLocal && !hasPasswords(users)) return;
+  const check = async (): Promise<void> => {
+    if (trustsLocal && !(await hasPasswords(users))) return;
     const why = trustsLocal
       ? "users of this cluster have passwords, and this page cannot ask for one"
       : "other machines can reach this port";
@@ -79,7 +79,7 @@ export function sqlRoutes({ sql, users, trustsLocal }: SqlRoutesOptions): readon
       isLocal: true,
       answer: async ({ input }): Promise<SqlOutline> => {
         const { database } = parseRequest(outlineFields, input, "list the tables");
-        check();
+        await check();
         return await outline(sql, database);
       },
     },
@@ -90,7 +90,7 @@ export function sqlRoutes({ sql, users, trustsLocal }: SqlRoutesOptions): readon
       carriesData: true,
       answer: async ({ input, signal }): Promise<SqlOutcome> => {
         const request = parseRequest(runFields, input, "run the statements");
-        check();
+        await check();
         return await run(sql, request, signal);
       },
     },

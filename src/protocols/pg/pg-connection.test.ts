@@ -416,14 +416,17 @@ describe("the start of a connection", () => {
     expect((await client.ready()).at(-2)).toMatch(`FATAL ${sqlState.slice(-5)}`);
   });
 
-  test("needs the password as soon as somebody has one", async () => {
+  test("needs the password as soon as somebody has one, also if this node has not heard of it yet", async () => {
     const verifier = await scramVerifier("secret", { kernels: nodeKernels, salt: new Uint8Array(16) });
+    let isBehind = true;
     const users = {
-      passwordVerifier: (name: string) => (name === "althing" ? verifier : undefined),
+      refresh: async () => void (isBehind = false),
+      passwordVerifier: (name: string) => (name === "althing" && !isBehind ? verifier : undefined),
       list: () => [{ name: "althing", isAdmin: true, rights: [] }],
     } as unknown as Users; // nothing else is asked
     await using port = new TestPort({ users });
     const login = async (user: string, password: string) => {
+      isBehind = true;
       const client = new pg.Client({ ...(await port.address()), user, password, database: "althing" });
       await client.connect();
       const { rows } = await client.query<{ readonly u: string }>("select current_user as u");

@@ -172,8 +172,8 @@ export class PgConnection {
 
   async #authenticate(user: string): Promise<void> {
     const { users, trustsLocal, kernels, random } = this.#options;
+    if (!(await hasPasswords(users)) && trustsLocal) return;
     const verifier = users?.passwordVerifier(user);
-    if (verifier === undefined && trustsLocal && !hasPasswords(users)) return;
     this.#stream.writer.authentication(AUTH.sasl, Buffer.from("SCRAM-SHA-256\0\0", "latin1"));
     await this.#stream.flush();
     const exchange = new ScramExchange({ user, verifier, kernels, random, secret: this.#load.secret });

@@ -98,6 +98,14 @@ describe("a signature", () => {
     expect(await put({ key })).toBe(200);
     late.mockRestore();
   });
+
+  test("S3: of a key that was removed while this node was down is refused", async () => {
+    const key = await rig.addUser({ name: "gone", isAdmin: true, rights: [] });
+    const behind = vi.spyOn(rig.users, "isCurrent", "get").mockReturnValueOnce(false);
+    const late = vi.spyOn(rig.users, "refresh").mockImplementationOnce(() => rig.users.remove("gone"));
+    expect(await put({ key })).toBe("InvalidAccessKeyId");
+    for (const spy of [behind, late]) spy.mockRestore();
+  });
 });
 
 test("S1: a stranger's list of keys to delete is not read if the bucket is closed", async () => {
@@ -372,6 +380,14 @@ describe("a form", () => {
     });
   };
   const key = ["starts-with", "$key", "forms/"];
+
+  test("S3: with a key that this node has not heard of yet is accepted when it has caught up", async () => {
+    const late = vi.spyOn(rig.users, "accessKey").mockReturnValueOnce(undefined);
+    const refresh = vi.spyOn(rig.users, "refresh");
+    expect((await send([key])).status).toBe(204);
+    expect(refresh).toHaveBeenCalledOnce();
+    for (const spy of [late, refresh]) spy.mockRestore();
+  });
 
   test("uploads a file if its policy allows it", async () => {
     expect((await send([key])).status).toBe(204);

@@ -1,5 +1,5 @@
 /** Who sends a request: the user whose key has signed it, by header, URL or form; or a stranger. */
-import type { User, Users } from "../../access/users.ts";
+import type { Users } from "../../access/users.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
 import { S3Error } from "./s3-error.ts";
@@ -11,6 +11,19 @@ export interface Sender {
   readonly caller: Caller;
   /** What signs the chunks of the body, if they are signed. */
   readonly signer: ChunkSigner | undefined;
+}
+
+/**
+ * S3 of `s3-service.ts`. `identify` says who has sent a request, and fails with S3's errors. It is asked once this node is current, and once more after the
+ * node has caught up if it finds no such key, or no users at all.
+ */
+export function whenCaughtUp<Who>(users: Users, identify: () => Who): Who | Promise<Who> {
+  try {
+    if (users.isCurrent) return identify();
+  } catch (error) {
+    if (!(error instanceof S3Error && (error.code === "InvalidAccessKeyId" || users.isEmpty))) throw error;
+  }
+  return users.refresh().then(identify);
 }
 
 export class Authentication {
@@ -37,13 +50,13 @@ export class Authentication {
     }
     const claim = readClaim(request, nowMs);
     if (claim !== undefined) {
-      const { caller, secret } = this.#keyOf(claim.accessKeyId);
+      const { caller, secret } = keyOf(this.#users, claim.accessKeyId);
       this.#verifier.verify(request, claim, secret);
       return { caller, signer: { verifier: this.#verifier, claim, secret } };
     }
     const old = readOldClaim(query, nowMs);
     if (old === undefined) return { caller: { type: "anonymous" }, signer: undefined };
-    const { caller, secret } = this.#keyOf(old.accessKeyId);
+    const { caller, secret } = keyOf(this.#users, old.accessKeyId);
     verifyOldUrl(request, query, { signature: old.signature, secret });
     return { caller, signer: undefined };
   }
@@ -55,21 +68,22 @@ export class Authentication {
     const [oldId, oldSignature] = [fields.get("awsaccesskeyid"), fields.get("signature")];
     if (oldId !== undefined && oldSignature !== undefined) {
       if (policy === "") throw new S3Error("InvalidArgument", "A signed form needs a policy");
-      const { caller, secret } = this.#keyOf(oldId);
+      const { caller, secret } = keyOf(this.#users, oldId);
       verifyOldText(policy, oldSignature, secret);
       return caller;
     }
     const claim = formClaim(fields);
     if (claim === undefined) return sender;
-    const { caller, secret } = this.#keyOf(claim.accessKeyId);
+    const { caller, secret } = keyOf(this.#users, claim.accessKeyId);
     this.#verifier.verifyText(policy, claim, secret);
     return caller;
   }
+}
 
-  #keyOf(id: string): { readonly caller: { readonly type: "user"; readonly user: User }; readonly secret: string } {
-    const key = this.#users.accessKey(id);
-    const user = key === undefined ? undefined : this.#users.user(key.user);
-    if (key === undefined || user === undefined) throw new S3Error("InvalidAccessKeyId");
-    return { caller: { type: "user", user }, secret: key.secret };
-  }
+/** Fails with InvalidAccessKeyId. */
+export function keyOf(users: Users, id: string): { readonly caller: Caller; readonly secret: string } {
+  const key = users.accessKey(id);
+  const user = key === undefined ? undefined : users.user(key.user);
+  if (key === undefined || user === undefined) throw new S3Error("InvalidAccessKeyId");
+  return { caller: { type: "user", user }, secret: key.secret };
 }

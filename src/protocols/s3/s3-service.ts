@@ -17,7 +17,7 @@
  *
  * S1. Nothing of a request's body is read before the permission is clear.
  * S2. Whoever may not list a bucket learns nothing about its names: a missing object is AccessDenied to them.
- * S3. The key of a signed request is called unknown only after this node has caught up. Clients do not repeat such a request, and a node that has just
+ * S3. The key of a signed request or form is called unknown only after this node has caught up. Clients do not repeat such a request, and a node that has just
  *     started, or a follower, may not have heard of the key yet.
  */
 import type { Action, Users } from "../../access/users.ts";
@@ -25,7 +25,7 @@ import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { judgeOrigin } from "../http/origin-guard.ts";
 import { aclGrants } from "./acl.ts";
-import { Authentication } from "./authentication.ts";
+import { Authentication, whenCaughtUp } from "./authentication.ts";
 import { listBuckets } from "./bucket-operations.ts";
 import { copySourceOf } from "./copy-operations.ts";
 import { corsHeaders, readCors } from "./cors.ts";
@@ -71,14 +71,7 @@ export class S3Service {
   async answer(raw: RawRequest): Promise<S3Answer | S3Error> {
     let cors = NO_HEADERS;
     try {
-      let request: S3Request;
-      try {
-        request = this.#authenticate(raw);
-      } catch (error) {
-        if (!(error instanceof S3Error) || error.code !== "InvalidAccessKeyId") throw error;
-        await this.#options.users.refresh(); // S3
-        request = this.#authenticate(raw);
-      }
+      const request = await whenCaughtUp(this.#options.users, () => this.#authenticate(raw));
       cors = await this.#judgePage(raw, request);
       if (raw.method === "OPTIONS") return { status: 200, headers: cors };
       const answer = await this.#perform(request);
@@ -228,7 +221,7 @@ export class S3Service {
       ...request,
       key: keyOfForm(fields),
       headers,
-      caller: this.#authentication.callerOfForm(request.caller, fields),
+      caller: await whenCaughtUp(this.#options.users, () => this.#authentication.callerOfForm(request.caller, fields)),
     };
     if (request.headers["origin"] !== undefined && (await this.#cors(request, origin ?? "")) === undefined)
       this.#refuseForeignPage(form);
