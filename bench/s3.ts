@@ -11,6 +11,7 @@ import type { Users } from "../src/access/users.ts";
 import { groupId, term } from "../src/base/ids.ts";
 import { type Timestamp, timestamp } from "../src/base/timestamp.ts";
 import { openDatabase } from "../src/database/database.ts";
+import { jsonValues } from "../src/database/value-codec.ts";
 import { openObjectStore } from "../src/fs/objects/database-object-store.ts";
 import { MemoryContents } from "../src/fs/testing/memory-contents.ts";
 import { LmdbEngine } from "../src/host/lmdb/lmdb-engine.ts";
@@ -123,7 +124,10 @@ const random = {
 const link = new OneTablet();
 const http = new S3Http({
   store: openObjectStore({
-    database: openDatabase(new Gateway({ process: 1, link, timestamps: link, clock }), { clock, random }),
+    database: openDatabase(new Gateway({ process: 1, link, timestamps: link, clock }), { clock, random }).withValues(
+      jsonValues,
+      "own",
+    ),
     contents: new MemoryContents({ blobBytes: 2 ** 23, inlineMax: 4_096 }),
     clock,
     random,
@@ -159,6 +163,7 @@ async function exchange(bytes: Buffer): Promise<string> {
   const { status, body = "" } = await http.answer({ ...request, body: { next }, address: "127.0.0.1" });
   if (status !== 200) throw new Error(`Cannot measure: ${request.method} ${request.url} was answered with ${status}`);
   if (typeof body === "string") return body;
+  if (body instanceof Uint8Array) return "";
   let byteCount = 0;
   for await (const part of body.parts) byteCount += part.length;
   if (byteCount !== body.byteCount) throw new Error(`Cannot measure: ${byteCount} of ${body.byteCount} bytes came`);
