@@ -28,8 +28,9 @@ import { assert } from "../base/assert.ts";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Tuple, TupleElement } from "../keyspace/tuple.ts";
+import { type FolderKey, FolderMemory } from "./folder-memory.ts";
 import { splitFolder, splitPath, type TreePath } from "./name-path.ts";
-import { type NamedKey, named, nameOf, type RowReader, type TransactionRows } from "./transaction-rows.ts";
+import { type NamedKey, named, type RowReader, type TransactionRows } from "./transaction-rows.ts";
 import { decodeFolder, encodeFolder, type Folder, isFolderRow, isHiddenFile, sinceOf } from "./tree-rows.ts";
 import { keepRow, snapshotsWith, type TreeSnapshots } from "./tree-snapshots.ts";
 
@@ -40,11 +41,12 @@ const CONTINUED = "";
 /** Folders whose ids, or one of whose entries, are remembered. */
 const REMEMBERED_MAX = 20_000;
 
-/** The rows of a path that are still to be read: those behind the first `depth` folders, the last of which has this id. */
+/** The rows of a path that are being read: those behind the first `depth` folders. */
 interface Search {
-  readonly id: string;
   readonly path: TreePath;
   readonly depth: number;
+  /** The next folders, with the ids that they were taken to have. */
+  readonly guesses: readonly { readonly key: FolderKey; readonly id: string | undefined }[];
 }
 
 /** Where a file is, or would be. */
@@ -70,10 +72,8 @@ export interface MovedFolder {
 export class NameTree {
   readonly #space: Tuple;
   readonly #newId: () => string;
-  /** Ids of folders by the keys of their rows: guesses, with which `load` reads all rows of a path at once. */
-  readonly #ids = new Memory<string>();
-  /** By their rows: all requests of a batch get the same bytes. */
-  readonly #decoded = new WeakMap<Uint8Array, Folder>();
+  /** Their ids are guesses, with which `load` reads all rows of a path at once. */
+  readonly #folders = new FolderMemory((around, name) => this.#folderKey(around, name), REMEMBERED_MAX);
   /** An entry of each folder: another guess, which tells cheaply that the folder is not empty. */
   readonly #entries = new Memory<Tuple>();
 
@@ -102,29 +102,32 @@ export class NameTree {
     paths: readonly { readonly root: string; readonly path: string }[],
     others: readonly Tuple[] = [],
   ): Promise<void> {
-    let also = others.map(named);
-    let open = paths.map(({ root, path }): Search => ({ id: root, path: splitPath(path), depth: 0 }));
-    while (open.length + also.length > 0) {
-      const keys = also;
-      also = [];
-      const guesses = open.map((search) => this.#guess(search));
-      for (const guess of guesses) keys.push(...guess);
+    let keys = others.map(named);
+    let open = paths.map(({ root, path }) => this.#guess(splitPath(path), root, 0, keys));
+    while (keys.length > 0) {
       await rows.loadNamed(keys);
-      open = open.flatMap((search, i) => this.#follow(rows, search, guesses[i] ?? []) ?? []);
+      keys = [];
+      const next: Search[] = [];
+      for (const search of open) {
+        const further = this.#follow(rows, search, keys);
+        if (further !== undefined) next.push(further);
+      }
+      open = next;
     }
   }
 
-  /** The keys on the way to the file, as far as the ids of the folders are remembered. */
-  #guess({ id: first, path, depth: from }: Search): readonly NamedKey[] {
-    const keys: NamedKey[] = [];
+  /** Adds the keys on the way to the file, as far as the ids of the folders are remembered. It begins behind `from` folders, the last of which is `first`. */
+  #guess(path: TreePath, first: string, from: number, keys: NamedKey[]): Search {
+    const guesses: Search["guesses"][number][] = [];
     let id: string | undefined = first;
     for (let depth = from; depth < path.folders.length && id !== undefined; depth++) {
-      const key = named(this.#folderKey(id, path.folders[depth] ?? ""));
+      const key = this.#folders.get(id, path.folders[depth] ?? "");
       keys.push(key);
-      id = this.#ids.get(key.name);
+      id = key.guess;
+      guesses.push({ key, id });
     }
     if (id !== undefined) keys.push(named(this.#key(id, path.name)));
-    return keys;
+    return { path, depth: from, guesses };
   }
 
   /** Stores a file at the place that `make` has found. `file` is what `encodeFile` returned. */
@@ -266,18 +269,9 @@ export class NameTree {
 
   /** For the walk. A name of a folder that does not end in `/` continues a long name. */
   async folderIn(reader: RowReader, id: string, name: string): Promise<Folder | undefined> {
-    const key = this.#folderKey(id, name);
-    const row = await reader.get(key);
-    return row === undefined ? undefined : this.#decode(key, row);
-  }
-
-  #decode(key: Tuple, row: Uint8Array, name?: string): Folder {
-    const known = this.#decoded.get(row);
-    if (known?.key.length === key.length && known.key.every((part, i) => part === key[i])) return known; // all parts are texts
-    const folder = decodeFolder(key, row);
-    this.#decoded.set(row, folder);
-    this.#ids.set(name ?? nameOf(key), folder.id);
-    return folder;
+    const folder = this.#folders.get(id, name);
+    const row = await reader.get(folder.key);
+    return row === undefined ? undefined : folder.decode(row);
   }
 
   /** Also for the walk: what a row of the tree is. */
@@ -289,11 +283,11 @@ export class NameTree {
   async #resolve(reader: RowReader, root: string, names: readonly string[]): Promise<readonly Folder[]> {
     const found: Folder[] = [];
     for (const one of names) {
-      const { key, name } = named(this.#folderKey(idOf(root, found), one));
-      const known = reader.known?.(name); // as nearly always, and then without a promise
-      const row = known === undefined ? await reader.get(key) : known.value;
+      const folder = this.#folders.get(idOf(root, found), one);
+      const known = reader.known?.(folder.name); // as nearly always, and then without a promise
+      const row = known === undefined ? await reader.get(folder.key) : known.value;
       if (row === undefined) break;
-      found.push(this.#decode(key, row, name));
+      found.push(folder.decode(row));
     }
     return found;
   }
@@ -319,19 +313,17 @@ export class NameTree {
   }
 
   /**
-   * Where the search goes on: at the first folder whose id was remembered wrongly, or not at all. Undefined: all rows were read. `guess`: the keys that
-   * were read for it.
+   * Where the search goes on: at the first folder whose id was remembered wrongly, or not at all. It adds to `keys` what has to be
+   * read then. Undefined: all rows were read.
    */
-  #follow(rows: TransactionRows, search: Search, guess: readonly NamedKey[]): Search | undefined {
-    const { path } = search;
-    let { id, depth } = search;
-    for (let i = 0; depth < path.folders.length; i++) {
-      const { key, name } = guess[i] as NamedKey; // there is one for each folder that was found, and one more
-      const row = rows.known(name)?.value;
+  #follow(rows: TransactionRows, { path, depth: from, guesses }: Search, keys: NamedKey[]): Search | undefined {
+    let depth = from;
+    for (const { key, id: guessed } of guesses) {
+      const row = rows.known(key.name)?.value;
       if (row === undefined) return undefined; // there is no such folder
-      ({ id } = this.#decode(key, row, name));
+      const { id } = key.decode(row);
       depth++;
-      if (guess[i + 1]?.key[this.#space.length] !== id) return { id, path, depth };
+      if (id !== guessed) return this.#guess(path, id, depth, keys);
     }
     return undefined;
   }

@@ -11,6 +11,8 @@ const HIDDEN_FILE = 3;
 const FOLDER_THAT_HIDES = 4;
 /** T6. Added to one of these numbers: that of a snapshot follows. Rows of trees without snapshots do not need it. */
 const SINCE = 16;
+/** For the type and the snapshot. */
+const ROOM_BYTES = 5;
 
 export interface Folder {
   readonly id: string;
@@ -28,15 +30,14 @@ export interface TreeFile {
   readonly since?: number;
 }
 
-function encodeRow(type: number, since: number, value: Uint8Array): Uint8Array {
-  return since === 0
-    ? new ByteWriter(value.length + 1).u8(type).raw(value).finish()
-    : new ByteWriter(value.length + 5)
-        .u8(type + SINCE)
-        .u32(since)
-        .raw(value)
-        .finish();
+function beginRow(type: number, since: number, valueBytes: number): ByteWriter {
+  const out = new ByteWriter(valueBytes + ROOM_BYTES);
+  return since === 0 ? out.u8(type) : out.u8(type + SINCE).u32(since);
 }
+
+/** The row of a file up to its value, which the caller writes behind it. */
+export const beginFile = (isHidden: boolean, since: number, valueBytes: number): ByteWriter =>
+  beginRow(isHidden ? HIDDEN_FILE : FILE, since, valueBytes);
 
 function typeOf(bytes: Uint8Array): number {
   const type = bytes[0] ?? 0;
@@ -49,7 +50,7 @@ const valueIn = (bytes: Uint8Array): Uint8Array => bytes.subarray((bytes[0] ?? 0
 export const sinceOf = (bytes: Uint8Array): number => ((bytes[0] ?? 0) > SINCE ? new ByteReader(bytes, 1).u32() : 0);
 
 export const encodeFile = ({ isHidden, value, since = 0 }: TreeFile): Uint8Array =>
-  encodeRow(isHidden ? HIDDEN_FILE : FILE, since, value);
+  beginFile(isHidden, since, value.length).raw(value).finish();
 
 export function decodeFile(bytes: Uint8Array): TreeFile {
   const type = typeOf(bytes);
@@ -66,7 +67,9 @@ export function isFolderRow(bytes: Uint8Array): boolean {
 }
 
 export const encodeFolder = ({ id, mayHide, since }: Omit<Folder, "key">): Uint8Array =>
-  encodeRow(mayHide ? FOLDER_THAT_HIDES : FOLDER, since, utf8(id));
+  beginRow(mayHide ? FOLDER_THAT_HIDES : FOLDER, since, id.length)
+    .raw(utf8(id))
+    .finish();
 
 export function decodeFolder(key: Tuple, bytes: Uint8Array): Folder {
   const type = typeOf(bytes);

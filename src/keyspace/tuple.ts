@@ -51,7 +51,9 @@ const DEPTH_MAX = 64;
 export function encodeTuple(tuple: Tuple): Uint8Array {
   const out = new ByteWriter(64);
   for (const element of tuple) encodeElement(out, element, 1);
-  return out.finish();
+  const bytes = new Uint8Array(out.length); // a view of the writer's bytes would move them out of V8's heap, which costs more
+  out.copyTo(bytes, 0);
+  return bytes;
 }
 
 /** Decodes what `encodeTuple` wrote. Throws `BytesError` for anything else. */
@@ -179,8 +181,16 @@ function turnFloat(bytes: Uint8Array, isNegative: boolean): void {
 }
 
 function encodeText(out: ByteWriter, text: string): void {
+  out.u8(TEXT);
+  let at = 0;
+  for (; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === END || code >= 0x80) break;
+    out.u8(code); // most texts are ASCII, and need no bytes of their own
+  }
+  if (at === text.length) return void out.u8(END);
   if (!text.isWellFormed()) throw new RangeError("Cannot encode text: it holds half of a surrogate pair");
-  encodeBytes(out.u8(TEXT), utf8(text));
+  encodeBytes(out, utf8(text.slice(at)));
 }
 
 function encodeBytes(out: ByteWriter, bytes: Uint8Array): void {

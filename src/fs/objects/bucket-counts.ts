@@ -44,8 +44,16 @@ interface CountRow extends Amount {
 export const NOTHING: Amount = { bytes: 0, objects: 0 };
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
 
-const encode = (row: CountRow): Uint8Array => utf8(JSON.stringify(row));
-const decode = (bytes: Uint8Array): CountRow => JSON.parse(fromUtf8(bytes)) as CountRow; // written above
+/** Each change of a transaction reads what the one before has written. */
+let last: { readonly bytes: Uint8Array; readonly row: CountRow } | undefined;
+
+function encode(row: CountRow): Uint8Array {
+  last = { bytes: utf8(JSON.stringify(row)), row };
+  return last.bytes;
+}
+
+const decode = (bytes: Uint8Array): CountRow =>
+  bytes === last?.bytes ? last.row : (JSON.parse(fromUtf8(bytes)) as CountRow); // written above
 
 export const sum = (a: Amount, b: Amount): Amount => ({ bytes: a.bytes + b.bytes, objects: a.objects + b.objects });
 export const difference = (a: Amount, b: Amount): Amount => ({
@@ -80,7 +88,7 @@ export async function countChange(
   const share = own.share?.quotaNumber === quotaNumber ? own.share : undefined;
   const isFree = quota === undefined || isWithin(change, NOTHING) || (share !== undefined && isWithin(next, share));
   if (isFree) {
-    rows.put(key, encode({ ...next, ...(share !== undefined && { share }) }));
+    rows.put(key, encode(share === undefined ? next : { ...next, share }));
     return;
   }
   const limit = { bytes: quota.bytes ?? UNLIMITED, objects: quota.objects ?? UNLIMITED };

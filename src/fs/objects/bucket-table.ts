@@ -49,7 +49,7 @@ export function decodeBucket(bytes: Uint8Array): BucketRow {
   return row;
 }
 
-export const infoOfBucket = (name: string, { createdMs, owner }: BucketRow): BucketInfo => ({ name, createdMs, owner });
+const infoOfBucket = (name: string, { createdMs, owner }: BucketRow): BucketInfo => ({ name, createdMs, owner });
 
 /** Fails with NOT_FOUND. */
 export async function bucketIn(reader: RowReader | TransactionRows, name: string): Promise<BucketRow> {

@@ -7,6 +7,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Random } from "../../ports/random.ts";
@@ -17,15 +18,7 @@ import { storedRows, TransactionRows } from "../transaction-rows.ts";
 import { append } from "./appends.ts";
 import { countedIn } from "./bucket-counts.ts";
 import { checkBucketName, checkObjectKey } from "./bucket-names.ts";
-import {
-  type BucketRow,
-  BucketTable,
-  bucketIn,
-  encodeBucket,
-  firstSettings,
-  infoOfBucket,
-  trashOf,
-} from "./bucket-table.ts";
+import { type BucketRow, BucketTable, bucketIn, encodeBucket, firstSettings, trashOf } from "./bucket-table.ts";
 import { ChangeQueue, type Needs } from "./change-queue.ts";
 import { checkRead, checkWrite } from "./conditions.ts";
 import { copy, rename } from "./copies.ts";
@@ -264,8 +257,8 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   async bucket(name: string): Promise<BucketInfo & { readonly settings: BucketSettings }> {
-    const row = await this.#buckets.get(name);
-    return { ...infoOfBucket(name, row), settings: row.settings };
+    const { createdMs, owner, settings } = await this.#buckets.get(name);
+    return { name, createdMs, owner, settings };
   }
 
   async changeBucket(name: string, change: (settings: BucketSettings) => BucketSettings): Promise<void> {
@@ -285,7 +278,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   async put(object: NewObject): Promise<WriteResult> {
     const { key, content, etag, checksum, conditions, headers, metadata, tags, acl } = object;
     const { changes, versions, clock } = this.#parts;
-    const attributes = { headers, metadata, tags, ...(acl !== undefined && { acl }) };
+    const attributes = acl === undefined ? { headers, metadata, tags } : { headers, metadata, tags, acl };
     return await owning(this.contents, [content], async () => {
       checkObjectKey(key);
       return await changes.submit({
@@ -294,7 +287,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         run: async (work) => {
           const target = await targetIn(work.rows, object);
           const made = { etag, attributes, content, isShared: false, modifiedMs: clock.wallMs() };
-          const version = { ...made, ...(checksum !== undefined && { checksum }) };
+          const version = checksum === undefined ? made : { ...made, checksum };
           return resultOf(target.bucket, await versions.add(work, target, () => version, conditions));
         },
       });
@@ -310,8 +303,10 @@ class DatabaseObjectStore implements OpenObjectStore {
       run: async (rows) => {
         const row = await versions.get(rows, await sourceIn(rows, name), options.versionId);
         checkRead(options.conditions ?? {}, row, name.key);
+        const info = infoOf(name.key, row);
+        if (row.content.type === "inline") return { info, content: row.content };
         const { content, partSizes } = await versions.layouts.load(rows, row);
-        return { info: { ...infoOf(name.key, row), ...(partSizes !== undefined && { partSizes }) }, content };
+        return { info: partSizes === undefined ? info : { ...info, partSizes }, content };
       },
     });
   }
@@ -471,10 +466,14 @@ class DatabaseObjectStore implements OpenObjectStore {
     { counts = false }: { readonly counts?: boolean } = {},
   ): Promise<void> {
     const { names } = this.#parts;
-    const objects = needs.flatMap((need) => need.objects);
-    const buckets = [...new Set(objects.map(({ bucket }) => bucket))];
-    const guessed = new Map(buckets.map((name) => [name, this.#buckets.guess(name)]));
-    const keys = needs.flatMap((need) => need.keys ?? []);
+    const objects: ObjectName[] = [];
+    const keys: Tuple[] = [];
+    for (const need of needs) {
+      for (const object of need.objects) objects.push(object);
+      for (const key of need.keys ?? []) keys.push(key);
+    }
+    const guessed = new Map<string, string | undefined>();
+    for (const { bucket } of objects) if (!guessed.has(bucket)) guessed.set(bucket, this.#buckets.guess(bucket));
     for (const [name, id] of guessed) {
       keys.push(bucketKey(name));
       if (counts && id !== undefined) keys.push(countKey(id, this.#node));
@@ -510,7 +509,4 @@ const pathsIn = (
   objects: readonly ObjectName[],
   roots: ReadonlyMap<string, string | undefined>,
 ): readonly { readonly root: string; readonly path: string }[] =>
-  objects.flatMap(({ bucket, key }) => {
-    const root = roots.get(bucket);
-    return root === undefined ? [] : [{ root, path: key }];
-  });
+  objects.map(({ bucket, key }) => ({ root: roots.get(bucket) ?? "", path: key })).filter(({ root }) => root !== "");

@@ -2,8 +2,8 @@
  * A version of an object as a row of the database: one byte string with a head in JSON, and behind it the bytes of a small object. The names in
  * the head are short, because there may be a billion of these rows.
  */
-import { ByteReader, ByteWriter, EMPTY_BYTES, fromUtf8, utf8 } from "../../base/bytes.ts";
-import { decodeFile, encodeFile, sinceOf } from "../tree-rows.ts";
+import { ByteReader, ByteWriter, EMPTY_BYTES, fromUtf8, varintSize } from "../../base/bytes.ts";
+import { beginFile, decodeFile, sinceOf } from "../tree-rows.ts";
 import type { Checksum, ObjectAttributes, ObjectInfo } from "./object-store.ts";
 import { byteCountOf, bytesIn, type ExtentNumbers, extentOf, numbersOf, type StoredContent } from "./stored-content.ts";
 
@@ -62,36 +62,38 @@ interface Head {
 
 export function encodeObject(row: ObjectRow): Uint8Array {
   const { attributes, content, checksum } = row;
-  const head: Head = {
-    n: row.number,
-    ...(row.versionId !== null && { v: row.versionId }),
-    ...(row.isDeleteMarker && { d: 1 as const }),
-    t: row.modifiedMs,
-    ...(row.etag !== "" && { e: row.etag }),
-    ...(checksum !== undefined && { c: [checksum.algorithm, checksum.value, checksum.type] as const }),
-    ...(isFilled(attributes.headers) && { h: attributes.headers }),
-    ...(isFilled(attributes.metadata) && { m: attributes.metadata }),
-    ...(isFilled(attributes.tags) && { g: attributes.tags }),
-    ...(attributes.acl !== undefined && { a: attributes.acl }),
-    ...(content.type === "blobs" && { x: content.extents.map(numbersOf) }),
-    ...(content.type === "blobs" &&
-      content.layout !== undefined && {
-        l: [content.layout.id, content.layout.rowCount, content.byteCount] as const,
-      }),
-    ...(row.partSizes !== undefined && { p: row.partSizes }),
-    ...(row.isShared && { s: 1 as const }),
-    ...(row.uploadId !== undefined && { u: row.uploadId }),
-    ...(row.nullNumber !== undefined && { k: row.nullNumber }),
-    ...(row.tokenCount !== undefined && { w: row.tokenCount }),
-    ...(row.isCounted === true && { b: 1 as const }),
-    ...(row.untilMs !== undefined && { r: row.untilMs }),
-    ...(row.lineage !== undefined && { i: row.lineage }),
-  };
-  const text = utf8(JSON.stringify(head));
+  const head: Mutable<Head> = { n: row.number, t: row.modifiedMs }; // assigned for the same reason as in `decodeObjectValue`
+  if (row.versionId !== null) head.v = row.versionId;
+  if (row.isDeleteMarker) head.d = 1;
+  if (row.etag !== "") head.e = row.etag;
+  if (checksum !== undefined) head.c = [checksum.algorithm, checksum.value, checksum.type];
+  if (isFilled(attributes.headers)) head.h = attributes.headers;
+  if (isFilled(attributes.metadata)) head.m = attributes.metadata;
+  if (isFilled(attributes.tags)) head.g = attributes.tags;
+  if (attributes.acl !== undefined) head.a = attributes.acl;
+  if (content.type === "blobs") {
+    head.x = content.extents.map(numbersOf);
+    if (content.layout !== undefined) head.l = [content.layout.id, content.layout.rowCount, content.byteCount];
+  }
+  if (row.partSizes !== undefined) head.p = row.partSizes;
+  if (row.isShared) head.s = 1;
+  if (row.uploadId !== undefined) head.u = row.uploadId;
+  if (row.nullNumber !== undefined) head.k = row.nullNumber;
+  if (row.tokenCount !== undefined) head.w = row.tokenCount;
+  if (row.isCounted === true) head.b = 1;
+  if (row.untilMs !== undefined) head.r = row.untilMs;
+  if (row.lineage !== undefined) head.i = row.lineage;
+  const text = texts.clear().rawText(JSON.stringify(head)).finish();
   const bytes = content.type === "inline" ? content.bytes : EMPTY_BYTES;
-  const value = new ByteWriter(text.length + bytes.length + 4).bytes(text).raw(bytes).finish();
-  return encodeFile({ isHidden: row.isDeleteMarker, value, ...(row.since !== undefined && { since: row.since }) });
+  const byteCount = varintSize(text.length) + text.length + bytes.length;
+  return beginFile(row.isDeleteMarker, row.since ?? 0, byteCount)
+    .bytes(text)
+    .raw(bytes)
+    .finish();
 }
+
+/** Each head is copied out of it at once. */
+const texts = new ByteWriter(1_024);
 
 export function decodeObject(stored: Uint8Array): ObjectRow {
   const row = decodeObjectValue(decodeFile(stored).value);

@@ -379,16 +379,23 @@ interface OfNewest {
   readonly since?: number | undefined;
 }
 
+const saysNothing = ({ nullNumber, tokenCount, since }: OfNewest): boolean =>
+  nullNumber === undefined && tokenCount === undefined && since === undefined;
+
 function asOlder({ nullNumber: _, tokenCount: __, since: ___, ...row }: ObjectRow): ObjectRow {
   return row;
 }
 
-const asNewest = (row: ObjectRow, { nullNumber, tokenCount, since }: OfNewest): ObjectRow => ({
-  ...asOlder(row),
-  ...(nullNumber !== undefined && { nullNumber }),
-  ...(tokenCount !== undefined && { tokenCount }),
-  ...(since !== undefined && { since }),
-});
+function asNewest(row: ObjectRow, of: OfNewest): ObjectRow {
+  if (saysNothing(row) && saysNothing(of)) return row; // as for most objects
+  const { nullNumber, tokenCount, since } = of;
+  return {
+    ...asOlder(row),
+    ...(nullNumber !== undefined && { nullNumber }),
+    ...(tokenCount !== undefined && { tokenCount }),
+    ...(since !== undefined && { since }),
+  };
+}
 
 async function versionIn(
   reader: RowReader,

@@ -49,8 +49,9 @@ export function attributesOf({ headers }: Pick<S3Request, "headers">): ObjectAtt
   kept["content-type"] ??= "binary/octet-stream";
   const metadata: Record<string, string> = {};
   let bytes = 0;
-  for (const [name, value = ""] of Object.entries(headers)) {
+  for (const name of Object.keys(headers)) {
     if (!name.startsWith(METADATA_PREFIX)) continue;
+    const value = headers[name] ?? "";
     const key = name.slice(METADATA_PREFIX.length);
     bytes += key.length + value.length; // Node.js reads headers as one character a byte
     metadata[key] = value;
@@ -81,7 +82,7 @@ function tagsOfHeader(text: string | undefined): Readonly<Record<string, string>
 /** The parameters of GetObject that replace headers of the answer. */
 const overrides = keptHeaders.map((name) => [`response-${name}`, name] as const);
 
-export function objectHeaders(info: ObjectInfo, request: S3Request): Readonly<Record<string, string | undefined>> {
+export function objectHeaders(info: ObjectInfo, request: S3Request): Record<string, string | undefined> {
   const { query, headers, caller } = request;
   const out: Record<string, string | undefined> = {};
   for (const [name, value] of Object.entries(info.headers)) out[name] = headerText(value);

@@ -113,7 +113,7 @@ class Rig {
     region: "us-east-1",
     observer: silentObserver,
     trustHosts: false,
-    users: { isEmpty: true } as never, // nothing else of the users is asked when there are none
+    users: { isEmpty: true, isCurrent: true } as never, // nothing else of the users is asked when there are none
   });
 
   async send(
@@ -144,7 +144,8 @@ class Rig {
     if (answer instanceof S3Error)
       return { status: answer.status, code: answer.code, headers: answer.headers, text: "" };
     const found: Uint8Array[] = [];
-    if (typeof answer.body === "object") for await (const part of answer.body.parts) found.push(part);
+    if (answer.body instanceof Uint8Array) found.push(answer.body);
+    else if (typeof answer.body === "object") for await (const part of answer.body.parts) found.push(part);
     const content = typeof answer.body === "string" ? answer.body : Buffer.from(concatBytes(found)).toString("latin1");
     return { status: answer.status, code: undefined, headers: answer.headers ?? {}, text: content };
   }

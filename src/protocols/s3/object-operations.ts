@@ -74,33 +74,23 @@ export async function getObject({ store }: S3Parts, request: S3Request): Promise
   const { from, to } = range ?? { from: 0, to: info.byteCount };
   const isWhole = to - from === info.byteCount;
   const shown = isWhole ? info : withoutChecksum(info); // a checksum of the whole would not fit the part
-  const answer = {
-    status: range === undefined ? 200 : 206,
-    headers: {
-      ...objectHeaders(shown, request),
-      ...sandboxOf(info.headers["content-type"]),
-      "content-length": String(to - from),
-      ...(range === undefined || info.byteCount === 0
-        ? {}
-        : { "content-range": `bytes ${from}-${to - 1}/${info.byteCount}` }),
-      ...(part === undefined || info.partSizes === undefined
-        ? {}
-        : { "x-amz-mp-parts-count": String(info.partSizes.length) }),
-    },
-  };
-  if (method === "HEAD") return answer;
+  const status = range === undefined ? 200 : 206;
+  const out = objectHeaders(shown, request);
+  if (/html|xml|svg/i.test(info.headers["content-type"] ?? "")) out["content-security-policy"] = SANDBOX;
+  out["content-length"] = String(to - from);
+  if (range !== undefined && info.byteCount > 0) out["content-range"] = `bytes ${from}-${to - 1}/${info.byteCount}`;
+  if (part !== undefined && info.partSizes !== undefined) out["x-amz-mp-parts-count"] = String(info.partSizes.length);
+  if (method === "HEAD") return { status, headers: out };
+  if (content.type === "inline") return { status, headers: out, body: content.bytes.subarray(from, to) };
   const sent = (part: Uint8Array): void => store.contents.giveBack?.(part);
-  return { ...answer, body: { byteCount: to - from, parts: store.contents.read(content, from, to), sent } };
+  return { status, headers: out, body: { byteCount: to - from, parts: store.contents.read(content, from, to), sent } };
 }
 
 /**
  * A page in a bucket has the same origin as the console and the HTTP API, which ask for no password. In a sandbox its scripts run, but as those of an
  * origin of their own, which this port refuses.
  */
-function sandboxOf(contentType: string | undefined): S3Answer["headers"] {
-  if (contentType === undefined || !/html|xml|svg/i.test(contentType)) return undefined;
-  return { "content-security-policy": "sandbox allow-scripts allow-forms allow-popups allow-downloads" };
-}
+const SANDBOX = "sandbox allow-scripts allow-forms allow-popups allow-downloads";
 
 function withoutChecksum({ checksum: _, ...info }: ObjectInfo): ObjectInfo {
   return info;

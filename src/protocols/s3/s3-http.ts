@@ -93,7 +93,8 @@ export class S3Http {
     const id = `${this.#idPrefix}${(this.#requests++ % 2 ** 32).toString(16).toUpperCase().padStart(8, "0")}`;
     const whole = answer instanceof S3Error ? errorAnswer(answer, path, id) : answer;
     return {
-      ...whole,
+      status: whole.status,
+      body: whole.body ?? "",
       headers: { "x-amz-request-id": id, server: "Althing", ...whole.headers },
       isSilent: answer instanceof S3Error && answer.code === "RequestTimeout",
     };
@@ -154,8 +155,8 @@ async function send(
 ): Promise<void> {
   for (const [name, value] of Object.entries(headers)) if (value !== undefined) response.setHeader(name, value);
   response.statusCode = status;
-  if (typeof body === "string") {
-    const bytes = Buffer.from(body);
+  if (typeof body === "string" || body instanceof Uint8Array) {
+    const bytes = typeof body === "string" ? Buffer.from(body) : body;
     const hasNone = status === 204 || status === 304;
     if (!hasNone && !response.hasHeader("content-length")) response.setHeader("content-length", bytes.length);
     response.end(options.isHead || hasNone ? undefined : bytes);

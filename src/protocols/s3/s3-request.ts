@@ -38,7 +38,7 @@ export interface S3Request {
 export interface S3Answer {
   readonly status: number;
   readonly headers?: Readonly<Record<string, string | undefined>>;
-  readonly body?: string | S3AnswerBody;
+  readonly body?: string | Uint8Array | S3AnswerBody;
 }
 
 export interface S3AnswerBody {

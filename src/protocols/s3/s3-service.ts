@@ -72,7 +72,8 @@ export class S3Service {
     let cors = NO_HEADERS;
     try {
       const request = await whenCaughtUp(this.#options.users, () => this.#authenticate(raw));
-      cors = await this.#judgePage(raw, request);
+      const isProgram = request.caller.type === "user" && raw.headers["origin"] === undefined;
+      if (!isProgram || raw.method === "OPTIONS") cors = await this.#judgePage(raw, request);
       if (raw.method === "OPTIONS") return { status: 200, headers: cors };
       const answer = await this.#perform(request);
       return cors === NO_HEADERS ? answer : { ...answer, headers: { ...answer.headers, ...cors } };
@@ -90,11 +91,11 @@ export class S3Service {
   #authenticate(raw: RawRequest): S3Request {
     const { nowMs = Date.now } = this.#options;
     const { method, body, address } = raw;
-    const target = addressOf(raw.path, raw.headers["host"] ?? "");
+    const { bucket, key } = addressOf(raw.path, raw.headers["host"] ?? "");
     const query = raw.query === "" ? NO_QUERY : new Map(new URLSearchParams(raw.query));
     const now = nowMs();
-    const common = { ...target, method, query, headers: headersOf(raw, query), body, address, nowMs: now };
-    return { ...common, ...this.#authentication.senderOf(raw, query, now) };
+    const { caller, signer } = this.#authentication.senderOf(raw, query, now);
+    return { method, bucket, key, query, headers: headersOf(raw, query), caller, address, nowMs: now, body, signer };
   }
 
   /**
@@ -142,7 +143,7 @@ export class S3Service {
   async #perform(request: S3Request): Promise<S3Answer> {
     const operation = operationOf(request);
     const isAboutBucket = operation.on !== "service" && operation.name !== "CreateBucket";
-    const settings = isAboutBucket ? await this.#settings(request.bucket) : undefined;
+    const settings = isAboutBucket ? (await this.#options.store.bucket(request.bucket)).settings : undefined;
     if (operation.name === "ListBuckets") return this.#listBuckets(request);
     if (operation.name === "DeleteObjects") return this.#deleteObjects(request, settings);
     if (operation.name === "PostObject") return this.#postObject(request, operation, settings);
@@ -162,9 +163,10 @@ export class S3Service {
     const { action, versionAction, right } = operation;
     const asked = query.has("versionId") && versionAction !== undefined ? versionAction : action;
     const versionId = query.get("versionId");
-    const listed = right === "list" && key === "" ? { prefix: query.get("prefix") ?? "" } : {};
-    const wish = { caller, action: asked, right, bucket, key, ...listed, facts: () => factsOf(request), settings };
-    if (!(await isAllowed({ ...wish, objectAcl: () => this.#objectAcl(bucket, key, versionId) })))
+    const prefix = right === "list" && key === "" ? (query.get("prefix") ?? "") : key;
+    const facts = (): PolicyFacts => factsOf(request);
+    const objectAcl = (): Promise<string | undefined> => this.#objectAcl(bucket, key, versionId);
+    if (!(await isAllowed({ caller, action: asked, right, bucket, key, prefix, facts, settings, objectAcl })))
       throw denied(caller, right);
   }
 

@@ -196,8 +196,8 @@ class Connection {
 
   async #send({ status, headers = {}, body = "" }: S3Answer, isHead: boolean): Promise<void> {
     const hasNone = isHead || status === 204 || status === 304;
-    if (typeof body === "string") {
-      const bytes = Buffer.from(body);
+    if (typeof body === "string" || body instanceof Uint8Array) {
+      const bytes = typeof body === "string" ? Buffer.from(body) : body;
       const length = status === 204 || status === 304 ? undefined : bytes.length;
       const head = headOf(status, headers, length, this.#isLast);
       const isFull = this.#write(hasNone || bytes.length === 0 ? [head] : [head, bytes]);

@@ -8,7 +8,7 @@
  * V2. `host` and every `x-amz-` header must be signed, or somebody on the way could add one.
  * V3. A request is valid for 15 minutes around its time, a presigned URL for as long as it says, at most seven days.
  */
-import { hash, timingSafeEqual } from "node:crypto";
+import { hash } from "node:crypto";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "./s3-error.ts";
@@ -125,7 +125,7 @@ export class SignatureVerifier {
       const [oldest] = this.#derived.keys();
       if (this.#derived.size > DERIVED_MAX && oldest !== undefined) this.#derived.delete(oldest);
     }
-    return hexOf(this.#kernels.hmacSha256(derived.key, utf8(text)));
+    return hexOf(this.#kernels.hmacSha256(derived.key, Buffer.from(text)));
   }
 }
 
@@ -173,7 +173,8 @@ function headerClaim(authorization: string, request: SignedRequest): SignatureCl
   const { "x-amz-date": time, "x-amz-content-sha256": payload } = request.headers;
   if (known !== undefined && time !== undefined && payload !== undefined) {
     const isWhole = isSignature(signature) && time.startsWith(known.day) && !Number.isNaN(timeMsOf(time));
-    if (isWhole) return { ...known, time, signature, payload };
+    const { accessKeyId, day, region, signedHeaders } = known;
+    if (isWhole) return { accessKeyId, day, region, time, signedHeaders, signature, payload };
   }
   const claim = parseHeader(authorization, request);
   if (/[ ,]Signature=$/.test(before) && before.length <= KNOWN_BYTES_MAX) {
@@ -332,8 +333,10 @@ const compareText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 
 
 /** Takes the same time wherever the texts differ. */
 export function equalText(a: string, b: string): boolean {
-  const [x, y] = [utf8(a), utf8(b)];
-  return x.length === y.length && timingSafeEqual(x, y);
+  if (a.length !== b.length) return false;
+  let difference = 0;
+  for (let i = 0; i < a.length; i++) difference |= a.charCodeAt(i) ^ b.charCodeAt(i);
+  return difference === 0;
 }
 
 export function hexOf(bytes: Uint8Array): string {
