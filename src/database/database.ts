@@ -10,6 +10,7 @@ import type { CallerOptions } from "./caller-deadline.ts";
 import { kindOf } from "./database-errors.ts";
 import { encodeSpan, type Key } from "./database-key.ts";
 import { type Guard, GuardedWrites } from "./guarded-writes.ts";
+import { GuessedReads } from "./guessed-reads.ts";
 import { KeyUpdates } from "./key-updates.ts";
 import { type KeyNews, KeyWatch } from "./key-watch.ts";
 import { keyIn, partsIn, type Reach } from "./own-rows.ts";
@@ -53,6 +54,8 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
   watch(hear: (news: KeyNews) => void): KeyWatch;
   /** For writes that are allowed only while a certain row does not change. Each of them is one call. */
   guarded(guard: Guard<V>): GuardedWrites<V>;
+  /** For Althing's own parts: transactions that follow one another, and usually need not ask for what they read. */
+  guessing(): GuessedReads<V>;
   /** The same database with another codec for values. `reach` is for Althing's own parts, and programs leave it out. */
   withValues<T>(codec: ValueCodec<T>, reach?: Reach): Database<T>;
 }
@@ -86,6 +89,10 @@ class RunnerDatabase<V> implements Database<V> {
 
   guarded(guard: Guard<V>): GuardedWrites<V> {
     return new GuardedWrites(this.#runner, this.#codec, guard, this.#reach);
+  }
+
+  guessing(): GuessedReads<V> {
+    return new GuessedReads(this.#runner.service, this.#ports, this.#codec, this.#reach);
   }
 
   withValues<T>(codec: ValueCodec<T>, reach: Reach = this.#reach): Database<T> {

@@ -25,6 +25,8 @@ export interface TransactionService {
     /** Absent: the gateway does not tell it. */
     readonly transactionRowsMax?: number;
   };
+  /** True: a commit looks at `isNew` of its writes. */
+  readonly checksNewKeys?: boolean;
   /** Costs nothing before the first call. */
   begin(options: PlainTransactionOptions): PlainTransaction;
   /**

@@ -10,6 +10,8 @@
  * G5. After a transaction with several changes, the next one waits for an eighth of the time that the last one took, at most `GATHER_MS_MAX`. Clients
  *     that have just got their results send the next requests, and these come along: half as many transactions do the same work. A single client never
  *     waits (as PostgreSQL's `commit_delay` and `commit_siblings`).
+ * G6. A transaction that has only puts guesses what it reads, as long as they bring new objects into the folders of the last one
+ *     (`database/guessed-reads.ts`).
  *
  * Example: 3 puts arrive, one of them with `If-None-Match: *` for an object that exists.
  *     one transaction reads all folders and objects in one call, and writes two objects
@@ -18,6 +20,7 @@
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import type { GuessedReads } from "../../database/guessed-reads.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Content } from "../contents/content-store.ts";
@@ -41,6 +44,8 @@ export class Work {
 export interface Change<R> extends Needs {
   /** New blobs that the change names. */
   readonly contents?: readonly Content[];
+  /** G6: it writes an object that usually does not exist yet. */
+  readonly isPut?: boolean;
   run(work: Work): Promise<R>;
 }
 
@@ -87,11 +92,13 @@ export class ChangeQueue {
   readonly #options: ChangeQueueOptions;
   readonly #batchMax: number;
   readonly #waitingMax: number;
+  readonly #puts: GuessedReads<Uint8Array>;
   #waiting: Waiting[] = [];
   #isRunning = false;
 
   constructor(options: ChangeQueueOptions) {
     this.#options = options;
+    this.#puts = options.database.guessing();
     this.#batchMax = options.batchMax ?? BATCH_MAX;
     this.#waitingMax = options.waitingMax ?? WAITING_MAX;
   }
@@ -143,8 +150,11 @@ export class ChangeQueue {
 
   async #commit(batch: readonly Waiting[]): Promise<void> {
     const changes = batch.map(({ change }) => change);
+    const arePuts = changes.every(({ isPut }) => isPut === true); // G6
+    if (!arePuts) this.#puts.forget();
     try {
-      const { outcomes, released } = await this.#options.database.transaction((tx) => this.#runAll(tx, changes));
+      const runner = arePuts ? this.#puts : this.#options.database;
+      const { outcomes, released } = await runner.transaction((tx) => this.#runAll(tx, changes));
       batch.forEach(({ resolve, reject }, i) => {
         const outcome = outcomes[i];
         if (outcome?.type === "done") resolve(outcome.result);
@@ -168,9 +178,9 @@ export class ChangeQueue {
   ): Promise<{ readonly outcomes: readonly Outcome[]; readonly released: readonly Content[] }> {
     const { names, load, demandSessions } = this.#options;
     const work = new Work(new TransactionRows(tx, tx));
+    await load(work.rows, changes); // G6: the first read may guess the most
     const sessions = sessionsOf(changes);
     if (sessions.length > 0) await demandSessions(tx, sessions);
-    await load(work.rows, changes);
     const outcomes: Outcome[] = [];
     for (const change of changes) outcomes.push(await attempt(work, change));
     if (work.emptied.length > 0) await names.prune(work.rows, work.emptied);

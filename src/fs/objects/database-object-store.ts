@@ -284,6 +284,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       return await changes.submit({
         objects: [object],
         contents: [content],
+        isPut: true,
         run: async (work) => {
           const target = await targetIn(work.rows, object);
           const made = { etag, attributes, content, isShared: false, modifiedMs: clock.wallMs() };

@@ -101,3 +101,36 @@ test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))("seed %d: nothing ackn
   ).toBe("<0:0><0:1><0:2><0:3><0:4><1:0><1:1><1:2><1:3><1:4><2:0><2:1><2:2><2:3><2:4>");
   expect(log).toHaveLength(75);
 });
+
+test.each([1, 2, 3, 4])(
+  "G6, seed %i: of two nodes that guess, one gets each new name, and all are counted",
+  async (seed) => {
+    const world = new Faults(seed);
+    await world.bucket();
+    const owners = new Map<string, string>();
+    const claim = async (store: ObjectStore, node: number): Promise<void> => {
+      for (let i = 0; i < 40; i++) {
+        const [key, body] = [i % 8 === 7 ? `in/both ${i}` : `in/${node} ${i}`, `of ${node}`];
+        try {
+          await store.put(world.objectOf(key, body, { conditions: { ifNoneMatch: "*" } }));
+          expect(owners.get(key)).toBeUndefined();
+          owners.set(key, body);
+        } catch (error) {
+          if (!(error instanceof AlthingError)) throw error;
+        }
+      }
+    };
+    world.begin();
+    await world.until(Promise.all(world.stores.map(claim)), 600_000);
+    world.end();
+    const sent = (type: string): number => world.cluster.link.sent.filter((request) => request.type === type).length;
+    const tablets = seed % 2 === 0 ? 3 : 1; // that one transaction reads
+    expect(sent("read"), "reads were guessed").toBeLessThan(tablets * owners.size);
+    for (const [key, body] of owners) expect(await world.text(key)).toBe(body);
+    const { objects } = await world.until(world.store.list({ bucket: "photos", limit: 100 }));
+    expect(await world.until(world.store.usage("photos"))).toEqual({
+      objects: objects.length,
+      bytes: 4 * objects.length,
+    });
+  },
+);

@@ -236,6 +236,7 @@ export class Keyspace {
     const pageLimit = pageRowsMax === undefined ? {} : { pageRowsMax };
     return {
       limits: { ...gateway.limits, ...pageLimit },
+      checksNewKeys: gateway.checksNewKeys,
       begin: (options) => {
         const begun = this.#map.isBootstrapped ? gateway.begin(options) : this.#beginAfterBootstrap(options);
         return this.#fullNodes.full().length > 0 ? refusingWrites(begun, this.#fullNodes) : begun;

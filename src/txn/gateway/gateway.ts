@@ -82,6 +82,7 @@ const ignore = (): void => undefined;
 
 export class Gateway implements TransactionService {
   readonly limits: TransactionOptions["limits"];
+  readonly checksNewKeys = true;
   readonly #options: GatewayOptions;
   readonly #timeoutMs: number;
   readonly #defaults: Readonly<Record<IsolationLevel, TransactionOptions>>;

@@ -1,0 +1,239 @@
+/**
+ * Transactions that follow one another, read what the last one has read, and write keys that are usually new: the uploads of a node. Their reads are
+ * guessed, and the commit checks the guesses. That saves the timestamp of a snapshot and the read, which are two of four round trips.
+ * Owns    the rows of the last transaction, and whether guessing pays.
+ * Leaves  validation to the commit, and all further runs to `transaction-runner.ts`.
+ * Source  validation of reads at the commit: Kung & Robinson 1981, section 3.
+ *
+ * E1. A run with guesses counts only if its commit has checked every one of them: a remembered row has not changed since the last commit, and a key that
+ *     was taken for new does not exist. Otherwise the function runs again, and reads. So it does if it wrote nothing, or threw.
+ * E2. Only the first read may take a key for new. Later ones follow what they have found, so their rows are probably there.
+ *
+ *     put a      reads the folder and a      commits at 20
+ *     put b      reads nothing               commits at 35: the folder has not changed since 20, and there is no b
+ *     put a      reads nothing               refused, because a exists. It runs again, reads the folder and a, and replaces a
+ */
+import { AssertionError } from "../base/assert.ts";
+import { equalBytes } from "../base/bytes.ts";
+import type { Timestamp } from "../base/timestamp.ts";
+import { keyName } from "../txn/key-name.ts";
+import type {
+  PlainTransaction,
+  PlainWrite,
+  StepResult,
+  TransactionOutcome,
+  TransactionService,
+  TransactionStep,
+} from "../txn/transaction-service.ts";
+import { DatabaseTransaction } from "./database-transaction.ts";
+import type { Reach } from "./own-rows.ts";
+import { TransactionCalls } from "./transaction-calls.ts";
+import { mayRunAgain, type RunPorts, TransactionRunner } from "./transaction-runner.ts";
+import type { ValueCodec } from "./value-codec.ts";
+
+/** A wrong guess costs about twice as much as a right one saves. So it takes two points, and a right one gives one. */
+const WRONG_POINTS = 2;
+const GUESSING_POINTS = 2;
+const POINTS_MAX = 4;
+
+/** By the names of keys; undefined: there is no such row. */
+type Rows = Map<string, Uint8Array | undefined>;
+
+/** What a transaction has read and written, as it was at its commit. */
+interface Known {
+  readonly rows: Rows;
+  readonly at: Timestamp;
+}
+
+export class GuessedReads<V> {
+  readonly #service: TransactionService;
+  readonly #ports: RunPorts;
+  readonly #codec: ValueCodec<V>;
+  readonly #reach: Reach;
+  #known: Known | undefined;
+  #points = 0;
+
+  constructor(service: TransactionService, ports: RunPorts, codec: ValueCodec<V>, reach: Reach) {
+    this.#service = service;
+    this.#ports = ports;
+    this.#codec = codec;
+    this.#reach = reach;
+  }
+
+  /** As a serializable transaction of `Database`. But `work` may see rows that are wrong, in a run that does not count. It must not change their bytes. */
+  async transaction<R>(work: (tx: DatabaseTransaction<V>) => Promise<R>): Promise<R> {
+    const service = this.#service;
+    const { limits } = service;
+    const run = (calls: TransactionCalls): Promise<R> => work(new DatabaseTransaction(calls, this.#codec, this.#reach));
+    const known = this.#known;
+    this.#known = undefined;
+    const isGuessing = known !== undefined && this.#points >= GUESSING_POINTS && service.checksNewKeys === true;
+    if (isGuessing) {
+      const guessed = new GuessedRun(service, known);
+      const calls = new TransactionCalls({ limits, begin: () => guessed }, FIRST_RUN);
+      try {
+        const result = await run(calls);
+        await calls.commit();
+        this.#learn(guessed.trace, true);
+        return result;
+      } catch (error) {
+        calls.giveUp();
+        if (error instanceof AssertionError || (guessed.isSent && !mayRunAgain(error))) throw error;
+      }
+    }
+    let trace = new Trace(known);
+    const begin: TransactionService["begin"] = (options) => {
+      trace = new Trace(known);
+      return traced(service.begin(options), trace);
+    };
+    const result = await new TransactionRunner({ limits, begin }, this.#ports).run(run, {});
+    this.#learn(trace, !isGuessing && trace.isAsGuessed);
+    return result;
+  }
+
+  /** Another transaction has changed what the last one has read. */
+  forget(): void {
+    this.#known = undefined;
+  }
+
+  #learn({ before, after }: Trace, isRight: boolean): void {
+    this.#known = after;
+    if (before === undefined) return;
+    this.#points = isRight ? Math.min(POINTS_MAX, this.#points + 1) : Math.max(0, this.#points - WRONG_POINTS);
+  }
+}
+
+const FIRST_RUN = { level: "serializable", run: 1, isReadOnly: false } as const;
+const WRONG: TransactionOutcome = { type: "retry", why: "changed" };
+
+/** The reads and writes of one run, and whether they fit what was known `before`. */
+class Trace {
+  readonly before: Known | undefined;
+  /** Set by a commit that has written, if the run had no other steps than reads. */
+  after: Known | undefined;
+  /** Keys that were read, and that `before` has. */
+  readonly remembered: Uint8Array[] = [];
+  /** The others. */
+  readonly unknown: Set<string> = new Set();
+  readonly written: Rows = new Map();
+  readonly #read: Rows = new Map();
+  #hasRead = false;
+  #hasOtherSteps = false;
+  #isWrong = false;
+
+  constructor(before: Known | undefined) {
+    this.before = before;
+  }
+
+  /** E1, E2: a commit could check every guess, and no read has shown that one is wrong. */
+  get isAsGuessed(): boolean {
+    if (this.isLost || this.written.size === 0) return false;
+    for (const name of this.unknown) if (!this.written.has(name)) return false;
+    return true;
+  }
+
+  /** Whatever follows, it is not as guessed. */
+  get isLost(): boolean {
+    return this.#isWrong || this.#hasOtherSteps;
+  }
+
+  write(writes: readonly PlainWrite[]): readonly string[] {
+    return writes.map(({ key, value }) => {
+      const name = keyName(key);
+      this.written.set(name, value);
+      return name;
+    });
+  }
+
+  /** Returns the guess for each key. `found`: what the keys really have. */
+  read(keys: readonly Uint8Array[], found?: readonly (Uint8Array | undefined)[]): readonly (Uint8Array | undefined)[] {
+    const isFirst = !this.#hasRead;
+    this.#hasRead = true;
+    return keys.map((key, i) => {
+      const name = keyName(key);
+      const guess = this.before?.rows.get(name);
+      const value = found === undefined ? guess : found[i];
+      const isRemembered = guess !== undefined || this.before?.rows.has(name) === true;
+      if (isRemembered) this.remembered.push(key);
+      else this.unknown.add(name);
+      if (!(isRemembered || isFirst) || !isSame(guess, value)) this.#isWrong = true;
+      this.#read.set(name, value);
+      return guess;
+    });
+  }
+
+  otherStep(): void {
+    this.#hasOtherSteps = true;
+  }
+
+  ended(outcome: TransactionOutcome): TransactionOutcome {
+    if (outcome.type !== "committed" || this.#hasOtherSteps || this.written.size === 0) return outcome;
+    for (const [name, value] of this.written) this.#read.set(name, value);
+    this.after = { rows: this.#read, at: outcome.at };
+    return outcome;
+  }
+}
+
+const isSame = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>
+  a === b || (a !== undefined && b !== undefined && equalBytes(a, b));
+
+/** The keys of a step that reads without a lock, before anything was written. */
+const plainKeys = (writes: readonly PlainWrite[], step: TransactionStep): readonly Uint8Array[] | undefined =>
+  step.type === "read" && step.lock === undefined && writes.length === 0 ? step.keys : undefined;
+
+/** A run that really reads. */
+function traced(plain: PlainTransaction, trace: Trace): PlainTransaction {
+  return {
+    run: async (writes, step) => {
+      const result = await plain.run(writes, step);
+      const keys = plainKeys(writes, step);
+      if (keys !== undefined && result.type === "values") trace.read(keys, result.values);
+      else trace.otherStep();
+      return result;
+    },
+    commit: async (writes) => {
+      trace.write(writes);
+      return trace.ended(await plain.commit(writes));
+    },
+    giveUp: () => plain.giveUp(),
+  };
+}
+
+/** A run that sends nothing before its commit. */
+class GuessedRun implements PlainTransaction {
+  readonly trace: Trace;
+  readonly #service: TransactionService;
+  readonly #at: Timestamp;
+  #plain: PlainTransaction | undefined;
+
+  constructor(service: TransactionService, known: Known) {
+    this.trace = new Trace(known);
+    this.#service = service;
+    this.#at = known.at;
+  }
+
+  get isSent(): boolean {
+    return this.#plain !== undefined;
+  }
+
+  run(writes: readonly PlainWrite[], step: TransactionStep): Promise<StepResult> {
+    const keys = plainKeys(writes, step);
+    const values = keys === undefined ? undefined : this.trace.read(keys);
+    if (values !== undefined && !this.trace.isLost) return Promise.resolve({ type: "values", values });
+    return Promise.resolve({ type: "failed", outcome: WRONG, isRecoverable: false });
+  }
+
+  /** E1 */
+  async commit(writes: readonly PlainWrite[]): Promise<TransactionOutcome> {
+    const { trace } = this;
+    const names = trace.write(writes);
+    if (!trace.isAsGuessed) return WRONG;
+    this.#plain = this.#service.begin({ level: "serializable", readBefore: { at: this.#at, keys: trace.remembered } });
+    const checked = writes.map(({ key, value }, i) => ({ key, value, isNew: trace.unknown.has(names[i] ?? "") }));
+    return trace.ended(await this.#plain.commit(checked));
+  }
+
+  giveUp(): void {
+    this.#plain?.giveUp();
+  }
+}
