@@ -1,9 +1,10 @@
 /** Ownership when things happen at the same time. Crashes: `test/sim/sagas.test.ts`. */
 import { describe, expect, it } from "vitest";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { sleep } from "../../ports/clock.ts";
 import type { Journal } from "../journal.ts";
 import { saga } from "../saga.ts";
-import { SagaRig } from "../testing/saga-rig.ts";
+import { journalKinds, SagaRig } from "../testing/saga-rig.ts";
 
 const work = saga("work", (ctx) => ctx.step("work", () => "done"));
 
@@ -75,4 +76,38 @@ it.each([
   await rig.until(engine.start(work, undefined, { id: "r" }));
   const run = starter.run("r");
   expect(await rig.until(run.result(), 20_000)).toBe("done");
+});
+
+describe.each(journalKinds)("a write that parks a run is repeated, on the %s journal", (kind) => {
+  it.each(["the same process", "another process"])("O4: the run was resumed, and goes on in %s", async (where) => {
+    const rig = new SagaRig(kind);
+    let isRepaired = false;
+    const buggy = saga("buggy", async (ctx) => {
+      await ctx.step("first", () => 1);
+      if (!isRepaired) throw new TypeError("a bug");
+      return await ctx.signal("go");
+    });
+    let isLost = false;
+    const engine = await rig.engine([buggy], {}, (journal) => {
+      const write = journal.write.bind(journal);
+      journal.write = async (...given) => {
+        const answer = await write(...given);
+        if (isLost || (await journal.look(["r"]))[0]?.status !== "parked") return answer;
+        isLost = true;
+        await sleep(rig.clock, 5_000); // its beats and surveys go on
+        throw new AlthingError("OUTCOME_UNKNOWN", "Cannot tell");
+      };
+      return journal;
+    });
+    const other = await rig.engine(where === "another process" ? [buggy] : []);
+    await rig.until(engine.start(buggy, undefined, { id: "r" }));
+    while (!isLost) await rig.clock.advance(5);
+    isRepaired = true;
+    const run = other.run("r");
+    await rig.until(run.resume());
+    await rig.clock.advance(6_000);
+    expect(await rig.until(run.look())).toMatchObject({ status: "running" });
+    await rig.until(run.signal("go", "on"));
+    expect(await rig.until(run.result())).toBe("on");
+  });
 });

@@ -6,6 +6,8 @@
  * O1. An attempt begins only while the last beat is younger than `trustMs`. Others take a run over only after `leaseMs` without a beat, on
  *     their own clock, or when the process has certainly ended. So two processes never begin attempts of one run at the same time.
  * O2. A worker that was ended drops its runs and joins again under a new id.
+ * O4. A worker claims no run that it still has in memory, and a run stays there until its last write is answered. So when the write that parked a run is
+ *     repeated after somebody has resumed it, the journal finds that this worker is not the owner, and changes nothing.
  *
  *     ms      0      500    1,000            3,400         4,000
  *     A       beat   beat   paused …         no attempt                it wakes up: its next write fails, and it begins anew
@@ -279,7 +281,7 @@ export class Worker implements RunHost {
     if (this.#isOver) return false;
     for (const run of mail) this.#mail.add(run);
     await Promise.all([...this.#mail].slice(0, PAGE).map((run) => this.#fetchMail(run)));
-    // A run that is here and free at the same time was started a second time, which will be refused, or has just been parked.
+    // A run that is here and free at the same time was started a second time, which will be refused, or has just been parked (O4).
     const others = free.filter((run) => !this.#runs.has(run));
     for (const run of others.slice(0, this.#settings.runsMax - this.#runs.size)) this.#claiming.add(run);
     if (this.#claiming.size > 0) await this.#claim([...this.#claiming]);
