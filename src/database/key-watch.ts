@@ -87,6 +87,11 @@ export class KeyWatch {
     return true;
   }
 
+  /** Makes room for another key. Nothing more is told of this one. */
+  remove(key: Key): void {
+    this.#keys.delete(keyName(keyIn(this.#reach, "watch", key, this.#service.limits.keyBytesMax)));
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();

@@ -65,15 +65,15 @@ export interface ClaimedRun extends RunView {
 export interface JournalChange {
   readonly id: string;
   /** The run begins with this write. It is refused, with all its changes, if another run has the id. */
-  readonly header?: RunHeader;
+  readonly header?: RunHeader | undefined;
   /** The id was made up at random for this run, so no other one has it. */
-  readonly isNewId?: boolean;
+  readonly isNewId?: boolean | undefined;
   /** The number of the first entry. The numbers of a run have no gaps. */
   readonly from: number;
   /** Text of `joinEntries`; "": no entries. */
   readonly entries: string;
   readonly received: readonly string[];
-  readonly status?: Omit<RunState, "owner">;
+  readonly status?: Omit<RunState, "owner"> | undefined;
   /** Wall time, when the run has ended. */
   readonly endedMs: number | undefined;
   /** The worker lets go of the run: it has ended, or waits for a person. */
@@ -189,6 +189,8 @@ export interface Journal {
   readonly tellsOfWork?: boolean;
   /** Those who listen want to hear of the end of these runs. Resolves with false if they have to ask. */
   await?(runs: readonly string[]): Promise<boolean>;
+  /** Nobody here wants to hear of this run any more. */
+  stopAwaiting?(run: string): void;
   /** The engine that got the journal closes it. */
   close?(): Promise<void>;
 }

@@ -1,7 +1,13 @@
 /** Waiting for runs of other processes. How often a thousand of them ask: `complaints.test.ts`. */
 import { expect, it } from "vitest";
+import { WATCHED_KEYS_MAX } from "../../database/key-watch.ts";
+import { MemoryCluster } from "../../database/testing/memory-database.ts";
+import { fakeRandom } from "../../sim/testing/fake-ports.ts";
+import type { JournalChange } from "../journal.ts";
+import { DatabaseJournal } from "../journals/database-journal.ts";
 import { saga } from "../saga.ts";
 import { SagaRig } from "../testing/saga-rig.ts";
+import { SagaEngine } from "./saga-engine.ts";
 
 it("the result of a run in another process comes at once, and nobody asks for it each second", async () => {
   const rig = new SagaRig("database");
@@ -31,4 +37,56 @@ it("the result of a run in another process comes at once, and nobody asks for it
   expect(looks).toBeLessThan(22); // each second they would be over 30
   await rig.until(client.close());
   await rig.until(worker.close());
+});
+
+const none = { from: 0, entries: "", received: [], endedMs: undefined, releases: false };
+const begun = (id: string): JournalChange => ({
+  ...none,
+  id,
+  header: { id, saga: "a", version: 1, input: undefined, seed: "s", createdMs: 1 },
+});
+const status = { status: "completed", data: "1", note: undefined } as const;
+const ended = (id: string): JournalChange => ({ ...none, id, status, endedMs: 5, releases: true });
+
+/** The test owns the runs, and `client` waits for them. */
+async function waitingFor(ids: readonly string[]) {
+  const cluster = new MemoryCluster();
+  const owner = new DatabaseJournal(cluster.db);
+  await cluster.until(owner.join("owner"));
+  await cluster.until(owner.write("owner", ids.map(begun)));
+  const ports = { journal: new DatabaseJournal(cluster.db), clock: cluster.link.clock, random: fakeRandom(1) };
+  const client = new SagaEngine(ports, { sagas: [], runsMax: 1, keepMs: 1, onEvent: () => undefined });
+  await cluster.until(client.open());
+  const requestsWithin = async (ms: number): Promise<ReadonlySet<string>> => {
+    const types = new Set<string>();
+    cluster.link.onSend = ({ type }) => void types.add(type);
+    await cluster.pass(ms);
+    return types;
+  };
+  return { cluster, client, requestsWithin, end: () => cluster.until(owner.write("owner", ids.map(ended))) };
+}
+
+it("nobody asks for results, although they are more than one watch has room for", async () => {
+  const ids = Array.from({ length: WATCHED_KEYS_MAX + 150 }, (_, index) => `r${index}`);
+  const { cluster, client, requestsWithin, end } = await waitingFor(ids);
+  let results = 0;
+  for (const id of ids)
+    void client
+      .run(id)
+      .result()
+      .then(() => results++);
+  await cluster.pass(1_000);
+  expect(await requestsWithin(7_000)).toEqual(new Set(["watch"]));
+  await end();
+  await cluster.pass(1_000);
+  expect(results).toBe(ids.length);
+  await cluster.until(client.close());
+});
+
+it("a run that had ended before somebody asked for its result does not stay in the watch", async () => {
+  const { cluster, client, requestsWithin, end } = await waitingFor(["r"]);
+  await end();
+  expect(await cluster.until(client.run("r").result())).toBe(1);
+  expect(await requestsWithin(12_000)).toEqual(new Set());
+  await cluster.until(client.close());
 });

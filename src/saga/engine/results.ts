@@ -13,7 +13,8 @@ import { isFree, nameOf, whyUnserved } from "./unserved.ts";
 /** Pauses between two looks at one run: each is twice the one before. */
 const LOOK_MS = 50;
 const LOOK_MS_MAX = 1_000;
-const LOOK_MS_MAX_WITH_NEWS = 10_000;
+/** The journal will tell of its end, but news may be lost. */
+const LOOK_MS_WITH_NEWS = 10_000;
 /** A run has no owner for so long: perhaps its saga is registered nowhere. */
 const UNSERVED_MS = 5_000;
 /** So long a caller waits for a version that no process has: a deployment may stop the old processes before it starts the new ones. */
@@ -74,7 +75,12 @@ export class Results {
 
   ended(run: string, last: RunEnd): void {
     this.#awaited.get(run)?.end.resolve(last);
+    this.#forget(run);
+  }
+
+  #forget(run: string): void {
     this.#awaited.delete(run);
+    this.#ports.journal.stopAwaiting?.(run);
   }
 
   hear(news: Exclude<JournalNews, { readonly type: "work" }>): void {
@@ -136,8 +142,8 @@ export class Results {
     for (const awaited of this.#awaited.values()) {
       if (due.length === PAGE) break;
       if (awaited.dueMs > nowMs) continue;
-      awaited.dueMs = nowMs + awaited.pauseMs;
-      awaited.pauseMs = Math.min(awaited.isAnnounced ? LOOK_MS_MAX_WITH_NEWS : LOOK_MS_MAX, 2 * awaited.pauseMs);
+      awaited.dueMs = nowMs + pauseOf(awaited);
+      awaited.pauseMs = Math.min(LOOK_MS_MAX, 2 * awaited.pauseMs);
       if (!this.#isLocal(awaited.run)) due.push(awaited);
     }
     return due;
@@ -170,7 +176,7 @@ export class Results {
       const view = views[index];
       if (view === undefined) {
         end.reject(unknownRunError(run)); // there is no end to wait for
-        this.#awaited.delete(run);
+        this.#forget(run);
         continue;
       }
       if (this.#isLeftAlone(awaited, view)) {
@@ -203,4 +209,9 @@ export class Results {
     if (nowMs - (awaited.unservedSinceMs ?? nowMs) < DEPLOYMENT_MS) return;
     this.ended(run, { status: "parked", data: undefined, note, isUnserved: true });
   }
+}
+
+function pauseOf({ isAnnounced, freeSinceMs, pauseMs }: Awaited): number {
+  if (!isAnnounced) return pauseMs;
+  return freeSinceMs === undefined ? LOOK_MS_WITH_NEWS : UNSERVED_MS;
 }

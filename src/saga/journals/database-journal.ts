@@ -29,7 +29,6 @@ import { certain } from "../../database/certain.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction, Reader } from "../../database/database-transaction.ts";
 import type { GuardedWrites } from "../../database/guarded-writes.ts";
-import type { KeyWatch } from "../../database/key-watch.ts";
 import { type JsonCompatible, jsonText, jsonValues, textValues } from "../../database/value-codec.ts";
 import type { JsonValue } from "../entry.ts";
 import type {
@@ -85,6 +84,7 @@ import { forgetRuns, trimEntries } from "./old-rows.ts";
 import { readEntries, readHistories, type Unread } from "./run-histories.ts";
 import { listEnded, listedIn, OwnedRuns } from "./run-lists.ts";
 import { putHeader, putState, readRuns, rowsOfRuns, runOf, runsIn, type StoredRun, setFree } from "./run-rows.ts";
+import { StateWatches } from "./state-watches.ts";
 
 /** All of them are looked at, because nobody else would end a silent one. */
 const WORKERS_MAX = 100_000;
@@ -119,8 +119,7 @@ export class DatabaseJournal implements Journal {
   readonly #home: Home | undefined;
   /** By worker: of an engine, and of each fork that it makes. */
   readonly #writers = new Map<string, Writer>();
-  /** Of the states of runs. */
-  #watch: KeyWatch | undefined;
+  #states: StateWatches | undefined;
   readonly #bells: Bells;
   /** Whether the last survey was told that its worker will hear of work. */
   #isHeeding = false;
@@ -138,13 +137,15 @@ export class DatabaseJournal implements Journal {
 
   listen(hear: (news: JournalNews) => void): void {
     this.#bells.listen(() => hear({ type: "work" }));
-    this.#watch = this.#db.watch((news) => {
-      hear(news.type === "changed" ? { type: "ended", run: lastOf(news.key) } : { type: "gap" });
-    });
+    this.#states = new StateWatches(this.#db, hear);
   }
 
   async await(runs: readonly string[]): Promise<boolean> {
-    return (await this.#watch?.add(runs.map((run) => key("state", run)))) ?? false;
+    return (await this.#states?.add(runs)) ?? false;
+  }
+
+  stopAwaiting(run: string): void {
+    this.#states?.remove(run);
   }
 
   async join(worker: string, served: readonly Served[] = []): Promise<void> {
@@ -358,7 +359,7 @@ export class DatabaseJournal implements Journal {
 
   async close(): Promise<void> {
     this.#home?.close();
-    this.#watch?.close();
+    this.#states?.close();
     await this.#bells.close();
   }
 

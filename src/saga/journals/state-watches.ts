@@ -1,0 +1,67 @@
+/**
+ * Tells when the states of runs change, in Althing's keyspace.
+ * Owns    which watch has which run. One watch has a thousand keys at most, so there are several.
+ * Leaves  waiting to `database/key-watch.ts`, reading the run to `engine/results.ts`.
+ */
+import type { Database } from "../../database/database.ts";
+import { type KeyNews, type KeyWatch, WATCHED_KEYS_MAX } from "../../database/key-watch.ts";
+import type { JournalNews } from "../journal.ts";
+import { key, lastOf } from "./journal-rows.ts";
+
+/** Half of the keys that a tablet watches for all processes together. Each watch keeps a call open. */
+const WATCHES_MAX = 50;
+
+interface Part {
+  readonly watch: KeyWatch;
+  readonly runs: Set<string>;
+}
+
+export class StateWatches {
+  readonly #db: Database<string>;
+  readonly #hear: (news: JournalNews) => void;
+  readonly #parts: Part[] = [];
+  #isClosed = false;
+
+  constructor(db: Database<string>, hear: (news: JournalNews) => void) {
+    this.#db = db;
+    this.#hear = hear;
+  }
+
+  /** As `Journal.await`. One call at a time. */
+  async add(runs: readonly string[]): Promise<boolean> {
+    const missing = runs.filter((run) => !this.#parts.some((part) => part.runs.has(run)));
+    if (missing.length === 0) return true;
+    const part = this.#parts.find((one) => one.runs.size + missing.length <= WATCHED_KEYS_MAX) ?? this.#newPart();
+    if (part === undefined || !(await part.watch.add(missing.map((run) => key("state", run))))) return false;
+    for (const run of missing) part.runs.add(run);
+    return true;
+  }
+
+  /** The state of a run that had ended before it was watched never changes, and would take its room for ever. */
+  remove(run: string): void {
+    for (const { watch, runs } of this.#parts) if (runs.delete(run)) watch.remove(key("state", run));
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const { watch } of this.#parts) watch.close();
+  }
+
+  #newPart(): Part | undefined {
+    if (this.#isClosed || this.#parts.length === WATCHES_MAX) return undefined;
+    const runs = new Set<string>();
+    const part = { runs, watch: this.#db.watch((news) => this.#told(runs, news)) };
+    this.#parts.push(part);
+    return part;
+  }
+
+  #told(runs: Set<string>, news: KeyNews): void {
+    if (news.type === "lost") {
+      runs.clear();
+      return this.#hear({ type: "gap" });
+    }
+    const run = lastOf(news.key);
+    runs.delete(run);
+    this.#hear({ type: "ended", run });
+  }
+}
