@@ -4,6 +4,8 @@ import { assert } from "../base/assert.ts";
 import type { Random } from "../ports/random.ts";
 
 const WORDS = 256;
+/** So many bytes come from the block: ids, which a process may make for each request. */
+const FEW_BYTES = 32;
 const BELOW_BOUND_MAX = 2 ** 48;
 
 export class NodeRandom implements Random {
@@ -26,8 +28,19 @@ export class NodeRandom implements Random {
   }
 
   bytes(length: number): Uint8Array {
+    if (length <= FEW_BYTES) return this.#fewBytes(length);
     const bytes = randomBytes(length);
     return new Uint8Array(bytes.buffer, bytes.byteOffset, length);
+  }
+
+  #fewBytes(length: number): Uint8Array {
+    const bytes = new Uint8Array(length);
+    let word = 0;
+    for (let i = 0; i < length; i++) {
+      word = i % 4 === 0 ? this.#word() : word >>> 8;
+      bytes[i] = word;
+    }
+    return bytes;
   }
 
   #word(): number {

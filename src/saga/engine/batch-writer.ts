@@ -25,7 +25,8 @@ export interface RunBeginning {
   readonly isNewId: boolean;
 }
 
-interface Pending extends RunChange {
+interface Pending {
+  readonly change: RunChange;
   readonly run: LiveRun;
   readonly beginning: RunBeginning | undefined;
   /** The number of its first entry. */
@@ -61,7 +62,7 @@ export class BatchWriter {
   /** `beginning`: the run begins with this change. */
   append(run: LiveRun, change: RunChange, beginning?: RunBeginning): void {
     if (this.#isClosed) return;
-    this.#pending.push({ ...change, run, beginning, from: run.recorded - change.entries.length });
+    this.#pending.push({ change, run, beginning, from: run.recorded - change.entries.length });
     if (this.#isWriting) return;
     this.#isWriting = true;
     this.#ports.clock.afterTurn(() => void this.#writeAll());
@@ -86,7 +87,7 @@ export class BatchWriter {
       const refused = await this.#write(changesOf(batch, Math.floor(this.#ports.clock.wallMs())));
       if (this.#isClosed) return;
       const last = new Map<LiveRun, number>();
-      for (const { run, from, entries } of batch) last.set(run, from + entries.length);
+      for (const { run, from, change } of batch) last.set(run, from + change.entries.length);
       for (const [run, entries] of last) {
         if (refused.has(run.run)) this.#host.refused(run);
         else this.#host.written(run, entries);
@@ -110,9 +111,9 @@ export class BatchWriter {
   #take(): readonly Pending[] {
     let chars = 0;
     let count = 0;
-    for (const { entries, beginning, status } of this.#pending) {
-      for (const entry of entries) chars += entry.length;
-      chars += (beginning?.header.input?.length ?? 0) + (status?.data?.length ?? 0);
+    for (const { change, beginning } of this.#pending) {
+      for (const entry of change.entries) chars += entry.length;
+      chars += (beginning?.header.input?.length ?? 0) + (change.status?.data?.length ?? 0);
       if (count > 0 && (chars > WRITE_CHARS || count >= WRITE_ROWS)) break;
       count++;
     }
@@ -137,38 +138,44 @@ export class BatchWriter {
   }
 }
 
+/** What becomes one row. */
+interface Group {
+  readonly id: string;
+  readonly from: number;
+  readonly entries: string[];
+  readonly received: string[];
+  chars: number;
+  beginning: RunBeginning | undefined;
+  status: RunChange["status"];
+}
+
 /** Neighbouring changes of a run become one row. */
 function changesOf(batch: readonly Pending[], nowMs: number): readonly JournalChange[] {
-  const ofRun = new Map<LiveRun, Pending[]>();
-  const groups: Pending[][] = [];
-  const chars = new Map<Pending[], number>();
-  for (const pending of batch) {
-    const size = pending.entries.reduce((sum, entry) => sum + entry.length, 0);
-    let group = ofRun.get(pending.run);
-    if (group === undefined || (chars.get(group) ?? 0) + size > ROW_CHARS) {
-      group = [];
+  const ofRun = new Map<LiveRun, Group>();
+  const groups: Group[] = [];
+  for (const { run, from, beginning, change } of batch) {
+    const size = change.entries.reduce((sum, entry) => sum + entry.length, 0);
+    let group = ofRun.get(run);
+    if (group === undefined || group.chars + size > ROW_CHARS) {
+      group = { id: run.run, from, entries: [], received: [], chars: 0, beginning: undefined, status: undefined };
       groups.push(group);
-      ofRun.set(pending.run, group);
+      ofRun.set(run, group);
     }
-    group.push(pending);
-    chars.set(group, (chars.get(group) ?? 0) + size);
+    for (const entry of change.entries) group.entries.push(entry);
+    for (const message of change.received) group.received.push(message);
+    group.chars += size;
+    group.beginning ??= beginning;
+    group.status = change.status ?? group.status;
   }
-  return groups.flatMap((group) => {
-    const [first] = group;
-    if (first === undefined) return [];
-    const beginning = group.find((one) => one.beginning !== undefined)?.beginning;
-    const status = group.findLast((one) => one.status !== undefined)?.status;
-    return [
-      {
-        id: first.run.run,
-        ...beginning,
-        from: first.from,
-        entries: joinEntries(group.flatMap(({ entries }) => entries)),
-        received: group.flatMap(({ received }) => received),
-        ...(status === undefined ? {} : { status }),
-        endedMs: status !== undefined && hasEnded(status.status) ? nowMs : undefined,
-        releases: status !== undefined && (hasEnded(status.status) || isResting(status.status)),
-      },
-    ];
-  });
+  return groups.map(({ id, from, entries, received, beginning, status }) => ({
+    id,
+    header: beginning?.header,
+    isNewId: beginning?.isNewId,
+    from,
+    entries: joinEntries(entries),
+    received,
+    status,
+    endedMs: status !== undefined && hasEnded(status.status) ? nowMs : undefined,
+    releases: status !== undefined && (hasEnded(status.status) || isResting(status.status)),
+  }));
 }

@@ -5,7 +5,6 @@
  * running, and its header names the owner. And the last entries of a run, which no worker will claim or trim, lie in the row of its last state.
  */
 import type { Reader } from "../../database/database-transaction.ts";
-import { jsonOf, type ValueCodec } from "../../database/value-codec.ts";
 import type { JsonValue } from "../entry.ts";
 import type { RunHeader, RunState } from "../journal.ts";
 import { ELSEWHERE, key, putText, type Stored, type Tx } from "./journal-rows.ts";
@@ -29,19 +28,17 @@ export interface StoredRun {
 
 type StoredState = Stored<RunState> & { readonly last?: string };
 
-const headers: ValueCodec<Stored<RunHeader> & Whereabouts> = jsonOf();
-const states: ValueCodec<StoredState> = jsonOf();
-
 export function putHeader(tx: Tx, header: RunHeader, whereabouts: Whereabouts = {}): void {
-  const { queue, ...rest } = header;
-  const stored = { ...rest, input: shortened(tx, header.id, "input", header.input), ...whereabouts };
-  tx.withValues(headers).put(key("run", header.id), queue === undefined ? stored : { ...stored, queue });
+  const { id, saga, version, seed, createdMs, queue } = header;
+  const { owner, homes } = whereabouts;
+  const input = shortened(tx, id, "input", header.input);
+  tx.put(key("run", id), JSON.stringify({ id, saga, version, input, seed, createdMs, queue, owner, homes }));
 }
 
 export function putState(tx: Tx, id: string, state: RunState, last = ""): void {
   const data = shortened(tx, id, "data", state.data);
-  const stored = { ...state, data, note: state.note ?? null };
-  tx.withValues(states).put(key("state", id), last === "" ? stored : { ...stored, last });
+  const { status, note = null, owner } = state;
+  tx.put(key("state", id), JSON.stringify({ status, data, note, owner, last: last === "" ? undefined : last }));
 }
 
 export function setFree(tx: Tx, { id, saga, version }: RunHeader, state: RunState): void {

@@ -21,6 +21,7 @@ import { randomPartOf } from "../journal.ts";
 import type { AnySaga } from "../saga.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
 import { quote } from "./divergence.ts";
+import { LazyAbort } from "./lazy-abort.ts";
 import type { Outcome } from "./outcome.ts";
 import { isLock, type ProgramHost, Scope, type StepWork } from "./program.ts";
 import type { Call, Message, RunEffect, RunEvent, RunStatus, StatusChange } from "./run-events.ts";
@@ -75,7 +76,7 @@ interface PendingCall {
 }
 
 interface Running {
-  readonly controller: AbortController;
+  readonly controller: LazyAbort;
   readonly timer: Timer;
 }
 
@@ -181,7 +182,8 @@ export class LiveRun implements ProgramHost {
 
   tell(event: RunEvent): void {
     if (this.#isDropped) return;
-    this.#carryOut(this.#machine.step(event, this.#host.clock.wallMs()));
+    const nowMs = this.#host.clock.wallMs();
+    this.#carryOut(this.#machine.step(event, nowMs), Math.floor(nowMs));
   }
 
   // For the program
@@ -287,9 +289,8 @@ export class LiveRun implements ProgramHost {
 
   // Effects
 
-  #carryOut(effects: readonly RunEffect[]): void {
+  #carryOut(effects: readonly RunEffect[], atMs: number): void {
     const entries: string[] = [];
-    const atMs = Math.floor(this.#host.clock.wallMs());
     const received: string[] = [];
     let status: StatusChange | undefined;
     for (const effect of effects) {
@@ -389,7 +390,7 @@ export class LiveRun implements ProgramHost {
   ): Promise<void> {
     const work = this.#calls.get(path)?.work;
     assert(work !== undefined, "the work of a step stays until its last attempt has begun", { path });
-    const controller = new AbortController();
+    const controller = new LazyAbort();
     const end = (event: RunEvent): void => {
       if (this.#attempts.get(path)?.controller !== controller) return; // it had timed out
       this.#host.attempting("end");
@@ -406,11 +407,17 @@ export class LiveRun implements ProgramHost {
     this.#attempts.set(path, { controller, timer });
     try {
       await this.#host.mayBegin(); // L2 too: it resolves later
-      controller.signal.throwIfAborted();
+      controller.throwIfAborted();
       this.#host.attempting("begin");
       if (this.#isDropped) return;
       isUntouched = false;
-      const attempt = { key, number, signal: controller.signal };
+      const attempt = {
+        key,
+        number,
+        get signal(): AbortSignal {
+          return controller.signal;
+        },
+      };
       const { attempts } = this.#host.services;
       const value = await (attempts === undefined
         ? act(attempt, work)
