@@ -109,6 +109,7 @@ export class JobBook {
         tx.put(key("job", header.id), pack(header));
         tx.put(key("state", header.id), pack(state));
         tx.put(key("open", header.id), "");
+        tx.put(key("bell"), "");
         if (s3 !== undefined) tx.put(key("s3", header.id), s3);
       }),
     );

@@ -4,6 +4,7 @@
  *     job, id                        what was submitted; never changes
  *     state, id                      whether it runs, who its master is, how it has ended
  *     open, id                       the jobs that have not ended
+ *     bell                           written with each new job, for nodes that wait for one (`open-jobs.ts`)
  *     ended, time, id                the others, which are deleted some day
  *     cancel, id                     somebody wants it to end
  *     summary, id                    how far it is, for people, and how many tasks it could run

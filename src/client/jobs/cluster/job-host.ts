@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import type { Database } from "../../../database/database.ts";
 import { NodeClock } from "../../../host/node-clock.ts";
 import { siblingModule } from "../../../host/sibling-module.ts";
-import { JobBook } from "../../../mapreduce/cluster/job-book.ts";
+import { OpenJobs } from "../../../mapreduce/cluster/open-jobs.ts";
 import { sleep } from "../../../ports/clock.ts";
 import type { Observer } from "../../../ports/observer.ts";
 import { formatAddress, parseAddress } from "../../../protocols/address.ts";
@@ -55,7 +55,7 @@ const RESTART_MS = 5_000;
 
 export class JobHost {
   readonly #options: JobHostOptions;
-  readonly #book: JobBook;
+  readonly #jobs: OpenJobs;
   readonly #clock = new NodeClock();
   readonly #over = new AbortController();
   #worker: ChildProcess | undefined;
@@ -63,13 +63,14 @@ export class JobHost {
 
   constructor(options: JobHostOptions) {
     this.#options = options;
-    this.#book = new JobBook(options.keyspace.database);
+    this.#jobs = new OpenJobs(options.keyspace.database, this.#clock);
     void this.#watch();
   }
 
   /** The worker hands its jobs over, and ends. */
   async close(): Promise<void> {
     this.#over.abort();
+    this.#jobs.close();
     if (this.#worker?.connected === true) this.#worker.disconnect();
     await this.#ended;
   }
@@ -81,7 +82,7 @@ export class JobHost {
       let pauseMs = LOOK_MS;
       try {
         const mayBeOpen = this.#worker === undefined && keyspace.descriptors.length > 0;
-        const isNeeded = mayBeOpen && ((await this.#book.hasOpenJobs()) || (await this.#hasRuns()));
+        const isNeeded = mayBeOpen && ((await this.#jobs.exist()) || (await this.#hasRuns()));
         if (isNeeded && !signal.aborted) this.#start();
       } catch {
         pauseMs = RESTART_MS; // there is no majority, and nobody can submit a job either

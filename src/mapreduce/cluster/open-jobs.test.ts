@@ -1,0 +1,30 @@
+import { expect, it } from "vitest";
+import { MemoryCluster } from "../../database/testing/memory-database.ts";
+import { JobBook } from "./job-book.ts";
+import type { JobHeader } from "./job-rows.ts";
+import { OpenJobs } from "./open-jobs.ts";
+
+const header = { id: "j", staging: "staging", createdMs: 1 } as JobHeader; // nobody runs it
+
+it.each(["works", "fails"])("finds a new job at the next look, while the watch %s", async (watch) => {
+  const cluster = new MemoryCluster();
+  const jobs = new OpenJobs(cluster.db, cluster.link.clock);
+  let scans = 0;
+  cluster.link.onSend = ({ type }) => {
+    if (type === "scan") scans++;
+    return type === "watch" && watch === "fails" ? { type: "unavailable", why: "a test" } : undefined;
+  };
+  expect(await cluster.until(jobs.exist())).toBe(false);
+  scans = 0;
+  for (let second = 0; second < 3; second++) {
+    await cluster.pass(1_000);
+    expect(await cluster.until(jobs.exist())).toBe(false);
+  }
+  expect(scans > 0).toBe(watch === "fails");
+  const book = new JobBook(cluster.db);
+  await cluster.until(book.beginUpload(header));
+  await cluster.until(book.submit(header));
+  await cluster.pass(100);
+  for (let look = 0; look < 2; look++) expect(await cluster.until(jobs.exist())).toBe(true);
+  jobs.close();
+});

@@ -1,0 +1,45 @@
+/**
+ * Tells a node whether there are open jobs, and seldom reads the database while there are none. A read each second would keep the tablet from
+ * becoming quiescent, which is much of what an idle cluster costs.
+ * Leaves  waiting to `database/key-watch.ts`. Each submission writes the row `bell` in its transaction (`job-book.ts`).
+ */
+import type { Database } from "../../database/database.ts";
+import type { KeyWatch } from "../../database/key-watch.ts";
+import { textValues } from "../../database/value-codec.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { JobBook } from "./job-book.ts";
+import { key } from "./job-rows.ts";
+
+/** Clients of earlier builds do not write the bell. */
+const QUIET_MS = 60_000;
+
+export class OpenJobs {
+  readonly #book: JobBook;
+  readonly #watch: KeyWatch;
+  readonly #clock: Clock;
+  #hasNews = false;
+  #quietUntilMs = 0;
+
+  constructor(db: Pick<Database, "withValues">, clock: Clock) {
+    this.#book = new JobBook(db);
+    this.#clock = clock;
+    this.#watch = db.withValues(textValues, "own").watch(() => {
+      this.#hasNews = true;
+    });
+  }
+
+  /** One call at a time. Fails as a read does. */
+  async exist(): Promise<boolean> {
+    if (!this.#hasNews && this.#clock.monotonicMs() < this.#quietUntilMs) return false;
+    this.#hasNews = false;
+    this.#quietUntilMs = 0;
+    const isWatched = await this.#watch.add([key("bell")]); // before the read, or a job between the two would be missed
+    if (await this.#book.hasOpenJobs()) return true;
+    if (isWatched) this.#quietUntilMs = this.#clock.monotonicMs() + QUIET_MS;
+    return false;
+  }
+
+  close(): void {
+    this.#watch.close();
+  }
+}
