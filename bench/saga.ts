@@ -43,7 +43,10 @@ const RECOVERED = 1_000;
 /** Steps of the long run, and how many of them are compared at its two ends. */
 const LONG = 10_000;
 const COMPARED = 100;
-const REST_MS = 3_000;
+/** Before that the processes have just started: they compile code, and Althing's engine beats as if it had runs. */
+const SETTLE_MS = 15_000;
+/** Long enough for what happens every ten seconds. */
+const REST_MS = 10_000;
 /** So long new runs of a load begin, in each round. Fast and slow systems take the same time. */
 const LOAD_MS = 1_000;
 const sizes = [1, 3, 10] as const;
@@ -193,7 +196,7 @@ async function measure(key: SystemName, folder: string, options: Options): Promi
     return await trial.part(name, times * limitMs, async (system) => await work(system, await trial.process(system)));
   };
   try {
-    const restMs = await inProcess("rest", measureRest);
+    const restMs = await inProcess("rest", (...it) => measureRest(...it, options));
     const rates = (await inProcess("steps", (...it) => measureRates(...it, options))) ?? new Map<string, Rate[]>();
     const long = await inProcess("long", (...it) => measureLong(...it, options));
     const lateMs = await inProcess("timers", (...it) => measureTimers(...it, rates, options));
@@ -229,9 +232,10 @@ async function measureRates(
   return rates;
 }
 
-async function measureRest(system: SagaSystem, process: SagaProcess): Promise<number> {
+async function measureRest(system: SagaSystem, process: SagaProcess, { scale }: Options): Promise<number> {
+  await process.do({ type: "rest", forMs: SETTLE_MS * scale });
   const before = cpuMsOf(system.servers());
-  const { ms, cpuMs } = await process.do({ type: "rest", forMs: REST_MS });
+  const { ms, cpuMs } = await process.do({ type: "rest", forMs: REST_MS * scale });
   const restMs = (1_000 * (cpuMs + cpuMsOf(system.servers()) - before)) / ms;
   say(`${system.name}: at rest: ${restMs.toFixed(0)} ms CPU a second`);
   return restMs;
