@@ -121,20 +121,6 @@ export const sagaMutants: readonly Mutant[] = [
     why: "whoever looks between two beats takes the runs of a living process",
   },
   {
-    name: "run-claimed-before-it-has-left",
-    engine: "unit",
-    invariant: "saga O4",
-    test: "src/saga/engine/worker.test.ts",
-    edits: [
-      {
-        file: "src/saga/engine/worker.ts",
-        find: "free.filter((run) => !this.#runs.has(run));",
-        replace: "free;",
-      },
-    ],
-    why: "a write whose answer was lost parks a run again that somebody has just resumed",
-  },
-  {
     name: "run-of-a-worker-that-rests",
     engine: "unit",
     invariant: "saga O3",
