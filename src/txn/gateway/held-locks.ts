@@ -25,7 +25,18 @@ interface HeldLock {
   readonly seen: Timestamp;
   /** The number of the first grant. If the lock was lost and taken again, the tablet knows it by another number. */
   readonly grant: number;
+  /** From the first grant that keeps all writers out. */
+  shown: ShownVersion | undefined;
 }
+
+/** What a grant has said about its key. */
+export interface ShownVersion {
+  readonly key: Uint8Array;
+  readonly seen: Timestamp;
+  readonly exists: boolean;
+}
+
+type Grant = Pick<HeldLock, "seen" | "grant"> & { readonly value?: Uint8Array | undefined };
 
 export class HeldLocks {
   readonly #locks: HeldLock[] = [];
@@ -51,17 +62,24 @@ export class HeldLocks {
   }
 
   /** M2. Returns true if the key has changed since it was first locked: then the lock was lost in between. */
-  take(key: Uint8Array, strength: LockStrength, { seen, grant }: Pick<HeldLock, "seen" | "grant">): boolean {
+  take(key: Uint8Array, strength: LockStrength, { seen, grant, value }: Grant): boolean {
+    const shown = strength === "key-share" ? undefined : { key, seen, exists: value !== undefined };
     const name = keyName(key);
     const before = this.#byName.get(name);
     if (before === undefined) {
-      const lock: HeldLock = { key, name, strength, seen, grant };
+      const lock: HeldLock = { key, name, strength, seen, grant, shown };
       this.#locks.push(lock);
       this.#byName.set(name, lock);
       return false;
     }
     if (rankOf(strength) > rankOf(before.strength)) before.strength = strength;
+    before.shown ??= shown;
     return seen > before.seen;
+  }
+
+  /** Of the locks after the first `count`. None of these keys changes unless its lock is lost. */
+  shownAfter(count: number): ShownVersion[] {
+    return this.#locks.slice(count).flatMap(({ shown }) => shown ?? []);
   }
 
   /** Forgets the locks after the first `count`, and returns their keys. */

@@ -28,6 +28,7 @@ import type {
   TransactionOutcome,
   WriteStatement,
 } from "../transaction-service.ts";
+import { LockCheck } from "./lock-check.ts";
 import { pieceOf, restOf } from "./read-now.ts";
 import { ScanCursor } from "./scan-cursor.ts";
 import { MANY_LOCKS, TOO_MANY_LOCKS } from "../txn-limits.ts";
@@ -84,6 +85,8 @@ export class StatementRun {
   #refusedAtMs = Number.NEGATIVE_INFINITY;
   /** `lock-rows`: what happened to keys that are not simply locked, by key name. */
   #rowStates: Map<string, RowLockState> | undefined;
+  /** M7: the key that exists, while the locks are checked. */
+  #duplicate: { readonly key: Uint8Array; readonly check: LockCheck } | undefined;
 
   constructor(id: number, statement: Statement, state: TransactionState, nowMs: number) {
     this.id = id;
@@ -159,6 +162,9 @@ export class StatementRun {
 
   /** The statement's snapshot is known. */
   #timed(nowMs: number): readonly StatementEffect[] {
+    const check = this.#duplicate?.check;
+    // The timestamp of a transaction's first call was taken before its waits for locks.
+    if (check !== undefined) return this.#snapshot < check.newest ? [{ type: "timestamp" }] : this.#wasRead();
     const statement = this.#statement;
     switch (statement.type) {
       case "read":
@@ -313,11 +319,26 @@ export class StatementRun {
   #wasRead(): readonly StatementEffect[] {
     const statement = this.#statement;
     if (statement.type !== "write") return this.#finish();
-    for (const { key, ifAbsent } of statement.writes) {
-      if (ifAbsent === true && this.#valueOf(key) !== undefined) return done({ type: "exists", key });
+    if (this.#duplicate !== undefined) {
+      if (this.#isOutdated) return fail({ type: "retry", why: "changed" });
+      const keys = this.#duplicate.check.next();
+      return keys.length > 0 ? this.#read(keys) : done({ type: "exists", key: this.#duplicate.key });
+    }
+    for (const write of statement.writes) {
+      if (write.ifAbsent === true && this.#valueOf(write.key) !== undefined) return this.#exists(write);
     }
     this.#state.write(statement.writes);
     return done({ type: "written" });
+  }
+
+  /** M7 */
+  #exists({ key, locks: isLocked }: WriteStatement): readonly StatementEffect[] {
+    const { options, locks, savepoints } = this.#state;
+    if (options.level !== "read-committed" || isLocked !== true) return done({ type: "exists", key });
+    this.#duplicate = { key, check: new LockCheck(locks.shownAfter(savepoints.at(-1)?.locks ?? 0)) };
+    this.#isOutdated = false;
+    this.#stage = { type: "timing" };
+    return [{ type: "timestamp" }];
   }
 
   #valueOf(key: Uint8Array): Uint8Array | undefined {
@@ -438,6 +459,7 @@ export class StatementRun {
     assert(final.type === "values" && final.values.length === keys.length, "a read has one answer a key", final.type);
     for (const [i, key] of keys.entries()) {
       this.#found.set(keyName(key), final.values[i]?.value);
+      if (this.#duplicate?.check.hasChanged(key, final.values[i]?.timestamp) === true) this.#isOutdated = true;
       if (this.#latest === undefined) this.#state.noteRead(singleKeyRange(key));
     }
   }

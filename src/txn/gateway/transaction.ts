@@ -18,6 +18,11 @@
  *     that was deposed, and does not know it yet, still grants locks and shows old values; the commit finds that out by
  *     the lock. Under a savepoint the lock may be released before, so the statement reads the value, which needs a proof
  *     of leadership.
+ * M7. READ COMMITTED says that a key exists, which it has locked for an insert, only after it has read all keys that were
+ *     locked since the last savepoint, and none has changed. In SQL that answer is an error, so no commit checks these locks.
+ *
+ * Without M7: an upsert of T1 locks the primary key 1, which is absent. The lock is lost with its leader, and T2 inserts
+ * the row. T1 goes on to insert, finds T2's entry in another unique index, and reports a duplicate instead of running again.
  *
  * Why M4 includes what was rolled back: T1 sets a savepoint, reads a=1, and rolls back to the savepoint. The program
  * still knows that a was 1, and writes b because of it. If T2 changes a before T1 commits, T1 has to run again.

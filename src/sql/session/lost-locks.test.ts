@@ -1,0 +1,53 @@
+/** What statements report after a change of leaders, which loses locks (M7 of `txn/gateway/transaction.ts`). */
+import { expect, test } from "vitest";
+import { timestamp } from "../../base/timestamp.ts";
+import { MemoryServer } from "./testing/memory-server.ts";
+
+const TABLE = "CREATE TABLE t (id int PRIMARY KEY, name text UNIQUE, n int)";
+const RUN_AGAIN = "40001 could not serialize access due to concurrent update";
+
+test.each(["", "SAVEPOINT s;"])(
+  "M7: an upsert that has lost the lock of its key reports no duplicate %s",
+  async (savepoint) => {
+    const server = new MemoryServer();
+    const { link } = server.cluster;
+    const [first, second] = [await server.connect(), await server.connect()];
+    await first.run(TABLE);
+    await first.run("BEGIN; INSERT INTO t VALUES (2, 'a', 0)");
+    link.readsNow = false;
+    const before = link.sent.length;
+    const upsert = second.start(
+      `BEGIN; ${savepoint} INSERT INTO t VALUES (1, 'a', 0) ON CONFLICT (id) DO UPDATE SET n = 1`,
+    );
+    await link.clock.advance(20); // it has found no row 1, and waits for the name
+    const lock = link.sent.slice(before).find((request) => request.type === "lock" && request.strength === "update");
+    if (lock?.type !== "lock") return expect.unreachable("the upsert locks its key");
+    link.send(lock.key, { type: "unlock", transaction: lock.transaction, keys: [lock.key] }, 1_000, () => undefined);
+    expect(await first.run("UPDATE t SET id = 1; COMMIT")).toEqual(["UPDATE 1", "COMMIT"]);
+    expect((await server.until(upsert)).at(-1)).toBe(RUN_AGAIN);
+  },
+);
+
+test("M7: a row that only a deposed leader still has is no duplicate", async () => {
+  const server = new MemoryServer();
+  const session = await server.connect();
+  await session.run(TABLE);
+  server.cluster.link.onSend = (request) =>
+    request.type === "lock" && request.strength === "update"
+      ? { type: "locked", seen: timestamp(1), value: Uint8Array.of(1), grant: 1 }
+      : undefined;
+  expect(await session.run("BEGIN; INSERT INTO t VALUES (1, 'a', 0)")).toEqual(["BEGIN", RUN_AGAIN]);
+});
+
+test("M7: a true duplicate is reported, after a wait and with many locks", async () => {
+  const server = new MemoryServer();
+  const [first, second] = [await server.connect(), await server.connect()];
+  await first.run(`${TABLE}; INSERT INTO t SELECT n, n::text, 0 FROM generate_series(1, 300) n`);
+  await first.run("BEGIN; INSERT INTO t VALUES (0, 'a', 0)");
+  const insert = second.start(
+    "BEGIN; UPDATE t SET n = 1; DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (1, 'a', 0)",
+  );
+  await server.cluster.link.clock.advance(20);
+  await first.run("COMMIT");
+  expect((await server.until(insert)).at(-1)).toMatch(/^23505 .*t_name_key/);
+});

@@ -1,0 +1,35 @@
+/**
+ * Finds out whether locked keys still are what their grants have shown, for a statement that is about to fail because of them (M7 of `transaction.ts`).
+ * Leaves  the reads, which prove leadership as locks do not, to `statement-run.ts`.
+ * Source  validation of what was read: Kung & Robinson 1981, section 3.
+ */
+import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
+import { keyName } from "../key-name.ts";
+import type { ShownVersion } from "./held-locks.ts";
+
+const KEYS_AT_ONCE = 256;
+
+export class LockCheck {
+  /** A read below this timestamp would not show all versions that the grants have shown. */
+  readonly newest: Timestamp;
+  readonly #left: ShownVersion[];
+  #asked = new Map<string, ShownVersion>();
+
+  constructor(shown: ShownVersion[]) {
+    this.#left = shown;
+    this.newest = shown.reduce((newest, { seen }) => (seen > newest ? seen : newest), TIMESTAMP_ZERO);
+  }
+
+  /** The next keys to read. None: all are checked. */
+  next(): readonly Uint8Array[] {
+    const part = this.#left.splice(-KEYS_AT_ONCE);
+    this.#asked = new Map(part.map((shown) => [keyName(shown.key), shown]));
+    return part.map(({ key }) => key);
+  }
+
+  /** `version`: of the value that was read; undefined: there is none. */
+  hasChanged(key: Uint8Array, version: Timestamp | undefined): boolean {
+    const shown = this.#asked.get(keyName(key));
+    return version !== (shown?.exists === true ? shown.seen : undefined);
+  }
+}
