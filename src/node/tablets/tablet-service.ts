@@ -88,15 +88,21 @@ export class TabletService {
 
   /** As `TabletServer.lockNow`. */
   lockNow(request: RowLockRequest): TabletAnswer | undefined {
-    return this.server.lockNow(request);
+    const answer = this.server.lockNow(request);
+    if (answer !== undefined) this.#count(request); // otherwise it comes to `handle`
+    return answer;
   }
 
   /** As `TabletServer.handle`. */
   handle(request: TabletRequest, timeoutMs: number, done: (answer: TabletAnswer) => void): () => void {
-    if (this.load.count()) this.load.sample(keyOf(request));
+    this.#count(request);
     this.#controller.requestArrived();
     if (request.type === "compute") return this.#compute(request, timeoutMs, done);
     return this.server.handle(request, timeoutMs, done);
+  }
+
+  #count(request: TabletRequest): void {
+    if (this.load.count()) this.load.sample(keyOf(request));
   }
 
   /** The leader settles the range, and answers `done`. Then the program runs, if this node has a thread for it. */
