@@ -134,15 +134,16 @@ export class CatalogStore {
     for (;;) {
       const found = (await this.databases()).find((database) => database.name === name);
       if (found !== undefined) return found;
-      await this.createDatabase(name, owner).catch((error: unknown) => {
-        // Nothing has happened, and a client that connects has no transaction that it could repeat.
-        if (!(error instanceof SqlError) || error.sqlState !== "40001") throw error;
-      });
+      await this.createDatabase(name, owner).catch(ignoreConflict);
     }
   }
 
   async databases(): Promise<readonly SqlDatabase[]> {
-    return await this.#transaction((transaction) => listDatabases(transaction));
+    for (;;) {
+      // After an outage the snapshot may be too old.
+      const found = await this.#transaction((transaction) => listDatabases(transaction)).catch(ignoreConflict);
+      if (found !== undefined) return found;
+    }
   }
 
   /** False: it exists already. */
@@ -254,4 +255,9 @@ export function storagesOf(object: CatalogObject): ReadonlySet<number> {
   return object.kind === "table"
     ? new Set([object.rows.storage, ...object.indexes.map(({ storage }) => storage)])
     : new Set();
+}
+
+/** Nothing has happened, and a client that connects has no transaction that it could repeat. */
+function ignoreConflict(error: unknown): undefined {
+  if (!(error instanceof SqlError) || error.sqlState !== "40001") throw error;
 }

@@ -37,6 +37,9 @@ import { StatementRunner } from "./statement-runner.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
 import { runUtility, utilityColumns } from "./utility.ts";
 
+/** Statements of one text between two turns for the rest of the node. Reads, and changes that are rolled back, may wait for nothing. */
+const PAUSE_STATEMENTS = 32;
+
 /** Characters that are parsed in a few milliseconds. */
 const LARGE_TEXT = 16 * 1024;
 
@@ -237,6 +240,7 @@ export class Session implements SqlSession, SessionContext {
       const { count } = statements;
       if (count === 0) yield { type: "empty" };
       for (let place = 0; place < count; place++) {
+        if ((place + 1) % PAUSE_STATEMENTS === 0) await this.parts.pause?.();
         const statement = statements.at(place);
         const isLast = place === count - 1;
         const run = await this.guarded(() =>

@@ -49,5 +49,21 @@ test("a small transaction takes no turn of the node for itself, and one with man
   expect(await session.run(changes)).toEqual(["INSERT 0 1", "UPDATE 1", "DELETE 1"]);
   expect(pauses).toBe(0);
   await session.run(changes.repeat(20));
-  expect(pauses).toBe(4);
+  expect(pauses).toBe(5); // four for the rows, one for the number of statements
+  pauses = 0;
+  await session.run("BEGIN; INSERT INTO t VALUES (1, 0); ROLLBACK;".repeat(32));
+  expect(pauses).toBe(3);
+});
+
+test("a client connects although the snapshot of the first look at the databases has become too old", async () => {
+  const server = new MemoryServer();
+  await server.connect();
+  let refusals = 0;
+  server.cluster.link.onSend = ({ type }) =>
+    (type === "scan" || type === "read") && refusals++ === 0
+      ? { type: "no", refusal: { type: "forbidden" } }
+      : undefined;
+  const session = await server.connect();
+  expect(refusals).toBeGreaterThan(1);
+  expect(await session.run("SELECT 1")).toEqual(["1"]);
 });
