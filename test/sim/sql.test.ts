@@ -15,7 +15,7 @@ import type { EngineOpener } from "../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { rowProgramWorks } from "../../src/txn/tablet/row-programs.ts";
 import { advisoryLoad } from "./lib/advisory-load.ts";
-import { type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { type KeyspaceRunOptions, keyspaceScenario, shapeOf, type Tally } from "./lib/keyspace-scenario.ts";
 import { scanLoad } from "./lib/scan-load.ts";
 import { sqlLoad } from "./lib/sql-load.ts";
 
@@ -24,6 +24,10 @@ const seeds = Number(
   process.env["ALTHING_SQL_SEEDS"] ?? (process.env["ALTHING_SQL_SEED"] !== undefined ? 1 : isLong ? 60 : 2),
 );
 const DURATION_MS = 3_000;
+/** More than the clients can spend on making the table. */
+const COMMITS_MIN = 10;
+/** Seeds that committed nothing before their faults had ended. In seed 8 one node is wiped and another cut off, from the start to the end. */
+const idleSeeds: number[] = [];
 
 /** Scans go through programs in reader threads, which are late, and sometimes lost. */
 const engines = (ports: Ports): EngineOpener =>
@@ -33,8 +37,7 @@ beforeAll(loadParser); // the only thing that takes real time
 
 const allSeeds = Array.from({ length: seeds }, (_, i) => firstSeed + i);
 
-/** How many transactions were committed. */
-async function run(seed: number, options: KeyspaceRunOptions): Promise<number> {
+async function run(seed: number, options: KeyspaceRunOptions): Promise<Tally> {
   const scenario = keyspaceScenario(seed, { ...options, engines });
   try {
     await runSimulation(scenario);
@@ -43,13 +46,21 @@ async function run(seed: number, options: KeyspaceRunOptions): Promise<number> {
     const replay = `ALTHING_SQL_SEED=${seed} npx vitest run test/sim/sql.test.ts`;
     throw new Error(`${what.replace(/Replay it with: .*/, "")}\nReplay it with: ${replay}`);
   }
-  return scenario.tally.committed;
+  return scenario.tally;
 }
 
 test.each(allSeeds)("lists that grow through SQL, seed %i", async (seed) => {
   const { level = "serializable", ...shape } = shapeOf(seed);
   const load = sqlLoad({ seed, level, repeatChance: 0.3 });
-  expect(await run(seed, { ...shape, level, durationMs: DURATION_MS, loads: [load], clients: 4 })).toBeGreaterThan(0);
+  const options = { level, durationMs: DURATION_MS, commitsMin: COMMITS_MIN, readsNow: seed % 3 === 0 };
+  const { committed, committedLate } = await run(seed, { ...shape, ...options, loads: [load], clients: 4 });
+  expect(committed).toBeGreaterThanOrEqual(COMMITS_MIN);
+  if (committed === committedLate) idleSeeds.push(seed);
+});
+
+test("lists grow during the faults in nine of ten seeds", () => {
+  const idleMax = firstSeed === 1 ? seeds / 10 : Math.ceil(seeds / 10);
+  expect(idleSeeds.length, `not in ${idleSeeds.join(", ")}`).toBeLessThanOrEqual(idleMax);
 });
 
 /** One node after the other, for so long that its holders lose their locks. */
@@ -61,7 +72,8 @@ test.each(allSeeds)("turns under an advisory lock, seed %i", async (seed) => {
   // With the short history of other runs, a transaction is too old to commit after a pause.
   const silence = seed % 2 === 0 ? { faults: longPauses, tuning: {}, durationMs: 70_000 } : {};
   const shape = { ...shapeOf(seed), durationMs: 4 * DURATION_MS, ...silence };
-  expect(await run(seed, { ...shape, loads: [advisoryLoad()], clients: 6 })).toBeGreaterThan(0);
+  const { committed } = await run(seed, { ...shape, loads: [advisoryLoad()], clients: 6 });
+  expect(committed).toBeGreaterThan(0);
 });
 
 test("scans that read ahead, in pages of one to three rows", async () => {

@@ -61,6 +61,8 @@ export interface KeyspaceRunOptions {
   readonly loads?: readonly (LoadName | Load)[];
   /** The number of clients of each load. */
   readonly clients?: number;
+  /** The clients go on after the faults until so many steps have committed: faults may leave no majority for a whole run. */
+  readonly commitsMin?: number;
   /** How often a transaction uses the same row again. */
   readonly repeatChance?: number;
   readonly level?: IsolationLevel;
@@ -78,6 +80,8 @@ export interface KeyspaceRunOptions {
 
 export interface Tally {
   committed: number;
+  /** Those of them that began only after the faults, for `commitsMin`. */
+  committedLate: number;
   aborted: number;
   unknown: number;
   /** The number of tablets at the end. */
@@ -154,6 +158,7 @@ export function keyspaceScenario(
   );
   const tally: Tally = {
     committed: 0,
+    committedLate: 0,
     aborted: 0,
     unknown: 0,
     tablets: 0,
@@ -174,6 +179,13 @@ export function keyspaceScenario(
     while (!c.stopping) {
       await c.sleep(1 + c.random.below(60));
       tally[await load.step(c)]++;
+    }
+    for (const fromMs = c.nowMs; tally.committed < (options.commitsMin ?? 0); ) {
+      assert(c.nowMs - fromMs < TIDY_WITHIN_MS, "clients commit, soon after the faults", tally);
+      await c.sleep(1 + c.random.below(60));
+      const how = await load.step(c);
+      tally[how]++;
+      if (how === "committed") tally.committedLate++;
     }
     left--;
     if (c.number === 1) await end(c, { loads, tally, isQuiet: () => left === 0 });
