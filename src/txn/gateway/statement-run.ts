@@ -458,8 +458,8 @@ export class StatementRun {
   #values(keys: readonly Uint8Array[], final: FinalAnswer): void {
     assert(final.type === "values" && final.values.length === keys.length, "a read has one answer a key", final.type);
     for (const [i, key] of keys.entries()) {
-      this.#found.set(keyName(key), final.values[i]?.value);
       if (this.#duplicate?.check.hasChanged(key, final.values[i]?.timestamp) === true) this.#isOutdated = true;
+      this.#found.set(keyName(key), final.values[i]?.value);
       if (this.#latest === undefined) this.#state.noteRead(singleKeyRange(key));
     }
   }
