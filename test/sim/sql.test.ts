@@ -26,7 +26,7 @@ const seeds = Number(
 const DURATION_MS = 3_000;
 /** More than the clients can spend on making the table. */
 const COMMITS_MIN = 10;
-/** Seeds that committed nothing before their faults had ended. In seed 8 one node is wiped and another cut off, from the start to the end. */
+/** Seeds in which no step committed that had begun during the faults. Some have no majority from the start to the end. */
 const idleSeeds: number[] = [];
 
 /** Scans go through programs in reader threads, which are late, and sometimes lost. */
