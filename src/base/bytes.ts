@@ -90,8 +90,9 @@ export class ByteWriter {
   #bytes: Uint8Array;
   #length = 0;
 
-  constructor(capacity = 256) {
-    this.#bytes = new Uint8Array(capacity);
+  /** Begins with so many bytes of its own, or in the given memory (`slab.ts`). */
+  constructor(capacity: number | Uint8Array = 256) {
+    this.#bytes = typeof capacity === "number" ? new Uint8Array(capacity) : capacity;
   }
 
   get length(): number {
@@ -131,14 +132,18 @@ export class ByteWriter {
   /** A 64-bit integer, signed or unsigned, modulo 2^64. */
   u64(value: bigint): this {
     this.#room(8);
-    new DataView(this.#bytes.buffer).setBigUint64(this.#length, BigInt.asUintN(64, value), true);
+    new DataView(this.#bytes.buffer, this.#bytes.byteOffset).setBigUint64(
+      this.#length,
+      BigInt.asUintN(64, value),
+      true,
+    );
     this.#length += 8;
     return this;
   }
 
   f64(value: number): this {
     this.#room(8);
-    new DataView(this.#bytes.buffer).setFloat64(this.#length, value, true);
+    new DataView(this.#bytes.buffer, this.#bytes.byteOffset).setFloat64(this.#length, value, true);
     this.#length += 8;
     return this;
   }

@@ -3,6 +3,8 @@
  * and to garbage-collect. A block stays in memory as long as any of its parts, so use one slab for bytes that live for
  * about the same time.
  */
+import { ByteWriter } from "./bytes.ts";
+
 const BLOCK_BYTES = 64 * 1024;
 
 export class Slab {
@@ -27,3 +29,9 @@ export class Slab {
     return taken;
   }
 }
+
+/** Small blocks, because a message that waits for a slow peer keeps its whole block. */
+const messages = new Slab(8 * 1024);
+
+/** A writer for a message of about `size` bytes that is sent soon and then forgotten. */
+export const messageWriter = (size: number): ByteWriter => new ByteWriter(messages.take(size));

@@ -5,8 +5,9 @@
  * `round` numbers the leader's heartbeat rounds within a term. An answer repeats the number, so an old answer never
  * confirms a new read (`linearizable-reads.ts`).
  */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import { ByteReader, BytesError } from "../../base/bytes.ts";
 import { type LogIndex, logIndex, type Term, term } from "../../base/ids.ts";
+import { messageWriter } from "../../base/slab.ts";
 import { decodeConfiguration } from "../contract/configuration.ts";
 import { type LogRecord, RecordKind } from "../contract/record.ts";
 
@@ -104,7 +105,7 @@ export function encodeRaftMessage(message: RaftMessage): Uint8Array {
     case "append": {
       let size = 64;
       for (const entry of message.entries) size += entry.body.length + ENTRY_OVERHEAD;
-      const out = new ByteWriter(size).u8(tags.append).varint(message.term).varint(message.round);
+      const out = messageWriter(size).u8(tags.append).varint(message.term).varint(message.round);
       out.varint(message.previousIndex).varint(message.previousTerm).varint(message.commit);
       out.varint(message.entries.length);
       // Indexes are consecutive from previousIndex + 1, so they are not sent.
@@ -112,7 +113,7 @@ export function encodeRaftMessage(message: RaftMessage): Uint8Array {
       return out.finish();
     }
     case "append-response": {
-      const out = new ByteWriter(32).u8(tags["append-response"]).varint(message.term).varint(message.round);
+      const out = messageWriter(32).u8(tags["append-response"]).varint(message.term).varint(message.round);
       return out
         .varint(message.match)
         .varint(message.refused)
@@ -121,30 +122,30 @@ export function encodeRaftMessage(message: RaftMessage): Uint8Array {
         .finish();
     }
     case "heartbeat":
-      return new ByteWriter(24)
+      return messageWriter(24)
         .u8(tags.heartbeat)
         .varint(message.term)
         .varint(message.round)
         .varint(message.commit)
         .finish();
     case "heartbeat-response": {
-      const out = new ByteWriter(24).u8(tags["heartbeat-response"]).varint(message.term);
+      const out = messageWriter(24).u8(tags["heartbeat-response"]).varint(message.term);
       return out.varint(message.round).varint(message.last).finish();
     }
     case "vote": {
-      const out = new ByteWriter(32).u8(tags.vote).varint(message.term);
+      const out = messageWriter(32).u8(tags.vote).varint(message.term);
       out.u8((message.pre ? 1 : 0) | (message.transfer ? 2 : 0));
       return out.varint(message.lastIndex).varint(message.lastTerm).u53(message.boundTo).finish();
     }
     case "vote-response": {
-      const out = new ByteWriter(24).u8(tags["vote-response"]).varint(message.term);
+      const out = messageWriter(24).u8(tags["vote-response"]).varint(message.term);
       return out
         .u8((message.pre ? 1 : 0) | (message.granted ? 2 : 0))
         .varint(message.asked)
         .finish();
     }
     case "timeout-now":
-      return new ByteWriter(8).u8(tags["timeout-now"]).varint(message.term).finish();
+      return messageWriter(8).u8(tags["timeout-now"]).varint(message.term).finish();
   }
 }
 

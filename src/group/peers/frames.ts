@@ -17,8 +17,9 @@
  *                                                   reply: calls never had one, because a node may have two
  *                                                   connections to another one.
  */
-import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import { ByteReader, BytesError } from "../../base/bytes.ts";
 import { type GroupId, groupId, type LogIndex, logIndex, type Term, term } from "../../base/ids.ts";
+import { messageWriter } from "../../base/slab.ts";
 import type { LogStart } from "../../consensus/contract/core.ts";
 import { decodeStart, encodeStart } from "../replica.ts";
 
@@ -121,7 +122,7 @@ export function lineOf(group: GroupId, frame: PeerFrame): number | undefined {
 const progressStates = ["receiving", "done", "refused"] as const;
 
 export function encodePeerFrame(group: GroupId, frame: PeerFrame): Uint8Array {
-  const out = new ByteWriter(sizeHint(frame)).u8(kinds[frame.type]).varint(group);
+  const out = messageWriter(sizeHint(frame)).u8(kinds[frame.type]).varint(group);
   switch (frame.type) {
     case "consensus":
       return out.raw(frame.frame).finish();

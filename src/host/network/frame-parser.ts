@@ -7,8 +7,8 @@
  * P3. After a fault no more frames are returned, because the beginning of the next frame cannot be found.
  * P4. Only a parser that lends its frames uses their memory again. It keeps one buffer of at most `FIRST_BUFFER_BYTES`.
  */
-import { crc32 } from "node:zlib";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { crc32 } from "../crc32.ts";
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES } from "./frame.ts";
 
 export type FrameFault =

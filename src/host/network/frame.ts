@@ -3,9 +3,9 @@
  * TCP's own 16-bit checksum misses about one in 65,536 damaged segments (Stone & Partridge 2000), so each frame has its
  * own.
  */
-import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
 import type { SummedFrame } from "../../ports/network.ts";
+import { crc32 } from "../crc32.ts";
 
 export const FRAME_HEADER_BYTES = 8;
 
