@@ -5,30 +5,23 @@
  */
 import Counter from "prom-client/lib/counter.js";
 import Gauge from "prom-client/lib/gauge.js";
-import Histogram from "prom-client/lib/histogram.js";
 import Registry from "prom-client/lib/registry.js";
 import type { ObservedEvent, Observer } from "../../ports/observer.ts";
-import {
-  type CounterKey,
-  counters,
-  type GaugeKey,
-  gauges,
-  type HistogramKey,
-  histograms,
-  type Metric,
-} from "./metrics.ts";
-import { type SampledMetric, type SampleLabels, textOfMetrics } from "./sampled-metrics.ts";
+import { type CounterKey, counters, type GaugeKey, gauges, histograms, type Metric } from "./metrics.ts";
+import { histogramSamples, type SampledMetric, textOfMetrics } from "./sampled-metrics.ts";
 
 type Labels = Readonly<Record<string, string | number>>;
 
 /** Label values come from our own code. The limit protects against a field with unexpectedly many values. */
 const SERIES_MAX = 2_000;
+const FLUSH_BOUNDS = histograms.walFlushSeconds.buckets;
 
 export class MetricsObserver implements Observer {
   readonly #registry = new Registry();
   readonly #counters = new Map<Metric, Counter>();
   readonly #gauges = new Map<Metric, Gauge>();
-  readonly #histograms = new Map<Metric, Histogram>();
+  /** Each commit has a flush, so these are counted here: `prom-client` would take a twentieth of a write's time. */
+  readonly #flushes = { counts: new Float64Array(FLUSH_BOUNDS.length + 1), seconds: 0, bytes: 0, records: 0 };
   readonly #samplers = new Set<() => void | Promise<void>>();
   readonly #series = new Set<string>();
   readonly #sources = new Set<() => readonly SampledMetric[]>();
@@ -40,23 +33,16 @@ export class MetricsObserver implements Observer {
   constructor(options: { readonly processMetrics?: boolean } = {}) {
     for (const metric of Object.values(counters)) this.#counters.set(metric, new Counter(this.#describe(metric)));
     for (const metric of Object.values(gauges)) this.#gauges.set(metric, new Gauge(this.#describe(metric)));
-    for (const metric of Object.values(histograms)) {
-      this.#histograms.set(metric, new Histogram({ ...this.#describe(metric), buckets: [...metric.buckets] }));
-    }
     this.#processMetrics = (options.processMetrics ?? true) ? "wanted" : "off";
   }
 
   observe(event: ObservedEvent): void {
+    if (event.type === "wal-flush") return this.#flushed(event);
     const { level } = event;
     if (level !== undefined && level !== "debug") this.#count("events", 1, { event: event.type, level });
     const group = { group: label(event["group"]) };
     const peer = { peer: label(event["peer"]) };
     switch (event.type) {
-      case "wal-flush":
-        this.#time("walFlushSeconds", event["tookMs"]);
-        this.#count("walFlushedBytes", number(event["bytes"]));
-        this.#count("walFlushedRecords", number(event["records"]));
-        break;
       case "wal-room":
         this.set("walHasRoom", event["hasRoom"] === true ? 1 : 0);
         break;
@@ -135,22 +121,37 @@ export class MetricsObserver implements Observer {
     if (this.#processMetrics === "wanted") this.#processMetrics = this.#addProcessMetrics();
     await this.#processMetrics;
     await Promise.allSettled([...this.#samplers].map(async (sample) => sample()));
+    this.#count("walFlushedBytes", this.#flushes.bytes);
+    this.#count("walFlushedRecords", this.#flushes.records);
+    this.#flushes.bytes = 0;
+    this.#flushes.records = 0;
     const own = await this.#registry.metrics();
     const others = [...this.#sources].map((source) => textOfMetrics(source()));
-    return { contentType: this.#registry.contentType, text: [own, ...others, await this.#walOfEtcd()].join("") };
+    return { contentType: this.#registry.contentType, text: [own, ...others, this.#flushTimes()].join("") };
   }
 
-  /** The same numbers under the name that etcd's alerts ask for. */
-  async #walOfEtcd(): Promise<string> {
-    const own = histograms.walFlushSeconds;
-    const found = await this.#histograms.get(own)?.get();
-    const samples = found?.values.map(({ metricName = "", labels, value }) => ({
-      suffix: metricName.slice(own.name.length),
-      labels: labels as SampleLabels, // `le` is a number, or "+Inf"
-      value,
-    }));
-    const name = "etcd_disk_wal_fsync_duration_seconds";
-    return textOfMetrics([{ name, help: own.help, type: "histogram", samples: samples ?? [] }]);
+  #flushed(event: ObservedEvent): void {
+    const flushes = this.#flushes;
+    flushes.bytes += number(event["bytes"]);
+    flushes.records += number(event["records"]);
+    const ms = event["tookMs"];
+    if (typeof ms !== "number" || !Number.isFinite(ms)) return;
+    const seconds = ms / 1_000;
+    let at = 0;
+    while (seconds > (FLUSH_BOUNDS[at] ?? Number.POSITIVE_INFINITY)) at++;
+    flushes.counts[at] = (flushes.counts[at] ?? 0) + 1;
+    flushes.seconds += seconds;
+  }
+
+  /** Under our name, and under the one that etcd's alerts ask for. */
+  #flushTimes(): string {
+    const { name: own, help } = histograms.walFlushSeconds;
+    const samples = histogramSamples(
+      {},
+      { bounds: FLUSH_BOUNDS, counts: this.#flushes.counts, sum: this.#flushes.seconds },
+    );
+    const names = [own, "etcd_disk_wal_fsync_duration_seconds"];
+    return textOfMetrics(names.map((name) => ({ name, help, type: "histogram", samples })));
   }
 
   /** Not at the start, because loading it takes a tenth of the whole start's time. */
@@ -165,10 +166,6 @@ export class MetricsObserver implements Observer {
 
   #count(key: CounterKey, by: number, labels: Labels = {}): void {
     if (by > 0 && this.#admits(key, labels)) this.#counters.get(counters[key])?.inc({ ...labels }, by);
-  }
-
-  #time(key: HistogramKey, ms: unknown): void {
-    if (typeof ms === "number" && Number.isFinite(ms)) this.#histograms.get(histograms[key])?.observe(ms / 1_000);
   }
 
   #admits(key: CounterKey | GaugeKey, labels: Labels): boolean {
