@@ -21,5 +21,9 @@ export function setHeapFlags(): void {
   // Each read of a socket makes a buffer outside of V8's heap. By default V8 marks the whole heap whenever 64 MB of such buffers
   // were made: ten times during an upload of 64 MiB, which took half of its processor time. With this flag the buffers count as a
   // part of the heap, which then decides as usual. Node.js 24 has the flag; a version without it would print an error.
-  if (process.versions.node.startsWith("24.")) setFlagsFromString("--external-memory-accounted-in-global-limit");
+  if (!process.versions.node.startsWith("24.")) return;
+  setFlagsFromString("--external-memory-accounted-in-global-limit");
+  // V8's first optimizing compiler is quick, and its code is nearly as good. The second one takes 10 to 40 ms for a function, and by
+  // default begins after 3,000 calls: for some hundred functions at once, just when the first load needs the processors.
+  setFlagsFromString("--invocation-count-for-turbofan=20000");
 }
