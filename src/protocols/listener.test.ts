@@ -192,6 +192,23 @@ describe("Listener", () => {
     expect(observed.filter(({ type }) => type === "client-connection-refused")).toEqual([]);
   });
 
+  it("L3: the oldest connection stays between its calls while a flood pushes out the silent ones", async () => {
+    await open({ connectionsMax: 10, detectionMs: 60_000, closeIfIdle: (socket) => socket.destroy().destroyed });
+    const regular = dial();
+    regular.write("GET / ");
+    await expect.poll(() => taken.length).toBe(1);
+    const served = (taken[0]?.socket as Socket).resume();
+    for (let i = 0; i < 30; i++) {
+      await new Promise((resolve) => dial().once("connect", resolve));
+      if (i % 3 !== 0) continue;
+      const before = served.bytesRead;
+      regular.write("x");
+      await expect.poll(() => served.destroyed || served.bytesRead > before, { interval: 1 }).toBe(true);
+    }
+    expect(observed).toContainEqual(expect.objectContaining({ type: "client-connections-idle" }));
+    expect(served.destroyed).toBe(false);
+  });
+
   it("L2: keeps no memory of a thousand refused connections", async () => {
     await open();
     const round = async (): Promise<void> => {

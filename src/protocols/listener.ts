@@ -5,7 +5,7 @@
  *
  * L1. A connection is closed if its protocol is not known after `detectionMs`.
  * L2. Until then, a connection costs one read buffer and nothing else.
- * L3. At `connectionsMax` connections without a request give way to new ones, the oldest first. If there are none, the new one is closed at once,
+ * L3. At `connectionsMax` connections without a request give way to new ones, those that were silent longest first. If there are none, the new one is closed at once,
  *     and the others go on. So clients that connect and do nothing keep nobody out, and nobody loses a call or a watch.
  */
 import { createServer, type Server, type Socket } from "node:net";
@@ -42,7 +42,8 @@ const SEARCH_AGAIN_MS = 100;
 export class Listener {
   readonly #options: ListenerOptions;
   readonly #server: Server;
-  readonly #sockets = new Set<Socket>();
+  /** L3. With the bytes that each had sent at the last `#noteUse`. Those that were silent longest come first. */
+  readonly #sockets = new Map<Socket, number>();
   /**
    * Connections without a server: their protocol is not known yet, or is refused. A closing listener does not wait for
    * them.
@@ -54,6 +55,7 @@ export class Listener {
   #address: string;
   /** L3. */
   #searchAtMs = 0;
+  #accepted = 0;
 
   /** Fails with ADDRESS_IN_USE, CONFIG_INVALID. */
   static async open(options: ListenerOptions): Promise<Listener> {
@@ -84,7 +86,7 @@ export class Listener {
   /** Since the start, over all connections. */
   get bytes(): { readonly received: number; readonly sent: number } {
     let [received, sent] = [this.#received, this.#sent];
-    for (const socket of this.#sockets) {
+    for (const socket of this.#sockets.keys()) {
       received += socket.bytesRead;
       sent += socket.bytesWritten;
     }
@@ -99,7 +101,7 @@ export class Listener {
 
   /** Resolves when no connection is left, after `graceMs` at the latest. */
   async drain(graceMs: number): Promise<void> {
-    const closed = [...this.#sockets].map(
+    const closed = [...this.#sockets.keys()].map(
       (socket) => new Promise<void>((resolve) => socket.once("close", () => resolve())),
     );
     let timer: NodeJS.Timeout | undefined;
@@ -113,10 +115,10 @@ export class Listener {
   /** Closes every connection that is left. */
   async close(): Promise<void> {
     this.stopAccepting();
-    const closed = [...this.#sockets].map(
+    const closed = [...this.#sockets.keys()].map(
       (socket) => new Promise<void>((resolve) => socket.once("close", () => resolve())),
     );
-    for (const socket of this.#sockets) socket.destroy();
+    for (const socket of this.#sockets.keys()) socket.destroy();
     await Promise.all(closed);
   }
 
@@ -150,6 +152,7 @@ export class Listener {
 
   #accept(socket: Socket): void {
     socket.on("error", () => undefined); // a reset; `close` follows
+    if (++this.#accepted % this.#roomCount === 0) this.#noteUse();
     if (this.#sockets.size >= this.#options.connectionsMax && !this.#makeRoom()) {
       this.#options.observer.observe({
         type: "client-connection-refused",
@@ -160,7 +163,7 @@ export class Listener {
       socket.destroy();
       return;
     }
-    this.#sockets.add(socket);
+    this.#sockets.set(socket, 0);
     socket.once("close", () => {
       if (this.#sockets.delete(socket)) this.#count(socket);
     });
@@ -172,14 +175,29 @@ export class Listener {
     this.#sent += socket.bytesWritten;
   }
 
+  get #roomCount(): number {
+    return Math.max(1, Math.floor(this.#options.connectionsMax * ROOM_SHARE));
+  }
+
+  /**
+   * L3. Moves connections that have sent something to the end of the line. By age alone, a flood would first push out the clients
+   * that have been here for long and are only between two calls. New connections cause this look, so requests pay nothing for it.
+   */
+  #noteUse(): void {
+    for (const [socket, bytes] of [...this.#sockets]) {
+      if (socket.bytesRead === bytes) continue;
+      this.#sockets.delete(socket);
+      this.#sockets.set(socket, socket.bytesRead);
+    }
+  }
+
   /** L3. False: all connections are in use. */
   #makeRoom(): boolean {
     const nowMs = performance.now();
     if (nowMs < this.#searchAtMs) return false;
-    const wanted = Math.max(1, Math.floor(this.#options.connectionsMax * ROOM_SHARE));
     let closed = 0;
-    for (const socket of this.#sockets) {
-      if (closed === wanted) break;
+    for (const socket of this.#sockets.keys()) {
+      if (closed === this.#roomCount) break;
       if (this.#unserved.has(socket)) socket.destroy();
       else if (this.#options.closeIfIdle?.(socket) !== true) continue;
       this.#sockets.delete(socket); // at once, because its `close` comes in a later turn
