@@ -1,5 +1,8 @@
 /** What `start()` and `replicate()` take, refuse, and answer after `close()`. The node itself: `test/e2e`, `examples`. */
+import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { connect as connectHttp2 } from "node:http2";
+import { createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -91,6 +94,28 @@ test("start({ memory: true }) has everything that a node has, apart from others 
   expect(metrics).toMatch(/^etcd_server_has_leader 1$/m);
   expect(metrics).toMatch(/^etcd_debugging_mvcc_keys_total 1$/m);
   expect(metrics).toMatch(/^etcd_disk_wal_fsync_duration_seconds_bucket\{le="\+Inf"\} [1-9]/m);
+});
+
+test("a node in memory serves the first client of each protocol, and /metrics counts the requests", async () => {
+  await using node = await start({ memory: true });
+  const url = `http://${node.address}`;
+  const postgres = createConnection(Number(new URL(url).port), "127.0.0.1");
+  postgres.write(Buffer.from([0, 0, 0, 8, 4, 210, 22, 47])); // SSLRequest
+  const [[encryption], put] = await Promise.all([
+    once(postgres, "data"),
+    fetch(`${url}/v3/kv/put`, { method: "POST", body: '{"key":"YQ==","value":"MQ=="}' }),
+  ]);
+  postgres.destroy();
+  expect([String(encryption), put.status, await node.kv.get("a")]).toEqual(["N", 200, "1"]);
+
+  const session = connectHttp2(url);
+  const headers = { ":method": "POST", ":path": "/etcdserverpb.KV/Range", "content-type": "application/grpc" };
+  const range = session.request(headers).end(Buffer.from([0, 0, 0, 0, 3, 10, 1, 97]));
+  await once(range.resume(), "close");
+  session.destroy();
+  const metrics = await (await fetch(`${url}/metrics`)).text();
+  expect(metrics).toMatch(/^althing_request_seconds_count\{service="etcd"\} [1-9]/m);
+  expect(metrics).toMatch(/^grpc_server_handled_total\{(?=.*"Range")(?=.*"OK").*\} 1$/m);
 });
 
 describe("replicate()", () => {

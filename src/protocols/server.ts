@@ -165,6 +165,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
       traffic,
       calls,
       ...(sql === undefined ? {} : { sql }),
+      loadsOnDemand: options.dir === undefined,
       limits: options.node.limits,
       timings: { unreadMs: options.node.timings.unreadMs },
       jobSlots: options.jobSlots,
