@@ -197,7 +197,8 @@ describe("Listener", () => {
     const regular = dial();
     regular.write("GET / ");
     await expect.poll(() => taken.length).toBe(1);
-    const served = (taken[0]?.socket as Socket).resume();
+    const served = taken[0]?.socket as Socket;
+    served.resume();
     for (let i = 0; i < 30; i++) {
       await new Promise((resolve) => dial().once("connect", resolve));
       if (i % 3 !== 0) continue;

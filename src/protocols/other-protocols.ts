@@ -23,7 +23,7 @@ import type { etcdServices } from "./etcd/services.ts";
 import { ByteBudget } from "./grpc/byte-budget.ts";
 import { HttpServer } from "./http/http-server.ts";
 import { PgServer } from "./pg/pg-server.ts";
-import type { ProtocolServerOptions } from "./protocol-server.ts";
+import type { ProtocolServerOptions } from "./protocol-server-options.ts";
 import { S3Http } from "./s3/s3-http.ts";
 import { ShortRequests } from "./s3/short-requests.ts";
 
