@@ -104,6 +104,7 @@ describe.each(consensusEngines)("a node without a majority on %s", (consensus) =
       const client = async (own: Client): Promise<void> => {
         const lead = ({ node }: KvSimNode): Promise<unknown> =>
           node.coordination.maintenance.moveLeader(MoveLeaderRequest.make({ targetId: 1n }));
+        while ((await timed(own, database)).result.type !== "answer"); // creates the first tablet
         while (own.nowMs < LOST_MS - 500) for (const node of [2, 3]) await own.call(node, lead); // whoever leads obeys
         const untilLost = async (call: typeof put): ReturnType<typeof timed> => {
           for (;;) {
