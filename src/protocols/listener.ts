@@ -180,7 +180,7 @@ export class Listener {
   }
 
   /**
-   * L3. Moves connections that have sent something to the end of the line. By age alone, a flood would first push out the clients
+   * For L3: moves connections that have sent something to the end of the line. By age alone, a flood would first push out the clients
    * that have been here for long and are only between two calls. New connections cause this look, so requests pay nothing for it.
    */
   #noteUse(): void {
