@@ -3,6 +3,7 @@ import pg from "pg";
 import { describe, expect, test, vi } from "vitest";
 import { scramVerifier } from "../../access/scram-verifier.ts";
 import type { Users } from "../../access/users.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
@@ -414,6 +415,26 @@ describe("the start of a connection", () => {
     client.send(bytes);
     if (sqlState.startsWith("N")) for (const no of "NN") expect(await client.byte()).toBe(no);
     expect((await client.ready()).at(-2)).toMatch(`FATAL ${sqlState.slice(-5)}`);
+  });
+
+  test("takes the password of the first user from other machines, although this node knows of no users yet", async () => {
+    const verifier = await scramVerifier("secret", { kernels: nodeKernels, salt: new Uint8Array(16) });
+    const users = {
+      isEmpty: true,
+      refresh: async () => void (users.isEmpty = false),
+      passwordVerifier: () => (users.isEmpty ? undefined : verifier),
+    };
+    await using port = new TestPort({ users: users as unknown as Users, trustsLocal: false }); // nothing else is asked
+    const client = new pg.Client({ ...(await port.address()), user: "althing", password: "secret" });
+    await client.connect();
+    await client.end();
+  });
+
+  test("is refused with 57P03 while the node cannot catch up", async () => {
+    const refresh = () => Promise.reject(new AlthingError("GROUP_NO_LEADER", "Cannot read: no majority"));
+    await using port = new TestPort({ users: { refresh } as unknown as Users }); // nothing else is asked
+    const client = new pg.Client({ ...(await port.address()), user: "althing" });
+    await expect(client.connect()).rejects.toMatchObject({ code: "57P03", message: "Cannot read: no majority" });
   });
 
   test("needs the password as soon as somebody has one, also if this node has not heard of it yet", async () => {

@@ -25,6 +25,7 @@ import type {
   StatementDescription,
 } from "../../sql/session/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { storageError } from "../../sql/storage/storage-errors.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
@@ -172,7 +173,9 @@ export class PgConnection {
 
   async #authenticate(user: string): Promise<void> {
     const { users, trustsLocal, kernels, random } = this.#options;
-    if (!(await hasPasswords(users)) && trustsLocal) return;
+    if (!trustsLocal)
+      await users?.refresh(); // also if this node knows of no users: another one may just have made the first
+    else if (!(await hasPasswords(users))) return;
     const verifier = users?.passwordVerifier(user);
     this.#stream.writer.authentication(AUTH.sasl, Buffer.from("SCRAM-SHA-256\0\0", "latin1"));
     await this.#stream.flush();
@@ -449,7 +452,7 @@ export class PgConnection {
   #sqlErrorOf(error: unknown): SqlError {
     if (error instanceof SqlError) return error;
     if (error instanceof Fatal) return error.error;
-    if (error instanceof AlthingError) return new SqlError("58000", error.message, { cause: error });
+    if (error instanceof AlthingError) return storageError(error);
     const why = error instanceof Error ? (error.stack ?? error.message) : String(error);
     this.#options.observer.observe({ type: "sql-connection-broken", level: "error", why });
     return new SqlError("XX000", "internal error", { hint: "This is a fault of Althing. The node's log has more." });
