@@ -9,18 +9,18 @@ import type { Edit, Engine } from "./mutant.ts";
 
 const HUNT = "test/mutants/hunt.ts";
 /** What `killers.ts` loads only for the runs of one engine. */
-const engineModules: Readonly<Partial<Record<Engine, string>>> = {
-  oracle: "test/sim/lib/timestamp-oracle-scenario.ts",
-  txn: "test/txn/seeded-runs.ts",
-  node: "test/sim/lib/tablet-stories.ts",
-  saga: "test/sim/lib/saga-stories.ts",
+const engineModules: Readonly<Partial<Record<Engine, readonly string[]>>> = {
+  oracle: ["test/sim/lib/timestamp-oracle-scenario.ts"],
+  txn: ["test/txn/seeded-runs.ts"],
+  node: ["test/sim/lib/tablet-stories.ts", "test/sim/lib/files-scenario.ts"],
+  saga: ["test/sim/lib/saga-stories.ts"],
 };
 
 /** A digest of all that decides how the hunt of an engine, or a test, ends with these edits made in the folder's copy. */
 export function codeOf(folder: string, engine: Engine, edits: readonly Edit[] = [], test?: string): string {
   const hash = createHash("sha256");
-  const own = test ?? engineModules[engine];
-  for (const [path, text] of loadedBy(folder, own === undefined ? [HUNT] : [HUNT, own])) {
+  const own = test === undefined ? (engineModules[engine] ?? []) : [test];
+  for (const [path, text] of loadedBy(folder, [HUNT, ...own])) {
     hash.update(path).update("\0").update(text).update("\0");
   }
   return hash.update(JSON.stringify(edits)).digest("hex").slice(0, 16);

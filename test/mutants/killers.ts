@@ -17,6 +17,7 @@
  *   txn/store:17            a node's tablets on a disk, beside their twins
  *   node/keyspace:17        whole nodes with many tablets                  `test/sim/lib/keyspace-scenario.ts`
  *   node/split:raft:17      a split that comes late                        `test/sim/lib/tablet-stories.ts`
+ *   node/claims:17          uploads of new names on all nodes at once      `test/sim/lib/file-claims.ts`
  *   saga/story:17           sagas whose processes die and stand still      `test/sim/lib/saga-stories.ts`
  *   unit/src/a/b.test.ts    one test file, for a mutant that names it      `unit-test.ts`
  *
@@ -95,7 +96,8 @@ export function* attempts(engine: Engine): Generator<string> {
       continue;
     }
     if (engine === "node") {
-      yield* [`node/split:raft:${seed}`, `node/keyspace:${2 * seed - 1}`, `node/keyspace:${2 * seed}`];
+      yield* [`node/split:raft:${seed}`, `node/claims:${seed}`];
+      yield* [`node/keyspace:${2 * seed - 1}`, `node/keyspace:${2 * seed}`];
       continue;
     }
     if (engine === "saga") {
@@ -212,6 +214,11 @@ export async function attempt(name: string): Promise<void> {
     const form = (["plain", "staged"] as const).find((f) => f === words[0]);
     if (kind === undefined || form === undefined) throw new UnknownAttemptError(name);
     runTxn(kind, { seed, form });
+    return;
+  }
+  if (engine === "node" && killer === "claims") {
+    const { claimsAlone, filesScenario } = await import("../sim/lib/files-scenario.ts");
+    await runSimulation(filesScenario(seed, claimsAlone));
     return;
   }
   if (engine === "node") {

@@ -1,9 +1,10 @@
 /** Contents of files on whole nodes under faults. `lib/files-scenario.ts` says what must hold. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { Prng } from "../../src/base/prng.ts";
 import { drawFaults, type Fault, type FaultKind } from "../../src/sim/faults/faults.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
-import { type FilesRunOptions, filesScenario } from "./lib/files-scenario.ts";
+import { Gateway } from "../../src/txn/gateway/gateway.ts";
+import { claimsAlone, type FilesRunOptions, filesScenario } from "./lib/files-scenario.ts";
 
 const firstSeed = Number(process.env["ALTHING_FILES_SEED"] ?? 1);
 const isLong = process.env["ALTHING_LONG"] === "1";
@@ -75,6 +76,43 @@ async function killAtEach({ what, fromMs, nodes }: Sweep, hasDied: (kill: Fault)
     expect(deaths, `node ${node} died`).toBeGreaterThan(0);
   }
 }
+
+/** Counts the commits that check guesses, until the test ends. Only these say of a write whether it `isNew`. */
+function countGuesses(): { right: number; refused: number } {
+  const guesses = { right: 0, refused: 0 };
+  const { begin } = Gateway.prototype;
+  const spy = vi.spyOn(Gateway.prototype, "begin").mockImplementation(function (this: Gateway, options) {
+    const plain = begin.call(this, options);
+    if (options.readBefore === undefined) return plain;
+    const commit = plain.commit.bind(plain);
+    plain.commit = async (writes) => {
+      const outcome = await commit(writes);
+      if (writes[0]?.isNew === undefined) return outcome;
+      if (outcome.type === "committed") guesses.right++;
+      else if (outcome.type === "retry" && outcome.why === "changed") guesses.refused++;
+      return outcome;
+    };
+    return plain;
+  });
+  onTestFinished(() => spy.mockRestore());
+  return guesses;
+}
+
+describe("uploads that guess what they read", () => {
+  test("are right mostly, and are refused when another node has taken the name or renamed the folder", async () => {
+    const guesses = countGuesses();
+    await runSimulation(filesScenario(1, claimsAlone));
+    expect(guesses.refused).toBeGreaterThan(2);
+    expect(guesses.right).toBeGreaterThan(guesses.refused);
+  });
+
+  test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
+    "stay linearizable under faults, seed %i",
+    async (seed) => {
+      await runSimulation(filesScenario(seed, { ...claimsAlone, ...optionsOf(seed), clients: 1 }));
+    },
+  );
+});
 
 describe("files under faults", () => {
   test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(

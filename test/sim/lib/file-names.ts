@@ -16,12 +16,12 @@ import { type RegisterInput, type RegisterOutput, registerModel } from "../../..
 import type { SimClient } from "../../../src/sim/sim-client.ts";
 import type { SimNode } from "../../../src/sim/sim-cluster.ts";
 
-type Client = SimClient<SimNode & { readonly objects: ObjectStore }>;
+export type Client = SimClient<SimNode & { readonly objects: ObjectStore }>;
 
 const bucket = "names";
 const FILES = ["a", "deep/b"];
 const FIRST = "v0";
-const patient = { timeoutMs: 20_000 };
+export const patient: { readonly timeoutMs: number } = { timeoutMs: 20_000 };
 
 export class FileNames {
   readonly #history = new History<RegisterInput, RegisterOutput>();
@@ -153,7 +153,7 @@ async function perform(objects: ObjectStore, input: RegisterInput): Promise<Regi
   }
 }
 
-async function swaps(change: Promise<unknown>): Promise<boolean> {
+export async function swaps(change: Promise<unknown>): Promise<boolean> {
   try {
     await change;
     return true;

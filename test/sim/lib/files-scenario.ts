@@ -5,6 +5,7 @@
  * - Nobody ever reads anything else than what was written.
  * - A snapshot has the files of one moment between its call and its answer, whatever else happens then. They can be read whole until it is removed.
  * - Puts, renames of folders and appends that meet at the same names are atomic and linearizable (`file-names.ts`).
+ * - So are puts of new names on all nodes at once, whose reads are guessed (`file-claims.ts`).
  * - Copies that move to other nodes arrive there, and none is given up before (`file-moves.ts`).
  * - Some time later every node has an intact copy of each blob that it should have, and none of what nobody names any more. Only blobs of
  *   sessions that can still commit may be left.
@@ -33,6 +34,7 @@ import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
 import { type BlobId, blobIdText } from "../../../src/storage/blobs/blob-id.ts";
 import { INDEX_PARTS } from "../../../src/storage/blobs/blob-index.ts";
 import { memoryEngineOpener } from "../../../src/storage/engine/memory-engine.ts";
+import { FileClaims } from "./file-claims.ts";
 import { FileMove, type Move } from "./file-moves.ts";
 import { FileNames } from "./file-names.ts";
 
@@ -57,6 +59,8 @@ export interface FilesRunOptions {
   /** The largest content. */
   readonly bytesMax?: number;
   readonly move?: Move | undefined;
+  /** The first client also runs `file-claims.ts`. */
+  readonly hasClaims?: boolean;
 }
 
 export interface FilesTally {
@@ -97,6 +101,15 @@ const BUCKET = "bucket";
 const TIDY_WITHIN_MS = 45_000;
 const BLOB_BYTES = 100 * 1024;
 
+/** Little else than `file-claims.ts`, and no faults. */
+export const claimsAlone: FilesRunOptions = {
+  consensus: "raft",
+  durationMs: 1_500,
+  busyMs: 0,
+  clients: 1,
+  hasClaims: true,
+};
+
 /** Makes one run. A second run needs a second call. */
 export function filesScenario(
   seed: number,
@@ -118,6 +131,7 @@ export function filesScenario(
   const snapshots: Snapshot[] = [];
   const names = new FileNames();
   const move = options.move === undefined ? undefined : new FileMove(options.move, blobsWithNames);
+  const claims = options.hasClaims === true ? new FileClaims() : undefined;
   let written = 0;
   let left = clients;
 
@@ -202,7 +216,7 @@ export function filesScenario(
       hasBucket = call.type === "answer" || (call.type === "error" && hasCode(call.error, "KEY_EXISTS"));
     }
     const busyUntilMs = c.nowMs + busyMs;
-    await Promise.all([work(c, busyUntilMs), names.run(c, busyUntilMs)]);
+    await Promise.all([work(c, busyUntilMs), names.run(c, busyUntilMs), c.number === 1 ? claims?.run(c) : undefined]);
     left--;
     if (c.number !== 1) return;
     await checkAll(c);
@@ -230,8 +244,8 @@ export function filesScenario(
   const checkAll = async (c: Client): Promise<void> => {
     const beganMs = c.nowMs;
     while (left > 0) await c.sleep(100);
-    while (stored.length === 0) {
-      // The faults have taken the whole run.
+    while (stored.length === 0 || (claims !== undefined && tally.large === 0)) {
+      // The faults have taken the whole run, or the claims have. Without a blob nobody audits.
       assert(c.nowMs - beganMs < TIDY_WITHIN_MS, "a content can be stored soon after the faults");
       await write(c);
       await c.sleep(200);
@@ -249,7 +263,8 @@ export function filesScenario(
         }
       }
     }
-    for (let why = await names.check(c); why !== undefined; why = await names.check(c)) {
+    const checkNames = async (): Promise<string | undefined> => (await names.check(c)) ?? (await claims?.check(c));
+    for (let why = await checkNames(); why !== undefined; why = await checkNames()) {
       assert(c.nowMs - beganMs < TIDY_WITHIN_MS, "every name can be read soon after the faults", { why });
       await c.sleep(200);
     }
