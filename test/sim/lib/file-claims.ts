@@ -93,7 +93,7 @@ function put(objects: ObjectStore, input: Put): Promise<boolean> {
   const content = { type: "inline", byteCount: 1, bytes: Uint8Array.of(1) } as const;
   const object = { bucket, key: `in/${input.key}`, content, headers: {}, metadata: {}, tags: {} };
   if (input.type === "write") return objects.put({ ...object, etag: input.value }).then(() => true);
-  const conditions = input.from === undefined ? { ifNoneMatch: "*" } : { ifMatch: input.from };
+  const conditions = input.from === undefined ? ({ ifNoneMatch: "*" } as const) : { ifMatch: input.from };
   return swaps(objects.put({ ...object, etag: input.to, conditions }));
 }
 
