@@ -22,7 +22,7 @@ export const nodeMutants: readonly Mutant[] = [
           '      if (error.code === "MEMBERSHIP_REFUSED") throw new AlthingError("CLOSED", error.message);\n      observer.observe({ type: "tablet-replicas-delayed"',
       },
     ],
-    why: "a node tries for ever to open a tablet that it has given up, and opens no other one",
+    why: "a node tries for ever to open a tablet that it has given up, and looks after no other one",
   },
   {
     name: "guessed-new-key-not-checked",

@@ -67,7 +67,7 @@ export function splitOfGivenUpTablet(consensus: ConsensusEngine): KeyspaceRunOpt
       await lead(client, undefined, right);
       await lead(client, await split("m"), right); // it is merged while the late node cannot reach the other leader
       await toFirst(client, right, (_, tablet) => lead(client, tablet, left));
-      await client.sleep(beganMs + 1_600 - client.nowMs); // the late node cannot reach the first tablet's leader now
+      await client.sleep(Math.max(0, beganMs + 1_600 - client.nowMs)); // the late node cannot reach the first tablet's leader now
       await toFirst(client, right, (admin, tablet) => admin.merge(tablet));
       const child = await split("t");
       await lead(client, child, right);
@@ -77,6 +77,9 @@ export function splitOfGivenUpTablet(consensus: ConsensusEngine): KeyspaceRunOpt
       assert(client.nowMs < beganMs + 8_500, "all this must happen while the link is down");
       await client.sleep(beganMs + 10_000 - client.nowMs);
       await split("b");
+      // The halves of splits are opened together. Giving a tablet up comes after that, and must not wait either.
+      await toFirst(client, right, (admin, tablet) => admin.merge(tablet));
+      await split("c");
     },
     network: { datagram: undefined },
     faults: [
