@@ -63,6 +63,13 @@ describe.each(checks)("%s, and %s", (command, breaks, sqlState) => {
     expect(await b.run("insert into t values (10, null), (11, 11)")).toEqual(["INSERT 0 2"]);
   });
 
+  test("O1: nor for a node that has seen the announcement", async () => {
+    const { a, b } = await setUp();
+    await b.run(breaks);
+    await a.run(text);
+    expect(await a.run("insert into t values (10, null), (11, 11)")).toEqual(["INSERT 0 2"]);
+  });
+
   test("O1: nothing is left after a cancel", async () => {
     const { a, b, starts } = await setUp();
     const { goOn } = await starts(text, 2);
@@ -96,6 +103,18 @@ test.each(["check (n < 9)", "foreign key (n) references p"])("VALIDATE of %s let
   expect(hasStopped).toBe(true);
   expect(await b.run("delete from t where n = 1; delete from p where id = 1")).toEqual(["DELETE 1", "DELETE 1"]);
   expect(await goOn()).toBe("COMMIT");
+});
+
+test.each([
+  ["add constraint c check (n < 9)", "drop constraint c", "(9, 9, '')"],
+  ["alter n set not null", "alter n drop not null", "(9, null, '')"],
+  ["alter s type varchar(5)", "alter s type text", "(9, 9, 'longer now')"],
+  ["alter n type int", "alter n type bigint", "(9, 9000000000, '')"],
+])("after %s here and %s on another node, %s is taken", async (before, after, row) => {
+  const { a, b } = await setUp();
+  await a.run(`alter table t ${before}`);
+  await b.run(`alter table t ${after}`);
+  expect(await a.run(`insert into t values ${row}`)).toEqual(["INSERT 0 1"]);
 });
 
 // The table in `docs/guide/sql.md`.

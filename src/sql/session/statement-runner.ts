@@ -318,7 +318,14 @@ export class StatementRunner implements StatementServices {
     execution: SessionExecution,
   ): Promise<{ readonly rows: readonly SqlRow[]; readonly count: number }> {
     const kept = new KeptRows(execution);
-    const count = await plan.run(execution, (rows) => kept.add(rows));
+    let count: number;
+    try {
+      count = await plan.run(execution, (rows) => kept.add(rows));
+    } catch (error) {
+      // A row may break only what an older catalog wants.
+      if (error instanceof SqlError && /^2[23]/.test(error.sqlState)) await execution.checked.check();
+      throw error;
+    }
     if (!execution.checked.isChecked) await execution.checked.check(); // it has not read a table
     const finished = this.#finish(execution);
     if (finished !== undefined) await finished;
