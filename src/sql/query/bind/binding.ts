@@ -71,6 +71,16 @@ export class Binding {
     return column;
   }
 
+  /** The same for a field of a row, if that is the row of a table. */
+  namedField(row: SqlType, index: number): void {
+    const { noteColumn } = this.context;
+    if (noteColumn === undefined) return;
+    for (const table of this.catalog.objects()) {
+      if (table.kind === "table" && table.rowType === row.oid)
+        noteColumn({ tableOid: table.oid, columnNumber: table.columns[index]?.number ?? 0 });
+    }
+  }
+
   /** A built-in type. */
   type(name: string): SqlType {
     let type = this.#types.get(name);

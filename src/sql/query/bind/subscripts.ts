@@ -79,7 +79,7 @@ export function fieldOf(binding: Binding, e: Expression, name: string): Expressi
   if (e.type === "row") {
     const index = e.names?.indexOf(name) ?? (/^f\d+$/.test(name) ? Number(name.slice(1)) - 1 : -1);
     const found = e.args[index];
-    if (found !== undefined) return found;
+    if (found !== undefined) return binding.named(found);
     const [first] = e.args;
     const table = e.names !== undefined && first?.type === "variable" ? first.variable.tableName : undefined;
     if (table !== undefined) throw binding.error("42703", `column ${table}.${name} does not exist`, e.location);
@@ -98,6 +98,7 @@ export function fieldOf(binding: Binding, e: Expression, name: string): Expressi
   if (field === undefined) {
     throw binding.error("42703", `column "${name}" not found in data type ${e.dataType.sqlName}`, e.location);
   }
+  binding.namedField(e.dataType, index);
   return { type: "field", argument: e, index, dataType: field.type, typmod: field.typmod, location: e.location };
 }
 
@@ -107,7 +108,8 @@ export function fieldsOf(
   e: Expression,
 ): readonly { readonly name: string; readonly expression: Expression }[] {
   if (e.type === "case" && e.otherwise.type === "row") return fieldsOf(binding, e.otherwise);
-  if (e.type === "row") return e.args.map((expression, i) => ({ name: e.names?.[i] ?? `f${i + 1}`, expression }));
+  if (e.type === "row")
+    return e.args.map((arg, i) => ({ name: e.names?.[i] ?? `f${i + 1}`, expression: binding.named(arg) }));
   const { fields } = e.dataType as Fields; // a CompositeType
   if (fields === undefined) {
     const message = `type ${e.dataType.sqlName} is not composite`;
