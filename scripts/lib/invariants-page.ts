@@ -131,6 +131,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   database: ["src/database/database.test.ts"],
   "sql/catalog": ["src/sql/session/concurrency.test.ts"],
   "sql/change": ["src/sql/session/concurrency.test.ts", "src/sql/session/statements.test.ts"],
+  "sql/query/bound": ["src/sql/session/complex-statements.test.ts"],
   "sql/query/programs": ["src/sql/query/programs/row-program.test.ts"],
   "sql/session": ["src/sql/session/concurrency.test.ts"],
   fs: ["src/fs/name-tree.test.ts"],

@@ -1,6 +1,7 @@
 /** Plans of INSERT, UPDATE and DELETE, for a statement of its own and for one in WITH. */
 import type { Node } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
+import { withinSteps } from "../query/bound/planning-steps.ts";
 import { ChangeBinding } from "../query/change-rows.ts";
 import { parameterTypesOf } from "../query/plan-query.ts";
 import type { ChangePlan, ChangePlanner, PlanContext, QueryPlan } from "../query/query-plan.ts";
@@ -22,7 +23,10 @@ export interface StatementChange extends PlannedChange {
 
 export const isChange = (node: Node): boolean => "InsertStmt" in node || "UpdateStmt" in node || "DeleteStmt" in node;
 
-export function planChange({ node, text, more }: ParsedStatement, context: PlanContext): StatementChange {
+export const planChange = (statement: ParsedStatement, context: PlanContext): StatementChange =>
+  withinSteps(() => planWhole(statement, context));
+
+function planWhole({ node, text, more }: ParsedStatement, context: PlanContext): StatementChange {
   const whole = { ...context, changes: changesInWith(text) };
   const withClause =
     "InsertStmt" in node

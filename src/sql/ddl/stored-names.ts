@@ -93,7 +93,8 @@ export function readView(context: PlanContext, { sql, searchPath }: StoredExpres
       noteColumn: (column) => void columns.push(column),
     });
   } catch (error) {
-    if (!(error instanceof SqlError)) throw error;
+    // One that is only too complex may be read again, and then its names must be right.
+    if (!(error instanceof SqlError) || error.sqlState === "54001") throw error;
     return undefined;
   }
   const ranges: (readonly [RangeVar, Oid])[] = [];

@@ -12,6 +12,7 @@ import { Binding, type BoundQuery } from "./bind/binding.ts";
 import { bindQuery } from "./bind/select.ts";
 import type { Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
 import { mapChildren } from "./bound/expression.ts";
+import { withinSteps } from "./bound/planning-steps.ts";
 import { inlineCtes } from "./plan/inline-ctes.ts";
 import { orderJoins } from "./plan/join-order.ts";
 import { Planner } from "./plan/planner.ts";
@@ -26,7 +27,7 @@ const columnsMax = 1664;
 /** `text` is what positions in errors refer to. */
 export function planQuery(statement: SelectStmt, text: string, context: PlanContext): OperatorPlan {
   const binding = new Binding(context, text, binders);
-  return planBound(binding, bindQuery(binding, undefined, statement));
+  return withinSteps(() => planBound(binding, bindQuery(binding, undefined, statement)));
 }
 
 /** With its operators, for EXPLAIN. */

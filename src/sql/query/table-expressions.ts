@@ -12,6 +12,7 @@ import { scanOf } from "./bind/from.ts";
 import { type Clause, Scope } from "./bind/scope.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
 import { isVolatile, some, startOf, variablesIn } from "./bound/expression.ts";
+import { withinSteps } from "./bound/planning-steps.ts";
 import type { PlanContext, TableExpression } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
 
@@ -29,9 +30,13 @@ export function planTableExpression(
   { node, text }: { readonly node: Node; readonly text: string },
   use: TableExpressionUse,
 ): TableExpression {
-  const binding = new Binding(context, text, binders);
+  return withinSteps(() => planOverTable(new Binding(context, text, binders), table, node, use));
+}
+
+function planOverTable(binding: Binding, table: Table, node: Node, use: TableExpressionUse): TableExpression {
   const { expression, variables } = bindOverTable(binding, table, node, use);
-  const columns = variables.filter(({ id }) => variablesIn(expression).has(id)).map(({ columnNumber }) => columnNumber);
+  const read = variablesIn(expression);
+  const columns = variables.filter(({ id }) => read.has(id)).map(({ columnNumber }) => columnNumber);
   const isImmutable = !some(
     expression,
     (e) =>

@@ -9,6 +9,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
+import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import { storageError } from "../storage/storage-errors.ts";
@@ -454,6 +455,7 @@ export class Session implements SqlSession, SessionContext {
   async guarded<T>(work: () => Promise<T>): Promise<T> {
     this.#checkOpen();
     const limitMs = this.settings.number("statement_timeout");
+    const steps = stepsSpent();
     const timer = limitMs === 0 ? undefined : this.parts.clock.timer(limitMs, () => this.#timeOut());
     try {
       return await work();
@@ -464,6 +466,8 @@ export class Session implements SqlSession, SessionContext {
       this.#isTimedOut = false;
       const leaving = this.advisoryLocks.settled();
       if (leaving !== undefined) await leaving;
+      // Short texts may be planned for long too, and the next one may be there already.
+      if (stepsSpent() - steps > STEPS_MAX / 20) await this.parts.pause?.();
     }
   }
 

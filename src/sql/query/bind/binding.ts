@@ -6,6 +6,7 @@ import { positionOf } from "../../syntax/parse-statement.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Node, SelectStmt } from "@pgsql/types";
 import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
+import { spend } from "../bound/planning-steps.ts";
 import type { PlanContext } from "../query-plan.ts";
 import type { Scope } from "./scope.ts";
 
@@ -67,6 +68,7 @@ export class Binding {
 
   /** The statement names this column. */
   named(column: Expression): Expression {
+    spend();
     if (column.type === "variable") this.context.noteColumn?.(column.variable);
     return column;
   }
@@ -92,12 +94,14 @@ export class Binding {
   }
 
   variable(name: string, type: SqlType, typmod = -1, origin?: Partial<Variable>): Variable {
+    spend(5);
     const { tableName, tableOid = 0, columnNumber = 0 } = origin ?? {};
     return { id: this.#variables++, name, type, typmod, tableName, tableOid, columnNumber };
   }
 
   /** The same column once more, for another place in the plan. */
   copy(variable: Variable): Variable {
+    spend(5);
     return { ...variable, id: this.#variables++ };
   }
 
@@ -136,6 +140,7 @@ export class Binding {
     if (this.#depth >= depthMax) {
       throw new SqlError("54001", "stack depth limit exceeded", { hint: "Write the statement with less nesting." });
     }
+    spend(8);
     this.#depth++;
     try {
       return work();
@@ -146,6 +151,7 @@ export class Binding {
 
   /** Binds text of the catalog: a view or a stored expression. */
   within<T>(text: string, searchPath: readonly string[], work: () => T): T {
+    spend(200 + 4 * text.length); // it was parsed just now
     const before = [this.text, this.searchPath] as const;
     [this.text, this.searchPath] = [text, searchPath];
     try {

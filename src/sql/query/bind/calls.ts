@@ -8,6 +8,7 @@ import { notSupported } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";
 import type { AggregateCall, Expression, SetFunction, SortKey } from "../bound/bound-tree.ts";
 import { isVolatile, keyOf, locationOfVariable, variableOf, variablesIn } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, toBoolean, toKnown } from "./coercion.ts";
 import { callOf, convertArguments } from "./operations.ts";
@@ -184,9 +185,10 @@ function bindAggregate(
     order: isOrderedSet ? order.map((key, i) => ({ ...key, expression: values[i] ?? key.expression })) : order,
   };
   const key = keyOfAggregate(call);
-  const known = inner.some(isVolatile) ? undefined : owner.aggregates.find((other) => keyOfAggregate(other) === key);
-  const variable = known?.variable ?? binding.variable(aggregate.name, aggregate.resultType);
+  const known = inner.some(isVolatile) ? undefined : owner.knownAggregates.get(key);
+  const variable = known ?? binding.variable(aggregate.name, aggregate.resultType);
   if (known === undefined) owner.aggregates.push({ ...call, variable });
+  owner.knownAggregates.set(key, variable);
   return variableOf(variable, location);
 }
 
@@ -208,11 +210,14 @@ function ownerOf(scope: Scope, expressions: readonly Expression[]): Scope {
   return scope;
 }
 
-const isAggregateOf = (scope: Scope, id: number): boolean =>
-  scope.aggregates.some(({ variable }) => variable.id === id);
+const isAggregateOf = (scope: Scope, id: number): boolean => hasCall(scope.aggregates, id);
 
-const isWindowOf = (scope: Scope, id: number): boolean =>
-  scope.windows.some(({ calls }) => calls.some(({ variable }) => variable.id === id));
+const isWindowOf = (scope: Scope, id: number): boolean => scope.windows.some(({ calls }) => hasCall(calls, id));
+
+function hasCall(calls: readonly Pick<AggregateCall, "variable">[], id: number): boolean {
+  spend(1 + (calls.length >> 3));
+  return calls.some(({ variable }) => variable.id === id);
+}
 
 function refuse(binding: Binding, owner: Scope, inner: readonly Expression[], location: number | undefined): void {
   const ids = [...new Set(inner.flatMap((e) => [...variablesIn(e)]))];

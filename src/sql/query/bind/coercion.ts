@@ -9,6 +9,7 @@ import type { SqlError } from "../../sql-error.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { mapChildren, startOf } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { findCast } from "./resolution.ts";
 
@@ -63,6 +64,7 @@ function giveType(binding: Binding, e: Expression, to: SqlType, typmod: number):
   // Dates, ranges, and composite types, which may contain them.
   const isPlain =
     !("DRC".includes(category) || name.startsWith("reg")) || (to.name !== "timestamptz" && fixedDate.test(text));
+  spend(category === "D" || category === "T" ? 40 : 2);
   if (!isPlain) binding.isForOneRun();
   const value = binding.at(e.location, () =>
     to.parse(text, to.name === "interval" ? typmod : -1, binding.context.environment),

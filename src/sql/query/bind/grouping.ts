@@ -8,6 +8,7 @@ import { as } from "../../syntax/node-tag.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { constantOf, keyOf, mapChildren, variableOf } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import { mapTree } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { toKnown } from "./coercion.ts";
@@ -55,6 +56,7 @@ export function groupBy(
     if (sets.length * own.length > groupingSetsMax) {
       throw binding.error("54001", `too many grouping sets present (maximum ${groupingSetsMax})`, undefined);
     }
+    spend(sets.length * own.length * (1 + (expressions.length >> 1)));
     sets = sets.flatMap((set) => own.map((other) => [...new Set([...set, ...other])]));
   }
   if (groupDistinct === true) {
@@ -72,6 +74,7 @@ function groupExpression(binding: Binding, scope: Scope, node: Node, outputs: re
   const name = column?.fields?.length === 1 ? as(column.fields[0], "String")?.sval : undefined;
   // a column of FROM goes before a name of the select list, as the standard wants it
   if (name !== undefined && findColumn(binding, scope, name, column?.location) === undefined) {
+    spend(outputs.length >> 2);
     const found = outputs.filter(({ variable }) => variable.name === name);
     const [first] = found;
     if (first !== undefined) {
@@ -113,11 +116,13 @@ function setsOf(node: Node, add: (node: Node) => number): readonly (readonly num
   switch (grouping.kind) {
     case "GROUPING_SET_ROLLUP": {
       const lists = content.map(parts);
+      spend(lists.length * lists.flat().length);
       return Array.from({ length: lists.length + 1 }, (_, i) => lists.slice(0, lists.length - i).flat());
     }
     case "GROUPING_SET_CUBE": {
       const lists = content.map(parts);
       const count = 2 ** Math.min(lists.length, 13); // more are refused by their number
+      spend(count * (4 + lists.flat().length));
       return Array.from({ length: count }, (_, i) =>
         lists.filter((_list, j) => ((count - 1 - i) & (1 << (lists.length - 1 - j))) !== 0).flat(),
       );

@@ -5,6 +5,7 @@
 import type { SqlError } from "../../sql-error.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import type { Scope, ScopeTable } from "./scope.ts";
 
@@ -15,13 +16,16 @@ export function findColumn(
   location: number | undefined,
 ): Expression | undefined {
   for (let at: Scope | undefined = scope; at !== undefined; at = at.parent) {
-    const found = at.tables.flatMap((table) =>
-      table.hasPlainColumns ? table.columns.filter((column) => column.name === name) : [],
-    );
+    const found = at.tables.flatMap((table) => (table.hasPlainColumns ? columnsNamed(table, name) : []));
     if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
     if (found[0] !== undefined) return located(binding.named(found[0].expression), location);
   }
   return undefined;
+}
+
+function columnsNamed({ columns }: ScopeTable, name: string): ScopeTable["columns"] {
+  spend(1 + (columns.length >> 3));
+  return columns.filter((column) => column.name === name);
 }
 
 export function findTable(
@@ -32,6 +36,7 @@ export function findTable(
   location: number | undefined,
 ): ScopeTable | undefined {
   for (let at: Scope | undefined = scope; at !== undefined; at = at.parent) {
+    spend(at.tables.length >> 2);
     const found = at.tables.filter(
       (table) => table.name === name && (schema === undefined || (table.schema ?? schema) === schema),
     );
@@ -47,7 +52,7 @@ export function findQualified(
   name: string,
   location: number | undefined,
 ): Expression | undefined {
-  const found = table.columns.filter((column) => column.name === name);
+  const found = columnsNamed(table, name);
   if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
   return found[0] && located(binding.named(found[0].expression), location);
 }

@@ -5,6 +5,7 @@ import type { CastContext, ResolvedCall, ResolvedCast } from "../../functions/re
 import { SqlError } from "../../sql-error.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
+import { spend } from "../bound/planning-steps.ts";
 import type { SessionFunction } from "../query-plan.ts";
 import type { Binding } from "./binding.ts";
 
@@ -35,6 +36,7 @@ export function findOperator(
   left: Expression | undefined,
   right: Expression,
 ): ResolvedCall {
+  spend(30);
   return resolveOperator(name, left?.dataType, right.dataType, binding.catalog.types);
 }
 
@@ -45,6 +47,7 @@ export function findFunction(
   args: readonly Expression[],
   shape: CallShape,
 ): FoundRoutine {
+  spend(50);
   const name = names.at(-1) ?? "";
   const fits = ({ argumentTypes }: SessionFunction): boolean =>
     argumentTypes.length === args.length &&

@@ -88,6 +88,9 @@ export class Scope {
   /** Aggregates that belong to this query, wherever in it they stand. */
   readonly aggregates: AggregateCall[] = [];
   readonly windows: ScopeWindow[] = [];
+  /** By keys that are equal for equal ones. */
+  readonly knownAggregates: Map<string, Variable> = new Map();
+  readonly knownWindows: Map<string, ScopeWindow> = new Map();
   /** Sets in the select list. */
   readonly sets: SetFunction[] = [];
   /** GROUPING(…): its variable, and the arguments. */

@@ -13,6 +13,7 @@ import { notSupported } from "../../sql-error.ts";
 import { as, startOfNode } from "../../syntax/node-tag.ts";
 import type { Computed, Expression, QueryNode, SetFunction, SortKey, Variable } from "../bound/bound-tree.ts";
 import { constantOf, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import type { Binding, BoundQuery } from "./binding.ts";
 import { coerce, coerceTo, isUnknown, toBoolean, toKnown, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
@@ -191,6 +192,7 @@ function orderExpression(
   outputs: readonly Computed[],
   clause: "ORDER BY" | "DISTINCT ON",
 ): Expression {
+  spend(outputs.length >> 2);
   const column = as(node, "ColumnRef");
   const name = column?.fields?.length === 1 ? as(column.fields[0], "String")?.sval : undefined;
   if (name !== undefined) {

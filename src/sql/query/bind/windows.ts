@@ -6,6 +6,7 @@ import type { Node, WindowDef } from "@pgsql/types";
 import { as } from "../../syntax/node-tag.ts";
 import type { Expression, FrameBound, SortKey, Variable, WindowFrame } from "../bound/bound-tree.ts";
 import { keyOf, variableOf, variablesIn } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, coerceTo, isUnknown, toKnown } from "./coercion.ts";
 import { operation } from "./operations.ts";
@@ -43,6 +44,7 @@ export function windowOf(binding: Binding, scope: Scope, over: WindowDef, locati
     const e = place === "window RANGE" ? raw : toKnown(binding, raw);
     scope.clause = clause;
     const ids = variablesIn(e);
+    spend(scope.windows.reduce((count, { calls }) => count + 1 + (calls.length >> 2), 0));
     if (scope.windows.some(({ calls }) => calls.some(({ variable }) => ids.has(variable.id)))) {
       throw binding.error("42P20", "window functions are not allowed in window definitions", e.location);
     }
@@ -74,9 +76,10 @@ export function windowOf(binding: Binding, scope: Scope, over: WindowDef, locati
 function known(scope: Scope, window: ScopeWindow): ScopeWindow {
   const { partition, order, frame } = window;
   const key = keyOfWindow(partition, order, frame);
-  const same = scope.windows.find((other) => keyOfWindow(other.partition, other.order, other.frame) === key);
+  const same = scope.knownWindows.get(key);
   if (same !== undefined) return same;
   scope.windows.push(window);
+  scope.knownWindows.set(key, window);
   return window;
 }
 

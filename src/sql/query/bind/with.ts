@@ -6,6 +6,7 @@ import type { CommonTableExpr, Node, SelectStmt, WithClause } from "@pgsql/types
 import { notSupported, type SqlError } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";
 import type { Cte, QueryNode, Variable, WithChange } from "../bound/bound-tree.ts";
+import { spend } from "../bound/planning-steps.ts";
 import type { Binding, BoundQuery } from "./binding.ts";
 import type { CteEntry, Scope } from "./scope.ts";
 import { expressionsOf, matchColumns } from "./set-operations.ts";
@@ -13,15 +14,17 @@ import { expressionsOf, matchColumns } from "./set-operations.ts";
 /** Adds the queries to the scope. The result puts them around the query that follows. */
 export function bindWith(binding: Binding, scope: Scope, clause: WithClause): (node: QueryNode) => QueryNode {
   const nodes = (clause.ctes ?? []).flatMap((node) => as(node, "CommonTableExpr") ?? []);
-  const names = nodes.map(({ ctename = "" }) => ctename);
-  for (const [i, { ctename = "", location }] of nodes.entries()) {
-    if (names.indexOf(ctename) !== i)
+  const names = new Set<string>();
+  for (const { ctename = "", location } of nodes) {
+    if (names.has(ctename))
       throw binding.error("42712", `WITH query name "${ctename}" specified more than once`, location);
+    names.add(ctename);
   }
   const ctes: Cte[] = [];
   const changes: WithChange[] = [];
   const ordered = clause.recursive === true ? byDependency(binding, nodes) : nodes;
   const known = new Map(scope.ctes);
+  spend(known.size);
   scope.ctes = known;
   for (const node of ordered) {
     const entry = bindCte(binding, scope, node, clause.recursive === true);
@@ -148,32 +151,39 @@ function bindRecursive(binding: Binding, scope: Scope, node: CommonTableExpr, se
 
 /** WITH RECURSIVE may name queries that come later. */
 function byDependency(binding: Binding, nodes: readonly CommonTableExpr[]): readonly CommonTableExpr[] {
-  const ordered: CommonTableExpr[] = [];
+  const ordered = new Set<CommonTableExpr>();
   const open = new Set<CommonTableExpr>();
   const add = (node: CommonTableExpr): void => {
-    if (ordered.includes(node)) return;
+    if (ordered.has(node)) return;
     if (open.has(node)) {
       throw binding.error("0A000", "mutual recursion between WITH items is not implemented", node.location);
     }
     open.add(node);
+    const names = new Set(mentioned(node.ctequery));
+    spend(nodes.length >> 2);
     for (const other of nodes) {
-      if (other !== node && mentions(node.ctequery, other.ctename ?? "")) add(other);
+      if (other !== node && names.has(other.ctename)) add(other);
     }
-    ordered.push(node);
+    ordered.add(node);
   };
   for (const node of nodes) add(node);
-  return ordered;
+  return [...ordered];
 }
 
 /** Whether a table of this name stands somewhere in FROM. An inner WITH of the same name hides it. */
-function mentions(node: unknown, name: string): boolean {
-  if (typeof node !== "object" || node === null) return false;
+const mentions = (node: unknown, name: string): boolean => mentioned(node).includes(name);
+
+function mentioned(node: unknown): readonly unknown[] {
+  if (typeof node !== "object" || node === null) return [];
   const { relname, schemaname, withClause } = node as {
     readonly relname?: unknown;
     readonly schemaname?: unknown;
     readonly withClause?: { readonly ctes?: readonly Node[] };
   };
-  if (relname === name && schemaname === undefined) return true;
-  if (withClause?.ctes?.some((cte) => as(cte, "CommonTableExpr")?.ctename === name) === true) return false;
-  return Object.values(node).some((child) => mentions(child, name));
+  if (relname !== undefined && schemaname === undefined) return [relname];
+  const names = Object.values(node).flatMap(mentioned);
+  spend(4 + names.length);
+  if (withClause === undefined) return names;
+  const hidden = new Set<unknown>(withClause.ctes?.map((cte) => as(cte, "CommonTableExpr")?.ctename));
+  return names.filter((name) => !hidden.has(name));
 }

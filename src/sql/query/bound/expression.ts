@@ -2,10 +2,17 @@
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Expression, QueryNode, Variable } from "./bound-tree.ts";
+import { spend } from "./planning-steps.ts";
 import { visitExpressions } from "./query-node.ts";
 
 /** The nodes below, sub-queries not included. */
 export function childrenOf(e: Expression): readonly Expression[] {
+  const children = findChildren(e);
+  if (children.length > 0) spend(3 + (children.length >> 1));
+  return children;
+}
+
+function findChildren(e: Expression): readonly Expression[] {
   switch (e.type) {
     case "constant":
     case "parameter":
@@ -49,7 +56,10 @@ export function childrenOf(e: Expression): readonly Expression[] {
 
 /** The same expression with other children. The same object if none has changed. */
 export function mapChildren(e: Expression, map: (child: Expression) => Expression): Expression {
+  if (e.type === "constant" || e.type === "parameter" || e.type === "variable") return e;
+  spend(3);
   const all = (args: readonly Expression[]): readonly Expression[] => {
+    spend(args.length);
     let changed: Expression[] | undefined;
     for (const [i, arg] of args.entries()) {
       const next = map(arg);
@@ -59,10 +69,6 @@ export function mapChildren(e: Expression, map: (child: Expression) => Expressio
     return changed ?? args;
   };
   switch (e.type) {
-    case "constant":
-    case "parameter":
-    case "variable":
-      return e;
     case "call":
     case "session-call":
     case "set-call":
@@ -193,6 +199,12 @@ function hasVolatile(node: QueryNode): boolean {
 
 /** Equal texts: equal expressions. For GROUP BY, for DISTINCT, and for computing things once. */
 export function keyOf(e: Expression): string {
+  const key = textOfKey(e);
+  spend(2 + (key.length >> 6));
+  return key;
+}
+
+function textOfKey(e: Expression): string {
   const children = (): string => childrenOf(e).map(keyOf).join(",");
   switch (e.type) {
     case "constant":

@@ -1,7 +1,18 @@
 /** What the rows of a query node contain, and walking through trees of them. */
 import type { Expression, QueryNode, SetFunction, SortKey, Variable, WindowFrame } from "./bound-tree.ts";
+import { spend } from "./planning-steps.ts";
+
+/** Each of many joins asks for the variables of all below it. */
+const ofJoins = new WeakMap<QueryNode, readonly Variable[]>();
 
 export function variablesOf(node: QueryNode): readonly Variable[] {
+  const variables = (node.type === "join" ? ofJoins.get(node) : undefined) ?? findVariables(node);
+  if (node.type === "join") ofJoins.set(node, variables);
+  spend(1 + variables.length); // the caller looks at each
+  return variables;
+}
+
+function findVariables(node: QueryNode): readonly Variable[] {
   switch (node.type) {
     case "one-row":
       return [];
@@ -29,7 +40,7 @@ export function variablesOf(node: QueryNode): readonly Variable[] {
     case "join":
       return node.kind === "semi" || node.kind === "anti"
         ? variablesOf(node.left)
-        : [...variablesOf(node.left), ...variablesOf(node.right)];
+        : variablesOf(node.left).concat(variablesOf(node.right));
     case "aggregate":
       return [
         ...node.keys.map(({ variable }) => variable),
@@ -74,6 +85,7 @@ export function inputsOf(node: QueryNode): readonly QueryNode[] {
 
 /** The same operation over other inputs. */
 export function mapInputs(node: QueryNode, map: (input: QueryNode) => QueryNode): QueryNode {
+  spend(4);
   switch (node.type) {
     case "one-row":
     case "scan":
@@ -119,6 +131,7 @@ function mapFrame(frame: WindowFrame, map: Map): WindowFrame {
 
 /** The same node with other expressions. Those of its inputs stay. */
 export function mapExpressions(node: QueryNode, map: Map): QueryNode {
+  spend(4);
   switch (node.type) {
     case "one-row":
     case "scan":
@@ -129,6 +142,7 @@ export function mapExpressions(node: QueryNode, map: Map): QueryNode {
     case "lock":
       return node;
     case "values":
+      spend((node.rows.length * node.variables.length) >> 2);
       return { ...node, rows: node.rows.map((row) => row.map(map)) };
     case "functions":
       return { ...node, functions: mapSets(node.functions, map) };

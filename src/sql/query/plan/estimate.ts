@@ -2,6 +2,7 @@
 import type { ColumnStatistics, Table } from "../../catalog/relation.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
+import { spend } from "../bound/planning-steps.ts";
 
 /** A table that was never analyzed. */
 const rowsUnknown = 1000;
@@ -27,6 +28,7 @@ export function equalShare(table: Table | undefined, column: number): number {
 
 /** `tableOf` finds the table that a variable comes from. */
 export function shareOf(condition: Expression, tableOf: (oid: number) => Table | undefined): number {
+  spend();
   const share = (e: Expression): number => shareOf(e, tableOf);
   switch (condition.type) {
     case "and":

@@ -7,6 +7,7 @@
  */
 import type { Expression, QueryNode } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, mapChildren, variablesIn } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import { mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
 import { rowsOf } from "./estimate.ts";
 import type { Planning } from "./planning.ts";
@@ -64,6 +65,7 @@ function collect(node: QueryNode, relations: QueryNode[], conditions: Expression
 
 function ordered(nodes: readonly QueryNode[], conditions: readonly Expression[], planning: Estimates): QueryNode {
   let left = conditions.map((condition) => ({ condition, ids: [...variablesIn(condition)] }));
+  spend(nodes.length * conditions.length);
   const relations = nodes.map((node): Relation => {
     const ids = new Set(variablesOf(node).map(({ id }) => id));
     const own = left.filter((it) => it.ids.some((id) => ids.has(id)));
@@ -129,6 +131,7 @@ function guess(node: QueryNode, planning: Estimates): number {
 
 /** The rows when one more relation joins those of `have`. */
 function joinedRows(rows: number, have: ReadonlySet<number>, next: Relation, planning: Estimates): number {
+  spend(3 + next.conditions.length);
   const between = next.conditions.filter(
     ({ ids }) => ids.some((id) => have.has(id)) && ids.every((id) => have.has(id) || next.ids.has(id)),
   );
@@ -139,7 +142,9 @@ function joinedRows(rows: number, have: ReadonlySet<number>, next: Relation, pla
 }
 
 function idsOf(relations: readonly Relation[], order: readonly number[]): ReadonlySet<number> {
-  return new Set(order.flatMap((number) => [...(relations[number] as Relation).ids]));
+  const ids = order.flatMap((number) => [...(relations[number] as Relation).ids]);
+  spend(2 * ids.length);
+  return new Set(ids);
 }
 
 function exact(relations: readonly Relation[], planning: Estimates): readonly number[] {

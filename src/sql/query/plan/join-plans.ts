@@ -44,9 +44,8 @@ export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
   if (node.isLateral)
     return { operator: lateral(planner, node, left.operator, node.right, condition, needed, wish), isOrdered };
 
-  const pairs = conditions.flatMap(
-    (e) => pairOf(e, leftIds, new Set(variablesOf(node.right).map(({ id }) => id))) ?? [],
-  );
+  const rightIds = new Set(variablesOf(node.right).map(({ id }) => id));
+  const pairs = conditions.flatMap((e) => pairOf(e, leftIds, rightIds) ?? []);
   if (keepsOrder && pairs.length > 0 && isTable(node.right)) {
     const looked = lookedUp(planner, node, left.operator, conditions, needed, wish);
     if (looked !== undefined) return { operator: looked, isOrdered };
@@ -56,7 +55,8 @@ export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
     if (turned !== undefined) return { operator: turned, isOrdered: false };
   }
   const right = planner.plan(node.right, { needed, frame: wish.frame }).operator;
-  const rest = conjunction(conditions.filter((e) => !pairs.some((pair) => pair.condition === e)));
+  const paired = new Set(pairs.map((pair) => pair.condition));
+  const rest = conjunction(conditions.filter((e) => !paired.has(e)));
   if (keepsOrder && pairs.length > 0 && isTable(node.left) && isTable(node.right)) {
     const order = orderOf(pairs, "left");
     const isAsWished = isOrderOf(order, wish.order, keyOf);
@@ -226,7 +226,8 @@ function lookedUp(
   const right = new Set(variablesOf(node.right).map(({ id }) => id));
   // a condition on the left row alone decides about the whole row, not about its partners
   const movable = conditions.filter((e) => !mayWait(e) && [...variablesIn(e)].some((id) => right.has(id)));
-  const rest = conjunction(conditions.filter((e) => !movable.includes(e)));
+  const moved = new Set(movable);
+  const rest = conjunction(conditions.filter((e) => !moved.has(e)));
   const place = planner.placeOver(left, wish.frame);
   const inside = pushDown(node.right, movable);
   const trial = planner.plan(inside, { needed, frame: new Frame(place) }).operator;

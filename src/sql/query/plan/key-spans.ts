@@ -16,6 +16,7 @@ import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { constantOf, isVolatile, keyOf, variablesIn } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import { compileSoon } from "../run/compile-expression.ts";
 import type { ComputeSoon } from "../run/compute.ts";
 import { allOf, batchRows } from "../run/operator.ts";
@@ -63,6 +64,7 @@ const isEquality = ({ operator }: Comparison): boolean => operator === "=" || op
 
 /** What a condition says about one column; undefined: nothing that an index can use. `own` are the variables of the table. */
 function comparisonsOf(condition: Expression, column: IndexColumn, own: ReadonlySet<number>): readonly Comparison[] {
+  spend(2);
   const { dataType: type } = column.expression;
   const isColumn = (e: Expression): boolean =>
     keyOf(e) === column.key || (e.type === "relabel" && isColumn(e.argument));

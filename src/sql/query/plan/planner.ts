@@ -12,6 +12,7 @@ import type { SqlValue } from "../../values/sql-value.ts";
 import { bindStored } from "../bind/stored-expressions.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { conjunctsOf, isVolatile, keyOf, variableOf } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import type { PlanContext } from "../query-plan.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
@@ -49,6 +50,7 @@ export class Planner implements Planning {
     this.plan(node, { needed: new Set(variablesOf(node).map(({ id }) => id)), frame }).operator;
 
   placeOver(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): Place {
+    spend(10 + 2 * operator.variables.length);
     return new Place(positionsOf(operator.variables), { slots: this.slots, frame, planInner: this.planInner });
   }
 

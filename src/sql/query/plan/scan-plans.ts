@@ -7,6 +7,7 @@ import { storagePrefix } from "../../storage/row-keys.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import { planProgram } from "../programs/plan-program.ts";
 import { statesColumn } from "../programs/row-program.ts";
 import { compile, mayWait } from "../run/compile-expression.ts";
@@ -49,7 +50,6 @@ interface Path {
 export function planScan(planner: Planning, node: Scan, conditions: readonly Expression[], wish: Wish): Planned {
   const { table, columns, identity, alias } = node;
   const own = new Set(columns.map(({ id }) => id));
-  const later = conditions.filter(mayWait);
   // a condition that waits for a sub-query may still give a span its values
   const paths = [
     pathOf(planner, node, table.rows, undefined, conditions, own, wish),
@@ -65,8 +65,8 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
   ];
   const best = paths.reduce((a, b) => (b.total < a.total ? b : a));
   const checked = conditions.filter((condition) => !best.span.covered.has(condition));
-  const plain = checked.filter((condition) => !later.includes(condition));
-  const above = conjunction(checked.filter((condition) => later.includes(condition)));
+  const plain = checked.filter((condition) => !mayWait(condition));
+  const above = conjunction(checked.filter(mayWait));
 
   const condition = conjunction(plain);
   const needed = new Set(wish.needed);
@@ -203,6 +203,7 @@ function pathOf(
   own: ReadonlySet<number>,
   wish: Wish,
 ): Path {
+  spend(100);
   const columns = columnsOf(planner, node, index);
   const span = spanOf(columns, conditions, own);
   const all = rowsOf(node.table);

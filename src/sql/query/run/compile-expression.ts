@@ -7,6 +7,7 @@ import type { MapKey, SqlType } from "../../values/sql-type.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { childrenOf, isVolatile, mapChildren, variableOf, variablesIn } from "../bound/expression.ts";
+import { spend } from "../bound/planning-steps.ts";
 import { arrayOfItems, elementAt, sliceOf } from "./array-values.ts";
 import type { Compute, ComputeSoon } from "./compute.ts";
 import { allOf } from "./operator.ts";
@@ -22,6 +23,7 @@ export function mayWait(e: Expression): boolean {
 
 /** For expressions that never wait. */
 export function compile(e: Expression, place: Place): Compute {
+  spend(2);
   switch (e.type) {
     case "constant": {
       const { value } = e;
