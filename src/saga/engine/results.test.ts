@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { WATCHED_KEYS_MAX } from "../../database/key-watch.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
-import type { JournalChange } from "../journal.ts";
+import type { JournalChange, JournalNews } from "../journal.ts";
 import { DatabaseJournal } from "../journals/database-journal.ts";
 import { saga } from "../saga.ts";
 import { SagaRig } from "../testing/saga-rig.ts";
@@ -89,4 +89,28 @@ it("a run that had ended before somebody asked for its result does not stay in t
   expect(await cluster.until(client.run("r").result())).toBe(1);
   expect(await requestsWithin(12_000)).toEqual(new Set());
   await cluster.until(client.close());
+});
+
+it("news that come while a run is being watched are not overwritten by the answer", async () => {
+  const rig = new SagaRig();
+  const wait = saga("wait", (ctx) => ctx.signal("end"));
+  const run = await rig.until((await rig.engine([wait])).start(wait, undefined));
+  let hear: (news: JournalNews) => void;
+  let calls = 0;
+  const client = await rig.engine([], {}, (journal) =>
+    Object.assign(journal, {
+      listen: (listener: typeof hear) => void (hear = listener),
+      await: () => {
+        if (++calls === 1) hear({ type: "gap" });
+        return Promise.resolve(true);
+      },
+    }),
+  );
+  client
+    .run(run.id)
+    .result()
+    .catch(() => undefined);
+  await rig.clock.advance(1_000);
+  expect(calls).toBe(2);
+  await rig.until(client.close());
 });

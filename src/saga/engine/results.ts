@@ -166,8 +166,7 @@ export class Results {
     for (const awaited of due) awaited.hasNews = false;
     if (journal.await !== undefined && unknown.length > 0) {
       // Before the look, else an end between the two would be missed.
-      const isAnnounced = await journal.await(unknown.map(({ run }) => run));
-      for (const awaited of unknown) awaited.isAnnounced = isAnnounced;
+      await this.#announce(unknown);
     }
     const views = await this.#views(due.map(({ run }) => run));
     let deployed: Promise<readonly Served[] | undefined> | undefined;
@@ -186,6 +185,17 @@ export class Results {
       if (!hasEnded(view.status) && view.status !== "parked") continue;
       const { id, status, data, note } = view;
       this.ended(id, { status, data, note });
+    }
+  }
+
+  /** News may come before the answer, and then they count: the run is not watched any more. */
+  async #announce(runs: readonly Awaited[]): Promise<void> {
+    let isAnnounced = false;
+    for (const awaited of runs) awaited.isAnnounced = true;
+    try {
+      isAnnounced = (await this.#ports.journal.await?.(runs.map(({ run }) => run))) === true;
+    } finally {
+      for (const awaited of runs) awaited.isAnnounced &&= isAnnounced;
     }
   }
 
