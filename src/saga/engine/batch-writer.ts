@@ -36,6 +36,8 @@ interface Pending {
 export interface BatchWriterHost {
   /** Resolves when others would notice the death of the worker. Undefined: they do. */
   awake(): Promise<void> | undefined;
+  /** Comes before each try to write these changes. Undefined: there is nothing to wait for. */
+  announce(changes: readonly JournalChange[]): Promise<void> | undefined;
   /** The entries of the run up to this number are durable. */
   written(run: LiveRun, entries: number): void;
   /** Another run has this id. */
@@ -124,6 +126,9 @@ export class BatchWriter {
   async #write(changes: readonly JournalChange[]): Promise<ReadonlySet<string>> {
     for (let isRepeated = false; ; isRepeated = true) {
       try {
+        const announced = this.#host.announce(changes);
+        if (announced !== undefined) await announced; // O5 of `rests.ts`
+        if (this.#isClosed) return new Set();
         return new Set(await this.#ports.journal.write(this.#worker, changes, isRepeated));
       } catch (error) {
         if (this.#isClosed) return new Set();

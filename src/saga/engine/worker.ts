@@ -38,7 +38,7 @@ import {
   workerTimings,
 } from "./engine-options.ts";
 import { isAtRest, Presence, silenceMs } from "./presence.ts";
-import { resumeToUndo } from "./queue-places.ts";
+import { Rests } from "./rests.ts";
 import { UnservedAlarm } from "./unserved.ts";
 
 export interface WorkerHost {
@@ -94,8 +94,7 @@ export class Worker implements RunHost {
   #isAlone = false;
   /** Runs whose inbox has to be read, until it was. */
   readonly #mail = new Set<string>();
-  /** Looks at runs that rest, one after the other: a program with a bug may park thousands. */
-  #resting: Promise<void> = Promise.resolve();
+  readonly #rests: Rests;
   #forgetTimer: Timer | undefined;
   #isOver = false;
   /** It has told that it is full. */
@@ -113,15 +112,17 @@ export class Worker implements RunHost {
     this.services = host.services;
     this.payloadMax = ports.journal.payloadMax;
     this.id = idOf(hexOf(ports.random.bytes(12)), ports.processes?.own);
+    this.#rests = new Rests(ports.journal, this.id);
     this.#writer = new BatchWriter(ports, this.id, {
       written: (run, entries) => this.#written(run, entries),
       refused: (run) => this.#refused(run),
       fenced: () => this.#ended(),
       awake: () => this.#presence.awake(),
+      announce: (changes) => this.#rests.announce(changes),
       tell: settings.onEvent,
     });
     this.#presence = new Presence(ports, this.#timings, this.id, {
-      isIdle: () => this.#runs.size + this.#claiming.size === 0 && this.#writer.isIdle,
+      isIdle: () => this.#runs.size + this.#claiming.size === 0 && this.#writer.isIdle && this.#rests.isDone,
       guard: (doing, work) => this.#guard(doing, work),
     });
   }
@@ -157,6 +158,7 @@ export class Worker implements RunHost {
     this.#stop();
     const { journal } = this.#ports;
     await journal.end(this.id);
+    await this.#rests.heedAllOf(this.id);
     for (let isForgotten = false; !isForgotten; ) isForgotten = await journal.release(this.id, MOVED);
   }
 
@@ -184,6 +186,7 @@ export class Worker implements RunHost {
     if (beginning !== undefined) this.#new.add(run);
     const { status, note: why = "" } = change.status ?? {};
     const { name: saga } = run.saga;
+    if (status !== undefined && isResting(status)) this.#rests.stops(run.run);
     if (status === "parked") this.#settings.onEvent({ type: "run-parked", run: run.run, saga, why });
     if (status === "stuck") this.#settings.onEvent({ type: "run-stuck", run: run.run, saga, why });
   }
@@ -218,9 +221,8 @@ export class Worker implements RunHost {
   finished(run: LiveRun, last: StatusChange): void {
     this.#runs.delete(run.run);
     this.#host.finished(run.run, last);
-    if (isResting(last.status) && !run.isCancelled) {
-      this.#resting = this.#resting.then(() => this.#guard("look for a cancellation", () => this.#heed(run.run)));
-    }
+    this.#rests.left(run.run, isResting(last.status));
+    if (isResting(last.status)) this.wake();
     const { name: saga } = run.saga;
     if (last.status !== "parked" && last.status !== "paused")
       this.#settings.onEvent({ type: "run-ended", run: run.run, saga, status: last.status, why: last.note });
@@ -238,6 +240,7 @@ export class Worker implements RunHost {
     run.drop();
     this.#runs.get(run.run)?.drop(); // what goes on from its checkpoint
     this.#new.delete(run);
+    this.#rests.left(run.run, false);
     this.#runs.delete(run.run);
     this.#host.finished(run.run, undefined);
   }
@@ -276,20 +279,21 @@ export class Worker implements RunHost {
     this.#isAlone = false;
     this.#tellWhenFull();
     const { journal } = this.#ports;
+    if (!this.#rests.isDone) await this.#rests.heedOwn(); // first, so that it finds what this resumes
     const served = this.hasRoom ? this.#served : [];
     const { workers, mail, free } = await journal.survey(this.id, served, MOVED);
     if (this.#isOver) return false;
     for (const run of mail) this.#mail.add(run);
     await Promise.all([...this.#mail].slice(0, PAGE).map((run) => this.#fetchMail(run)));
     // A run that is here and free at the same time was started a second time, which will be refused, or has just been parked (O4).
-    const others = free.filter((run) => !this.#runs.has(run));
+    const others = free.filter((run) => !this.#runs.has(run) && !this.#rests.isDue(run));
     for (const run of others.slice(0, this.#settings.runsMax - this.#runs.size)) this.#claiming.add(run);
     if (this.#claiming.size > 0) await this.#claim([...this.#claiming]);
     await this.#takeOver(workers);
     // Nobody tells when there is room again, or when a run that is here and free has left.
     const isDone = this.hasRoom && !this.#isFull && others.length === free.length;
     this.#isAlone = isDone && workers.every(({ id, beat, isEnded }) => id === this.id || (isAtRest(beat) && !isEnded));
-    return free.length >= MOVED || this.#mail.size > 0;
+    return free.length >= MOVED || this.#mail.size > 0 || !this.#rests.isDone;
   }
 
   /** Once, until a tenth of its room is free again: runs that wait for a month would keep others waiting, and nobody would know. */
@@ -303,16 +307,9 @@ export class Worker implements RunHost {
     const messages = await this.#ports.journal.inbox(this.id, id);
     this.#mail.delete(id);
     const run = this.#runs.get(id);
-    if (run !== undefined) deliverAll(run, messages);
-  }
-
-  /** Whoever cancelled the run just before it rested saw it running, and left it to us. */
-  async #heed(run: string): Promise<void> {
-    if (this.#isOver) return;
-    const messages = await this.#ports.journal.inbox(this.id, run);
-    if (!messages.some(({ type }) => type === "cancel")) return;
-    await resumeToUndo(this.#ports.journal, run);
-    this.wake();
+    if (run === undefined) return;
+    this.#rests.hears(id, messages);
+    deliverAll(run, messages);
   }
 
   /** The journal gives as many histories at a time as fit into the memory. */
@@ -335,6 +332,7 @@ export class Worker implements RunHost {
     const entries = claimed.entries.flatMap(decodeEntries);
     const run = new LiveRun(this, { id, saga, input, seed, createdMs, entries, status });
     this.#runs.set(id, run);
+    this.#rests.hears(id, messages);
     run.begin();
     deliverAll(run, messages);
   }
@@ -361,6 +359,7 @@ export class Worker implements RunHost {
 
   /** Every page is free at once, and is claimed while the next one is released. */
   async #release(worker: string): Promise<void> {
+    await this.#rests.heedAllOf(worker); // O5: before the worker is forgotten
     for (let isForgotten = false; !isForgotten && !this.#isOver; ) {
       isForgotten = await this.#ports.journal.release(worker, MOVED);
       this.wake();

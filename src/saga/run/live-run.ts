@@ -139,10 +139,6 @@ export class LiveRun implements ProgramHost {
     return this.#recorded;
   }
 
-  get isCancelled(): boolean {
-    return this.#machine.isCancelled;
-  }
-
   /** Calls the program. Its first operations are in the journal's buffer when this returns. */
   begin(messages: readonly Message[] = []): void {
     for (const message of messages) this.tell({ type: "message", message });

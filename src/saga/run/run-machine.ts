@@ -90,11 +90,6 @@ export class RunMachine {
     return this.#held.length > 0 || this.#ending !== undefined;
   }
 
-  /** Somebody wants it undone, and it knows. */
-  get isCancelled(): boolean {
-    return this.#cancelled !== undefined;
-  }
-
   get record(): Pick<RunRecord, "chosen"> {
     return this.#record;
   }
