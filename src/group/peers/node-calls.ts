@@ -105,11 +105,17 @@ export class PeerCalls implements NodeCalls {
     this.#self = nodeId;
     this.#callTimeoutMs = callTimeoutMs;
     this.#members = members;
-    this.#pendingCalls = new PendingCalls((to, frame) => this.#send(to, frame));
-    this.#bulkCalls = new PendingCalls((to, frame) => {
-      const link = frame.type === "reply" ? peers.bulk.linksOf(to)?.accepted : peers.bulk.linksOf(to)?.dialled;
-      return !this.#isStranger(to) && link?.send(CALLS_GROUP, frame) === true;
-    });
+    this.#pendingCalls = new PendingCalls(
+      (to, frame) => this.#send(to, frame),
+      (id) => peers.bootIdOf(id),
+    );
+    this.#bulkCalls = new PendingCalls(
+      (to, frame) => {
+        const link = frame.type === "reply" ? peers.bulk.linksOf(to)?.accepted : peers.bulk.linksOf(to)?.dialled;
+        return !this.#isStranger(to) && link?.send(CALLS_GROUP, frame) === true;
+      },
+      (id) => peers.bulk.linksOf(id)?.accepted,
+    );
     peers.bulk.listener = {
       frame: (from, frame) => {
         if (!this.#isStranger(from)) this.#received(from, frame, this.#bulkCalls);

@@ -266,6 +266,11 @@ export class Peers {
     return (peer?.dialled ?? peer?.accepted)?.peer?.incarnation;
   }
 
+  /** Of the newest process of a node that this one has met (N2). 0: none yet. */
+  bootIdOf(id: NodeId): number {
+    return this.#peers.get(id)?.bootId ?? 0;
+  }
+
   /** What a connected node can read (`hello.ts`). 0: there is no connection, or nothing new. */
   helloVersionOf(id: NodeId): number {
     const peer = this.#peers.get(id);

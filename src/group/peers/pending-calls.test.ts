@@ -22,7 +22,7 @@ function pair(): { one: PendingCalls; two: PendingCalls; sent: PeerFrame[]; cut(
   const cut = (): void => {
     isCut = true;
   };
-  return { one: new PendingCalls(send), two: new PendingCalls(send), sent, cut };
+  return { one: new PendingCalls(send, () => 1), two: new PendingCalls(send, () => 1), sent, cut };
 }
 
 function answerOf(frame: PeerFrame | undefined): Extract<PeerFrame, { type: "reply" }> {
@@ -49,6 +49,16 @@ describe("PendingCalls", () => {
     for (const frame of sent.slice(2)) one.onReply(answerOf(frame));
     one.onReply(answerOf(sent[2])); // a reply that comes twice
     expect([fromUtf8(await first), fromUtf8(await second)]).toEqual(["A", "B"]);
+  });
+
+  test("a call is answered although a connection with the caller breaks meanwhile (L1)", async () => {
+    const { one, two, sent } = pair();
+    const asked = one.call(TWO, utf8("?"), options);
+    two.reply(nodeId(1), 1, Promise.resolve(utf8("!")));
+    two.connectionLost(nodeId(1));
+    await settle();
+    one.onReply(answerOf(sent[1]));
+    expect(fromUtf8(await asked)).toBe("!");
   });
 
   test.each([

@@ -2,8 +2,9 @@
  * Calls between nodes that wait for their reply: ids, deadlines, and what happens when a connection breaks.
  *
  * L1. A reply reaches only the process that made the call. Each process numbers its calls from 1, so after a restart it
- *     uses the same numbers again. So once a connection with the caller has broken, the calls that came over it are no
- *     longer answered. The caller has been told that their outcome is unknown, if it still runs.
+ *     uses the same numbers again. So a call is not answered once another process of that node has connected. A broken
+ *     connection alone is no reason to keep the reply back: two nodes have two connections, and the caller may have seen
+ *     the one break before it called over the other. It would wait until its deadline.
  *
  * Example: n1 sends call 5, "delete a", to n2, and restarts before the reply comes.
  *   1. The new process of n1 sends its own call 5, "read b".
@@ -25,13 +26,14 @@ interface OpenCall {
 
 export class PendingCalls {
   readonly #send: (to: NodeId, frame: PeerFrame) => boolean;
+  readonly #callerAt: (node: NodeId) => unknown;
   readonly #open = new Map<number, OpenCall>();
-  /** How often the connection with each node has broken (L1). */
-  readonly #disconnects = new Map<NodeId, number>();
   #next = 1;
 
-  constructor(send: (to: NodeId, frame: PeerFrame) => boolean) {
+  /** `callerAt`: a value that stands for whoever gets what is sent to a node now (L1). */
+  constructor(send: (to: NodeId, frame: PeerFrame) => boolean, callerAt: (node: NodeId) => unknown) {
     this.#send = send;
+    this.#callerAt = callerAt;
   }
 
   get isEmpty(): boolean {
@@ -56,9 +58,9 @@ export class PendingCalls {
 
   /** Replies to a call of `from` with the result of `work`, or with its error. */
   reply(from: NodeId, id: number, work: Promise<Uint8Array>): void {
-    const disconnects = this.#disconnects.get(from);
+    const caller = this.#callerAt(from);
     const answer = (ok: boolean, body: Uint8Array): void => {
-      if (this.#disconnects.get(from) === disconnects) this.#send(from, { type: "reply", id, ok, body }); // L1
+      if (this.#callerAt(from) === caller) this.#send(from, { type: "reply", id, ok, body }); // L1
     };
     work.then(
       (body) => answer(true, body),
@@ -78,7 +80,6 @@ export class PendingCalls {
   }
 
   connectionLost(peer: NodeId): void {
-    this.#disconnects.set(peer, (this.#disconnects.get(peer) ?? 0) + 1);
     this.#fail(
       (call) => call.to === peer,
       () =>

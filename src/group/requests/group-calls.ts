@@ -29,7 +29,10 @@ export class GroupCalls {
 
   constructor(driver: CoreDriver, control: (request: Uint8Array) => Promise<Uint8Array>) {
     this.#driver = driver;
-    this.#pendingCalls = new PendingCalls((to, frame) => driver.send(to, frame));
+    this.#pendingCalls = new PendingCalls(
+      (to, frame) => driver.send(to, frame),
+      (id) => driver.settings.peers.bootIdOf(id),
+    );
     this.#adminHandler = control;
   }
 
