@@ -144,7 +144,7 @@ export class ClusterService {
         if (other !== undefined && other.id !== member.id) throw new EtcdError("PEER_URL_EXISTS");
         return members.map((one) => (one.id === member.id ? { ...one, address } : one));
       },
-      { ...options, ...quorums },
+      { ...options, ...quorums, repeatable: true },
     );
     return this.#response();
   }

@@ -23,6 +23,8 @@ export interface CallOptions {
 export interface ChangeOptions extends CallOptions {
   /** The new quorums (Paxos). Absent: they stay, without the names of members that leave. */
   readonly quorums?: QuorumSpec;
+  /** Made twice, the change is the same as made once. So it is sent again if the leader's answer does not come. */
+  readonly repeatable?: boolean;
 }
 
 export interface GroupHandle<Result, Query, Answer> {

@@ -280,36 +280,39 @@ describe.each(upperLayerEngines)("coordination on %s", (consensus) => {
     total.turns += result.trace.counts.get("role") ?? 0;
   });
 
-  test("the answer to a change of members has the new list, through whichever node it came", async () => {
-    const { scenario } = kvRun({ seed: 5, nodes: 3, durationMs: 3_000, consensus, staleReads: false, faults: "none" });
-    const stale: string[] = [];
-    let answers = 0;
-    await runSimulation<KvSimNode>({
-      ...scenario,
-      clients: 1,
-      client: async (client) => {
-        // Each node changes the address of each one, also its own and that of the leader: the connections to that one are closed.
-        for (let port = 1; !client.stopping; port++) {
-          const id = BigInt(1 + (Math.floor(port / 3) % 3));
-          const peerUrls = [`http://moved:${port}`];
-          const result = await client.call(nodeId(1 + (port % 3)), ({ node }) =>
-            node.coordination.cluster.update(MemberUpdateRequest.make({ id, peerUrls })),
-          );
-          await client.sleep(20);
-          answers++;
-          client.progress();
-          const found =
-            result.type === "answer" && result.value.members.find((member) => member.id === id)?.peerUrls.join();
-          if (found !== peerUrls.join())
-            stale.push(
-              `${result.type === "error" ? String(result.error) : result.type} ${String(found)} instead of ${peerUrls.join()}`,
+  test.each([3, 4, 5, 22])(
+    "the answer to a change of members has the new list, through whichever node it came (seed %i)",
+    async (seed) => {
+      const { scenario } = kvRun({ seed, nodes: 3, durationMs: 3_000, consensus, staleReads: false, faults: "none" });
+      const stale: string[] = [];
+      let answers = 0;
+      await runSimulation<KvSimNode>({
+        ...scenario,
+        clients: 1,
+        client: async (client) => {
+          // Each node changes the address of each one, also its own and that of the leader: the connections to that one are closed.
+          for (let port = 1; port <= 45 || !client.stopping; port++) {
+            const id = BigInt(1 + (Math.floor(port / 3) % 3));
+            const peerUrls = [`http://moved:${port}`];
+            const result = await client.call(nodeId(1 + (port % 3)), ({ node }) =>
+              node.coordination.cluster.update(MemberUpdateRequest.make({ id, peerUrls })),
             );
-        }
-      },
-    });
-    expect(stale).toEqual([]);
-    expect(answers).toBeGreaterThan(20);
-  });
+            await client.sleep(20);
+            answers++;
+            client.progress();
+            const found =
+              result.type === "answer" && result.value.members.find((member) => member.id === id)?.peerUrls.join();
+            if (found !== peerUrls.join())
+              stale.push(
+                `${result.type === "error" ? String(result.error) : result.type} ${String(found)} instead of ${peerUrls.join()}`,
+              );
+          }
+        },
+      });
+      expect(stale).toEqual([]);
+      expect(answers).toBeGreaterThan(20);
+    },
+  );
 
   test("the runs had leaders that changed, leases that were checked, steps and revisions", () => {
     expect(total.turns).toBeGreaterThan(30);

@@ -44,7 +44,7 @@ export class GroupAdmin {
   ): Promise<void> {
     let wanted = "";
     try {
-      await this.#settle(options, { repeatable: false }, () => {
+      await this.#settle(options, { repeatable: options.repeatable === true }, () => {
         const { configuration } = this.#driver.core.status();
         const members = change(configuration.members);
         wanted = membersText(members);
@@ -79,8 +79,8 @@ export class GroupAdmin {
 
   /**
    * Calls the leader until it has done it, refuses for good, or the time is over. If a call may have been carried out,
-   * only a repeatable request is sent again. A change of members is not repeatable: made from the result of itself, it
-   * would be another change.
+   * only a repeatable request is sent again. Most changes of members are not: made from their own result, they would be
+   * another change.
    */
   async #settle(
     options: CallOptions,
@@ -90,15 +90,21 @@ export class GroupAdmin {
     const { ports, settings } = this.#driver;
     const { clock } = ports;
     const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? settings.timings.callTimeoutMs);
+    const attemptMs = kind.repeatable ? 2 * settings.timings.electionMs : Number.POSITIVE_INFINITY;
+    let unknown: unknown;
     for (;;) {
       options.signal?.throwIfAborted();
+      const endMs = Math.min(deadlineMs, clock.monotonicMs() + attemptMs);
       try {
-        await this.#call(this.#driver.leader, request(), { control: true, deadlineMs, signal: options.signal });
+        await this.#call(this.#driver.leader, request(), { control: true, deadlineMs: endMs, signal: options.signal });
         return;
       } catch (error) {
         const retry = error instanceof AlthingError ? error.retry : "never";
         const again = retry === "safe" || (retry === "unsafe" && kind.repeatable);
-        if (!again || clock.monotonicMs() >= deadlineMs || this.#driver.closed) throw error;
+        if (!again) throw error;
+        if (retry === "unsafe") unknown = error;
+        // The last error may say that nothing was done, although an earlier attempt has done it.
+        if (clock.monotonicMs() >= deadlineMs || this.#driver.closed) throw unknown ?? error;
       }
       await sleep(clock, settings.timings.heartbeatMs);
     }
