@@ -192,11 +192,15 @@ export class CoreDriver {
     this.scheduleTurn();
   }
 
-  /** Sets the timer for the next tick that the core wants. */
+  /**
+   * Sets the timer for the next tick that the core wants. An earlier timer stays, because nearly every message moves the
+   * deadline back, and a tick that comes too early costs less than a new timer for each.
+   */
   scheduleTick(): void {
     if (this.#closed) return;
     const atMs = this.#isTickless ? Number.POSITIVE_INFINITY : this.core.deadlineMs;
-    if (this.#nextTick?.atMs === atMs) return;
+    const setMs = this.#nextTick?.atMs;
+    if (setMs === atMs || (setMs !== undefined && setMs < atMs && Number.isFinite(atMs) && this.slackMs === 0)) return;
     this.#nextTick?.timer.cancel();
     this.#nextTick = undefined;
     if (!Number.isFinite(atMs)) return;

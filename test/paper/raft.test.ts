@@ -330,6 +330,24 @@ describe("§5.3 log replication", () => {
     follower.ask(2, appendOf({ term: 2, leaderLog: leaderLog, previous: 1, count: 1, commit: 4 }));
     expect(follower.core.commit).toBe(2);
   });
+
+  test("the leader sets a timer to tell the commit index, and stops it when the next entry has told it", () => {
+    const made = led(3);
+    const leader = made.core(n(1));
+    const commit = (command: string): void => {
+      const before = leader.commit;
+      made.propose(n(1), command);
+      made.runUntil(() => leader.commit > before, electionMs);
+    };
+    made.run(heartbeatMs / 5); // the next heartbeat is far
+    commit("a");
+    const tellMs = leader.deadlineMs;
+    made.propose(n(1), "b");
+    expect(leader.deadlineMs).toBeGreaterThan(tellMs);
+    commit("c");
+    made.run(heartbeatMs / 2);
+    expect(made.core(n(2)).commit).toBe(leader.commit);
+  });
 });
 
 describe("§5.4.1 election restriction", () => {

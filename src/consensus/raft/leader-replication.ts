@@ -80,7 +80,18 @@ export class LeaderReplication {
       const p = state.progress.get(peer);
       if (p !== undefined) p.awaitedIndex = entry.index;
     }
+    if (this.#isCommitSent(state)) state.commitDueMs = Number.POSITIVE_INFINITY;
     effects.accept(entry);
+  }
+
+  /**
+   * True if the entry has taken the commit index to all followers. Then the timer for it must not run on: with one write
+   * after the other it would end between two of them, and send messages that the next entry makes needless.
+   */
+  #isCommitSent(state: Leader): boolean {
+    const { commit } = this.#replica;
+    for (const p of state.progress.values()) if (p.state === "replicate" && p.sentCommit < commit) return false;
+    return true;
   }
 
   tick(state: Leader, dueMs: number): void {
