@@ -266,7 +266,7 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
     // Only for commands of this node. Those that other nodes forward are still taken, until the layer above raises an
     // alarm that stops writes on every node.
     const acceptedBytes = this.#proposer.pendingBytes + command.length;
-    const full = options.urgent !== true && this.isLeader && !this.#checkpoints.room.hasRoomFor(acceptedBytes);
+    const full = options.urgent !== true && this.isLeader && !this.#checkpoints.room.admits(acceptedBytes);
     const cause = this.#refusal("write");
     const reason =
       cause !== undefined

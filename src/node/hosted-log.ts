@@ -40,6 +40,14 @@ export class HostedLog implements SlotLog {
     return this.#wal.hasRoom;
   }
 
+  noteRefusal(): void {
+    this.#wal.noteRefusal();
+  }
+
+  get isRoomWanted(): boolean {
+    return this.#wal.isRoomWanted;
+  }
+
   hasRoomFor(newBytes: number, reusableBytes: number): boolean {
     return this.#wal.hasRoomFor(newBytes, reusableBytes);
   }

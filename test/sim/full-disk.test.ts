@@ -31,6 +31,9 @@ const RECOVERS_WITHIN_MS = 15_000;
 const ROWS_RECOVER_WITHIN_MS = 30_000;
 const seen = { refusals: 0, recoveries: 0, rowRecoveries: 0 };
 
+/** Small enough for any seed that a run has the time to fill it. */
+const capacityOf = (seed: number): number => (12 + 4 * (seed % 5)) * 100_000;
+
 const isFull = (error: unknown): boolean => error instanceof EtcdError && error.code === "NO_SPACE";
 
 /** Repeats a call on any node until one answers, or until it is refused because a disk is full. */
@@ -148,12 +151,12 @@ function deleteRows(client: Client, rows: number): Promise<void> {
 
 /** History is ten minutes. `empty` returns how many rows it has deleted; then half as many new ones must find room. */
 async function runWithRows(seed: number, waitMs: number, empty: (client: Client) => Promise<number>): Promise<void> {
-  const durationMs = 180_000 + waitMs;
+  const durationMs = 480_000 + waitMs; // on a slow network, filling the disks takes four minutes
   const { scenario } = kvRun({ seed, nodes: 3, durationMs, staleReads: false, faults: [], limits });
   await runSimulation<KvSimNode>({
     ...scenario,
     isReady: (nodes) => nodes.some(({ node }) => node.group.isReadyLeader),
-    disk: { capacityBytes: (12 + 4 * seed) * 100_000 },
+    disk: { capacityBytes: capacityOf(seed) },
     clients: 1,
     client: async (client) => {
       const rows = await empty(client);
@@ -175,6 +178,22 @@ async function fillAndDeleteRows(client: Client): Promise<number> {
 test.each([1, 2])("disks filled by rows have room again when these are deleted, seed %i", (seed) =>
   runWithRows(seed, 0, fillAndDeleteRows),
 );
+
+test("deleted rows make room for a large transaction on a disk that is not full for small ones", () =>
+  runWithRows(4, 0, async (client) => {
+    const rows = 120;
+    const large: Work = (db) =>
+      db.transaction(async (tx) => {
+        for (let i = 0; i < 250; i++) tx.put(["large", i], row);
+      });
+    for (let i = 0; i < rows; i++) await untilDone(client, (db) => db.put(["a", i], row));
+    await client.sleep(35_000); // they are in a checkpoint
+    await deleteRows(client, rows);
+    expect(await attempt(client, large)).toBe("full");
+    await untilDone(client, (db) => db.put("small", row), 5_000);
+    await untilDone(client, large);
+    return 0;
+  }));
 
 test("deleted rows make room when a held snapshot has ended, although its row cannot be deleted", () =>
   runWithRows(1, SILENT_MS, async (client) => {
@@ -204,7 +223,7 @@ describe.each(upperLayerEngines)("disks filled by the cluster on %s", (consensus
     await runSimulation<KvSimNode>({
       ...scenario,
       isReady: (nodes) => nodes.some(({ node }) => node.group.isReadyLeader),
-      disk: { capacityBytes: (12 + 4 * (seed % 5)) * 100_000 },
+      disk: { capacityBytes: capacityOf(seed) },
       clients: 1,
       client: fillAndEmpty,
     });
@@ -217,7 +236,7 @@ test.each([1, 2])("disks filled by old versions of rows have room again, seed %i
   await runSimulation<KvSimNode>({
     ...scenario,
     isReady: (nodes) => nodes.some(({ node }) => node.group.isReadyLeader),
-    disk: { capacityBytes: (12 + 4 * seed) * 100_000 },
+    disk: { capacityBytes: capacityOf(seed) },
     clients: 1,
     client: overwriteRows,
   });

@@ -72,6 +72,8 @@ class Granting implements ConsensusCore {
 const wal: SlotLog = {
   hasRoom: true,
   hasRoomFor: () => true,
+  noteRefusal: () => undefined,
+  isRoomWanted: false,
   isDamaged: false,
   stats: { segments: 1, bytes: 0, flushes: 0, recycled: 0, lastFlushMs: 0 },
   append: () => undefined,

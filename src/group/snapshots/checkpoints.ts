@@ -29,7 +29,7 @@ import type { CheckpointFile } from "./checkpoint-file.ts";
 import { StoreRoom } from "./store-room.ts";
 
 const CHECKPOINT_IDLE_MS = 30_000;
-/** On a full disk. Only a checkpoint makes room in the store's file of what was deleted. */
+/** While room is wanted. Only a checkpoint makes room in the store's file of what was deleted. */
 const CHECKPOINT_FULL_MS = 1_000;
 
 export interface CheckpointsPort {
@@ -101,7 +101,7 @@ export class Checkpoints {
 
   /** False: what was applied, and old records that a compaction has deleted, are only in memory. */
   get isUpToDate(): boolean {
-    return this.#last >= this.#port.state.applied && !(this.#durable.dirtyBytes() > 0 && this.room.isFull);
+    return this.#last >= this.#port.state.applied && !(this.#durable.dirtyBytes() > 0 && this.room.isWanted);
   }
 
   /** Called by housekeeping, so that the others hear soon of a full disk: until then they send new data. */
@@ -182,7 +182,7 @@ export class Checkpoints {
   #isDue(nowMs: number): boolean {
     if (this.#writing !== undefined || !this.#port.state.isWhole || this.isUpToDate) return false;
     const dirty = this.#durable.dirtyBytes();
-    const idleMs = this.room.isFull ? CHECKPOINT_FULL_MS : CHECKPOINT_IDLE_MS;
+    const idleMs = this.room.isWanted ? CHECKPOINT_FULL_MS : CHECKPOINT_IDLE_MS;
     return dirty > this.#driver.settings.limits.dirtyBytesMax || nowMs - this.#lastMs > idleMs;
   }
 

@@ -2,10 +2,19 @@ import { expect, test } from "vitest";
 import { StoreRoom } from "./store-room.ts";
 
 /** `spareBytes`: free space above the reserve. */
-function roomOf(spareBytes: number, reusableBytes?: number): StoreRoom {
+function logOf(spareBytes: number): ConstructorParameters<typeof StoreRoom>[0] {
   const wal = {
     hasRoomFor: (newBytes: number, reusable: number) => spareBytes + reusable - newBytes >= 0,
+    isRoomWanted: false,
+    noteRefusal: (): void => {
+      wal.isRoomWanted = true;
+    },
   };
+  return wal;
+}
+
+function roomOf(spareBytes: number, reusableBytes?: number): StoreRoom {
+  const wal = logOf(spareBytes);
   return new StoreRoom(wal, reusableBytes === undefined ? {} : { reusableBytes: () => reusableBytes });
 }
 
@@ -18,8 +27,7 @@ test("new data is refused while there is still space for what was accepted (U1)"
 });
 
 test("what it takes to delete all data is kept free (U1)", () => {
-  const wal = { hasRoomFor: (newBytes: number, reusable: number) => 1_000 + reusable - newBytes >= 0 };
-  const room = new StoreRoom(wal, { deletionBytes: () => 800 });
+  const room = new StoreRoom(logOf(1_000), { deletionBytes: () => 800 });
   expect([room.isFull, room.hasRoomFor(100), room.hasRoomFor(101)]).toEqual([false, true, false]);
 });
 
@@ -36,4 +44,12 @@ test("after a checkpoint that found no space, nothing new is accepted until one 
   expect(room.isFull).toBe(true);
   room.checkpointEnded(true);
   expect(room.isFull).toBe(false);
+});
+
+test("after a write that was too large, all stores on the disk want room, and take smaller writes (U4)", () => {
+  const wal = logOf(1_000);
+  const [room, other] = [new StoreRoom(wal, {}), new StoreRoom(wal, {})];
+  expect([room.admits(500), other.isWanted]).toEqual([true, false]);
+  expect([room.admits(501), other.isWanted]).toEqual([false, true]);
+  expect([room.admits(500), room.isFull]).toEqual([true, false]);
 });

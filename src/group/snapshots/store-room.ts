@@ -12,6 +12,8 @@
  *     It counts only for the store that has it.
  * U3. When a checkpoint finds no space, nothing new is accepted until one is written. Otherwise the log, which keeps
  *     everything that no checkpoint has, would fill the disk, and then it could not even take a deletion.
+ * U4. A disk that has room for small writes is not full, but a larger write may be refused for ever. So after such a
+ *     refusal, room is made as fast as on a full disk. Nothing else is refused because of it.
  *
  * Example: a disk of 220 MB with a reserve of 64 MB.
  *   1. The store's file has 110 MB, the log 48 MB, and 62 MB are free: puts are refused (U1).
@@ -22,7 +24,7 @@
 import type { WriteAheadLog } from "../../storage/wal/write-ahead-log.ts";
 import type { DurableState } from "../state-machine.ts";
 
-type RoomyLog = Pick<WriteAheadLog, "hasRoomFor">;
+type RoomyLog = Pick<WriteAheadLog, "hasRoomFor" | "noteRefusal" | "isRoomWanted">;
 
 /** New data is written to the log, and later to the store. */
 const COPIES = 2;
@@ -40,6 +42,18 @@ export class StoreRoom {
 
   get isFull(): boolean {
     return !this.hasRoomFor(0);
+  }
+
+  /** What was deleted should become room soon (U4). */
+  get isWanted(): boolean {
+    return this.#wal.isRoomWanted || this.isFull;
+  }
+
+  /** As `hasRoomFor`, for a write that is refused otherwise (U4). */
+  admits(acceptedBytes: number): boolean {
+    if (this.hasRoomFor(acceptedBytes)) return true;
+    if (!this.isFull) this.#wal.noteRefusal();
+    return false;
   }
 
   /** `acceptedBytes`: new data, together with what waits to be written. */

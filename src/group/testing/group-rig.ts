@@ -131,10 +131,15 @@ class FakeWal implements SlotLog {
   error: AlthingError | undefined;
   readonly trims: number[] = [];
   repairs = 0;
+  isRoomWanted = false;
   readonly stats = { segments: 1, bytes: 0, flushes: 0, recycled: 0, lastFlushMs: 0 };
 
   /** The newest sticky records, which a log keeps whatever is trimmed. */
   readonly carried = new Map<number, LogRecord>();
+
+  noteRefusal(): void {
+    this.isRoomWanted = true;
+  }
 
   hasRoomFor(newBytes: number, reusableBytes: number): boolean {
     return this.spareBytes + reusableBytes - newBytes >= 0;

@@ -23,7 +23,7 @@ import type { TabletReplica } from "./tablet-replicas.ts";
 const SHORT_RESERVES = 7;
 
 export interface RowRoomOptions {
-  readonly wal: Pick<WriteAheadLog, "hasRoom" | "hasRoomFor">;
+  readonly wal: Pick<WriteAheadLog, "hasRoom" | "hasRoomFor" | "isRoomWanted">;
   readonly reserveBytes: number;
   /** Room inside the file of the tablets. */
   readonly reusableBytes: () => number;
@@ -54,9 +54,9 @@ export class RowRoom {
     return !wal.hasRoom && !wal.hasRoomFor(-0.75 * reserveBytes, reusableBytes());
   }
 
-  /** The disk is full, and a higher horizon may make room. */
+  /** The disk is full or too full for a recent write (U4 of `store-room.ts`), and a higher horizon may make room. */
   get hasGarbage(): boolean {
-    return this.isFull && this.#some(({ store }) => store.newest > store.horizon);
+    return (this.#options.wal.isRoomWanted || this.isFull) && this.#some(({ store }) => store.newest > store.horizon);
   }
 
   /** Whether checkpoints may write so many bytes for rows that were deleted. */

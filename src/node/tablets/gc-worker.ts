@@ -15,6 +15,8 @@ export interface GcWorkerOptions {
   readonly engine: Pick<TabletEngine, "opened">;
   readonly replicas: () => Iterable<TabletReplica>;
   readonly everyMs: number;
+  /** While this is true, one round follows the other soon. */
+  readonly isRoomWanted: () => boolean;
 }
 
 const PAUSE_MS = 5;
@@ -51,7 +53,10 @@ export class GcWorker {
     this.#isSoon = delayMs <= HURRIED_MS;
     this.#timer = this.#options.ports.clock.timer(delayMs, () => {
       this.#isSoon = true;
-      this.#round = this.#collectAll().then(() => this.#schedule(this.#options.everyMs));
+      const { everyMs, isRoomWanted } = this.#options;
+      this.#round = this.#collectAll().then(() =>
+        this.#schedule(isRoomWanted() ? Math.min(everyMs, HURRIED_MS) : everyMs),
+      );
     });
   }
 

@@ -207,7 +207,13 @@ export class Keyspace {
       new GcController({ ports, map, meta, timestamps, calls: tabletCalls, historyMs, held }),
     );
     this.#gcWorker = scope.own(
-      new GcWorker({ ports, engine, replicas: () => this.#replicas.open, everyMs: historyMs / 10 }),
+      new GcWorker({
+        ports,
+        engine,
+        replicas: () => this.#replicas.open,
+        everyMs: historyMs / 10,
+        isRoomWanted: () => runtime.wal.isRoomWanted,
+      }),
     );
     const commit = { ...defaultCoordinatorOptions, form: options.commitForm ?? "staged" };
     const { pageRowsMax = defaultTransactionOptions.pageRowsMax } = options;
@@ -262,7 +268,10 @@ export class Keyspace {
         alarm: RowAlarm.garbage,
         name: "row-garbage",
         hasReason: () => room.hasGarbage,
-        whileRaised: () => this.#gcController.hurry(),
+        whileRaised: () => {
+          this.#gcController.hurry();
+          this.#gcWorker.hurry();
+        },
       },
     ];
   }

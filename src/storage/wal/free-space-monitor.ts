@@ -14,6 +14,8 @@ const SHORT_CHECK_MS = 20;
 const SHORT_FACTOR = 8;
 /** Others leave this part of the reserve free above it. Below the reserve the whole cluster takes no new rows. */
 const MARGIN_SHARE = 1 / 2;
+/** After a refused write. Deleted rows need about half of this to become room. */
+const WANTED_MS = 30_000;
 
 export class FreeSpaceMonitor {
   readonly #disk: Pick<Disk, "freeBytes">;
@@ -24,6 +26,7 @@ export class FreeSpaceMonitor {
   /** As last measured. 0 after a write that found no space, until the next check. */
   #freeBytes = Number.POSITIVE_INFINITY;
   #checkedMs = Number.NEGATIVE_INFINITY;
+  #refusedMs = Number.NEGATIVE_INFINITY;
   #timer: Timer | undefined;
   #closed = false;
 
@@ -43,6 +46,14 @@ export class FreeSpaceMonitor {
 
   get freeBytes(): number {
     return this.#freeBytes;
+  }
+
+  get isRoomWanted(): boolean {
+    return this.#clock.monotonicMs() - this.#refusedMs < WANTED_MS;
+  }
+
+  noteRefusal(): void {
+    this.#refusedMs = this.#clock.monotonicMs();
   }
 
   /** True if the reserve stays when `newBytes` are written, of which `reusableBytes` need no new space on the disk. */

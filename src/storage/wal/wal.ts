@@ -165,6 +165,14 @@ export class Wal implements NodeLog {
     return this.#room.hasRoom;
   }
 
+  noteRefusal(): void {
+    this.#room.noteRefusal();
+  }
+
+  get isRoomWanted(): boolean {
+    return this.#room.isRoomWanted;
+  }
+
   hasRoomFor(newBytes: number, reusableBytes: number): boolean {
     if (this.#retry !== undefined) return false; // a batch waits for space, and everything new would wait behind it
     const hasNextSegment = this.#files.prepared > 0 || this.#room.freeBytes >= this.#segmentBytes;

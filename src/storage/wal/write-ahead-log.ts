@@ -27,6 +27,10 @@ export interface WriteAheadLog {
    * so they need no free space on the disk. False while the log itself cannot grow.
    */
   hasRoomFor(newBytes: number, reusableBytes: number): boolean;
+  /** A store has refused a write that would reach into the reserve. The disk need not be full for that. */
+  noteRefusal(): void;
+  /** True for half a minute after `noteRefusal`. Then all stores on this disk hurry to make room. */
+  readonly isRoomWanted: boolean;
   /** True while a segment with damaged records exists: the next start would find them again. */
   readonly isDamaged: boolean;
   readonly stats: WalStats;
