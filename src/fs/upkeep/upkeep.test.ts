@@ -33,6 +33,8 @@ let owners: readonly number[];
 let version: number;
 let sessions: number;
 let silent: Set<number>;
+/** They still have the first slot table. */
+let lagging: Set<number>;
 let reading: readonly number[];
 let isHeld: boolean;
 let duringScan: () => Promise<void>;
@@ -51,6 +53,7 @@ beforeEach(async () => {
   [named, live, owners, version, sessions] = [[], new Set<number>(), [1, 2, 3], 1, 1];
   [silent, reading, duringScan] = [new Set<number>(), [], async () => undefined];
   isHeld = false;
+  lagging = new Set();
   duringSweep = async () => undefined;
   sites = new Map(ids.map((id) => [id, new Site()]));
   for (const [self, one] of sites) {
@@ -94,7 +97,7 @@ function start(self: NodeId, one: Site): void {
     },
     placement: {
       get version() {
-        return version;
+        return lagging.has(self) ? 1 : version;
       },
       owners: () => owners.map(nodeId),
       substitutes: () => ids.filter((id) => !owners.includes(id)),
@@ -337,6 +340,20 @@ describe("Upkeep", () => {
     await clock.advance(900);
     for (const node of ids) expect((await site(node).upkeep.state()).auditedVersion).toBe(2);
     name(blob(1));
+    await untilAudited();
+    await untilAudited();
+    expect(placesOf(blob(1))).toEqual([2, 3, 4]);
+  });
+
+  it("K6: so does a file from a node that hears of the new table much later", async () => {
+    await untilAudited();
+    live.add(7);
+    lagging.add(1);
+    [owners, version] = [[2, 3, 4], 2];
+    await clock.advance(10_000);
+    for (const node of [2, 3]) await put(node, blob(1)); // both stay owners, so neither tells node 4
+    name(blob(1));
+    lagging.delete(1);
     await untilAudited();
     await untilAudited();
     expect(placesOf(blob(1))).toEqual([2, 3, 4]);

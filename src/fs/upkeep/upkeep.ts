@@ -16,7 +16,8 @@
  * K5. A node ends its old sessions also if nobody writes through it any more. Otherwise what its last process left, and the blobs of deleted copies,
  *     would stay for ever. An audit does not wait for that, because a full disk refuses the new session.
  * K6. The first audit under a new slot table is followed by another one, `checkMs` later. A file whose blobs went to the old owners may get its name
- *     just after the first one has looked.
+ *     just after the first one has looked. A node that is stalled or cut off writes to the old owners for longer. So one more audit follows `checkMs`
+ *     after all nodes have audited under the new table.
  *
  * Example for K2: blob b moves from A, B, C to B, C, D. A finds that it need not have b, and asks B, C and D.
  *     D has no copy yet: A tells D to fetch it, and keeps its own
@@ -99,6 +100,8 @@ export class Upkeep {
   #surplus: Pick<AuditResult, "surplus" | "version"> = { surplus: [], version: 0 };
   /** K6. */
   #needsSecondAudit = false;
+  /** K6: the newest table under which all nodes have audited, and when this node learned that. */
+  #settled = { version: FIRST_VERSION, atMs: Number.NEGATIVE_INFINITY };
   /** What the last complete audit was about (K1). */
   #audited:
     | { readonly situation: string; readonly version: number; readonly atMs: number; readonly tookMs: number }
@@ -182,7 +185,21 @@ export class Upkeep {
     await this.#fetchMissing(version);
     await this.#deleteSurplus();
     ports.observer.observe({ type: "files-checked", ...(await this.state()) });
+    await this.#noteSettled(version);
     await this.#options.renewSession(); // K5
+  }
+
+  /** K6. */
+  async #noteSettled(version: number): Promise<void> {
+    const { placement, nodes, isConnected, ports } = this.#options;
+    if (this.#settled.version === version) return;
+    const others = placement.everybody.filter((node) => node !== nodes.self);
+    if (!others.every(isConnected)) return;
+    for (const node of others) {
+      const [audited = 0] = await answerOf(nodes.state(node).then(({ auditedVersion }) => [auditedVersion]));
+      if (audited < version) return;
+    }
+    this.#settled = { version, atMs: ports.clock.monotonicMs() };
   }
 
   /** K1. */
@@ -191,8 +208,11 @@ export class Upkeep {
     const sinceMs = nowMs - this.#audited.atMs;
     if (sinceMs > AUDIT_EVERY_MS) return true;
     const isUnfinished = this.#gone.size > this.#lost || this.#hasHeldOrphans || this.#hasMore;
-    const isSecond = this.#needsSecondAudit && sinceMs >= (this.#options.tuning?.checkMs ?? CHECK_MS); // K6
-    const isOther = this.#audited.situation !== situation || isUnfinished || isSecond;
+    const checkMs = this.#options.tuning?.checkMs ?? CHECK_MS;
+    const isSecond = this.#needsSecondAudit && sinceMs >= checkMs; // K6
+    const lastMs = this.#settled.atMs + checkMs;
+    const isLast = this.#audited.atMs < lastMs && lastMs <= nowMs; // K6
+    const isOther = this.#audited.situation !== situation || isUnfinished || isSecond || isLast;
     return isOther && sinceMs >= (this.#options.tuning?.restShare ?? REST_SHARE) * this.#audited.tookMs;
   }
 
