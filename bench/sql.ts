@@ -160,7 +160,8 @@ export async function benchSql(args: readonly string[]): Promise<void> {
   } finally {
     for (const system of systems) await system.close();
   }
-  const page = pageOf(systems, found, load, values.scale, folder) + largeTablePage(systems, large);
+  const command = ["npm run bench sql", ...(args.length > 0 ? ["--", ...args] : [])].join(" ");
+  const page = pageOf(systems, found, load, { command, scale: values.scale }, folder) + largeTablePage(systems, large);
   process.stdout.write(page);
   const out =
     values.out ??
@@ -177,7 +178,7 @@ function pageOf(
   systems: readonly System[],
   found: ReadonlyMap<string, readonly Measured[]>,
   load: readonly string[],
-  scale: string,
+  { command, scale }: { readonly command: string; readonly scale: string },
   folder: string,
 ): string {
   const { cpu: processor, cores, memoryGiB, kernel, disk, node } = hardware(folder);
@@ -194,7 +195,7 @@ function pageOf(
     "",
     `${processor}, ${cores} cores, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}.`,
     "",
-    `\`npm run bench sql\`: pgbench with prepared statements, scale ${scale}, medians. Every commit is synced to the disk.`,
+    `\`${command}\`: pgbench with prepared statements, scale ${scale}, medians. Every commit is synced to the disk.`,
     "",
     `| transactions/s | ${own.name} | ${peer.name} | ratio | processor time of the servers, µs each |`,
     "|---|--:|--:|--:|--:|",
