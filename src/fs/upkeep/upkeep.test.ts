@@ -274,7 +274,6 @@ describe("Upkeep", () => {
     await untilAudited();
     expect(placesOf(blob(2))).toEqual([1]);
     reading = [];
-    sessions++;
     await untilAudited();
     expect(placesOf(blob(2))).toEqual([]);
   });

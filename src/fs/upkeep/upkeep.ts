@@ -92,8 +92,8 @@ export class Upkeep {
   #gone = new Set<string>();
   #lost = 0;
   #orphanBytes = 0;
-  /** K4: orphans that were left. */
-  #hasHeldOrphans = false;
+  /** Orphans that were left, to a backup (K4) or to a client that reads them. */
+  #hasLeftOrphans = false;
   /** The last audit could not note all that has to go. */
   #hasMore = false;
   /** K2: copies that other nodes should have instead. Those that the owners do not have yet are asked for again and again. */
@@ -207,7 +207,7 @@ export class Upkeep {
     if (this.#audited === undefined) return true;
     const sinceMs = nowMs - this.#audited.atMs;
     if (sinceMs > AUDIT_EVERY_MS) return true;
-    const isUnfinished = this.#gone.size > this.#lost || this.#hasHeldOrphans || this.#hasMore;
+    const isUnfinished = this.#gone.size > this.#lost || this.#hasLeftOrphans || this.#hasMore;
     const checkMs = this.#options.tuning?.checkMs ?? CHECK_MS;
     const isSecond = this.#needsSecondAudit && sinceMs >= checkMs; // K6
     const lastMs = this.#settled.atMs + checkMs;
@@ -284,11 +284,11 @@ export class Upkeep {
     await Promise.all(Array.from({ length: FETCHES }, work));
   }
 
-  /** A client may still read a file that was deleted: its blobs wait for the next audit. */
+  /** A client may still read a file that was deleted: its blobs wait for the next audit, which follows soon. */
   async #deleteOrphans({ orphans }: AuditResult): Promise<void> {
     const { nodes, placement, store, isHeld } = this.#options;
-    this.#hasHeldOrphans = orphans.length > 0 && (await isHeld()); // K4
-    if (this.#hasHeldOrphans) return;
+    this.#hasLeftOrphans = orphans.length > 0 && (await isHeld()); // K4
+    if (this.#hasLeftOrphans) return;
     const opened = await store();
     let leftBytes = 0;
     for (let from = 0; opened !== undefined && from < orphans.length; from += BLOBS_A_REQUEST) {
@@ -301,6 +301,7 @@ export class Upkeep {
       for (const id of some) leftBytes += opened.find(id)?.bodyBytes ?? 0;
     }
     this.#orphanBytes = leftBytes;
+    this.#hasLeftOrphans = leftBytes > 0;
   }
 
   /** K2. */
