@@ -179,8 +179,8 @@ export function openOtherProtocols(
   return {
     http1: (socket) => (short ?? http).take(socket),
     postgresql: (socket) => pg?.take(socket),
-    // A session of SQL has a state, so it is always in use.
-    closeIfIdle: (socket) => short?.closeIfIdle(socket) === true || http.closeIfIdle(socket),
+    closeIfIdle: (socket) =>
+      short?.closeIfIdle(socket) === true || http.closeIfIdle(socket) || pg?.closeIfIdle(socket) === true,
     close: async () => {
       gateway.close();
       transactions.close();

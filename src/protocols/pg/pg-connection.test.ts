@@ -574,3 +574,15 @@ test("a client beyond the limit of sessions is refused in PostgreSQL's words, an
   expect(await second.ready()).toEqual(["FATAL 53300 sorry, too many clients already", "closed"]);
   expect(await first.run(table)).toEqual(["CREATE TABLE", "Z I"]);
 });
+
+test("clients that never log in take no session from others, and only they give way to new connections", async () => {
+  await using port = new TestPort({ sessionsMax: 1 });
+  const taken = vi.spyOn(port.pg, "take");
+  const silent = await port.connect();
+  silent.send(encryptionRequest);
+  expect(await silent.byte()).toBe("N");
+  const member = await port.login();
+  expect(taken.mock.calls.map(([socket]) => port.pg.closeIfIdle(socket))).toEqual([true, false]);
+  expect(await silent.ready()).toEqual(["closed"]);
+  expect(await member.run(table)).toEqual(["CREATE TABLE", "Z I"]);
+});

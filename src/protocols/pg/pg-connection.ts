@@ -46,7 +46,7 @@ export interface PgConnectionOptions {
   /** The port is reachable from this machine only, so a user without a password may come in as long as nobody has one. */
   readonly trustsLocal: boolean;
   readonly startMs: number;
-  /** Further clients are refused. Default: no limit. */
+  /** Further clients are refused. Those that have not logged in do not count. Default: no limit. */
   readonly sessionsMax?: number;
   /** Counts what clients notice. */
   readonly traffic?: Traffic | undefined;
@@ -68,6 +68,8 @@ export class PgConnection {
   readonly #options: PgConnectionOptions;
   readonly #load: PgLoad;
   readonly #stream: ClientStream;
+  /** The client has proved who it is, and counts for `sessionsMax`. */
+  #isAdmitted = false;
   #session: SqlSession | undefined;
   /** The client has heard that we are ready, and has said nothing since. */
   #isIdle = false;
@@ -88,14 +90,17 @@ export class PgConnection {
     this.#stream = new ClientStream(socket, load, () => void this.#session?.close()); // G3
   }
 
-  /** Resolves when the connection is closed. Never fails. `isSurplus`: it may cancel a statement, but gets no session. */
-  async serve(isSurplus: boolean): Promise<void> {
+  get isAdmitted(): boolean {
+    return this.#isAdmitted;
+  }
+
+  /** Resolves when the connection is closed. Never fails. */
+  async serve(): Promise<void> {
     const stream = this.#stream;
     const timer = setTimeout(() => stream.destroy(), this.#options.startMs);
     try {
       const start = await this.#start();
       if (start === undefined) return;
-      if (isSurplus) throw new SqlError("53300", "sorry, too many clients already");
       await this.#login(start, () => clearTimeout(timer));
       stream.reader.isTrusted = true;
       await this.#serveMessages();
@@ -104,6 +109,7 @@ export class PgConnection {
     } finally {
       clearTimeout(timer);
       stream.end();
+      if (this.#isAdmitted) this.#load.sessions--;
       await this.#session?.close(); // it may have been opened after the client had gone
     }
   }
@@ -153,6 +159,10 @@ export class PgConnection {
       this.#stream.writer.negotiateVersion(Math.min(minor, NEWEST_MINOR), unknown);
     await this.#authenticate(user);
     authenticated(); // what follows is our own work, and may take long on a busy machine
+    if (this.#load.sessions >= (this.#options.sessionsMax ?? Number.POSITIVE_INFINITY))
+      throw new SqlError("53300", "sorry, too many clients already");
+    this.#load.sessions++;
+    this.#isAdmitted = true;
     this.#stream.writer.authentication(AUTH.ok);
     const session = await this.#options.sql.open({
       user,

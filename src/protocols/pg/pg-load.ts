@@ -8,6 +8,8 @@ const RECEIVED_BYTES_MAX = 256 * 1024 * 1024;
 const TURN_MS = 5;
 
 export class PgLoad {
+  /** Clients that have logged in. */
+  sessions = 0;
   /** Bytes that have arrived and are not done. */
   readonly received: ByteBudget = new ByteBudget(RECEIVED_BYTES_MAX);
   /** For answers about users that do not exist. */

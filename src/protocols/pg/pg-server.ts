@@ -5,7 +5,7 @@ import { PgLoad } from "./pg-load.ts";
 
 export class PgServer {
   readonly #options: PgConnectionOptions;
-  readonly #connections = new Set<PgConnection>();
+  readonly #connections = new Map<Socket, PgConnection>();
   readonly #load: PgLoad;
 
   constructor(options: PgConnectionOptions) {
@@ -16,13 +16,19 @@ export class PgServer {
   /** Takes over a connection whose first bytes were pushed back. */
   take(socket: Socket): void {
     const connection = new PgConnection(socket, this.#options, this.#load);
-    const isSurplus = this.#connections.size >= (this.#options.sessionsMax ?? Number.POSITIVE_INFINITY);
-    this.#connections.add(connection);
-    void connection.serve(isSurplus).finally(() => this.#connections.delete(connection));
+    this.#connections.set(socket, connection);
+    void connection.serve().finally(() => this.#connections.delete(socket));
+  }
+
+  /** Closes a connection of this server if its client has not logged in. A session has a state, so it is always in use. */
+  closeIfIdle(socket: Socket): boolean {
+    if (this.#connections.get(socket)?.isAdmitted !== false) return false;
+    socket.destroy();
+    return true;
   }
 
   /** Clients hear that the node stops. Their transactions are rolled back. */
   async close(): Promise<void> {
-    await Promise.all([...this.#connections].map((connection) => connection.shutDown()));
+    await Promise.all([...this.#connections.values()].map((connection) => connection.shutDown()));
   }
 }
