@@ -16,6 +16,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchSteadiness } = await import("./steadiness.ts");
     await benchSteadiness(args);
   },
+  connections: async (args) => {
+    const { benchConnections } = await import("./connections.ts");
+    await benchConnections(args);
+  },
   snapshot: async (args) => {
     const { benchSnapshot } = await import("./snapshot.ts");
     await benchSnapshot(args);

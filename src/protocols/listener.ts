@@ -12,7 +12,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import { AlthingError } from "../base/errors.ts";
 import type { Observer } from "../ports/observer.ts";
 import { formatAddress, parseAddress } from "./address.ts";
-import { destroyInTurn } from "./http2/paced-close.ts";
+import { paceEnd } from "./paced-ends.ts";
 import { type Detection, detectProtocol } from "./protocol-detection.ts";
 import { postgresqlStartup, TLS_REFUSAL } from "./unsupported-protocol.ts";
 
@@ -168,6 +168,7 @@ export class Listener {
     socket.once("close", () => {
       if (this.#sockets.delete(socket)) this.#count(socket);
     });
+    paceEnd(socket);
     this.#detect(socket);
   }
 
@@ -223,7 +224,9 @@ export class Listener {
       this.#options.observer.observe({ type: "client-protocol-unknown", level: "debug", why: "silent" });
       socket.destroy();
     }, this.#options.detectionMs ?? 10_000);
-    const onEnd = (): void => destroyInTurn(socket);
+    const onEnd = (): void => {
+      socket.destroy();
+    };
     const onClose = (): void => {
       this.#unserved.delete(socket);
       leave();

@@ -45,7 +45,6 @@ import { HpackEncoder, type WireField, wireField } from "./hpack-encoder.ts";
 import { PeerSettings } from "./peer-settings.ts";
 import type { RequestHead } from "./request-head.ts";
 import { ResetStreams } from "./reset-streams.ts";
-import { destroyInTurn } from "./paced-close.ts";
 import { CLOSE_LINGER_MS, ERROR_LINGER_MS, lingerThenDestroy } from "./socket-linger.ts";
 import { Http2Stream, type StreamCarrier } from "./stream.ts";
 
@@ -491,7 +490,7 @@ export class Http2Connection<Call> implements StreamCarrier {
     if (this.#isClosed) return;
     if (this.#streams.size === 0 && this.#output.unsentBytes === 0) {
       this.#closed();
-      destroyInTurn(this.#socket);
+      this.#socket.destroy();
       return;
     }
     this.#endSocket(ERROR_LINGER_MS);
