@@ -10,6 +10,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { build, type Plugin, type Rolldown } from "vite";
+import { withPlainMembers } from "./plain-members.ts";
 import { root } from "./repository.ts";
 
 export const bundleFolder = "dist/bundle";
@@ -62,7 +63,13 @@ export async function makeBundle(): Promise<void> {
       publicDir: false,
       logLevel: "warn",
       ssr: { noExternal: bundledPackages },
-      plugins: [builtinsWithoutImport, onlyAscii, collectPackages(packages), isLocalNode && publicModulesOutside()],
+      plugins: [
+        name === "main" && plainMembers,
+        builtinsWithoutImport,
+        onlyAscii,
+        collectPackages(packages),
+        isLocalNode && publicModulesOutside(),
+      ],
       build: {
         ssr: true,
         target: "node22",
@@ -157,6 +164,12 @@ function publicModulesOutside(): Plugin {
     },
   };
 }
+
+const plainMembers: Plugin = {
+  name: "plain-members",
+  enforce: "post", // the types are gone by then
+  transform: (code, id) => (id.startsWith(join(root, "src")) && /#\w/.test(code) ? withPlainMembers(code) : null),
+};
 
 /** V8 keeps a file with a single other character as UTF-16, which takes twice the memory. */
 const onlyAscii: Plugin = {
