@@ -1,4 +1,4 @@
-#!/usr/bin/env -S node --max-semi-space-size=4 --heap-growing-percent=70
+#!/usr/bin/env -S node --max-semi-space-size=4 --initial-old-space-size=64 --heap-growing-percent=70
 /**
  * The first file that runs. It uses only old syntax and loads the rest later, so that an older Node.js prints a clear
  * error instead of a syntax error.
@@ -19,7 +19,9 @@ if (major < 22 || (major === 22 && minor < 18)) {
   process.env["UV_THREADPOOL_SIZE"] ??= "16";
   // The flags of the first line concern the heap, which exists now. But V8 uses no code cache that was made with other flags,
   // and Node.js compiles its own modules anew for each thread. So they have their defaults again while the program loads.
-  process.getBuiltinModule("node:v8").setFlagsFromString("--max-semi-space-size=0 --heap-growing-percent=0");
+  process
+    .getBuiltinModule("node:v8")
+    .setFlagsFromString("--max-semi-space-size=0 --initial-old-space-size=0 --heap-growing-percent=0");
   void import("node:module")
     .then(function (module) {
       module.enableCompileCache(); // halves the start-up time; Node.js keeps this cache in the temporary folder

@@ -7,9 +7,10 @@ const HEAP_GROWTH = "--heap-growing-percent=70";
 /**
  * A server's garbage is small and short-lived. The flags make the young generation 4 MiB instead of 16, and collect the old
  * one when it has doubled instead of quadrupled. A node with 100,000 keys then needs 220 MiB instead of 300, and loses about a
- * tenth of its throughput under full load. The first line of `main.ts` has the same flags.
+ * tenth of its throughput under full load. The old generation may reach 64 MiB before it is first collected: while it is small it
+ * doubles again and again. The first line of `main.ts` has the same flags.
  */
-export const nodeV8Flags: readonly string[] = ["--max-semi-space-size=4", HEAP_GROWTH];
+export const nodeV8Flags: readonly string[] = ["--max-semi-space-size=4", "--initial-old-space-size=64", HEAP_GROWTH];
 
 /**
  * Sets the flags that V8 reads at each collection. They wait until the node has loaded everything, because V8 uses no code
@@ -18,6 +19,8 @@ export const nodeV8Flags: readonly string[] = ["--max-semi-space-size=4", HEAP_G
 export function setHeapFlags(): void {
   flushCompileCache(); // code that is cached later has the mark of these flags, so the next start could not use it
   setFlagsFromString(HEAP_GROWTH);
+  // The young generation is collected in less time than it takes to wake other threads for it.
+  setFlagsFromString("--no-parallel-scavenge");
   // Each read of a socket makes a buffer outside of V8's heap. By default V8 marks the whole heap whenever 64 MB of such buffers
   // were made: ten times during an upload of 64 MiB, which took half of its processor time. With this flag the buffers count as a
   // part of the heap, which then decides as usual. Node.js 24 has the flag; a version without it would print an error.
