@@ -135,4 +135,12 @@ describe("LocalBlobs", () => {
     expect(await codeOf(blobs.put(blob(2)))).toBe("DISK_FAILED");
     expect(failures).toHaveLength(1);
   });
+
+  it("also if it fails for somebody who uses the store itself, as the audit does", async () => {
+    await blobs.put(blob(1));
+    ports.disk.failsAt = "blobs";
+    const store = (await blobs.store()) as BlobStore;
+    expect(await codeOf(store.delete([blob(1).id]))).toBe("DISK_FAILED");
+    expect(failures).toHaveLength(1);
+  });
 });

@@ -65,6 +65,7 @@ export class LocalBlobs {
   readonly #released = new Map<string, readonly BlobRun[]>();
   #store: Promise<BlobStore> | undefined;
   #isClosed = false;
+  #hasFailed = false;
 
   private constructor(options: LocalBlobsOptions) {
     this.#options = options;
@@ -152,6 +153,7 @@ export class LocalBlobs {
     const opened = BlobStore.open(ports, {
       folder: BLOBS_FOLDER,
       hasRoomFor,
+      failed: (error) => this.#fail(error),
       pendingBytesMax: PENDING_BYTES_MAX,
       readBuffers: this.readBuffers,
     });
@@ -166,8 +168,13 @@ export class LocalBlobs {
     try {
       return await work();
     } catch (error) {
-      if (hasCode(error, "DISK_FAILED")) this.#options.fail(error);
+      if (hasCode(error, "DISK_FAILED")) this.#fail(error);
       throw error;
     }
+  }
+
+  #fail(error: AlthingError): void {
+    if (!this.#hasFailed) this.#options.fail(error);
+    this.#hasFailed = true;
   }
 }

@@ -73,6 +73,8 @@ export class BlobLog {
   pendingBytes = 0;
   /** Called when a batch is durable, with the new end of its segment. */
   onWritten: (segment: number, endBytes: number) => void = () => undefined;
+  /** Called once, when the disk has failed. */
+  onFailed: (failure: AlthingError) => void = () => undefined;
 
   constructor(ports: Pick<Ports, "kernels" | "observer">, files: BlobFiles, options: BlobLogOptions) {
     this.#ports = ports;
@@ -131,7 +133,7 @@ export class BlobLog {
         await this.#write(batch);
         for (const { done } of batch) done.resolve();
       } catch (error) {
-        const failure = hasCode(error, "DISK_FULL") ? error : this.#fail(error);
+        const failure = hasCode(error, "DISK_FULL") ? error : this.fail(error);
         for (const { done } of batch) done.reject(failure);
       }
       for (const { bytes } of batch) this.pendingBytes -= bytes;
@@ -240,17 +242,19 @@ export class BlobLog {
     const bytes = list.finish(this.#ports.kernels, this.#options.salt, endBytes);
     this.#lists = this.#lists.then(() =>
       this.#files.writeList(list.segment, bytes).catch((error: unknown) => {
-        if (!hasCode(error, "DISK_FULL")) this.#fail(error);
+        if (!hasCode(error, "DISK_FULL")) this.fail(error);
       }),
     );
   }
 
-  #fail(error: unknown): AlthingError {
+  /** Nothing is appended after this. */
+  fail(error: unknown): AlthingError {
     if (this.#failure !== undefined) return this.#failure;
     this.#failure = hasCode(error, "DISK_FAILED")
       ? error
       : new AlthingError("DISK_FAILED", `Cannot store blobs: ${String(error)}`, { cause: error });
     this.#ports.observer.observe({ type: "blobs-failed", level: "warn", why: this.#failure.message });
+    this.onFailed(this.#failure);
     return this.#failure;
   }
 }

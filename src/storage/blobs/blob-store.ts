@@ -58,6 +58,8 @@ export interface BlobStoreOptions {
   readonly readBuffers?: ReadBuffers;
   /** True if the disk's reserve stays when so many bytes are written. One monitor serves all that share a disk. */
   readonly hasRoomFor: (bytes: number) => boolean;
+  /** Called once if the disk fails while it is written, also in work that no caller waits for, such as a compaction. */
+  readonly failed?: (failure: AlthingError) => void;
 }
 
 export interface BlobStats {
@@ -146,6 +148,7 @@ export class BlobStore {
     this.#salt = parts.salt;
     this.#readBuffers = options.readBuffers ?? new ReadBuffers();
     parts.log.onWritten = (segment, endBytes) => parts.segments.grow(segment, endBytes);
+    parts.log.onFailed = (failure) => options.failed?.(failure);
     this.#marks = new MarkQueue(parts.log, ports.clock);
     this.#marks.onWritten = (segment, marks) => {
       this.#segments.addMarks(segment, marks);

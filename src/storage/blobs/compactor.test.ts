@@ -1,5 +1,6 @@
 /** Something happens at each disk operation of a compaction, then blobs are deleted, and the power fails. */
 import { expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
@@ -131,4 +132,21 @@ test("B4: a segment stays if a copy cannot be read back, and goes after the next
   await world.store.compacted();
   expect(world.disk.names()).not.toContain(source);
   expect(await world.store.read(blob(2))).toEqual(contentOf(blob(2), BYTES));
+});
+
+test("the owner hears once of a disk that fails at any step of a compaction, although no caller waits for it", async () => {
+  let nth = 1;
+  for (; ; nth++) {
+    const world = await prepared();
+    await settle();
+    const hasCome = at(world, nth, () => {
+      throw new AlthingError("DISK_FAILED", "Cannot use the disk");
+    });
+    await world.store.delete(first).catch(() => undefined);
+    await settle();
+    await world.clock.advance(300);
+    if (!hasCome()) break;
+    expect(world.failures, `step ${nth}`).toHaveLength(1);
+  }
+  expect(nth).toBeGreaterThan(5);
 });

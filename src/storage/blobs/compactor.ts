@@ -122,7 +122,12 @@ export class Compactor {
       }
     } catch (error) {
       this.#dropCopies();
-      if (hasCode(error, "DISK_FAILED") || hasCode(error, "CLOSED")) return; // told by the log
+      if (hasCode(error, "CLOSED")) return;
+      if (hasCode(error, "DISK_FAILED")) {
+        this.#closed = true; // nobody knows which of its files are left
+        this.#parts.log.fail(error);
+        return;
+      }
       if (!hasCode(error, "DISK_FULL")) throw error;
       if (this.#closed) return;
       this.#retry ??= this.#ports.clock.timer(RETRY_MS, () => {

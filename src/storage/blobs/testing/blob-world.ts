@@ -17,6 +17,7 @@ export class BlobWorld {
   disk: CrashDisk = new CrashDisk();
   clock: ManualClock = new ManualClock();
   readonly events: ObservedEvent[] = [];
+  readonly failures: AlthingError[] = [];
   segmentBytes: number = 16_384;
   copyBytes: number = 2_000;
   reserveBytes: number = 0;
@@ -47,6 +48,7 @@ export class BlobWorld {
       },
       {
         folder: FOLDER,
+        failed: (failure) => void this.failures.push(failure),
         readBuffers: this.readBuffers,
         segmentBytes: this.segmentBytes,
         copyBytes: this.copyBytes,
