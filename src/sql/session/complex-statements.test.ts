@@ -41,6 +41,12 @@ test.each([
   ],
   ["1,500 aggregates", `select ${list(1_500, (i) => `sum(a + ${i})`)} from t`],
   ["500 queries in WITH RECURSIVE", `with recursive ${list(500, (i) => `c${i} as (select ${i})`)} table c1`],
+  ...[
+    (inner: string) => `select a from t where b in (${inner})`,
+    (inner: string) => `select t.a from t join t u on u.id = t.a where u.b in (${inner})`,
+    (inner: string) => `select t.a from t join t u on u.id = t.a where u.b not in (${inner})`,
+    (inner: string) => `select a from t u where exists (select from t where id = u.a and b not in (${inner}))`,
+  ].map((around) => [`30 levels of ${around("…")}`, nested(30, "select id from t", around)]),
   ["100 joins", `select 1 from t ${list(100, (i) => `join t t${i} on t${i}.id = t.a`, " ")}`],
 ])("a statement with %s is planned", async (_, text) => {
   const { server, client } = await connect();

@@ -1,17 +1,19 @@
 /** Chooses how two inputs are joined, and in which order several are. */
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunction, conjunctsOf, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
-import { variablesOf } from "../bound/query-node.ts";
+import { childrenOf, conjunction, conjunctsOf, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
+import { variablesOf, visitExpressions } from "../bound/query-node.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import { hashJoin } from "../run/hash-join.ts";
 import { type JoinParts, nestedLoop } from "../run/join.ts";
 import { mergeJoin } from "../run/merge-join.ts";
 import type { Operator } from "../run/operator.ts";
 import { Frame } from "../run/place.ts";
+import { project } from "../run/row-operators.ts";
 import { isOrderOf, type Planned, type Planning, type Wish } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
 
 const keyedRowCost = 0.01;
+const TRIED_LEVELS_MAX = 2;
 
 type Join = QueryNode & { readonly type: "join" };
 
@@ -50,11 +52,11 @@ export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
     const looked = lookedUp(planner, node, left.operator, conditions, needed, wish);
     if (looked !== undefined) return { operator: looked, isOrdered };
   }
+  const right = planner.plan(node.right, { needed, frame: wish.frame }).operator;
   if (kind === "semi" && pairs.length === conditions.length && isTable(node.left)) {
-    const turned = fromTheRight(planner, node, pairs, needed, wish);
+    const turned = fromTheRight(planner, node, right, pairs, needed, wish);
     if (turned !== undefined) return { operator: turned, isOrdered: false };
   }
-  const right = planner.plan(node.right, { needed, frame: wish.frame }).operator;
   const paired = new Set(pairs.map((pair) => pair.condition));
   const rest = conjunction(conditions.filter((e) => !paired.has(e)));
   if (keepsOrder && pairs.length > 0 && isTable(node.left) && isTable(node.right)) {
@@ -78,8 +80,22 @@ function inOrder(planner: Planning, table: QueryNode, other: Operator, wish: Wis
   return isOrdered && operator.shown.cost <= other.shown.cost ? operator : undefined;
 }
 
-const isTable = (node: QueryNode): boolean =>
-  node.type === "scan" || ((node.type === "filter" || node.type === "project") && isTable(node.input));
+/** A table is planned several times, to compare the ways to join it. Its sub-queries are planned with it, so the time would multiply with each level. */
+const isTable = (node: QueryNode): boolean => isScanned(node) && !isDeeper(node, TRIED_LEVELS_MAX);
+
+const isScanned = (node: QueryNode): boolean =>
+  node.type === "scan" || ((node.type === "filter" || node.type === "project") && isScanned(node.input));
+
+/** Whether it has more levels of sub-queries than these. */
+function isDeeper(node: QueryNode, levels: number): boolean {
+  let found = false;
+  const look = (e: Expression): void => {
+    if (e.type === "subquery") found ||= levels === 0 || isDeeper(e.query, levels - 1);
+    if (!found) for (const child of childrenOf(e)) look(child);
+  };
+  visitExpressions(node, look);
+  return found;
+}
 
 function pairOf(condition: Expression, left: ReadonlySet<number>, right: ReadonlySet<number>): Pair | undefined {
   if (condition.type !== "call" || condition.call.name !== "=" || condition.args.length !== 2 || mayWait(condition))
@@ -192,6 +208,7 @@ function lateral(
 function fromTheRight(
   planner: Planning,
   node: Join,
+  inner: Operator,
   pairs: readonly Pair[],
   needed: ReadonlySet<number>,
   wish: Wish,
@@ -207,10 +224,16 @@ function fromTheRight(
       ? { ...condition, args: condition.args.map((arg) => (arg === right ? variableOf(variable) : arg)) }
       : condition;
   });
-  const values: QueryNode = { type: "distinct", input: { type: "project", input: node.right, outputs }, on: undefined };
-  const ids = new Set([...needed, ...outputs.map(({ variable }) => variable.id)]);
-  const left = planner.plan(values, { needed: ids, frame: wish.frame }).operator;
-  const turned: Join = { ...node, kind: "inner", left: values, right: node.left, condition: conjunction(conditions) };
+  const variables = outputs.map(({ variable }) => variable);
+  const place = planner.placeOver(inner, wish.frame);
+  const computes = outputs.map(({ expression }) => compile(expression, place));
+  const left = planner.unique(
+    project(inner, variables, computes, inner.shown),
+    variables.map((it) => variableOf(it)),
+    wish.frame,
+  );
+  const ids = new Set([...needed, ...variables.map(({ id }) => id)]);
+  const turned: Join = { ...node, kind: "inner", left: node.right, right: node.left };
   return lookedUp(planner, turned, left, conditions, ids, wish);
 }
 

@@ -161,20 +161,7 @@ export class Planner implements Planning {
       case "distinct": {
         const on = node.on ?? variablesOf(node.input).map((variable) => variableOf(variable));
         const input = this.plan(node.input, { needed: withColumns(needed, on), frame, order: wish.order });
-        const place = this.placeOver(input.operator, frame);
-        const shown = this.shown(
-          "Unique",
-          [input.operator],
-          input.operator.shown.rows * 0.5,
-          input.operator.shown.rows * 0.02,
-        );
-        const operator = distinct(
-          input.operator,
-          on.map((e) => compile(e, place)),
-          on.map(({ dataType }) => dataType),
-          shown,
-        );
-        return { operator, isOrdered: input.isOrdered };
+        return { operator: this.unique(input.operator, on, frame), isOrdered: input.isOrdered };
       }
       case "limit":
         return this.#limit(node, wish);
@@ -300,6 +287,16 @@ export class Planner implements Planning {
     const rows = input.shown.rows * this.shareOf(condition);
     const shown = this.shown("Filter", [input], rows, input.shown.rows * 0.01, [["Filter", [condition]]]);
     return filter(input, compute, mayWait(condition), shown);
+  }
+
+  unique(input: Operator, on: readonly Expression[], frame: Frame | undefined): Operator {
+    const place = this.placeOver(input, frame);
+    return distinct(
+      input,
+      on.map((e) => compile(e, place)),
+      on.map(({ dataType }) => dataType),
+      this.shown("Unique", [input], input.shown.rows * 0.5, input.shown.rows * 0.02),
+    );
   }
 
   #project(node: QueryNode & { readonly type: "project" }, wish: Wish): Planned {

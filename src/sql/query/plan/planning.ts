@@ -35,6 +35,8 @@ export interface Planning {
   plan(node: QueryNode, wish: Wish): Planned;
   placeOver(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): Place;
   filtered(input: Operator, condition: Expression, frame: Frame | undefined): Operator;
+  /** The first row for each value of `on`. */
+  unique(input: Operator, on: readonly Expression[], frame: Frame | undefined): Operator;
   shown(
     title: string,
     inputs: readonly Operator[],
