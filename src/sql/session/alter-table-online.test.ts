@@ -117,6 +117,14 @@ test.each([
   expect(await a.run(`insert into t values ${row}`)).toEqual(["INSERT 0 1"]);
 });
 
+test("Parse tells the types that another node has just given to a column", async () => {
+  const { server, a, b } = await setUp();
+  await a.run("select n from t");
+  await b.run("alter table t alter n type text");
+  const { parameterTypes, columns } = await server.until(a.session.prepare("", "select n from t where n = $1", []));
+  expect([parameterTypes[0]?.name, columns?.[0]?.type.name]).toEqual(["text", "text"]);
+});
+
 // The table in `docs/guide/sql.md`.
 test.each([
   "add m int not null default 5",

@@ -83,23 +83,17 @@ export class StatementRunner implements StatementServices {
     const { plans, pause } = this.#session.parts;
     // Opening a large tree, looking through it, planning and running it each get a turn of their own.
     const isLarge = !plans.mayKeep(statement.text);
-    for (let attempt = 0; ; attempt++) {
-      const catalog = await this.setup.catalog(block);
-      if (isLarge) await pause?.();
-      const asked = await this.#answers.question(statement, block, catalog);
-      if (asked !== undefined) return await this.#answers.describe(asked);
-      if (isLarge) await pause?.();
-      try {
-        const context = this.setup.context(block, catalog, parameterTypes);
-        const planned = planStatement(statement, 0, context, isLarge ? this.#described.keeping : plans);
-        if (isLarge) await pause?.();
-        const { columns, parameterTypes: types } = shapeOf(planned);
-        return { parameterTypes: types, columns };
-      } catch (error) {
-        // Something that does not exist may have been made on another node a moment ago.
-        if (attempt > 0 || block.state.draft !== undefined || !(await this.setup.reload(block, catalog))) throw error;
-      }
-    }
+    // The client keeps the types that it is told, so they must not be older than a change that another node has committed.
+    const catalog = await this.setup.current(block);
+    if (isLarge) await pause?.();
+    const asked = await this.#answers.question(statement, block, catalog);
+    if (asked !== undefined) return await this.#answers.describe(asked);
+    if (isLarge) await pause?.();
+    const context = this.setup.context(block, catalog, parameterTypes);
+    const planned = planStatement(statement, 0, context, isLarge ? this.#described.keeping : plans);
+    if (isLarge) await pause?.();
+    const { columns, parameterTypes: types } = shapeOf(planned);
+    return { parameterTypes: types, columns };
   }
 
   async run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
@@ -198,7 +192,7 @@ export class StatementRunner implements StatementServices {
 
   async #runOnce(
     statement: ParsedStatement,
-    { place, parameters, parameterTypes, described }: RunOptions,
+    options: RunOptions,
     block: TransactionBlock,
     isAlone: boolean,
     definition: Definition | undefined,
@@ -207,6 +201,7 @@ export class StatementRunner implements StatementServices {
       const work = definition?.work ?? ((ddl: DdlContext): Promise<string> => runDdl(ddl, statement.node));
       return { type: "done", tag: await this.#ddl(statement, block, work, definition?.announced) };
     }
+    const { place, parameters, parameterTypes, described } = options;
     const catalog = this.setup.knownCatalog(block) ?? (await this.setup.catalog(block));
     let planned = this.#known(statement, catalog, parameterTypes);
     if (planned === undefined) {
@@ -216,7 +211,7 @@ export class StatementRunner implements StatementServices {
       const asked = await this.#answers.question(statement, block, catalog);
       if (asked !== undefined) return await this.#answers.run(asked, parameters, block);
       if (isLarge) await pause?.();
-      planned = await this.#plan(statement, { place, parameterTypes }, block, catalog);
+      planned = await this.#plan(statement, options, block, catalog);
       if (isLarge) await pause?.();
       // A simple query with $1. Planned without parameters, it fails and says where.
       if (shapeOf(planned).parameterTypes.length > parameters.length) {
@@ -266,14 +261,18 @@ export class StatementRunner implements StatementServices {
 
   async #plan(
     statement: ParsedStatement,
-    { place, parameterTypes }: Pick<RunOptions, "place" | "parameterTypes">,
+    { place, parameterTypes, described }: RunOptions,
     block: TransactionBlock,
     catalog: CatalogVersion,
   ): Promise<PlannedStatement> {
     const { plans } = this.#session.parts;
     try {
       const cache = plans.mayKeep(statement.text) ? plans : this.#described.taking;
-      const planned = planStatement(statement, place, this.setup.context(block, catalog, parameterTypes), cache);
+      let planned = planStatement(statement, place, this.setup.context(block, catalog, parameterTypes), cache);
+      // The values were read as the types that the client was told, also if a column has another one now.
+      const told = described?.parameterTypes.map(({ oid }) => oid);
+      if (told !== undefined && shapeOf(planned).parameterTypes.some(({ oid }, i) => oid !== told[i]))
+        planned = planStatement(statement, place, this.setup.context(block, catalog, told), cache);
       if (plans.hasKept(planned))
         this.#plans.set(statement, { planned, catalog, path: this.setup.path(catalog), parameterTypes });
       return planned;
