@@ -134,7 +134,7 @@ export class SchemaText {
       parts.push(`GENERATED ${column.identity === "always" ? "ALWAYS" : "BY DEFAULT"} AS IDENTITY${options}`);
     }
     if (column.generated !== undefined) parts.push(`GENERATED ALWAYS AS (${column.generated.sql}) STORED`);
-    if (column.default !== undefined) parts.push(`DEFAULT ${column.default.sql}`);
+    if (column.default !== undefined) parts.push(`DEFAULT (${column.default.sql})`);
     if (column.isNotNull) parts.push("NOT NULL");
     return parts.join(" ");
   }

@@ -5,9 +5,8 @@
 import type { CopyStmt, Node } from "@pgsql/types";
 import { utf8 } from "../../base/bytes.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
-import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
-import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import { type CopyFormat, CopyParser, formatLine } from "./copy-format.ts";
 import type { StatementRun } from "./portal.ts";
 import type { SessionContext } from "./session-context.ts";
@@ -83,7 +82,7 @@ async function copyOut(
   session: SessionContext,
   node: CopyStmt,
   format: CopyFormat,
-  _: ParsedStatement,
+  whole: ParsedStatement,
 ): Promise<CopyOutResult & { close(): Promise<void> }> {
   const { relation, query, attlist } = node;
   const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
@@ -92,9 +91,8 @@ async function copyOut(
     relation === undefined
       ? ""
       : [relation.schemaname, relation.relname].flatMap((part) => (part === undefined ? [] : quoted(part))).join(".");
-  const text =
-    query === undefined ? `SELECT ${columnsText === "" ? "*" : columnsText} FROM ${from}` : textOfNode(query);
-  const [parsed] = parseStatements(text);
+  const text = `SELECT ${columnsText === "" ? "*" : columnsText} FROM ${from}`;
+  const parsed = query === undefined ? parseStatements(text)[0] : innerStatement(query, whole);
   if (parsed === undefined) throw notSupported("an empty COPY");
   const run = await session.runner.run(parsed, { place: 0, parameters: [], parameterTypes: [], mayCommit: false });
   if (run.type !== "rows") throw new SqlError("0A000", "COPY query must have a RETURNING clause");

@@ -1,15 +1,15 @@
 /** CREATE TABLE … AS, and SELECT … INTO. */
-import type { CreateTableAsStmt, Node } from "@pgsql/types";
+import type { CreateTableAsStmt, Node, TypeName } from "@pgsql/types";
 import { notSupported, SqlError } from "../sql-error.ts";
-import { textOfNode } from "../syntax/deparse.ts";
-import { namesOf } from "../syntax/node-tag.ts";
-import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import { as, namesOf } from "../syntax/node-tag.ts";
+import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SessionContext } from "./session-context.ts";
+import type { ResultColumn } from "./sql-session.ts";
 
 export async function createTableAs(
   session: SessionContext,
   node: CreateTableAsStmt,
-  _: ParsedStatement,
+  whole: ParsedStatement,
 ): Promise<string> {
   const { into, query, objtype, if_not_exists: isOptional } = node;
   if (objtype === "OBJECT_MATVIEW") throw notSupported("a materialized view");
@@ -17,14 +17,11 @@ export async function createTableAs(
   if (rel === undefined || query === undefined) throw notSupported("CREATE TABLE AS without a query");
   if (!("SelectStmt" in query)) throw notSupported("CREATE TABLE AS EXECUTE");
   const run = async (statement: Node): Promise<string> => {
-    const [parsed] = parseStatements(textOfNode(statement));
-    if (parsed === undefined) throw notSupported("an empty statement");
+    const parsed = innerStatement(statement, whole);
     const result = await session.runner.run(parsed, { place: 0, parameters: [], parameterTypes: [], mayCommit: false });
     return result.type === "done" ? result.tag : "";
   };
-  const [select] = parseStatements(textOfNode(query));
-  if (select === undefined) throw notSupported("an empty statement");
-  const { columns = [] } = await session.runner.describe(select, []);
+  const { columns = [] } = await session.runner.describe(innerStatement(query, whole), []);
   const names = namesOf(into?.colNames);
   if (names.length > columns.length) throw new SqlError("42601", "too many column names were specified");
   const table: Node = {
@@ -33,12 +30,7 @@ export async function createTableAs(
       tableElts: columns.map((column, i) => ({
         ColumnDef: {
           colname: names[i] ?? column.name,
-          typeName: {
-            names: [column.type.schema, column.type.name === "unknown" ? "text" : column.type.name].map((sval) => ({
-              String: { sval },
-            })),
-            typemod: -1,
-          },
+          typeName: typeNameOf(column),
           is_local: true,
         },
       })),
@@ -52,4 +44,14 @@ export async function createTableAs(
   if (wasThere || !session.runner.hasMade(rel) || into?.skipData === true) return "CREATE TABLE AS";
   const tag = await run({ InsertStmt: { relation: rel, selectStmt: query, override: "OVERRIDING_NOT_SET" } });
   return `SELECT ${tag.split(" ").at(-1) ?? "0"}`;
+}
+
+function typeNameOf({ type, typmod }: ResultColumn): TypeName {
+  if (typmod >= 0) {
+    const select = as(parseStatements(`SELECT NULL::${type.nameWith(typmod)}`)[0]?.node, "SelectStmt");
+    const name = as(as(select?.targetList?.[0], "ResTarget")?.val, "TypeCast")?.typeName;
+    if (name !== undefined) return name;
+  }
+  const names = [type.schema, type.name === "unknown" ? "text" : type.name];
+  return { names: names.map((sval) => ({ String: { sval } })), typemod: -1 };
 }

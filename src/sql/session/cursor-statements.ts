@@ -1,8 +1,7 @@
 /** DECLARE, FETCH, MOVE and CLOSE. */
 import type { DeclareCursorStmt, FetchStmt } from "@pgsql/types";
 import { SqlError } from "../sql-error.ts";
-import { textOfNode } from "../syntax/deparse.ts";
-import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
 import { Cursor, type FetchDirection } from "./cursor.ts";
 import { givenRows, Portal, type StatementRun } from "./portal.ts";
 import type { SessionContext } from "./session-context.ts";
@@ -17,7 +16,7 @@ const ALL = 2_147_483_647;
 export async function declareCursor(
   session: SessionContext,
   node: DeclareCursorStmt,
-  _: ParsedStatement,
+  whole: ParsedStatement,
 ): Promise<string> {
   const { portalname: name = "", options = 0, query } = node;
   const isHeld = (options & HOLD) !== 0;
@@ -25,8 +24,8 @@ export async function declareCursor(
     throw new SqlError("25P01", "DECLARE CURSOR can only be used in transaction blocks");
   }
   if (session.cursors.has(name)) throw new SqlError("42P03", `cursor "${name}" already exists`);
-  const [statement] = query === undefined ? [] : parseStatements(textOfNode(query));
-  if (statement === undefined) throw new SqlError("42601", "DECLARE needs a query");
+  if (query === undefined) throw new SqlError("42601", "DECLARE needs a query");
+  const statement = innerStatement(query, whole);
   const run = await session.runner.run(statement, { place: 0, parameters: [], parameterTypes: [], mayCommit: false });
   if (run.type !== "rows") throw new SqlError("42P11", "cannot open a statement without rows as cursor");
   const portal = new Portal(name, run, { isHeld });

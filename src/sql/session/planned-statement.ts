@@ -55,5 +55,5 @@ export function planStatement(
     JSON.stringify(searchPath),
     parameterTypes.join(","),
   ].join("\u0000");
-  return cache.get(`${where}\u0000${place}\u0000${text}`, make);
+  return cache.get(`${where}\u0000${statement.inner ?? place}\u0000${text}`, make);
 }

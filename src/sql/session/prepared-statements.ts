@@ -1,9 +1,9 @@
 /** PREPARE, EXECUTE and DEALLOCATE. They share their names with the statements of the protocol. */
 import type { DeallocateStmt, ExecuteStmt, PrepareStmt } from "@pgsql/types";
 import { SqlError } from "../sql-error.ts";
-import { textOfNode } from "../syntax/deparse.ts";
+import { faithfulText, textOfNode } from "../syntax/deparse.ts";
 import { as } from "../syntax/node-tag.ts";
-import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { Prepared, StatementRun } from "./portal.ts";
 import type { SessionContext } from "./session-context.ts";
@@ -12,6 +12,8 @@ import type { ResultColumn } from "./sql-session.ts";
 /** Of all prepared statements of a session together. Their trees take some fifty times as much. */
 const PREPARED_CHARACTERS_MAX = 4 * 1024 * 1024;
 const PREPARED_MAX = 10_000;
+/** Out of a longer text, such as a script, a statement gets a text of its own: the whole would count against the limit, and keep its plan out of the cache. */
+const SHARED_CHARACTERS_MAX = 1_024;
 
 /** 53400 if the session has too many. The unnamed one always has a place: it takes that of the one before. */
 export function keepPrepared({ prepared }: SessionContext, statement: Prepared): void {
@@ -28,14 +30,14 @@ export function keepPrepared({ prepared }: SessionContext, statement: Prepared):
   prepared.set(statement.name, statement);
 }
 
-export async function prepare(session: SessionContext, node: PrepareStmt, { text }: ParsedStatement): Promise<string> {
+export async function prepare(session: SessionContext, node: PrepareStmt, whole: ParsedStatement): Promise<string> {
+  const { text } = whole;
   const { name = "", query, argtypes = [] } = node;
   if (session.prepared.has(name)) throw new SqlError("42P05", `prepared statement "${name}" already exists`);
   if (query === undefined) throw new SqlError("42601", "PREPARE needs a statement");
   const types = await Promise.all(argtypes.map((argument) => session.runner.typeOid(as(argument, "TypeName"), text)));
-  // A text of its own, so that its plan is found again.
-  const [statement] = parseStatements(textOfNode(query));
-  if (statement === undefined) throw new SqlError("42601", "PREPARE needs a statement");
+  const own = text.length > SHARED_CHARACTERS_MAX ? faithfulText(query) : undefined;
+  const statement = parseStatements(own ?? "")[0] ?? innerStatement(query, whole);
   const description = await session.runner.describe(statement, types);
   keepPrepared(session, { name, text: statement.text, statement, parameterTypes: types, description });
   return "PREPARE";

@@ -1,7 +1,10 @@
 /** What the catalog stores of a view or a check must mean what the user wrote. */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import type { Node } from "@pgsql/types";
 import { beforeAll, expect, test } from "vitest";
-import { textOfNode } from "./deparse.ts";
+import { parseLogicTest } from "../query/testing/logic-test.ts";
+import { faithfulText, textOfNode } from "./deparse.ts";
 import { loadParser, parseStatements } from "./parse-statement.ts";
 
 beforeAll(loadParser);
@@ -42,4 +45,30 @@ test("the usual expressions of indexes keep the text that earlier builds have st
   expect(textOfNode(treeOf("select a + b + c, a ->> b is null or c or d"))).toBe(
     "SELECT (a + b) + c, a ->> b IS NULL OR c OR d",
   );
+});
+
+test("names keep their quotes", () => {
+  mustComeBack(`with "userTotals" as (select f("A" => 1)), plain as (select) select sum(a) over "W", sum(a) over ("W" order by b)
+    from "userTotals" window "W" as (), "select" as ("W")`);
+  mustComeBack(`insert into t values (1) on conflict on constraint "Key" do nothing`);
+});
+
+test.each([
+  "insert into t values (1) on conflict (a) do update set (a, b) = (1, 2), c = 3",
+  "select * from cast(1 as text)",
+  'select a::"bit"',
+])("X1: %s is refused, and does not become something else", (text) => {
+  expect(() => textOfNode(treeOf(text))).toThrow(expect.objectContaining({ sqlState: "0A000" }));
+});
+
+test("X1: each query of the corpus comes back", () => {
+  const folder = join(import.meta.dirname, "../../../test/sql");
+  const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".slt"));
+  const refused = files
+    .flatMap((name) => parseLogicTest(readFileSync(join(folder, name), "utf8")))
+    .filter(
+      (record) =>
+        record.type === "query" && /^(select|with)/i.test(record.sql) && faithfulText(treeOf(record.sql)) === undefined,
+    );
+  expect(refused).toEqual([]);
 });

@@ -1,16 +1,81 @@
 /**
  * From the parse tree back to text, for expressions and queries that the catalog stores. The only module that touches `pgsql-deparser`.
  *
+ * X1. The text means what the tree means: it is parsed again and compared. What the package cannot write is refused.
+ *
  * A tree has no parentheses, and the package forgets some that the text needs: it writes `(a OR b) IS NULL` as `a OR b IS NULL`, which means something else.
- * So this module adds them around operands. It also adds the DISTINCT of a GROUP BY.
+ * So this module adds them around operands. It also adds the DISTINCT of a GROUP BY, and the quotes of some names.
  */
 import type { Node } from "@pgsql/types";
-import { Deparser } from "pgsql-deparser";
-import { as, namesOf } from "./node-tag.ts";
+import { Deparser, QuoteUtils } from "pgsql-deparser";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as, nameOf, namesOf, tagOf } from "./node-tag.ts";
+import { parseStatements } from "./parse-statement.ts";
 
-/** One line. Parsing it gives the same tree, except for positions. */
+/** A statement or an expression, in one line. Fails with 0A000 (X1). */
 export function textOfNode(node: Node): string {
-  return new MendedDeparser(node, { pretty: false }).deparseQuery();
+  const text = faithfulText(node);
+  if (text !== undefined) return text;
+  throw notSupported("this way to write an expression or a query", {
+    detail: "Its text cannot be made again from its parse tree with the same meaning. Nothing was changed.",
+    hint: "Write it in another way, and tell us about it.",
+  });
+}
+
+/** undefined: the package cannot write it (X1). */
+export function faithfulText(node: Node): string | undefined {
+  const text = new MendedDeparser(withQuotes(node, "") as Node, { pretty: false }).deparseQuery(); // of the same shape
+  const isStatement = tagOf(node).endsWith("Stmt");
+  try {
+    const [first, ...more] = parseStatements(isStatement ? text : `SELECT (${text})`);
+    const again = isStatement ? first?.node : as(as(first?.node, "SelectStmt")?.targetList?.[0], "ResTarget")?.val;
+    return more.length === 0 && isSameTree(node, again) ? text : undefined;
+  } catch (error) {
+    if (error instanceof SqlError && error.sqlState === "42601") return undefined;
+    throw error;
+  }
+}
+
+/** Positions, and whether a function was called with the words of SQL, as in `a AT TIME ZONE b`. */
+const withoutMeaning = /location$|list_(start|end)$|^funcformat$/;
+
+function isSameTree(a: unknown, b: unknown): boolean {
+  if (typeof a !== "object" || a === null || typeof b !== "object" || b === null) return a === b;
+  if (Array.isArray(a)) return Array.isArray(b) && a.length === b.length && a.every((it, i) => isSameTree(it, b[i]));
+  return Object.keys({ ...a, ...b }).every(
+    (name) => withoutMeaning.test(name) || isSameTree(fieldOf(a, name), fieldOf(b, name)),
+  );
+}
+
+/** The parser leaves empty lists out. The package writes `pg_catalog.text` as `text`, and `"json"` as `json`, which is `pg_catalog.json`. */
+function fieldOf(node: object, name: string): unknown {
+  const field: unknown = Reflect.get(node, name);
+  if (!Array.isArray(field)) return field;
+  if (name === "names" && field.length === 2 && nameOf(field[0] as Node) === "pg_catalog") return field.slice(1);
+  return field.length === 0 ? undefined : field;
+}
+
+/** Names that the package writes as they are, so that `"userTotals"` would become `usertotals`. */
+const unquoted: ReadonlySet<string> = new Set([
+  "CommonTableExpr.ctename",
+  "NamedArgExpr.name",
+  "WindowDef.name",
+  "WindowDef.refname",
+  "over.name",
+  "over.refname",
+  "infer.conname",
+]);
+
+/** A copy. `parent`: the name of the field that has the value. */
+function withQuotes(value: unknown, parent: string): unknown {
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map((item) => withQuotes(item, parent));
+  const copy: Record<string, unknown> = {};
+  for (const [name, field] of Object.entries(value)) {
+    const needsQuotes = typeof field === "string" && unquoted.has(`${parent}.${name}`);
+    copy[name] = needsQuotes ? QuoteUtils.quoteIdentifier(field) : withQuotes(field, name);
+  }
+  return copy;
 }
 
 /** How firmly an operator holds its operands, from the weakest to the strongest. Undefined: the node is no operator. */

@@ -6,6 +6,7 @@
 import { loadModule, parseSync, SqlError as ParserError } from "libpg-query";
 import type { Node } from "@pgsql/types";
 import { SqlError } from "../sql-error.ts";
+import { startOfNode, tagOf } from "./node-tag.ts";
 
 /** Longer texts are refused before the parser copies them. PostgreSQL's own limit is 1 GB. */
 export const statementCharactersMax: number = 64 * 1024 * 1024;
@@ -17,6 +18,13 @@ export interface ParsedStatement {
   readonly text: string;
   /** An INSERT with so many rows that they come in parts (`packed-statements.ts`). The tree has the first one. */
   readonly more?: MoreRows;
+  /** Of a statement inside another one: tells it from all others in the text. */
+  readonly inner?: string;
+}
+
+/** The query of a cursor, and its like. It runs as it was parsed, so errors have their positions in what the user wrote. */
+export function innerStatement(node: Node, { text }: ParsedStatement): ParsedStatement {
+  return { node, text, inner: `${tagOf(node)} ${startOfNode(node) ?? JSON.stringify(node)}` };
 }
 
 /** Further lists of `VALUES`. */
