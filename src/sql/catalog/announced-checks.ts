@@ -5,13 +5,16 @@
  *     else has this lock may withdraw it: the next statement of DDL, or any node whose writers keep it.
  *
  * Withdrawing needs no lock of the table. A writer with the older catalog only checks more than it has to.
+ *
+ * O3. The index of an ADD UNIQUE is withdrawn if its statement ends without publishing it. It is filled in many transactions, which cannot hold the lock of the
+ *     catalog. So the statement holds a lock of its own, its claim, from before the announcement. If that is free, the statement has ended.
  */
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { SqlError } from "../sql-error.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { CatalogChange } from "./catalog-change.ts";
-import type { CatalogStore } from "./catalog-store.ts";
+import { type CatalogStore, garbageKey } from "./catalog-store.ts";
 import type { CatalogVersion } from "./catalog-version.ts";
 import type { Oid, Table } from "./relation.ts";
 
@@ -29,14 +32,61 @@ export function withdrawChecks(change: CatalogChange, own?: number): void {
   }
 }
 
-/** O1, in a transaction of its own. Does nothing if the catalog is busy or cannot be reached: `withdrawAbandoned` comes again. */
-export async function tryWithdrawing(service: TransactionService, store: CatalogStore, database: Oid): Promise<void> {
-  const transaction = new SqlTransaction(service, { level: "read-committed", lockTimeoutMs: LOCK_MS });
+/** O3: the indexes that have a claim. */
+function claimedIndexes(catalog: CatalogVersion): readonly { table: Oid; index: Oid; claim: number }[] {
+  return [...catalog.objects()].flatMap((it) =>
+    it.kind === "table"
+      ? it.indexes.flatMap(({ oid, claim }) => (claim === undefined ? [] : { table: it.oid, index: oid, claim }))
+      : [],
+  );
+}
+
+/** O3. `holder` has it until it ends. The number is that of a storage without rows, so it is never used again. */
+export async function takeClaim(holder: SqlTransaction, store: CatalogStore): Promise<number> {
+  const claim = await store.storageNumber();
+  await holder.statement().getLocked([garbageKey(claim)], "update");
+  return claim;
+}
+
+/** A transaction that waits for a lock only for a moment. */
+export const impatientTransaction = (service: TransactionService): SqlTransaction =>
+  new SqlTransaction(service, { level: "read-committed", lockTimeoutMs: LOCK_MS });
+
+async function isFree(service: TransactionService, claim: number): Promise<boolean> {
+  const transaction = impatientTransaction(service);
   try {
-    if (announcedTables(await store.current(database)).length === 0) return;
+    await transaction.statement().getLocked([garbageKey(claim)], "share");
+    return true;
+  } catch (error) {
+    if (error instanceof SqlError && error.sqlState === "55P03") return false;
+    throw error;
+  } finally {
+    transaction.rollBack();
+  }
+}
+
+/** An index that could not be filled. The lock of the table waits for writers that still add entries. */
+export async function withdrawIndex(change: CatalogChange, of: { table: Oid; index: Oid }): Promise<void> {
+  const table = change.catalog.relationOf(of.table);
+  const index = table?.kind === "table" ? table.indexes.find((one) => one.oid === of.index) : undefined;
+  if (table?.kind !== "table" || index === undefined) return;
+  await change.lockTable(table.rows);
+  change.discardStorage(index.storage);
+  change.put({ ...table, indexes: table.indexes.filter((one) => one !== index) });
+}
+
+/** O1 and O3, in a transaction of its own. Does nothing if the catalog is busy or cannot be reached: `withdrawAbandoned` comes again. */
+export async function tryWithdrawing(service: TransactionService, store: CatalogStore, database: Oid): Promise<void> {
+  const transaction = impatientTransaction(service);
+  try {
+    const catalog = await store.current(database);
+    const free = new Set<number>();
+    for (const { claim } of claimedIndexes(catalog)) if (await isFree(service, claim)) free.add(claim);
+    if (announcedTables(catalog).length + free.size === 0) return;
     const statement = transaction.statement();
     const change = await CatalogChange.begin(database, store, statement, undefined);
     withdrawChecks(change);
+    for (const it of claimedIndexes(change.catalog)) if (free.has(it.claim)) await withdrawIndex(change, it);
     change.finish();
     await statement.finish();
     await transaction.commit();
@@ -47,7 +97,7 @@ export async function tryWithdrawing(service: TransactionService, store: Catalog
   }
 }
 
-/** O1, for statements whose node has died. Asks nobody as long as no catalog of this node has an announcement. */
+/** O1 and O3, for statements whose node has died. Asks nobody as long as no catalog of this node has an announcement. */
 export async function withdrawAbandoned(
   service: TransactionService,
   store: CatalogStore,
@@ -59,7 +109,8 @@ export async function withdrawAbandoned(
     await sleep(clock, PAUSE_MS, signal);
     if (signal.aborted) return;
     for (const [database, catalog] of [...store.allNewest()]) {
-      if (clean.has(catalog) || announcedTables(catalog).length === 0) clean.add(catalog);
+      if (clean.has(catalog) || announcedTables(catalog).length + claimedIndexes(catalog).length === 0)
+        clean.add(catalog);
       else await tryWithdrawing(service, store, database);
     }
   }

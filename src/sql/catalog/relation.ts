@@ -123,6 +123,8 @@ export interface Index extends StoredIndex {
    * section 3.2): `delete-only` entries are removed and not added, `write-only` ones are kept but not read, `public` ones are read.
    */
   readonly state: "delete-only" | "write-only" | "public";
+  /** Of an index that ADD UNIQUE is filling: the number whose lock that statement holds (`announced-checks.ts`). */
+  readonly claim?: number;
   readonly comment?: string;
 }
 

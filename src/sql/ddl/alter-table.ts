@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, ATExecCmd() and its like in src/backend/commands/tablecmds.c, for the rules and the messages.
  */
 import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
+import { assert } from "../../base/assert.ts";
 import { announcedTables } from "../catalog/announced-checks.ts";
 import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
@@ -14,6 +15,7 @@ import { checkDefault, defineColumn } from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import { type DdlContext, nameOfRange } from "./ddl-context.ts";
 import { dropDependents, dropSequences, withoutReferences } from "./dependents.ts";
+import { type AnnouncedIndex, publishIndex } from "./indexes.ts";
 import { freeName } from "./object-names.ts";
 import { alteredSequence, columnSequence } from "./sequences.ts";
 import { columnExpression } from "./stored-expression.ts";
@@ -21,12 +23,19 @@ import { changeRows, dropColumn, noWork, readsColumn, type Work } from "./table-
 import { needsColumn } from "./view-columns.ts";
 import { integers, isWider } from "./wider-types.ts";
 
-/** `fewRows`: the statement adds only checks. If the table has more rows, they are only announced, and `publishChecks` has to follow. */
+/** For a statement that adds only checks, or one unique key. */
+export interface Online {
+  /** If the table has more rows, these are only announced, and `publishChecks` or `publishKey` has to follow. */
+  readonly fewRows: number;
+  /** For a key. */
+  readonly claim?: () => Promise<number>;
+}
+
 export async function alterTable(
   ddl: DdlContext,
   statement: AlterTableStmt,
-  fewRows?: number,
-): Promise<{ readonly tag: string; readonly announced?: number }> {
+  online?: Online,
+): Promise<{ readonly tag: string; readonly announced?: number; readonly index?: AnnouncedIndex }> {
   const tag =
     statement.objtype === "OBJECT_VIEW"
       ? "ALTER VIEW"
@@ -57,10 +66,17 @@ export async function alterTable(
     table = await alter(ddl, table, command, work);
   }
   if (work.newTypes.size > 0) table = withNewTypes(ddl, table, work);
-  const hasChecks = work.newConstraints.length + work.newNotNull.length > 0;
-  if (fewRows === undefined || !hasChecks || !(await ddl.rows.hasMoreRows(found, fewRows))) {
+  const hasChecks = work.newConstraints.length + work.newNotNull.length + work.newIndexes.length > 0;
+  if (online === undefined || !hasChecks || !(await ddl.rows.hasMoreRows(found, online.fewRows))) {
     await changeRows(ddl, found, table, work);
     return { tag };
+  }
+  const [index] = work.newIndexes;
+  if (index !== undefined) {
+    assert(online.claim !== undefined, "a key is announced with a claim");
+    const claimed: Index = { ...index, state: "write-only", claim: await online.claim() };
+    ddl.change.put({ ...found, indexes: [...found.indexes, claimed] });
+    return { tag, index: { table: found.oid, index: index.oid, name: index.name } };
   }
   const constraints = work.newConstraints.map(({ oid }) => oid);
   const announced = { id: ddl.change.newOid(), constraints, notNull: work.newNotNull };
@@ -78,6 +94,16 @@ export async function publishChecks(ddl: DdlContext, id: number): Promise<boolea
   await ddl.rows.checkRows(table, { notNull, constraints, isAtOneMoment: true });
   const columns = table.columns.map((it) => (notNull.includes(it.number) ? { ...it, isNotNull: true } : it));
   ddl.change.put({ ...withValidated(table, announced.constraints, true), columns });
+  return true;
+}
+
+/** Each row has its entry, so the index becomes that of a key. False: it has been dropped or withdrawn. */
+export async function publishKey(ddl: DdlContext, announced: AnnouncedIndex): Promise<boolean> {
+  const published = publishIndex(ddl, announced);
+  if (published === undefined) return false;
+  const { name } = published.index;
+  const node = { contype: "CONSTR_UNIQUE", conname: name, indexname: name, location: -1 } as const;
+  ddl.change.put((await addConstraint(ddl, published.table, node)).table);
   return true;
 }
 

@@ -135,6 +135,7 @@ async function adoptIndex(
   if (found === undefined) throw ddl.error("42704", `index "${node.indexname ?? ""}" does not exist`, node.location);
   if (table.constraints.some((constraint) => "index" in constraint && constraint.index === found.oid))
     throw ddl.error("55000", `index "${found.name}" is already associated with a constraint`, node.location);
+  if (found.state !== "public") throw ddl.error("55000", `index "${found.name}" is not valid`, node.location);
   if (!found.isUnique) throw ddl.error("42809", `"${found.name}" is not a unique index`, node.location);
   if (found.where !== undefined) throw ddl.error("42809", `"${found.name}" is a partial index`, node.location);
   const columns = found.key.map((part) => table.columns.find(({ number }) => number === part.column));
@@ -214,8 +215,11 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
   }
   const wanted = parentColumns.map(({ number }) => number);
   const fitting = parent.indexes.filter(
-    ({ where, key }) =>
-      where === undefined && key.length === wanted.length && key.every((part) => wanted.includes(part.column ?? -1)),
+    ({ state, where, key }) =>
+      state === "public" &&
+      where === undefined &&
+      key.length === wanted.length &&
+      key.every((part) => wanted.includes(part.column ?? -1)),
   );
   const parentIndex = fitting.find(({ isUnique }) => isUnique);
   if (parentIndex === undefined) {

@@ -5,7 +5,7 @@
 import type { IndexElem, IndexStmt } from "@pgsql/types";
 import type { Index, IndexPart, Oid, Table } from "../catalog/relation.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as } from "../syntax/node-tag.ts";
 import { checkIndexable, columnOf, isNameTaken } from "./constraints.ts";
@@ -36,22 +36,16 @@ export async function announceIndex(ddl: DdlContext, statement: IndexStmt): Prom
   return { table: table.oid, index: index.oid, name: index.name };
 }
 
-/** The last step: each row has its entry, so queries may use them. */
-export function publishIndex(ddl: DdlContext, { table: oid, index, name }: AnnouncedIndex): void {
-  const table = ddl.change.catalog.relationOf(oid);
-  if (table?.kind !== "table" || !table.indexes.some((one) => one.oid === index)) throw droppedMeanwhile(name);
-  const indexes = table.indexes.map((one): Index => (one.oid === index ? { ...one, state: "public" } : one));
-  ddl.change.put({ ...table, indexes });
-}
-
-/** It could not be filled. */
-export async function withdrawIndex(ddl: DdlContext, { table: oid, index: number }: AnnouncedIndex): Promise<void> {
-  const table = ddl.change.catalog.relationOf(oid);
-  const index = table?.kind === "table" ? table.indexes.find((one) => one.oid === number) : undefined;
-  if (table?.kind !== "table" || index === undefined) return;
-  await ddl.change.lockTable(table.rows);
-  ddl.change.discardStorage(index.storage);
-  ddl.change.put({ ...table, indexes: table.indexes.filter((one) => one !== index) });
+/** The last step: each row has its entry, so queries may use them. undefined: it has been dropped. */
+export function publishIndex(ddl: DdlContext, announced: AnnouncedIndex): NewIndex | undefined {
+  const found = ddl.change.catalog.relationOf(announced.table);
+  const before = found?.kind === "table" ? found.indexes.find(({ oid }) => oid === announced.index) : undefined;
+  if (found?.kind !== "table" || before === undefined) return undefined;
+  const { claim: _, ...rest } = before;
+  const index: Index = { ...rest, state: "public" };
+  const table = { ...found, indexes: found.indexes.map((one) => (one === before ? index : one)) };
+  ddl.change.put(table);
+  return { table, index };
 }
 
 export interface AnnouncedIndex {
@@ -60,10 +54,7 @@ export interface AnnouncedIndex {
   readonly name: string;
 }
 
-export const droppedMeanwhile = (name: string): SqlError =>
-  new SqlError("42704", `index "${name}" was dropped before it was filled`);
-
-interface NewIndex {
+export interface NewIndex {
   readonly table: Table;
   readonly index: Index;
 }

@@ -87,6 +87,95 @@ describe.each(checks)("%s, and %s", (command, breaks, sqlState) => {
   });
 });
 
+describe("ADD UNIQUE", () => {
+  const text = "alter table t add constraint k unique (s)";
+  const breaks = "insert into t values (8, 8, 'same'), (9, 9, 'same')";
+
+  /** The first portion has its entries, and the second one waits for the row 3, which `c` has locked. */
+  async function halfWay(isStill = false) {
+    const { server, a, b } = await setUp(isStill);
+    const c = await server.connect();
+    await b.run("update t set s = id");
+    await c.run("begin; select from t where id = 3 for update");
+    const result = a.start(text);
+    await server.cluster.pass(200);
+    const ends = async (): Promise<string | undefined> => {
+      await c.run("commit");
+      return (await server.until(result))[0];
+    };
+    return { server, a, b, ends };
+  }
+
+  test("lets writers go on for as long as it takes, and they keep it", async () => {
+    const { server, b, ends } = await halfWay();
+    await b.run("select from t; create table other ()");
+    await server.cluster.pass(20_000);
+    expect(await b.run("insert into t values (4, 4, '4'); update t set s = '5' where id = 1")).toEqual([
+      "INSERT 0 1",
+      "UPDATE 1",
+    ]);
+    expect(await b.run("insert into t values (6, 6, '2')")).toEqual([expect.stringMatching(/^23505 .*"k"/)]);
+    expect(await ends()).toBe("ALTER TABLE");
+    await server.cluster.pass(20_000);
+    const all = "insert into t select 10 + i, 0, i from generate_series(1, 5) i";
+    expect(await b.run(`${all} on conflict on constraint k do nothing returning s`)).toEqual(["1"]);
+  });
+
+  test("fails for a row that was written meanwhile like one without an entry, and leaves nothing", async () => {
+    const { b, ends } = await halfWay();
+    expect(await b.run("insert into t values (4, 4, '3')")).toEqual(["INSERT 0 1"]);
+    expect(await ends()).toBe('23505 could not create unique index "k"');
+    expect(await b.run(breaks)).toEqual(["INSERT 0 2"]);
+  });
+
+  test("gives its index to no reference before it is filled", async () => {
+    const { b } = await halfWay();
+    expect((await b.run("create table u (s text references t (s))"))[0]).toMatch(/^42830/);
+  });
+
+  test("is done in one step if its index is dropped meanwhile", async () => {
+    const { server, b, ends } = await halfWay();
+    const dropping = b.start("set lock_timeout = 0; drop index k");
+    await server.cluster.pass(100);
+    expect(await ends()).toBe("ALTER TABLE");
+    expect((await server.until(dropping)).at(-1)).toBe("DROP INDEX");
+    expect((await b.run(breaks))[0]).toMatch(/^23505/);
+  });
+
+  test("O3: leaves nothing after a cancel, although a writer was in the way", async () => {
+    const { server, a, b, ends } = await halfWay();
+    await b.run("begin; insert into t values (4)");
+    a.session.cancel();
+    await server.cluster.pass(3_000);
+    expect(await ends()).toMatch(/^57014/);
+    await b.run("commit");
+    await server.cluster.pass(6_000);
+    expect(await b.run(breaks)).toEqual(["INSERT 0 2"]);
+  });
+
+  test("O3: leaves nothing soon after its node has fallen silent", async () => {
+    const { server, b } = await halfWay(true);
+    expect((await b.run(breaks))[0]).toMatch(/^23505/);
+    await server.cluster.pass(15_000);
+    expect(await b.run(breaks)).toEqual(["INSERT 0 2"]);
+  });
+});
+
+test("USING INDEX takes an index that was made CONCURRENTLY, but none whose filling was cancelled", async () => {
+  const { server, a, b, starts } = await setUp();
+  await b.run("begin; select from t where id = 3 for update");
+  const making = a.start("create unique index concurrently half on t (n)");
+  await server.cluster.pass(100);
+  a.session.cancel();
+  expect((await server.until(making))[0]).toMatch(/^57014/);
+  await b.run("commit");
+  expect(await b.run("alter table t add unique using index half")).toEqual(['55000 index "half" is not valid']);
+  await a.run("create unique index concurrently whole on t (n, id)");
+  const { hasStopped, goOn } = await starts("alter table t add constraint k unique using index whole", 1);
+  expect([hasStopped, await goOn()]).toEqual([false, "ALTER TABLE"]);
+  expect(await b.run("insert into t values (1, 1) on conflict on constraint k do nothing")).toEqual(["INSERT 0 0"]);
+});
+
 test("O1: a statement that waits for the catalog withdraws the checks, and they are made in one step", async () => {
   const { server, b, starts } = await setUp();
   const { goOn } = await starts("alter table t add constraint small check (n < 9)", 1);
@@ -145,7 +234,8 @@ test.each([
   "add m uuid default gen_random_uuid()",
   "add m int generated always as (n + 1) stored",
   "alter n type text",
-  "add unique (id, n)",
+  "add unique (id, n) deferrable",
+  "add unique (id, n); select 1",
   "drop constraint t_pkey",
   "add foreign key (n) references p on delete cascade",
   "add check (n < 9); select 1",

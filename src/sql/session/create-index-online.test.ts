@@ -26,7 +26,7 @@ async function checkIndex(session: TestSession, where: string): Promise<void> {
 }
 
 /** With 52 two rows want one entry, and one of them is changed before the other is looked at (W2 of `change/table-writer.ts`). */
-const seeds = process.env["ALTHING_LONG"] === "1" ? Array.from({ length: 200 }, (_, i) => i) : [1, 34, 52];
+const seeds = process.env["ALTHING_LONG"] === "1" ? Array.from({ length: 200 }, (_, i) => i) : [1, 6, 12, 34, 52];
 
 describe("CREATE INDEX CONCURRENTLY", () => {
   test.each(seeds)("has an entry for each row, whatever others write meanwhile (I1), seed %i", async (seed) => {
@@ -36,11 +36,13 @@ describe("CREATE INDEX CONCURRENTLY", () => {
     await a.run("create table t (id int primary key, n int, x int)");
     await a.run("insert into t select i, i, 0 from generate_series(1, 40) i");
     let isDone = false;
-    const making = a
-      .start(`create ${isUnique ? "unique " : ""}index concurrently i on t (n) include (x)`)
-      .finally(() => {
-        isDone = true;
-      });
+    const text =
+      seed % 6 === 0
+        ? "alter table t add constraint i unique (n) include (x)"
+        : `create ${isUnique ? "unique " : ""}index concurrently i on t (n) include (x)`;
+    const making = a.start(text).finally(() => {
+      isDone = true;
+    });
     const changes: readonly (() => string)[] = [
       () => `update t set n = ${random.below(60)} where id = ${random.below(45)}`,
       () => `update t set x = x + 1 where id = ${random.below(45)}`,
@@ -54,7 +56,7 @@ describe("CREATE INDEX CONCURRENTLY", () => {
     const writing = write();
     const [outcome = ""] = await server.until(making);
     await server.until(writing);
-    if (outcome === "CREATE INDEX") return await checkIndex(a, "n");
+    if (outcome === "CREATE INDEX" || outcome === "ALTER TABLE") return await checkIndex(a, "n");
     expect(isUnique && outcome).toMatch(/^23505 could not create unique index "i"/);
     expect((await a.run("explain select id from t where n = 0"))[0]).not.toContain("using i"); // I2
   });

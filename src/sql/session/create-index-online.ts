@@ -14,9 +14,10 @@
 import type { IndexStmt } from "@pgsql/types";
 import { equalBytes } from "../../base/bytes.ts";
 import { successor } from "../../keyspace/key-range.ts";
+import { withdrawIndex } from "../catalog/announced-checks.ts";
 import { duplicateInIndex, tableRange } from "../change/stored-rows.ts";
 import { type Entry, TableWriter } from "../change/table-writer.ts";
-import { type AnnouncedIndex, announceIndex, droppedMeanwhile, publishIndex, withdrawIndex } from "../ddl/indexes.ts";
+import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes.ts";
 import { type PlanContext, rowChanged } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import type { StoredRow } from "../storage/statement-reads.ts";
@@ -36,10 +37,23 @@ export async function createIndexOnline(
   statement: ParsedStatement,
   node: IndexStmt,
 ): Promise<string> {
-  const { runner, parts } = session;
-  const { indexPortionRows = PORTION_ROWS } = parts;
+  const { runner } = session;
   const index = await runner.defineApart(statement, (ddl) => announceIndex(ddl, node));
   if (index === undefined) return "CREATE INDEX";
+  await fillOnline(session, statement, index);
+  const published = await runner.defineApart(statement, async (ddl) => publishIndex(ddl, index));
+  if (published === undefined) throw new SqlError("42704", `index "${index.name}" was dropped before it was filled`);
+  return "CREATE INDEX";
+}
+
+/** Step 2. It also ends if the index is dropped. */
+export async function fillOnline(
+  session: SessionContext,
+  statement: ParsedStatement,
+  index: AnnouncedIndex,
+): Promise<void> {
+  const { runner, parts } = session;
+  const { indexPortionRows = PORTION_ROWS } = parts;
   try {
     let place: Place | undefined = { storage: 0, after: undefined };
     while (place !== undefined) {
@@ -49,17 +63,15 @@ export async function createIndexOnline(
     }
   } catch (error) {
     if (error instanceof SqlError && error.sqlState === "23505") {
-      await runner.defineApart(statement, (ddl) => withdrawIndex(ddl, index)); // I2
+      await runner.defineApart(statement, (ddl) => withdrawIndex(ddl.change, index)); // I2
     }
     throw error;
   }
-  await runner.defineApart(statement, async (ddl) => publishIndex(ddl, index));
-  return "CREATE INDEX";
 }
 
 /** I1. undefined: there are no more rows. */
 async function fill(
-  { table: tableOid, index: indexOid, name }: AnnouncedIndex,
+  { table: tableOid, index: indexOid }: AnnouncedIndex,
   place: Place,
   portionRows: number,
   execution: SessionExecution,
@@ -68,7 +80,7 @@ async function fill(
   const { reads, writes, session } = execution;
   const table = context.catalog.relationOf(tableOid);
   const index = table?.kind === "table" ? table.indexes.find(({ oid }) => oid === indexOid) : undefined;
-  if (table?.kind !== "table" || index === undefined) throw droppedMeanwhile(name);
+  if (table?.kind !== "table" || index === undefined) return undefined;
   const { storage } = table.rows;
   const after = place.storage === storage ? place.after : undefined;
   await session.lockForWrites(table);

@@ -34,7 +34,7 @@ import { SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { addsOnlyChecks, alterTableOnline, type Definition } from "./alter-table-online.ts";
+import { alterTableOnline, type Definition, mayBeOnline } from "./alter-table-online.ts";
 import { TableSample } from "./analyze.ts";
 import { CatalogAnswers } from "./catalog-answers.ts";
 import { CatalogOutdated } from "./checked-statement.ts";
@@ -115,7 +115,7 @@ export class StatementRunner implements StatementServices {
       isAlone &&
       "AlterTableStmt" in node &&
       session.begin().level === "read-committed" &&
-      addsOnlyChecks(node.AlterTableStmt)
+      mayBeOnline(node.AlterTableStmt)
     ) {
       const define = (definition: Definition): Promise<StatementRun> =>
         this.#runAgain(statement, options, true, definition);
