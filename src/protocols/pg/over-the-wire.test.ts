@@ -1,6 +1,6 @@
 /**
  * The client `pg` gets from us what it gets from PostgreSQL 15: for all files of `test/sql/`, and for random queries over random tables, which here go
- * through sessions, transactions and tablets.
+ * through sessions, transactions and tablets. Those of TLP and NoREC are among them.
  *
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */
@@ -11,6 +11,7 @@ import { expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { postgresFolder, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
+import { checkDividedRows } from "../../sql/query/testing/divided-rows.ts";
 import { type LogicOutcome, playLogicTest, showRow } from "../../sql/query/testing/logic-test.ts";
 import { createSql } from "../../sql/query/testing/memory-tables.ts";
 import { QueryGenerator, randomTables } from "../../sql/query/testing/random-query.ts";
@@ -22,6 +23,7 @@ const only = process.env["SQL_SEED"];
 const seedCount = process.env["ALTHING_LONG"] === "1" ? 200 : 3;
 const seeds = only !== undefined ? [Number(only)] : Array.from({ length: seedCount }, (_, i) => 1_001 + i);
 const QUERIES_EACH = 20;
+const CONDITIONS_EACH = 8;
 
 /** Values stay the text that the server has sent. */
 class TextClient extends pg.Client {
@@ -49,15 +51,19 @@ class TextClient extends pg.Client {
 const connect = async (port: TestPort): Promise<TextClient> =>
   await TextClient.open({ ...(await port.address()), user: "althing", database: "althing" });
 
-test.each(files)("%s", async (name) => {
-  await using port = new TestPort();
-  await using client = await connect(port);
+async function play(client: TextClient, name: string): Promise<void> {
   const run = async (sql: string): Promise<LogicOutcome> => {
     const found = await client.results(sql);
     if (!(found instanceof pg.DatabaseError)) return found.flatMap(({ rows }) => rows);
     return `${found.code ?? ""} ${found.message}${found.position === undefined ? "" : ` @${found.position}`}`;
   };
   expect(await playLogicTest(name, readFileSync(join(folder, name), "utf8"), run)).toBe("");
+}
+
+test.each(files)("%s", async (name) => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  await play(client, name);
 });
 
 async function answerOf(client: TextClient, sql: string, isOrdered: boolean): Promise<readonly string[]> {
@@ -69,6 +75,16 @@ async function answerOf(client: TextClient, sql: string, isOrdered: boolean): Pr
 }
 
 whenInstalled(postgresFolder !== undefined, "random queries (PostgreSQL, Debian: postgresql)", () => {
+  test.each(files)("%s is what PostgreSQL answers", async (name) => {
+    const { url } = await sharedPostgres();
+    await using owner = await TextClient.open({ connectionString: url });
+    const database = `corpus_${files.indexOf(name)}`;
+    await owner.query(`create database ${database} template template0`);
+    await using client = await TextClient.open({ connectionString: new URL(database, url).href });
+    await client.query("set timezone = 'UTC'");
+    await play(client, name);
+  });
+
   test.each(seeds)("random queries, seed %i", async (seed) => {
     const random = new Prng(seed);
     const tables = randomTables(random);
@@ -77,7 +93,7 @@ whenInstalled(postgresFolder !== undefined, "random queries (PostgreSQL, Debian:
     await using theirs = await TextClient.open({ connectionString: (await sharedPostgres()).url });
     await ours.query(createSql(tables));
     // The server is shared, so nothing is committed.
-    await theirs.query(`begin; create schema random; set search_path = random; set timezone = 'UTC'`);
+    await theirs.query(`begin; create schema random; set search_path = random; set timezone = 'UTC'; set jit = off`);
     await theirs.query(`${createSql(tables)} savepoint filled`);
     const generator = new QueryGenerator(random, tables);
     for (let i = 0; i < QUERIES_EACH; i++) {
@@ -86,5 +102,12 @@ whenInstalled(postgresFolder !== undefined, "random queries (PostgreSQL, Debian:
       await theirs.query("rollback to filled");
       expect(await answerOf(ours, sql, isOrdered), `seed ${seed}, query ${i}: ${sql}`).toEqual(wanted);
     }
+    const rows = async (sql: string): Promise<readonly string[]> => {
+      const found = await answerOf(ours, sql, false);
+      expect(found, `seed ${seed}: ${sql}`).toEqual(await answerOf(theirs, sql, false));
+      return found.slice(1);
+    };
+    const withoutErrors = new QueryGenerator(random, tables, false);
+    for (let i = 0; i < CONDITIONS_EACH; i++) await checkDividedRows(withoutErrors, rows);
   });
 });

@@ -1,7 +1,6 @@
 /**
- * Random queries over random small tables, here and in PostgreSQL (as WASM, in this process): the same rows, types and SQLSTATEs. Two more oracles need no
- * second database: a condition, its opposite and "unknown" divide the rows (TLP, Rigger & Su 2020), and a condition that no optimization sees chooses the
- * same ones (NoREC, Rigger & Su 2020).
+ * Random queries over random small tables, here and in PostgreSQL (as WASM, in this process): the same rows, types and SQLSTATEs. Also TLP and NoREC.
+ * `protocols/pg/over-the-wire.test.ts` does the same with PostgreSQL 15, which decides.
  *
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */
@@ -9,6 +8,7 @@ import { PGlite } from "@electric-sql/pglite";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
+import { checkDividedRows } from "./testing/divided-rows.ts";
 import { createSql, MemoryTables } from "./testing/memory-tables.ts";
 import { QueryGenerator, randomTables } from "./testing/random-query.ts";
 import { outcomeOf, runQuery } from "./testing/run-query.ts";
@@ -72,23 +72,8 @@ describe("conditions choose the same rows however they are run", () => {
     const definitions = randomTables(random);
     const tables = new MemoryTables(definitions);
     const generator = new QueryGenerator(random, definitions, false);
-    for (let i = 0; i < queriesEach; i++) {
-      const { from, condition } = generator.filtered();
-      const rows = async (sql: string): Promise<readonly string[]> =>
-        (await runQuery(tables, sql)).rows.map(lineOf).sort();
-      const all = await rows(`SELECT * FROM ${from}`);
-      const chosen = await rows(`SELECT * FROM ${from} WHERE ${condition}`);
-      const parts = [
-        chosen,
-        await rows(`SELECT * FROM ${from} WHERE NOT ${condition}`),
-        await rows(`SELECT * FROM ${from} WHERE ${condition} IS NULL`),
-      ];
-      expect(parts.flat().sort(), `TLP, seed ${seed}: ${from} WHERE ${condition}`).toEqual(all);
-      const seen = await runQuery(tables, `SELECT ${condition} IS TRUE FROM ${from}`);
-      expect(
-        seen.rows.filter(([value]) => value === "t"),
-        `NoREC, seed ${seed}: ${from} WHERE ${condition}`,
-      ).toHaveLength(chosen.length);
-    }
+    const rows = async (sql: string): Promise<readonly string[]> =>
+      (await runQuery(tables, sql)).rows.map(lineOf).sort();
+    for (let i = 0; i < queriesEach; i++) await checkDividedRows(generator, rows);
   });
 });
