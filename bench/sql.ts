@@ -14,6 +14,7 @@ import { PostgresServer } from "../src/host/postgres/testing/postgres-server.ts"
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { freePorts } from "../test/e2e/lib/free-ports.ts";
 import { hardware } from "./lib/hardware.ts";
+import { badInputPage } from "./lib/sql-bad-input.ts";
 import {
   connectTo,
   cpuMsOfSystem,
@@ -22,6 +23,7 @@ import {
   measureLargeTable,
   type System,
 } from "./lib/sql-large-table.ts";
+import { startPage } from "./lib/sql-start.ts";
 import { median } from "./lib/stats.ts";
 
 const root = resolve(dirname(fileURLToPath(import.meta.url)), "..");
@@ -59,6 +61,7 @@ async function althing(nodes: number, folder: string): Promise<System> {
     port,
     database: "althing",
     pids: [child.pid ?? 0],
+    metricsPorts: Array.from({ length: nodes }, (_, i) => port + 10 * i),
     close: () => ended(child),
   };
 }
@@ -115,6 +118,27 @@ async function verify(system: System): Promise<void> {
   if (rows[0]?.agree !== true) throw new Error(`${system.name}: the sum of all balances is not the sum of the history`);
 }
 
+/** What needs no PostgreSQL, by its name for `--only`. Each has new nodes, and gives its part of the page. */
+function partsOf(
+  nodes: number,
+  folder: string,
+  { rows, times }: { readonly rows: number; readonly times: number },
+): ReadonlyMap<string, () => Promise<string>> {
+  const withNodes = (measure: (system: System) => Promise<string>) => async (): Promise<string> => {
+    const system = await althing(nodes, mkdtempSync(join(folder, "part-")));
+    try {
+      return await measure(system);
+    } finally {
+      await system.close();
+    }
+  };
+  return new Map([
+    ["start", () => Promise.resolve(startPage(folder))],
+    ["bad-input", withNodes((system) => badInputPage(system, times))],
+    ["large", withNodes(async (system) => largeTablePage([system], [await measureLargeTable(system, rows)]))],
+  ]);
+}
+
 export async function benchSql(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
@@ -124,11 +148,21 @@ export async function benchSql(args: readonly string[]): Promise<void> {
       rounds: { type: "string", default: "3" },
       scale: { type: "string", default: "1" },
       rows: { type: "string", default: "5000000" },
+      times: { type: "string", default: "1000" },
+      only: { type: "string" },
       out: { type: "string" },
     },
   });
   const folder = mkdtempSync(join(tmpdir(), "althing-bench-sql-"));
   atExit(() => rmSync(folder, { recursive: true, force: true }));
+  const parts = partsOf(Number(values.nodes), folder, { rows: Number(values.rows), times: Number(values.times) });
+  if (values.only !== undefined) {
+    const part = parts.get(values.only);
+    if (part === undefined)
+      throw new Error(`Cannot use --only ${values.only}: there is ${[...parts.keys()].join(", ")}`);
+    process.stdout.write(await part());
+    return;
+  }
   const systems: System[] = [];
   const found = new Map<string, Measured[]>();
   const load: string[] = [];
@@ -161,7 +195,8 @@ export async function benchSql(args: readonly string[]): Promise<void> {
     for (const system of systems) await system.close();
   }
   const command = ["npm run bench sql", ...(args.length > 0 ? ["--", ...args] : [])].join(" ");
-  const page = pageOf(systems, found, load, { command, scale: values.scale }, folder) + largeTablePage(systems, large);
+  let page = pageOf(systems, found, load, { command, scale: values.scale }, folder) + largeTablePage(systems, large);
+  for (const name of ["start", "bad-input"]) page += (await parts.get(name)?.()) ?? "";
   process.stdout.write(page);
   const out =
     values.out ??

@@ -29,9 +29,16 @@ export function childrenOf(pid: number): readonly number[] {
 }
 
 /** The most memory that a process had so far. 0: it has ended. */
-export function peakBytesOf(pid: number): number {
+export const peakBytesOf = (pid: number): number => bytesOf(pid, /VmHWM:\s+(\d+)/);
+
+/** The memory of a process and of all below it, without the pages of files. */
+export function treeAnonymousBytes(pid: number): number {
+  return childrenOf(pid).reduce((sum, child) => sum + treeAnonymousBytes(child), bytesOf(pid, /RssAnon:\s+(\d+)/));
+}
+
+function bytesOf(pid: number, line: RegExp): number {
   try {
-    return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) * 1_024;
+    return Number(line.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) * 1_024;
   } catch {
     return 0;
   }

@@ -13,6 +13,8 @@ export interface System {
   readonly database: string;
   /** Its first processes: the others are below them. */
   readonly pids: readonly number[];
+  /** Where its nodes answer `/metrics`. */
+  readonly metricsPorts?: readonly number[];
   close(): Promise<void>;
 }
 
@@ -22,9 +24,13 @@ export interface LargeTable {
   readonly summedPerSecond: number;
   readonly summedPerCpuSecond: number;
   readonly worstSelectMs: number;
+  readonly worstSelectInSortMs: number;
+  /** Replicas whose term has changed during the queries. */
+  readonly newTerms: number;
 }
 
 const SUMS = 3;
+const SORTED_ROWS = 1_000_000;
 const LINES_AT_ONCE = 10_000;
 const valueOf = (id: number): number => id % 1_000;
 
@@ -56,6 +62,18 @@ async function copy({ name, port, database }: System, rows: number): Promise<voi
   if (code !== 0) throw new Error(`${name}: COPY has failed`);
 }
 
+/** By node and group. */
+async function termsOf({ name, metricsPorts = [] }: System): Promise<ReadonlyMap<string, string>> {
+  const terms = new Map<string, string>();
+  for (const port of metricsPorts) {
+    const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+    const found = [...text.matchAll(/^althing_group_term(\S*) (\d+)$/gm)];
+    if (found.length === 0) throw new Error(`${name}: its metrics have no terms`);
+    for (const [, group, term = ""] of found) terms.set(`${port} ${group}`, term);
+  }
+  return terms;
+}
+
 export async function measureLargeTable(system: System, rows: number): Promise<LargeTable> {
   const beganMs = performance.now();
   await copy(system, rows);
@@ -70,31 +88,42 @@ export async function measureLargeTable(system: System, rows: number): Promise<L
     if (answer.rows[0]?.sum !== String(expected)) throw new Error(`${system.name}: the sum is wrong`);
     return { ms: performance.now() - fromMs, cpuMs: cpuMsOfSystem(system) - cpuMs };
   };
+  const terms = await termsOf(system);
   await sum(); // a warm-up
   const sums = [];
   for (let i = 0; i < SUMS; i++) sums.push(await sum());
 
-  let worstSelectMs = 0;
-  let isSumming = true;
-  const summing = sum().finally(() => (isSumming = false));
-  for (let id = 0; isSumming; id = (id + 7_919) % rows) {
-    const fromMs = performance.now();
-    const answer = await other.query<{ n: number }>({
-      name: "one",
-      text: "SELECT n FROM large WHERE id = $1",
-      values: [id],
-    });
-    if (answer.rows[0]?.n !== valueOf(id)) throw new Error(`${system.name}: the row ${id} is wrong`);
-    worstSelectMs = Math.max(worstSelectMs, performance.now() - fromMs);
-    await sleep(5);
-  }
-  await summing;
+  const worstBeside = async (large: Promise<unknown>): Promise<number> => {
+    let worstMs = 0;
+    let isRunning = true;
+    const running = large.finally(() => (isRunning = false));
+    for (let id = 0; isRunning; id = (id + 7_919) % rows) {
+      const fromMs = performance.now();
+      const answer = await other.query<{ n: number }>({
+        name: "one",
+        text: "SELECT n FROM large WHERE id = $1",
+        values: [id],
+      });
+      if (answer.rows[0]?.n !== valueOf(id)) throw new Error(`${system.name}: the row ${id} is wrong`);
+      worstMs = Math.max(worstMs, performance.now() - fromMs);
+      await sleep(5);
+    }
+    await running;
+    return worstMs;
+  };
+  const worstSelectMs = await worstBeside(sum());
+  // The node's own thread does this one, with temporary files.
+  const sorted = `SELECT max(r) FROM (SELECT rank() OVER (ORDER BY name) AS r FROM large WHERE id < ${SORTED_ROWS}) s`;
+  const worstSelectInSortMs = await worstBeside(client.query(sorted));
+  const termsAfter = await termsOf(system);
   return {
     rows,
     copiedPerSecond,
     summedPerSecond: (rows * 1_000) / median(sums.map(({ ms }) => ms)),
     summedPerCpuSecond: (rows * 1_000) / median(sums.map(({ cpuMs }) => cpuMs)),
     worstSelectMs,
+    worstSelectInSortMs,
+    newTerms: [...terms].filter(([replica, term]) => (termsAfter.get(replica) ?? term) !== term).length,
   };
 }
 
@@ -111,6 +140,8 @@ export function largeTablePage(systems: readonly System[], found: readonly Large
     line("sum of a column, rows/s", "summedPerSecond", ""),
     line("the same, for each second of processor time", "summedPerCpuSecond", "≥ 600,000"),
     line("worst point select meanwhile, ms", "worstSelectMs", "≤ 60"),
+    line("the same while up to a million rows are sorted", "worstSelectInSortMs", "≤ 60"),
+    line("replicas with a new term after these queries", "newTerms", "0"),
     "",
   ].join("\n");
 }
