@@ -1,7 +1,7 @@
 /**
  * Bundles the program into a few files, which `npm pack` puts beside the modules. A process that loads 600 modules needs
  * twice the CPU time until it is ready. The `althing` command starts from the bundle. Programs import the modules
- * in `dist/`, and get a node in their own thread from the bundle.
+ * in `dist/`, and get their node from the bundle.
  *
  * A thread or a child process loads one file, which has only what it uses. The command has one file with what all commands
  * need, one with what the node shares with its clients, and one with the rest of the node. The modules of other commands stay
@@ -32,6 +32,7 @@ export const bundleEntries: Readonly<Record<string, string>> = {
   "schema-mirror-main": "src/host/schema-mirror-main.ts",
   "statement-parser-thread": "src/host/statement-parser-thread.ts",
   "local-node": "src/embedded/local-node.ts",
+  "served-node": "src/embedded/served-node.ts",
 };
 
 /**
@@ -56,7 +57,8 @@ export async function makeBundle(): Promise<void> {
   const packages = new Set<string>();
   for (const [name, path] of Object.entries(bundleEntries)) {
     const isLocalNode = name === "local-node";
-    const codeSplitting = name === "main" ? { groups: commandGroups() } : isLocalNode && { groups: localNodeGroups };
+    const isEmbedded = isLocalNode || name === "served-node";
+    const codeSplitting = name === "main" ? { groups: commandGroups() } : isEmbedded && { groups: localNodeGroups };
     await build({
       root,
       configFile: false,

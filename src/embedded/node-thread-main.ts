@@ -2,5 +2,8 @@
 import { enableCompileCache } from "node:module";
 
 enableCompileCache();
-const { serveNode } = await import("./served-node.ts");
+// The built package has the node in one file too, which loads several times as fast (`scripts/lib/bundle.ts`).
+const { serveNode }: typeof import("./served-node.ts") = await (import.meta.url.endsWith(".ts")
+  ? import("./served-node.ts")
+  : import(new URL("../bundle/served-node.js", import.meta.url).href));
 serveNode();
