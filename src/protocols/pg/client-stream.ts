@@ -87,6 +87,7 @@ export class ClientStream {
     clearInterval(this.#asking);
     this.#load.received.give(this.#charged);
     this.#charged = 0;
+    this.reader.skip(this.reader.pendingBytes); // they are in no budget any more, and the socket lingers with all that it knows
     this.#left();
     this.#wake?.();
     this.#drained?.();
