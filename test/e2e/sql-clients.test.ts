@@ -220,6 +220,24 @@ describe("clients", () => {
   });
 });
 
+test("althing sql: -c, -f, a pipe, --json, --csv, commands of the shell, and errors", async () => {
+  const program = join(import.meta.dirname, "../../src/cli/main.ts");
+  const shell = async (input: string, ...args: readonly string[]): Promise<string> => {
+    const running = promisify(execFile)(process.execPath, [program, "sql", "--endpoints", node.address, ...args]);
+    running.child.stdin?.end(input);
+    const { stdout, stderr } = await running;
+    return `${stdout}${stderr}`;
+  };
+  const file = join(dir, "shell.sql");
+  writeFileSync(file, "create table shell (n int, s text);\ninsert into shell values (1, 'a;b,c'), (2, null)");
+  expect(await shell("", "-c", "\\timing", "-f", file)).toMatch(/INSERT 0 2\nTime: [\d.]+ ms/);
+  expect(await shell("table shell", "--csv")).toBe('n,s\n1,"a;b,c"\n2,\n');
+  const json = await shell("", "--json", "-c", "select n from shell");
+  expect(json.split("\n")[0]).toBe('{"tag":"SELECT 2","rows":[{"n":1},{"n":2}]}');
+  expect(await shell("", "-c", "\\d shell")).toMatch(/^n +integer +YES/m);
+  await expect(shell("", "-c", "select 1 / 0")).rejects.toThrow("division by zero (22012)");
+});
+
 const hasPsql = (process.env["PATH"] ?? "").split(":").some((folder) => existsSync(join(folder, "psql")));
 
 whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {

@@ -35,13 +35,16 @@ export async function sql(context: CommandContext, options: SqlOptions): Promise
     for (const path of options.file ?? []) texts.push(await textOfFile(path));
     if (texts.length === 0 && !process.stdin.isTTY) texts.push(new TextDecoder().decode(await readStdin(signal)));
     if (texts.length === 0) await typed(shell, client, context);
-    else for (const text of texts) await shell.runAll(text);
+    for (const text of texts) await (isCommand(text) ? runCommand(shell, text.trim(), output) : shell.runAll(text));
     return "success";
   } finally {
     signal.removeEventListener("abort", onAbort);
     client.close();
   }
 }
+
+/** One line that begins with a backslash. */
+const isCommand = (text: string): boolean => /^\\.*$/.test(text.trim());
 
 async function textOfFile(path: string): Promise<string> {
   try {
@@ -217,7 +220,7 @@ async function typed(shell: SqlShell, client: PgClient, { output, signal }: Comm
       );
       if (line === undefined || (pending === "" && line.trim() === "\\q")) return;
       if (line.trim() !== "") history.unshift(line);
-      const command = pending === "" && line.trim().startsWith("\\") ? line.trim() : undefined;
+      const command = pending === "" && isCommand(line) ? line.trim() : undefined;
       const { statements, rest } =
         command === undefined ? splitStatements(`${pending}${line}\n`) : { statements: [], rest: "" };
       pending = rest.trim() === "" ? "" : rest;
