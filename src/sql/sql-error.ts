@@ -17,6 +17,8 @@ export interface SqlErrorFields {
   readonly column?: string | undefined;
   readonly dataType?: string | undefined;
   readonly constraint?: string | undefined;
+  /** The function of PostgreSQL that has this error. Only where clients look at it: postgres.js 3 prepares its statement again. */
+  readonly routine?: string | undefined;
   readonly cause?: unknown;
 }
 

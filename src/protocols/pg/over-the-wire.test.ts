@@ -7,6 +7,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";
+import postgres from "postgres";
 import { expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { postgresFolder, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
@@ -15,7 +16,7 @@ import { checkDividedRows } from "../../sql/query/testing/divided-rows.ts";
 import { type LogicOutcome, playLogicTest, showRow } from "../../sql/query/testing/logic-test.ts";
 import { createSql } from "../../sql/query/testing/memory-tables.ts";
 import { QueryGenerator, randomTables } from "../../sql/query/testing/random-query.ts";
-import { TestPort } from "./testing/raw-client.ts";
+import { startup, TestPort } from "./testing/raw-client.ts";
 
 const folder = join(import.meta.dirname, "../../../test/sql");
 const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".slt"));
@@ -64,6 +65,55 @@ test.each(files)("%s", async (name) => {
   await using port = new TestPort();
   await using client = await connect(port);
   await play(client, name);
+});
+
+test.each([
+  ["3.2 is taken", 0x30002, "R"],
+  ["3.9 is told what there is", 0x30009, "v"],
+])("the version %s", async (_, version, first) => {
+  await using port = new TestPort();
+  const client = await port.connect();
+  client.send(startup({ user: "althing" }, version));
+  expect((await client.ready())[0]).toBe(first);
+  expect(await client.run("select 1")).toContain("D 1");
+});
+
+test("EXPLAIN, DECLARE, CREATE TABLE AS and SELECT INTO take parameters", async () => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  const rows = async (text: string, ...values: unknown[]) =>
+    (await client.query({ text, values, rowMode: "array" })).rows;
+  await rows("create table t as select g, $2 as s from generate_series(1, $1::int) g", 3, "x");
+  await rows("select * into u from t where g > $1", 1);
+  expect((await rows("explain analyze delete from u where g = $1", 2)).join()).toContain("Delete on u");
+  await expect(rows("explain select $1")).rejects.toMatchObject({ code: "42P02" });
+  await rows("declare c cursor with hold for select * from u where s = $1", "x");
+  expect(await rows("fetch all from c")).toEqual([["3", "x"]]);
+});
+
+test("postgres.js prepares its statements again when their table has changed", async () => {
+  await using port = new TestPort();
+  const sql = postgres({ ...(await port.address()), user: "althing", database: "althing", max: 1 });
+  const put = async (value: string) => [...(await sql`insert into t (a) values (${value}) returning *`)];
+  await sql`create table t (a text)`;
+  expect(await put("1")).toEqual([{ a: "1" }]);
+  await sql`alter table t add b int`;
+  expect(await put("2")).toEqual([{ a: "2", b: null }]);
+  await sql`alter table t alter a type int using a::int`;
+  expect(await put("3")).toEqual([{ a: 3, b: null }]);
+  await sql`deallocate all`;
+  expect(await put("4")).toEqual([{ a: 4, b: null }]);
+  await sql.end();
+});
+
+test("what would be ignored or denied wrongly is refused", async () => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  await client.query(
+    "create database a owner althing template template0 encoding 'UTF8' locale 'C' connection limit -1",
+  );
+  for (const text of ["create database b template a", "create database b encoding 'LATIN1'", "select 'now'::regproc"])
+    await expect(client.query(text), text).rejects.toMatchObject({ code: "0A000" });
 });
 
 async function answerOf(client: TextClient, sql: string, isOrdered: boolean): Promise<readonly string[]> {

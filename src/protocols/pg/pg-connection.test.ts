@@ -110,7 +110,11 @@ describe("a prepared query whose messages are all here", () => {
     await other.run("update t set name = 'new' where id = 1");
     expect(await both(["1"], { statement: "row" })).toContain("D 1|new|1.50");
     await other.run("alter table t drop column share");
-    expect(await both(["1"], { statement: "row" })).toContain("ERROR 0A000 cached plan must not change result type");
+    const changed = ["ERROR 0A000 cached plan must not change result type", "Z I"];
+    client.send(bind(["1"], { statement: "row" }), describePortal, execute(), sync);
+    expect(await client.ready()).toEqual(changed); // of Bind, as in PostgreSQL
+    client.send(bind(["1"], { statement: "row" }), flush, execute(), sync);
+    expect(await client.ready()).toEqual(["2", ...changed]);
     client.send(bind(["3"], { statement: "deletes" }), execute(), sync);
     expect(await client.ready()).toEqual(["2", "D three", "DELETE 1", "Z I"]);
     direct.mockRestore();

@@ -262,6 +262,7 @@ export class PgConnection {
         session.fail(); // G2
         const sqlError = this.#sqlErrorOf(error);
         this.#hasFailed ||= isNodesFault(sqlError);
+        if (message.type === "execute" && isOfOldTypes(sqlError)) this.#stream.writer.takeBackBind();
         this.#stream.writer.error(sqlError);
         if (endsWithReady(message)) await this.#ready(session);
         else this.#skipsToSync = true;
@@ -513,3 +514,10 @@ function checkFormats(
   const unknown = formats.find((format) => format > 1);
   if (unknown !== undefined) throw new SqlError("22023", `unsupported format code: ${unknown}`);
 }
+
+/**
+ * A prepared statement does not fit its tables any more. PostgreSQL notices that in Bind, we only at the statement's snapshot. postgres.js prepares a
+ * statement again only after an error in Bind.
+ */
+const isOfOldTypes = ({ sqlState, fields }: SqlError): boolean =>
+  fields.routine === "RevalidateCachedQuery" || sqlState === "42804" || sqlState === "42883";

@@ -20,6 +20,8 @@ export class MessageWriter {
   #length = 0;
   /** Where the length of the message in progress stands. 0: there is none. */
   #start = 0;
+  /** Where the last BindComplete stands, if no more than the description of its portal has followed. */
+  #bound: number | undefined;
 
   get length(): number {
     return this.#length;
@@ -37,7 +39,13 @@ export class MessageWriter {
     const hasRoom = this.#buffer.length <= FIRST_BYTES && this.#buffer.length - this.#length >= FIRST_BYTES / 8;
     this.#buffer = hasRoom ? this.#buffer.subarray(this.#length) : Buffer.allocUnsafe(FIRST_BYTES);
     this.#length = 0;
+    this.#bound = undefined;
     return taken;
+  }
+
+  /** If it has not been sent. The error that follows is then one of Bind. */
+  takeBackBind(): void {
+    this.#length = this.#bound ?? this.#length;
   }
 
   #room(bytes: number): void {
@@ -50,6 +58,7 @@ export class MessageWriter {
   /** A message that was not ended goes: a value in it could not be written, and what comes now is the error. */
   #begin(letter: string): this {
     if (this.#start > 0) this.#length = this.#start - 1;
+    if (letter !== "T" && letter !== "n") this.#bound = letter === "2" ? this.#length : undefined;
     this.#room(5);
     this.#buffer[this.#length] = code(letter);
     this.#start = this.#length + 1;
@@ -226,13 +235,10 @@ export class MessageWriter {
     field("c", fields.column);
     field("d", fields.dataType);
     field("n", fields.constraint);
-    field("R", routines[sqlState]);
+    field("R", fields.routine);
     this.#u8(0).#end();
   }
 }
-
-/** postgres.js prepares a statement again when it meets one of these. */
-const routines: Readonly<Record<string, string>> = { "26000": "FetchPreparedStatement" };
 
 /** One for all, one for each, or none: text. */
 export const formatOf = (formats: readonly number[], i: number): number =>

@@ -335,7 +335,10 @@ export function assign(binding: Binding, e: Expression, column: Column): Express
 
 function mismatch(binding: Binding, e: Expression, name: string, type: string): SqlError {
   const message = `column "${name}" is of type ${type} but expression is of type ${e.dataType.sqlName}`;
-  return binding.error("42804", message, e.location, { hint: "You will need to rewrite or cast the expression." });
+  return binding.error("42804", message, e.location, {
+    hint: "You will need to rewrite or cast the expression.",
+    routine: "transformAssignedExpr",
+  });
 }
 
 /** The target is the first table that SET sees. */

@@ -5,12 +5,15 @@
  */
 import type { VacuumStmt } from "@pgsql/types";
 import type { ColumnStatistics, Table, TableStatistics } from "../catalog/relation.ts";
+import { tableRange } from "../change/stored-rows.ts";
+import { TableWriter } from "../change/table-writer.ts";
+import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import type { SessionContext } from "./session-context.ts";
+import type { SessionContext, SessionExecution } from "./session-context.ts";
 
 /** A third of what PostgreSQL takes, because sorting the values of a column holds up the node. */
 const SAMPLE_ROWS = 10_000;
@@ -143,4 +146,22 @@ function thinned(column: ColumnStatistics): ColumnStatistics {
     frequent: frequent.slice(0, frequent.length >> 1),
     histogram: last < 2 ? [] : histogram.filter((_, i) => i % 2 === 0 || i === last),
   };
+}
+
+/** Reads all rows. */
+export async function statisticsOf(
+  table: Table,
+  execution: SessionExecution,
+  context: PlanContext,
+): Promise<TableStatistics> {
+  const { random } = execution.owner.parts;
+  const writer = new TableWriter(context, table);
+  const reader = writer.reader();
+  const sample = new TableSample(table, writer.columnTypes, (bound) => random.below(bound));
+  for await (const page of execution.reads.scan(tableRange(table.rows.storage))) {
+    for (const [key, stored] of page) sample.add(() => reader.open(stored).values(), key.length + stored.length);
+    execution.check?.();
+    await execution.pause?.();
+  }
+  return await sample.statistics(execution.environment, execution.pause);
 }

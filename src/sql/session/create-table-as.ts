@@ -3,13 +3,14 @@ import type { CreateTableAsStmt, Node, TypeName } from "@pgsql/types";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
-import type { SessionContext } from "./session-context.ts";
+import type { GivenParameters, SessionContext } from "./session-context.ts";
 import type { ResultColumn } from "./sql-session.ts";
 
 export async function createTableAs(
   session: SessionContext,
   node: CreateTableAsStmt,
   whole: ParsedStatement,
+  given: GivenParameters,
 ): Promise<string> {
   const { into, query, objtype, if_not_exists: isOptional } = node;
   if (objtype === "OBJECT_MATVIEW") throw notSupported("a materialized view");
@@ -18,10 +19,10 @@ export async function createTableAs(
   if (!("SelectStmt" in query)) throw notSupported("CREATE TABLE AS EXECUTE");
   const run = async (statement: Node): Promise<string> => {
     const parsed = innerStatement(statement, whole);
-    const result = await session.runner.run(parsed, { place: 0, parameters: [], parameterTypes: [], mayCommit: false });
+    const result = await session.runner.run(parsed, { place: 0, ...given, mayCommit: false });
     return result.type === "done" ? result.tag : "";
   };
-  const { columns = [] } = await session.runner.describe(innerStatement(query, whole), []);
+  const { columns = [] } = await session.runner.describe(innerStatement(query, whole), given.parameterTypes);
   const names = namesOf(into?.colNames);
   if (names.length > columns.length) throw new SqlError("42601", "too many column names were specified");
   const table: Node = {

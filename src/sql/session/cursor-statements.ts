@@ -4,7 +4,7 @@ import { SqlError } from "../sql-error.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
 import { Cursor, type FetchDirection } from "./cursor.ts";
 import { givenRows, Portal, type StatementRun } from "./portal.ts";
-import type { SessionContext } from "./session-context.ts";
+import type { GivenParameters, SessionContext } from "./session-context.ts";
 
 // Bits of DeclareCursorStmt.options in parsenodes.h.
 const SCROLL = 2;
@@ -17,6 +17,7 @@ export async function declareCursor(
   session: SessionContext,
   node: DeclareCursorStmt,
   whole: ParsedStatement,
+  given: GivenParameters,
 ): Promise<string> {
   const { portalname: name = "", options = 0, query } = node;
   const isHeld = (options & HOLD) !== 0;
@@ -26,7 +27,7 @@ export async function declareCursor(
   if (session.cursors.has(name)) throw new SqlError("42P03", `cursor "${name}" already exists`);
   if (query === undefined) throw new SqlError("42601", "DECLARE needs a query");
   const statement = innerStatement(query, whole);
-  const run = await session.runner.run(statement, { place: 0, parameters: [], parameterTypes: [], mayCommit: false });
+  const run = await session.runner.run(statement, { place: 0, ...given, mayCommit: false });
   if (run.type !== "rows") throw new SqlError("42P11", "cannot open a statement without rows as cursor");
   const portal = new Portal(name, run, { isHeld });
   const cursor = new Cursor(portal, run.columns, {

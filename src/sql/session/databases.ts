@@ -1,6 +1,7 @@
 /** CREATE DATABASE and DROP DATABASE. */
 import type { CreatedbStmt, DropdbStmt } from "@pgsql/types";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as } from "../syntax/node-tag.ts";
 import type { SessionContext } from "./session-context.ts";
 import { warn } from "./tell.ts";
 
@@ -8,9 +9,36 @@ function refuseInTransaction(session: SessionContext, what: string): void {
   if (session.block?.isExplicit === true) throw new SqlError("25001", `${what} cannot run inside a transaction block`);
 }
 
-export async function createDatabase(session: SessionContext, { dbname = "" }: CreatedbStmt): Promise<string> {
+const plainLocale = /^(c|posix|c\.utf-?8)$/i;
+
+/** The options that say what each new database is anyway. */
+const usualOptions: Readonly<Record<string, RegExp>> = {
+  template: /^template[01]$/,
+  encoding: /^(utf-?8|unicode)$/i,
+  locale: plainLocale,
+  lc_collate: plainLocale,
+  lc_ctype: plainLocale,
+  locale_provider: /^libc$/i,
+  tablespace: /^pg_default$/,
+  strategy: /^(wal_log|file_copy)$/i,
+  connection_limit: /^-1$/,
+  allow_connections: /^(true|on)$/i,
+  is_template: /^(false|off)$/i,
+};
+
+export async function createDatabase(session: SessionContext, node: CreatedbStmt): Promise<string> {
   refuseInTransaction(session, "CREATE DATABASE");
-  if (await session.parts.store.createDatabase(dbname, session.user)) return "CREATE DATABASE";
+  const { dbname = "", options = [] } = node;
+  let owner = session.user;
+  for (const option of options) {
+    const { defname = "", arg } = as(option, "DefElem") ?? {};
+    if (arg === undefined) continue; // DEFAULT
+    const value = as(arg, "String")?.sval ?? String(as(arg, "Integer")?.ival ?? 0);
+    if (defname === "owner") owner = value;
+    else if (!Object.hasOwn(usualOptions, defname) || usualOptions[defname]?.test(value) !== true)
+      throw notSupported(`CREATE DATABASE with ${defname.toUpperCase()} ${value}`);
+  }
+  if (await session.parts.store.createDatabase(dbname, owner)) return "CREATE DATABASE";
   throw new SqlError("42P04", `database "${dbname}" already exists`);
 }
 

@@ -1,5 +1,6 @@
 /** PREPARE, EXECUTE and DEALLOCATE. They share their names with the statements of the protocol. */
 import type { DeallocateStmt, ExecuteStmt, PrepareStmt } from "@pgsql/types";
+import { quotedName } from "../mirror/schema-text.ts";
 import { SqlError } from "../sql-error.ts";
 import { faithfulText, textOfNode } from "../syntax/deparse.ts";
 import { as } from "../syntax/node-tag.ts";
@@ -65,7 +66,9 @@ export async function execute(
   }
   let parameters: readonly SqlValue[] = [];
   if (params.length > 0) {
-    const values = params.map((param, i) => `CAST(${textOfNode(param)} AS ${wanted[i]?.sqlName ?? "text"})`);
+    // Not by its name in SQL: `character` would mean a length of one.
+    const names = wanted.map(({ schema, name }) => `${quotedName(schema)}.${quotedName(name)}`);
+    const values = params.map((param, i) => `CAST(${textOfNode(param)} AS ${names[i] ?? "text"})`);
     const [row] = await session.runner.select(`SELECT ${values.join(", ")}`);
     parameters = row ?? [];
   }

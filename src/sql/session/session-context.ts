@@ -81,7 +81,7 @@ export interface SessionContext {
   check(): void;
   /** An error leaves the transaction failed, and reaches the client as `SqlError`. */
   guarded<T>(work: () => Promise<T>): Promise<T>;
-  utility(statement: ParsedStatement, mayCommit: boolean): Promise<StatementRun>;
+  utility(statement: ParsedStatement, options: RunOptions): Promise<StatementRun>;
   cancel(): void;
   close(): Promise<void>;
 }
@@ -97,13 +97,16 @@ export interface RunOptions {
   readonly described?: StatementDescription;
 }
 
+/** What a statement hands on to the query inside of it. */
+export type GivenParameters = Pick<RunOptions, "parameters" | "parameterTypes">;
+
 /** Running statements, for statements that contain others. */
 export interface StatementServices {
   run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun>;
   describe(statement: ParsedStatement, parameterTypes: readonly number[]): Promise<StatementDescription>;
   /** A query without parameters, inside of the statement that runs. */
   select(sql: string): Promise<readonly SqlRow[]>;
-  explain(statement: ParsedStatement): Promise<readonly string[]>;
+  explain(statement: ParsedStatement, given: GivenParameters): Promise<readonly string[]>;
   typeOid(name: TypeName | undefined, text: string): Promise<number>;
   /** Whether the open transaction has made this table. */
   hasMade(range: RangeVar): boolean;

@@ -19,9 +19,10 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { AdvisoryLocks } from "./advisory-locks.ts";
 import type { Cursor } from "./cursor.ts";
+import { isPlannable } from "./planned-statement.ts";
 import { Portal, type Prepared, type RowGuard, type StatementRun } from "./portal.ts";
 import { keepPrepared } from "./prepared-statements.ts";
-import type { SessionContext, SharedParts } from "./session-context.ts";
+import type { RunOptions, SessionContext, SharedParts } from "./session-context.ts";
 import { reportedSettings, SessionSettings } from "./settings.ts";
 import type {
   DirectAnswer,
@@ -36,7 +37,7 @@ import type {
 } from "./sql-session.ts";
 import { StatementRunner } from "./statement-runner.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
-import { runUtility, utilityColumns } from "./utility.ts";
+import { describeUtility, runUtility } from "./utility.ts";
 
 /** Statements of one text between two turns for the rest of the node. Reads, and changes that are rolled back, may wait for nothing. */
 const PAUSE_STATEMENTS = 32;
@@ -297,9 +298,8 @@ export class Session implements SqlSession, SessionContext {
   }
 
   async #describe(statement: ParsedStatement, parameterTypes: readonly number[]): Promise<StatementDescription> {
-    const utility = utilityColumns(this, statement.node);
-    if (utility !== undefined) return { parameterTypes: [], columns: utility.columns };
-    return await this.runner.describe(statement, parameterTypes);
+    if (isPlannable(statement.node)) return await this.runner.describe(statement, parameterTypes);
+    return await describeUtility(this, statement, parameterTypes);
   }
 
   describeStatement(name: string): StatementDescription {
@@ -310,7 +310,7 @@ export class Session implements SqlSession, SessionContext {
     const found = this.prepared.get(name);
     if (found !== undefined) return found;
     const what = name === "" ? "unnamed prepared statement" : `prepared statement "${name}"`;
-    throw new SqlError("26000", `${what} does not exist`);
+    throw new SqlError("26000", `${what} does not exist`, { routine: "FetchPreparedStatement" });
   }
 
   bind(portal: string, statement: string, parameters: readonly SqlValue[]): Promise<void> | undefined {
@@ -399,8 +399,8 @@ export class Session implements SqlSession, SessionContext {
     throw new SqlError("25P02", "current transaction is aborted, commands ignored until end of transaction block");
   }
 
-  async utility(statement: ParsedStatement, mayCommit: boolean): Promise<StatementRun> {
-    return await runUtility(this, statement, mayCommit);
+  async utility(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
+    return await runUtility(this, statement, options);
   }
 
   checkNotFailed(statement: ParsedStatement): void {

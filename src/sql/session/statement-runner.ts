@@ -17,9 +17,8 @@ import { CatalogChange } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table, TableStatistics } from "../catalog/relation.ts";
 import { changesInWith, planChange } from "../change/plan-change.ts";
-import { StoredRows, tableRange } from "../change/stored-rows.ts";
+import { StoredRows } from "../change/stored-rows.ts";
 import { TableLoader } from "../change/table-loader.ts";
-import { TableWriter } from "../change/table-writer.ts";
 import { DdlContext, nameOfRange } from "../ddl/ddl-context.ts";
 import { isDdl, runDdl } from "../ddl/run-ddl.ts";
 import { binders } from "../query/bind/binders.ts";
@@ -35,7 +34,7 @@ import { storagePrefix } from "../storage/row-keys.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { alterTableOnline, type Definition, mayBeOnline } from "./alter-table-online.ts";
-import { TableSample } from "./analyze.ts";
+import { statisticsOf } from "./analyze.ts";
 import { CatalogAnswers } from "./catalog-answers.ts";
 import { CatalogOutdated } from "./checked-statement.ts";
 import { ConstraintChecks } from "./constraint-checks.ts";
@@ -46,7 +45,13 @@ import { collected, KeptRows } from "./kept-rows.ts";
 import { DescribedPlan, PlanCache } from "./plan-cache.ts";
 import { isPlannable, type PlannedStatement, planStatement, shapeOf } from "./planned-statement.ts";
 import { givenRows, type Prepared, type StatementRun } from "./portal.ts";
-import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
+import type {
+  GivenParameters,
+  RunOptions,
+  SessionContext,
+  SessionExecution,
+  StatementServices,
+} from "./session-context.ts";
 import type { DirectAnswer, ParameterReader, ResultColumn, SqlRow, StatementDescription } from "./sql-session.ts";
 import { ATTEMPTS_MAX, afterWrites, StatementSetup } from "./statement-setup.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
@@ -102,7 +107,7 @@ export class StatementRunner implements StatementServices {
     const { node } = statement;
     if (!isPlannable(node) && !isDdl(node)) {
       if (!options.mayCommit) session.begin(); // beside other statements even SET belongs to their transaction
-      return await session.utility(statement, options.mayCommit);
+      return await session.utility(statement, options);
     }
     const isAlone = options.mayCommit && session.begin().isUntouched;
     if ("IndexStmt" in node && node.IndexStmt.concurrent === true) {
@@ -221,7 +226,7 @@ export class StatementRunner implements StatementServices {
     }
     assert(planned.type !== "other", "only queries and changes come here");
     if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns))
-      throw new SqlError("0A000", "cached plan must not change result type");
+      throw new SqlError("0A000", "cached plan must not change result type", { routine: "RevalidateCachedQuery" });
     const execution = this.setup.execution(block, catalog, parameters);
     if (planned.type === "query") return await this.#query(planned.plan, execution, isAlone);
     if (block.isReadOnly) throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
@@ -386,15 +391,16 @@ export class StatementRunner implements StatementServices {
   }
 
   /** EXPLAIN, with its options. ANALYZE also runs the statement. */
-  async explain({ node, text }: ParsedStatement): Promise<readonly string[]> {
+  async explain({ node, text }: ParsedStatement, given: GivenParameters): Promise<readonly string[]> {
     const { query, options } = explained(node);
     const block = this.#session.begin();
     const { placement } = this.#session.parts;
     for (let attempt = 1; ; attempt++) {
       try {
         const catalog = await this.setup.current(block);
-        const context: PlanContext = { ...this.setup.context(block, catalog, []), changes: changesInWith(text) };
-        const execution = this.setup.execution(block, catalog, []);
+        const [changes, hasParameters] = [changesInWith(text), given.parameters.length > 0];
+        const context = { ...this.setup.context(block, catalog, given.parameterTypes), changes, hasParameters };
+        const execution = this.setup.execution(block, catalog, given.parameters);
         if ("SelectStmt" in query) {
           const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
           if (options.isAnalyzed && isWriting && block.isReadOnly) throw readOnly("SELECT FOR UPDATE");
@@ -457,7 +463,9 @@ export class StatementRunner implements StatementServices {
         (object): object is Table => object.kind === "table",
       );
       const statistics = new Map<number, TableStatistics>();
-      for (const table of tables) statistics.set(table.oid, await this.#statisticsOf(table, block, catalog));
+      const context = this.setup.context(block, catalog, []);
+      for (const table of tables)
+        statistics.set(table.oid, await statisticsOf(table, this.setup.execution(block, catalog, []), context));
       return statistics;
     });
     const plain = block.transaction.statement();
@@ -470,20 +478,6 @@ export class StatementRunner implements StatementServices {
     change.finish();
     await plain.finish();
     block.state = { ...block.state, draft: change.draft };
-  }
-
-  async #statisticsOf(table: Table, block: TransactionBlock, catalog: CatalogVersion): Promise<TableStatistics> {
-    const { random } = this.#session.parts;
-    const execution = this.setup.execution(block, catalog, []);
-    const writer = new TableWriter(this.setup.context(block, catalog, []), table);
-    const reader = writer.reader();
-    const sample = new TableSample(table, writer.columnTypes, (bound) => random.below(bound));
-    for await (const page of execution.reads.scan(tableRange(table.rows.storage))) {
-      for (const [key, stored] of page) sample.add(() => reader.open(stored).values(), key.length + stored.length);
-      execution.check?.();
-      await execution.pause?.();
-    }
-    return await sample.statistics(execution.environment, execution.pause);
   }
 
   async #ddl<T>(

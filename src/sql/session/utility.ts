@@ -2,11 +2,11 @@
  * Statements that are neither queries nor changes nor DDL: transactions, settings, prepared statements, cursors, COPY, and what administrators send.
  * Source  standard_ProcessUtility() in src/backend/tcop/utility.c of PostgreSQL 15, for tags and messages.
  */
-import type { Node, TransactionStmt, VariableSetStmt } from "@pgsql/types";
+import type { CreateTableAsStmt, Node, TransactionStmt, VariableSetStmt } from "@pgsql/types";
 import { notSupported, SqlError } from "../sql-error.ts";
 
 import { as, tagOf } from "../syntax/node-tag.ts";
-import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
 import { analyzeTables } from "./analyze.ts";
 import { copy } from "./copy.ts";
 import { createTableAs } from "./create-table-as.ts";
@@ -14,35 +14,52 @@ import { closeCursor, declareCursor, fetchRows } from "./cursor-statements.ts";
 import { createDatabase, dropDatabase } from "./databases.ts";
 import { givenRows, type StatementRun } from "./portal.ts";
 import { deallocate, execute, executedColumns, prepare } from "./prepared-statements.ts";
-import type { SessionContext } from "./session-context.ts";
+import type { RunOptions, SessionContext } from "./session-context.ts";
 import { isolationLevel } from "./settings.ts";
 import { noteNotification, textColumn, warn } from "./tell.ts";
-import type { ResultColumn } from "./sql-session.ts";
+import type { ResultColumn, StatementDescription } from "./sql-session.ts";
 
 const done = (tag: string): StatementRun => ({ type: "done", tag });
 
-/** What a statement will return, for Describe. undefined: it is none of those here, and its plan says it. */
-export function utilityColumns(
+/** For Parse, of a statement that is neither a query nor a change. */
+export async function describeUtility(
   session: SessionContext,
-  node: Node,
-): { readonly columns: readonly ResultColumn[] | undefined } | undefined {
-  if ("VariableShowStmt" in node) return { columns: shownColumns(node.VariableShowStmt.name ?? "") };
-  if ("ExplainStmt" in node) return { columns: [textColumn("QUERY PLAN")] };
-  if ("ExecuteStmt" in node) return { columns: executedColumns(session, node.ExecuteStmt) };
-  if ("FetchStmt" in node) {
-    const { portalname = "", ismove } = node.FetchStmt;
-    return { columns: ismove === true ? undefined : session.cursors.get(portalname)?.columns };
-  }
-  return undefined;
+  statement: ParsedStatement,
+  given: readonly number[],
+): Promise<StatementDescription> {
+  const columns = columnsOf(session, statement.node);
+  const query = statement.text.includes("$") ? queryIn(statement.node) : undefined;
+  if (query === undefined) return { parameterTypes: [], columns };
+  const { parameterTypes } = await session.runner.describe(innerStatement(query, statement), given);
+  return { parameterTypes, columns };
 }
 
-/** `mayCommit`: as in `RunOptions`, for EXECUTE. */
+function columnsOf(session: SessionContext, node: Node): readonly ResultColumn[] | undefined {
+  if ("VariableShowStmt" in node) return shownColumns(node.VariableShowStmt.name ?? "");
+  if ("ExplainStmt" in node) return [textColumn("QUERY PLAN")];
+  if ("ExecuteStmt" in node) return executedColumns(session, node.ExecuteStmt);
+  if (!("FetchStmt" in node) || node.FetchStmt.ismove === true) return undefined;
+  return session.cursors.get(node.FetchStmt.portalname ?? "")?.columns;
+}
+
+/** The query that may have parameters. */
+const queryIn = (node: Node): Node | undefined =>
+  (as(node, "ExplainStmt") ?? as(node, "DeclareCursorStmt") ?? tableAsOf(node))?.query;
+
+/** SELECT … INTO t is CREATE TABLE t AS SELECT … */
+function tableAsOf(node: Node): CreateTableAsStmt | undefined {
+  if (!("SelectStmt" in node)) return as(node, "CreateTableAsStmt");
+  const { intoClause: into, ...query } = node.SelectStmt;
+  return into && { into, query: { SelectStmt: query }, is_select_into: true };
+}
+
 export async function runUtility(
   session: SessionContext,
   statement: ParsedStatement,
-  mayCommit: boolean,
+  { mayCommit, parameters, described }: RunOptions,
 ): Promise<StatementRun> {
   const { node } = statement;
+  const given = { parameters, parameterTypes: described?.parameterTypes.map(({ oid }) => oid) ?? [] };
   if ("TransactionStmt" in node) return await controlTransaction(session, node.TransactionStmt);
   if ("VariableSetStmt" in node) return done(setVariable(session, node.VariableSetStmt));
   if ("VariableShowStmt" in node) return show(session, node.VariableShowStmt.name ?? "");
@@ -50,22 +67,18 @@ export async function runUtility(
   if ("PrepareStmt" in node) return done(await prepare(session, node.PrepareStmt, statement));
   if ("ExecuteStmt" in node) return await execute(session, node.ExecuteStmt, mayCommit);
   if ("DeallocateStmt" in node) return done(deallocate(session, node.DeallocateStmt));
-  if ("DeclareCursorStmt" in node) return done(await declareCursor(session, node.DeclareCursorStmt, statement));
+  if ("DeclareCursorStmt" in node) return done(await declareCursor(session, node.DeclareCursorStmt, statement, given));
   if ("FetchStmt" in node) return await fetchRows(session, node.FetchStmt);
   if ("ClosePortalStmt" in node) return done(await closeCursor(session, node.ClosePortalStmt.portalname));
   if ("CopyStmt" in node) return await copy(session, node.CopyStmt, statement);
   if ("ExplainStmt" in node) {
-    const lines = await session.runner.explain(statement);
+    const lines = await session.runner.explain(statement, given);
     const rows = givenRows(lines.map((line) => [line]));
     return { type: "rows", columns: [textColumn("QUERY PLAN")], rows, tag: "EXPLAIN", isWholeTag: true };
   }
   if ("VacuumStmt" in node) return done(await analyzeTables(session, node.VacuumStmt));
-  if ("CreateTableAsStmt" in node) return done(await createTableAs(session, node.CreateTableAsStmt, statement));
-  // SELECT … INTO t is CREATE TABLE t AS SELECT …
-  if ("SelectStmt" in node && node.SelectStmt.intoClause !== undefined) {
-    const { intoClause: into, ...query } = node.SelectStmt;
-    return done(await createTableAs(session, { into, query: { SelectStmt: query }, is_select_into: true }, statement));
-  }
+  const tableAs = tableAsOf(node);
+  if (tableAs !== undefined) return done(await createTableAs(session, tableAs, statement, given));
   if ("CreatedbStmt" in node) return done(await createDatabase(session, node.CreatedbStmt));
   if ("DropdbStmt" in node) return done(await dropDatabase(session, node.DropdbStmt));
   if ("ListenStmt" in node) {

@@ -1,5 +1,5 @@
 /** oid and the types that show a name instead of the number: regclass, regtype … The names come from the session's catalog. */
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { binaryView, defineType, fixedBytes } from "./define-type.ts";
 import type { NamedKind, ValueEnvironment } from "./value-environment.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -45,23 +45,19 @@ export const xidType: SqlType = defineType({
   parse: parseOid,
 });
 
-/** What PostgreSQL says if there is no object with a name. */
-const missing: Readonly<Record<NamedKind, (text: string) => SqlError>> = {
+/** What PostgreSQL says if there is no object with a name. Functions, operators and roles have no numbers here. */
+const missing: Readonly<Partial<Record<NamedKind, (text: string) => SqlError>>> = {
   regclass: (text) => new SqlError("42P01", `relation "${text}" does not exist`),
   regtype: (text) => new SqlError("42704", `type "${text}" does not exist`),
-  regproc: (text) => new SqlError("42883", `function "${text}" does not exist`),
-  regprocedure: (text) => new SqlError("42883", `function "${text}" does not exist`),
-  regoper: (text) => new SqlError("42883", `operator does not exist: ${text}`),
-  regoperator: (text) => new SqlError("42883", `operator does not exist: ${text}`),
   regnamespace: (text) => new SqlError("3F000", `schema "${text}" does not exist`),
-  regrole: (text) => new SqlError("42704", `role "${text}" does not exist`),
 };
 
 export function oidOfName(kind: NamedKind, text: string, environment: ValueEnvironment): number {
   if (text === "-") return 0;
   if (/^\d+$/.test(text)) return parseOid(text);
   const oid = environment.names.oidOf(kind, text);
-  if (oid === undefined) throw missing[kind](text);
+  if (oid === undefined)
+    throw missing[kind]?.(text) ?? notSupported(`a name as ${kind} outside of a query over the catalog`);
   return oid;
 }
 

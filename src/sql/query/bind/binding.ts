@@ -115,7 +115,7 @@ export class Binding {
     sqlState: string,
     message: string,
     location: number | undefined,
-    more: { readonly hint?: string | undefined; readonly detail?: string | undefined } = {},
+    more: Pick<SqlError["fields"], "hint" | "detail" | "routine"> = {},
   ): SqlError {
     return new SqlError(sqlState, message, { ...more, position: this.#position(location) });
   }
