@@ -334,4 +334,40 @@ export const sqlMutants: readonly Mutant[] = [
     ],
     why: "a null is written while SET NOT NULL checks the other rows",
   },
+  {
+    name: "living-key-withdrawn",
+    engine: "unit",
+    invariant: "sql O3",
+    test: alterOnline,
+    edits: [
+      {
+        file: "src/sql/catalog/announced-checks.ts",
+        find: 'error.sqlState === "55P03") return false',
+        replace: 'error.sqlState === "55P03") return true',
+      },
+    ],
+    why: "the index of a running ADD UNIQUE is taken away",
+  },
+  {
+    name: "abandoned-key-stays",
+    engine: "unit",
+    invariant: "sql O3",
+    test: alterOnline,
+    edits: [
+      {
+        file: "src/sql/catalog/announced-checks.ts",
+        find: " + claimedIndexes(catalog).length === 0",
+        replace: " === 0",
+      },
+    ],
+    why: "a key whose statement has died refuses rows for ever",
+  },
+  {
+    name: "deparsed-text-not-compared",
+    engine: "unit",
+    invariant: "sql X1",
+    test: "src/sql/syntax/deparse.test.ts",
+    edits: [{ file: "src/sql/syntax/deparse.ts", find: " && isSameTree(node, again)", replace: "" }],
+    why: "a view is stored with another meaning",
+  },
 ];
