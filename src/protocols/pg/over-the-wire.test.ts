@@ -91,6 +91,27 @@ test("EXPLAIN, DECLARE, CREATE TABLE AS and SELECT INTO take parameters", async 
   expect(await rows("fetch all from c")).toEqual([["3", "x"]]);
 });
 
+test("pg never meets the types that a column had before another node changed it", async () => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  const other = await port.memory.connect();
+  const put = async (value: string) =>
+    (await client.query({ text: "insert into t (a) values ($1) returning *", values: [value], rowMode: "array" })).rows;
+  await other.run("create table t (a int)");
+  expect(await put("1")).toEqual([["1"]]);
+  await other.run("alter table t add b int");
+  expect(await put("2")).toEqual([["2", null]]);
+  await other.run("alter table t alter a type bigint");
+  expect(await put("9000000000")).toEqual([["9000000000", null]]);
+  await other.run("alter table t alter a type text");
+  await client.query("update t set a = $1 where a = $2", ["007", "1"]);
+  await client.query("begin; insert into t values ('mine')");
+  await expect(client.query("select $1::int", ["x"])).rejects.toMatchObject({ code: "22P02" });
+  await client.query("commit");
+  await expect(client.query("select 1 / $1", [0])).rejects.toMatchObject({ code: "22012" });
+  expect(await other.run("select a from t order by a")).toEqual(["007\n2\n9000000000"]);
+});
+
 test("postgres.js prepares its statements again when their table has changed", async () => {
   await using port = new TestPort();
   const sql = postgres({ ...(await port.address()), user: "althing", database: "althing", max: 1 });

@@ -36,6 +36,7 @@ import type { PgLoad } from "./pg-load.ts";
 import { ScramExchange } from "./scram-exchange.ts";
 import { formatOf } from "./server-messages.ts";
 import { readStartup, type Startup, settingsOf } from "./startup.ts";
+import { runGuessing, unnamedCall } from "./unnamed-call.ts";
 
 export interface PgConnectionOptions {
   readonly sql: SqlServer;
@@ -251,10 +252,12 @@ export class PgConnection {
     for (;;) {
       const message = this.#stream.nextNow() ?? (await this.#stream.next(this.#patience));
       if (this.#isIdle) this.#beganMs = this.#options.traffic?.begin();
+      const isFirst = this.#isIdle;
       this.#isIdle = false;
       if (message === undefined || message.type === "terminate") return;
       if (this.#skipsToSync && message.type !== "sync") continue;
       try {
+        if (isFirst && message.type === "parse" && (await this.#guessed(message, session))) continue;
         const done = this.#serveMessage(message, session);
         if (done !== undefined) await done;
       } catch (error) {
@@ -310,6 +313,17 @@ export class PgConnection {
   async #query(text: string, session: SqlSession): Promise<void> {
     for await (const result of session.query(text)) await this.#send(result, []);
     await this.#ready(session);
+  }
+
+  /** False: each message has its turn. */
+  async #guessed(parse: Message<"parse">, session: SqlSession): Promise<boolean> {
+    const stream = this.#stream;
+    const bind = session.transaction === "none" ? unnamedCall(parse, stream) : undefined;
+    if (bind === undefined) return false;
+    const read = (description: StatementDescription) => parametersOf(bind, description, session.environment);
+    const result = await runGuessing({ parse, bind }, { session, stream }, read);
+    if (result !== undefined) await this.#send(result, bind.resultFormats, true);
+    return result !== undefined;
   }
 
   async #parse({ name, text, parameterTypes }: Message<"parse">, session: SqlSession): Promise<void> {

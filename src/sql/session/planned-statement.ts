@@ -3,6 +3,7 @@ import type { Node } from "@pgsql/types";
 import { changesInWith, isChange, planChange, type StatementChange } from "../change/plan-change.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext, QueryPlan } from "../query/query-plan.ts";
+import { SqlError } from "../sql-error.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { Plans } from "./plan-cache.ts";
@@ -57,3 +58,15 @@ export function planStatement(
   ].join("\u0000");
   return cache.get(`${where}\u0000${statement.inner ?? place}\u0000${text}`, make);
 }
+
+/** As far as a client depends on it that has asked for a description once. */
+export function hasSameColumns(
+  a: readonly ResultColumn[] | undefined,
+  b: readonly ResultColumn[] | undefined,
+): boolean {
+  if (a === undefined || b === undefined) return a === b;
+  return a.length === b.length && a.every(({ name, type }, i) => name === b[i]?.name && type.oid === b[i].type.oid);
+}
+
+export const otherTypes = (): SqlError =>
+  new SqlError("0A000", "cached plan must not change result type", { routine: "RevalidateCachedQuery" });

@@ -103,7 +103,11 @@ export type GivenParameters = Pick<RunOptions, "parameters" | "parameterTypes">;
 /** Running statements, for statements that contain others. */
 export interface StatementServices {
   run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun>;
-  describe(statement: ParsedStatement, parameterTypes: readonly number[]): Promise<StatementDescription>;
+  describe(
+    statement: ParsedStatement,
+    parameterTypes: readonly number[],
+    isGuess?: boolean,
+  ): Promise<StatementDescription>;
   /** A query without parameters, inside of the statement that runs. */
   select(sql: string): Promise<readonly SqlRow[]>;
   explain(statement: ParsedStatement, given: GivenParameters): Promise<readonly string[]>;

@@ -19,7 +19,6 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { AdvisoryLocks } from "./advisory-locks.ts";
 import type { Cursor } from "./cursor.ts";
-import { isPlannable } from "./planned-statement.ts";
 import { Portal, type Prepared, type RowGuard, type StatementRun } from "./portal.ts";
 import { keepPrepared } from "./prepared-statements.ts";
 import type { RunOptions, SessionContext, SharedParts } from "./session-context.ts";
@@ -37,7 +36,7 @@ import type {
 } from "./sql-session.ts";
 import { StatementRunner } from "./statement-runner.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
-import { describeUtility, runUtility } from "./utility.ts";
+import { describe, runUtility } from "./utility.ts";
 
 /** Statements of one text between two turns for the rest of the node. Reads, and changes that are rolled back, may wait for nothing. */
 const PAUSE_STATEMENTS = 32;
@@ -281,7 +280,12 @@ export class Session implements SqlSession, SessionContext {
     }
   }
 
-  async prepare(name: string, text: string, parameterTypes: readonly number[]): Promise<StatementDescription> {
+  async prepare(
+    name: string,
+    text: string,
+    parameterTypes: readonly number[],
+    isGuess = false,
+  ): Promise<StatementDescription> {
     return await this.#call(async () => {
       if (name !== "" && this.prepared.has(name)) {
         throw new SqlError("42P05", `prepared statement "${name}" already exists`);
@@ -291,15 +295,10 @@ export class Session implements SqlSession, SessionContext {
       if (count > 1) throw new SqlError("42601", "cannot insert multiple commands into a prepared statement");
       const statement = count === 0 ? undefined : statements.at(0);
       this.#refuseInFailed(statement);
-      const description = statement === undefined ? nothing : await this.#describe(statement, parameterTypes);
+      const description = await describe(this, statement, parameterTypes, isGuess);
       keepPrepared(this, { name, text, statement, parameterTypes, description });
       return description;
     });
-  }
-
-  async #describe(statement: ParsedStatement, parameterTypes: readonly number[]): Promise<StatementDescription> {
-    if (isPlannable(statement.node)) return await this.runner.describe(statement, parameterTypes);
-    return await describeUtility(this, statement, parameterTypes);
   }
 
   describeStatement(name: string): StatementDescription {
@@ -562,7 +561,5 @@ export class Session implements SqlSession, SessionContext {
     await this.advisoryLocks.settled();
   }
 }
-
-const nothing: StatementDescription = { parameterTypes: [], columns: undefined };
 
 const cancelled = (): SqlError => new SqlError("57014", "canceling statement due to user request");

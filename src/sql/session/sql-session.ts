@@ -84,8 +84,16 @@ export interface SqlSession {
    */
   answerNow(statement: string, parametersOf: ParameterReader): DirectAnswer | undefined;
 
-  /** One statement, or none (`""`). Types that are 0 or missing follow from the statement. 42P05 if the name is taken. */
-  prepare(name: string, text: string, parameterTypes: readonly number[]): Promise<StatementDescription>;
+  /**
+   * One statement, or none (`""`). Types that are 0 or missing follow from the statement. 42P05 if the name is taken. `isGuess`: by the catalog that this
+   * node knows. If a newer one gives other types, `execute` fails before it has done anything, with the routine `RevalidateCachedQuery`.
+   */
+  prepare(
+    name: string,
+    text: string,
+    parameterTypes: readonly number[],
+    isGuess?: boolean,
+  ): Promise<StatementDescription>;
   /** 26000 if there is none. */
   describeStatement(name: string): StatementDescription;
   /** Plans the statement with these parameters; 34000 or 42P03 for the name of a portal. */
@@ -127,6 +135,8 @@ export interface StatementDescription {
   readonly parameterTypes: readonly SqlType[];
   /** undefined: the statement returns no rows. */
   readonly columns: readonly ResultColumn[] | undefined;
+  /** As in `SqlSession.prepare`. */
+  readonly isGuess?: true;
 }
 
 export interface ResultColumn {

@@ -43,7 +43,14 @@ import { DirectReads } from "./direct-reads.ts";
 import { explained, placesOf } from "./explain-statement.ts";
 import { collected, KeptRows } from "./kept-rows.ts";
 import { DescribedPlan, PlanCache } from "./plan-cache.ts";
-import { isPlannable, type PlannedStatement, planStatement, shapeOf } from "./planned-statement.ts";
+import {
+  hasSameColumns,
+  isPlannable,
+  otherTypes,
+  type PlannedStatement,
+  planStatement,
+  shapeOf,
+} from "./planned-statement.ts";
 import { givenRows, type Prepared, type StatementRun } from "./portal.ts";
 import type {
   GivenParameters,
@@ -52,7 +59,7 @@ import type {
   SessionExecution,
   StatementServices,
 } from "./session-context.ts";
-import type { DirectAnswer, ParameterReader, ResultColumn, SqlRow, StatementDescription } from "./sql-session.ts";
+import type { DirectAnswer, ParameterReader, SqlRow, StatementDescription } from "./sql-session.ts";
 import { ATTEMPTS_MAX, afterWrites, StatementSetup } from "./statement-setup.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
 
@@ -82,23 +89,23 @@ export class StatementRunner implements StatementServices {
     this.#direct = new DirectReads(session.parts.transactions, this.setup.header);
   }
 
-  async describe(statement: ParsedStatement, parameterTypes: readonly number[]): Promise<StatementDescription> {
+  async describe(statement: ParsedStatement, given: readonly number[], isGuess = false): Promise<StatementDescription> {
     if (!isPlannable(statement.node)) return { parameterTypes: [], columns: undefined };
     const block = this.#session.begin();
     const { plans, pause } = this.#session.parts;
     // Opening a large tree, looking through it, planning and running it each get a turn of their own.
     const isLarge = !plans.mayKeep(statement.text);
     // The client keeps the types that it is told, so they must not be older than a change that another node has committed.
-    const catalog = await this.setup.current(block);
+    const catalog = await (isGuess ? this.setup.catalog(block) : this.setup.current(block));
     if (isLarge) await pause?.();
     const asked = await this.#answers.question(statement, block, catalog);
     if (asked !== undefined) return await this.#answers.describe(asked);
     if (isLarge) await pause?.();
-    const context = this.setup.context(block, catalog, parameterTypes);
+    const context = this.setup.context(block, catalog, given);
     const planned = planStatement(statement, 0, context, isLarge ? this.#described.keeping : plans);
     if (isLarge) await pause?.();
-    const { columns, parameterTypes: types } = shapeOf(planned);
-    return { parameterTypes: types, columns };
+    const { columns, parameterTypes } = shapeOf(planned);
+    return isGuess ? { parameterTypes, columns, isGuess } : { parameterTypes, columns };
   }
 
   async run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
@@ -225,8 +232,7 @@ export class StatementRunner implements StatementServices {
       }
     }
     assert(planned.type !== "other", "only queries and changes come here");
-    if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns))
-      throw new SqlError("0A000", "cached plan must not change result type", { routine: "RevalidateCachedQuery" });
+    if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns)) throw otherTypes();
     const execution = this.setup.execution(block, catalog, parameters);
     if (planned.type === "query") return await this.#query(planned.plan, execution, isAlone);
     if (block.isReadOnly) throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
@@ -276,8 +282,10 @@ export class StatementRunner implements StatementServices {
       let planned = planStatement(statement, place, this.setup.context(block, catalog, parameterTypes), cache);
       // The values were read as the types that the client was told, also if a column has another one now.
       const told = described?.parameterTypes.map(({ oid }) => oid);
-      if (told !== undefined && shapeOf(planned).parameterTypes.some(({ oid }, i) => oid !== told[i]))
+      if (told !== undefined && shapeOf(planned).parameterTypes.some(({ oid }, i) => oid !== told[i])) {
+        if (described?.isGuess === true) throw otherTypes();
         planned = planStatement(statement, place, this.setup.context(block, catalog, told), cache);
+      }
       if (plans.hasKept(planned))
         this.#plans.set(statement, { planned, catalog, path: this.setup.path(catalog), parameterTypes });
       return planned;
@@ -560,12 +568,6 @@ export class StatementRunner implements StatementServices {
 
 const isConflictState = (error: unknown): boolean =>
   error instanceof SqlError && (error.sqlState === "40001" || error.sqlState === "40P01");
-
-/** As far as a client depends on it that has asked for a description once. */
-function hasSameColumns(a: readonly ResultColumn[] | undefined, b: readonly ResultColumn[] | undefined): boolean {
-  if (a === undefined || b === undefined) return a === b;
-  return a.length === b.length && a.every(({ name, type }, i) => name === b[i]?.name && type.oid === b[i].type.oid);
-}
 
 function raise(error: Error): never {
   throw error;

@@ -12,6 +12,7 @@ import { copy } from "./copy.ts";
 import { createTableAs } from "./create-table-as.ts";
 import { closeCursor, declareCursor, fetchRows } from "./cursor-statements.ts";
 import { createDatabase, dropDatabase } from "./databases.ts";
+import { isPlannable } from "./planned-statement.ts";
 import { givenRows, type StatementRun } from "./portal.ts";
 import { deallocate, execute, executedColumns, prepare } from "./prepared-statements.ts";
 import type { RunOptions, SessionContext } from "./session-context.ts";
@@ -21,12 +22,15 @@ import type { ResultColumn, StatementDescription } from "./sql-session.ts";
 
 const done = (tag: string): StatementRun => ({ type: "done", tag });
 
-/** For Parse, of a statement that is neither a query nor a change. */
-export async function describeUtility(
+/** For Parse, of any statement or none. */
+export async function describe(
   session: SessionContext,
-  statement: ParsedStatement,
+  statement: ParsedStatement | undefined,
   given: readonly number[],
+  isGuess: boolean,
 ): Promise<StatementDescription> {
+  if (statement === undefined) return { parameterTypes: [], columns: undefined };
+  if (isPlannable(statement.node)) return await session.runner.describe(statement, given, isGuess);
   const columns = columnsOf(session, statement.node);
   const query = statement.text.includes("$") ? queryIn(statement.node) : undefined;
   if (query === undefined) return { parameterTypes: [], columns };

@@ -1,0 +1,59 @@
+/**
+ * Parse, Bind, Describe, Execute and Sync at once, as `pg` sends each statement with parameters.
+ *
+ * Parse has to read the version of the catalog, which on most nodes is a call to another one. Execute reads it again with its first rows. So if all of these
+ * messages are here, Parse guesses that the node's catalog is the newest, and nothing is answered until Execute has shown that the types were right.
+ */
+import type { SqlResult, SqlSession, StatementDescription } from "../../sql/session/sql-session.ts";
+import { SqlError } from "../../sql/sql-error.ts";
+import type { SqlValue } from "../../sql/values/sql-value.ts";
+import type { ClientMessage } from "./client-messages.ts";
+import type { ClientStream } from "./client-stream.ts";
+
+type Message<T extends ClientMessage["type"]> = Extract<ClientMessage, { readonly type: T }>;
+
+/** The Bind of such a call, if `parse` begins one. */
+export function unnamedCall(parse: Message<"parse">, stream: ClientStream): Message<"bind"> | undefined {
+  const bind = parse.name === "" ? stream.peek() : undefined;
+  if (bind?.type !== "bind" || bind.statement !== "" || bind.portal !== "") return undefined;
+  const describe = stream.peek(1);
+  if (describe?.type !== "describe" || describe.kind !== "portal" || describe.name !== "") return undefined;
+  const execute = stream.peek(2);
+  if (execute?.type !== "execute" || execute.portal !== "" || execute.rowsMax > 0) return undefined;
+  return stream.peek(3)?.type === "sync" ? bind : undefined;
+}
+
+/**
+ * Only outside of a transaction, because a wrong guess ends it. Writes the answers that come before the result. undefined: the guess may have been wrong,
+ * and nothing has happened; each message has its turn then, which is also how the errors of Parse and Bind are told.
+ */
+export async function runGuessing(
+  { parse, bind }: { readonly parse: Message<"parse">; readonly bind: Message<"bind"> },
+  { session, stream }: { readonly session: SqlSession; readonly stream: ClientStream },
+  read: (description: StatementDescription) => readonly SqlValue[],
+): Promise<SqlResult | undefined> {
+  let bound: StatementDescription | undefined;
+  const answer = ({ columns }: StatementDescription): void => {
+    stream.skip(3);
+    stream.writer.plain("1");
+    stream.writer.plain("2");
+    if (columns === undefined) stream.writer.plain("n");
+    else stream.writer.rowDescription(columns, bind.resultFormats);
+  };
+  try {
+    const description = await session.prepare("", parse.text, parse.parameterTypes, true);
+    await session.bind("", "", read(description));
+    bound = description;
+    const result = await session.execute("", 0, true);
+    answer(description);
+    return result;
+  } catch (error) {
+    if (!(error instanceof SqlError) || error.sqlState.startsWith("57")) throw error; // a cancel, or no majority
+    if (bound === undefined || error.fields.routine === "RevalidateCachedQuery") {
+      session.fail();
+      return undefined;
+    }
+    answer(bound);
+    throw error;
+  }
+}
