@@ -22,6 +22,8 @@ export class RowFormat {
   readonly #types: readonly SqlType[];
   readonly #registry: SqlTypes;
   readonly #readers: readonly StoredReader[];
+  /** For one value after the other. A new writer for each took most of the time. */
+  readonly #column = new ByteWriter();
 
   constructor(types: readonly SqlType[], registry: SqlTypes) {
     this.#types = types;
@@ -30,18 +32,19 @@ export class RowFormat {
   }
 
   write(out: ByteWriter, row: SqlRow): void {
-    const body = new ByteWriter(64);
+    const start = out.length;
+    out.u32(0);
     for (const [i, type] of this.#types.entries()) {
       const value = row[i] ?? null;
       if (value === null) {
-        body.varint(0);
+        out.varint(0);
         continue;
       }
-      const column = new ByteWriter(16);
+      const column = this.#column.clear();
       writeStored(column, value, type, this.#registry);
-      body.varint(column.length + 1).raw(column.finish());
+      out.varint(column.length + 1).raw(column.finish());
     }
-    out.u32(body.length).raw(body.finish());
+    out.patchU32(start, out.length - start - 4);
   }
 
   /** The rows that are complete in these bytes, and what is left. */
