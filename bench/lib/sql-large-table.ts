@@ -135,7 +135,7 @@ export function largeTablePage(systems: readonly System[], found: readonly Large
   return [
     "",
     `| A table of ${whole(found[0].rows)} rows | ${systems.map(({ name }) => name).join(" | ")} | Aim |`,
-    "|---|--:|--:|--:|",
+    `|---|${"--:|".repeat(systems.length + 1)}`,
     line("COPY, rows/s", "copiedPerSecond", "≥ 100,000"),
     line("sum of a column, rows/s", "summedPerSecond", ""),
     line("the same, for each second of processor time", "summedPerCpuSecond", "≥ 600,000"),
