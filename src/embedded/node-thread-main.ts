@@ -2,8 +2,11 @@
 import { enableCompileCache } from "node:module";
 
 enableCompileCache();
-// The built package has the node in one file too, which loads several times as fast (`scripts/lib/bundle.ts`).
-const { serveNode }: typeof import("./served-node.ts") = await (import.meta.url.endsWith(".ts")
-  ? import("./served-node.ts")
-  : import(new URL("../bundle/served-node.js", import.meta.url).href));
+const { serveNode } = await servedNodeModule();
 serveNode();
+
+/** The built package has the node in one file too, which loads several times as fast (`scripts/lib/bundle.ts`). */
+function servedNodeModule(): Promise<typeof import("./served-node.ts")> {
+  if (import.meta.url.endsWith(".ts")) return import("./served-node.ts");
+  return import(new URL("../bundle/served-node.js", import.meta.url).href);
+}
