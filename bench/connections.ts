@@ -10,7 +10,7 @@ import { KvClient } from "../test/e2e/lib/kv-client.ts";
 import { sleep, until } from "../test/e2e/lib/until.ts";
 import { crowdKinds } from "./lib/crowd-kinds.ts";
 
-const CROWD = fileURLToPath(new URL("lib/crowd.ts", import.meta.url));
+const CROWD = fileURLToPath(new URL("./lib/crowd.ts", import.meta.url));
 /** The node has closed all sockets by then. */
 const AFTERMATH_MS = 2_000;
 
