@@ -6,6 +6,7 @@ import type { DevControl } from "../protocols/console/dev-control.ts";
 import { openServer as open, type Server } from "../protocols/server.ts";
 import type { NodeSettings } from "./config/node-config.ts";
 import { invocation } from "./invocation.ts";
+import { setSqlFlags } from "./v8-flags.ts";
 import { VERSION } from "./version.ts";
 
 export interface ServerHooks {
@@ -33,6 +34,7 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
     observer: log,
     version: VERSION,
     processMetrics: true,
+    beforeSql: setSqlFlags,
     invocation: invocation(),
     ...(hooks.dev === undefined ? {} : { dev: hooks.dev }),
   });

@@ -28,5 +28,16 @@ export function setHeapFlags(): void {
   setFlagsFromString("--external-memory-accounted-in-global-limit");
   // V8's first optimizing compiler is quick, and its code is nearly as good. The second one takes 10 to 40 ms for a function, and by
   // default begins after 3,000 calls: for some hundred functions at once, just when the first load needs the processors.
-  setFlagsFromString("--invocation-count-for-turbofan=20000");
+  setFlagsFromString(`--invocation-count-for-turbofan=${servesSql ? 1_000 : 20_000}`);
+}
+
+let servesSql = false;
+
+/**
+ * A transaction of SQL calls most of its functions once, so they would wait long for V8's second compiler. If that begins
+ * early, the first several thousand transactions are a sixth slower, and the later ones a fifth faster.
+ */
+export function setSqlFlags(): void {
+  servesSql = true;
+  setHeapFlags();
 }

@@ -55,6 +55,8 @@ export interface ServerOptions {
    * application.
    */
   readonly processMetrics: boolean;
+  /** Called before SQL is loaded for its first client. */
+  readonly beforeSql?: () => void;
   /** The words before a command of the command line, for the console's advice. Default `althing`. */
   readonly invocation?: string;
   /** For the console of `althing dev`. */
@@ -122,6 +124,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     keyspace === undefined
       ? undefined
       : new LazySqlServer({
+          beforeLoad: options.beforeSql,
           cancelElsewhere: (processId, key) => cancels?.send(processId, key),
           transactions: keyspace.service,
           clock: ports.clock,

@@ -3,15 +3,20 @@ import type { RelationOutline } from "../../sql/session/outline.ts";
 import type { SqlServerOptions } from "../../sql/session/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../../sql/session/sql-session.ts";
 
+interface LazySqlOptions extends SqlServerOptions {
+  readonly beforeLoad?: (() => void) | undefined;
+}
+
 export class LazySqlServer implements SqlServer {
-  readonly #options: SqlServerOptions;
+  readonly #options: LazySqlOptions;
   #server: Promise<SqlServer> | undefined;
 
-  constructor(options: SqlServerOptions) {
+  constructor(options: LazySqlOptions) {
     this.#options = options;
   }
 
   #load(): Promise<SqlServer> {
+    if (this.#server === undefined) this.#options.beforeLoad?.();
     return (this.#server ??= import("../../sql/session/sql-server.ts").then(
       ({ LocalSqlServer }) => new LocalSqlServer(this.#options),
     ));
