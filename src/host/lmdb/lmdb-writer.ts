@@ -49,6 +49,10 @@ export class LmdbWriter {
   constructor(folder: string, pausesMs: Iterable<number> = PAUSES_MS) {
     this.#folder = folder;
     this.#pausesMs = pausesMs;
+    // V8 compiles code with typed arrays for a process that has never given a buffer away. The first write does that, and hundreds of
+    // functions would be compiled again under load. Now there are hardly any.
+    const memory = new ArrayBuffer(1);
+    structuredClone(memory, { transfer: [memory] });
   }
 
   /** Runs `verifyLmdb` on the thread. Rejects with DATA_CORRUPT. */
