@@ -27,12 +27,15 @@ export interface Cursor<E> {
 
 export class SortedLayer<E extends Named> {
   readonly #chunks: Chunk<E>[];
+  /** The first name of each chunk but the first. A search meets far less memory here than by way of the chunks. */
+  readonly #starts: string[];
   #era = 0;
   #count: number;
   /** What `get` has found lately. A transaction looks at each of its keys five times, and a search meets memory that no cache of the processor has. */
   #recent: Map<string, E | undefined> | undefined;
 
-  constructor(chunks: Chunk<E>[] = [], count = 0) {
+  constructor(chunks: Chunk<E>[] = [], starts: string[] = [], count = 0) {
+    this.#starts = starts;
     this.#chunks = chunks;
     this.#count = count;
   }
@@ -83,12 +86,13 @@ export class SortedLayer<E extends Named> {
     // is added to it.
     const upper = entries.splice(at === length ? CHUNK_MAX - (CHUNK_MAX >> 3) : CHUNK_MAX >> 1);
     this.#chunks.splice(index + 1, 0, { entries: upper, era: this.#era });
+    this.#starts.splice(index, 0, (upper[0] as E).name); // both parts have entries
   }
 
   /** The present content as a map of its own. Later puts into this map do not change it; nobody puts into the view. */
   view(): SortedLayer<E> {
     this.#era++;
-    return new SortedLayer(this.#chunks.slice(), this.#count);
+    return new SortedLayer(this.#chunks.slice(), this.#starts.slice(), this.#count);
   }
 
   /**
@@ -110,16 +114,16 @@ export class SortedLayer<E extends Named> {
 
   /** The index of the last chunk whose first entry is not above `name`; 0 if there is none. */
   #chunkOf(name: string): number {
-    const chunks = this.#chunks;
-    let low = 1;
-    let high = chunks.length;
+    const starts = this.#starts;
+    let low = 0;
+    let high = starts.length;
     while (low < high) {
       const middle = (low + high) >> 1;
-      const first = chunks[middle]?.entries[0];
-      if (first !== undefined && first.name <= name) low = middle + 1;
+      if ((starts[middle] as string) <= name)
+        low = middle + 1; // by the bounds
       else high = middle;
     }
-    return low - 1;
+    return low;
   }
 
   #writable(index: number): E[] {
