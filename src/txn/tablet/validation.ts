@@ -68,7 +68,8 @@ export function validate(
   const newest = first === undefined ? undefined : state.latest(first.key);
   const early = checkAge(state, { transaction, attempt, at, work }, newest);
   if (early !== undefined) return early;
-  const untouched = untouchedRange(state, work.writes);
+  // Looking at a range is dear where it has rows, and the first key shows that already.
+  const untouched = newest === undefined ? untouchedRange(state, work.writes) : undefined;
   let own = 0;
   for (const { key } of untouched === undefined ? work.writes : NO_WRITES) {
     const intent = intentOn(state, key);
