@@ -3,6 +3,7 @@
  * A run has its rows in batches of any size; clients ask for as many as they like.
  */
 import type { QueryRows } from "../query/query-plan.ts";
+import { follow, type Soon } from "../soon.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type {
@@ -40,7 +41,7 @@ export type StatementRun =
   | (CopyOutResult & { close(): Promise<void> });
 
 /** What the session does around each call for rows: they come after its own call has returned, and may fail too. */
-export type RowGuard = (next: () => Promise<readonly SqlRow[] | undefined>) => Promise<readonly SqlRow[] | undefined>;
+export type RowGuard = (next: () => Soon<readonly SqlRow[] | undefined>) => Promise<readonly SqlRow[] | undefined>;
 
 let made = 0;
 /** How many portals this process has made: those of a later time have higher numbers. */
@@ -107,17 +108,20 @@ export class Portal {
   }
 
   /** Some of the next rows; undefined: there are none left. */
-  async take(most: number): Promise<readonly SqlRow[] | undefined> {
-    if (this.#left.length === 0) {
-      if (this.#isAtEnd || this.#run?.type !== "rows") return undefined;
-      const next = this.#run.rows.next();
-      const batch = next instanceof Promise ? await next : next;
+  take(most: number): Soon<readonly SqlRow[] | undefined> {
+    if (this.#left.length > 0) return this.#takeLeft(most);
+    if (this.#isAtEnd || this.#run?.type !== "rows") return undefined;
+    return follow(this.#run.rows.next(), (batch) => {
       if (batch === undefined) {
         this.#isAtEnd = true;
         return undefined;
       }
       this.#left = batch;
-    }
+      return this.#takeLeft(most);
+    });
+  }
+
+  #takeLeft(most: number): readonly SqlRow[] {
     const rows = most >= this.#left.length ? this.#left : this.#left.slice(0, most);
     this.#left = most >= this.#left.length ? [] : this.#left.slice(most);
     this.#count += rows.length;
@@ -158,14 +162,17 @@ class PortalRows implements RowsResult {
     return this.#guard(this.#next);
   }
 
-  readonly #next: Parameters<RowGuard>[0] = async () => {
+  readonly #next: Parameters<RowGuard>[0] = () => {
     if (this.end !== undefined) return undefined;
     const wanted = this.#rowsMax === 0 ? Number.POSITIVE_INFINITY : this.#rowsMax - this.#given;
     if (wanted <= 0) {
       this.end = { type: "suspended" };
       return undefined;
     }
-    const rows = await this.#portal.take(wanted);
+    return follow(this.#portal.take(wanted), (rows) => this.#taken(rows));
+  };
+
+  #taken(rows: readonly SqlRow[] | undefined): readonly SqlRow[] | undefined {
     if (rows === undefined) {
       const { tag, isWholeTag } = this.#run;
       const count = this.#rowsMax === 0 ? this.#portal.count : this.#given;
@@ -174,7 +181,7 @@ class PortalRows implements RowsResult {
     }
     this.#given += rows.length;
     return rows;
-  };
+  }
 }
 
 /** Rows that are there already. */

@@ -10,6 +10,7 @@ import type { Timer } from "../../ports/clock.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
+import { follow, type Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import { storageError } from "../storage/storage-errors.ts";
@@ -43,6 +44,12 @@ const PAUSE_STATEMENTS = 32;
 
 /** Characters that are parsed in a few milliseconds. */
 const LARGE_TEXT = 16 * 1024;
+
+/** Of work that is guarded: its timeout, and the steps of planning before it. */
+interface Watch {
+  readonly timer: Timer | undefined;
+  readonly steps: number;
+}
 
 export interface SessionIdentity {
   readonly processId: number;
@@ -339,7 +346,11 @@ export class Session implements SqlSession, SessionContext {
   }
 
   async execute(name: string, rowsMax: number, endsHere = false): Promise<SqlResult> {
-    const result = await this.#call(async (): Promise<SqlResult> => {
+    // As `#call`, but in one function: each `async` around a small statement costs as much as a part of its work.
+    this.#start();
+    const watch = this.#enter();
+    let result: SqlResult;
+    try {
       const portal = this.portal(name);
       if (!portal.isStarted) {
         const { prepared, parameters } = portal;
@@ -355,8 +366,14 @@ export class Session implements SqlSession, SessionContext {
         });
         portal.start(run);
       }
-      return portal.result(rowsMax, this.#guardRows);
-    });
+      result = portal.result(rowsMax, this.#guardRows);
+    } catch (error) {
+      throw this.#errorOf(error);
+    } finally {
+      const left = this.#leave(watch);
+      if (left !== undefined) await left;
+      this.#ended();
+    }
     if (result.type === "done" || result.type === "empty") return result;
     this.#isRunning = true;
     this.#idleTimer?.cancel();
@@ -398,8 +415,8 @@ export class Session implements SqlSession, SessionContext {
     throw new SqlError("25P02", "current transaction is aborted, commands ignored until end of transaction block");
   }
 
-  async utility(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
-    return await runUtility(this, statement, options);
+  utility(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
+    return runUtility(this, statement, options);
   }
 
   checkNotFailed(statement: ParsedStatement): void {
@@ -451,23 +468,33 @@ export class Session implements SqlSession, SessionContext {
   }
 
   /** An error leaves the transaction failed, and reaches the client as `SqlError`. */
-  async guarded<T>(work: () => Promise<T>): Promise<T> {
-    this.#checkOpen();
-    const limitMs = this.settings.number("statement_timeout");
-    const steps = stepsSpent();
-    const timer = limitMs === 0 ? undefined : this.parts.clock.timer(limitMs, () => this.#timeOut());
+  async guarded<T>(work: () => Soon<T>): Promise<T> {
+    const watch = this.#enter();
     try {
-      return await work();
+      const result = work();
+      return result instanceof Promise ? await result : result;
     } catch (error) {
       throw this.#errorOf(error);
     } finally {
-      timer?.cancel();
-      this.#isTimedOut = false;
-      const leaving = this.advisoryLocks.settled();
-      if (leaving !== undefined) await leaving;
-      // Short texts may be planned for long too, and the next one may be there already.
-      if (stepsSpent() - steps > STEPS_MAX / 20) await this.parts.pause?.();
+      const left = this.#leave(watch);
+      if (left !== undefined) await left;
     }
+  }
+
+  #enter(): Watch {
+    this.#checkOpen();
+    const limitMs = this.settings.number("statement_timeout");
+    const timer = limitMs === 0 ? undefined : this.parts.clock.timer(limitMs, () => this.#timeOut());
+    return { timer, steps: stepsSpent() };
+  }
+
+  #leave({ timer, steps }: Watch): Soon<void> {
+    timer?.cancel();
+    this.#isTimedOut = false;
+    // Short texts may be planned for long too, and the next one may be there already.
+    return follow(this.advisoryLocks.settled(), () =>
+      stepsSpent() - steps > STEPS_MAX / 20 ? this.parts.pause?.() : undefined,
+    );
   }
 
   #errorOf(error: unknown): SqlError {

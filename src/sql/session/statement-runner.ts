@@ -108,20 +108,21 @@ export class StatementRunner implements StatementServices {
     return isGuess ? { parameterTypes, columns, isGuess } : { parameterTypes, columns };
   }
 
-  async run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
+  /** May also throw. */
+  run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
     const session = this.#session;
     session.checkNotFailed(statement);
     const { node } = statement;
     if (!isPlannable(node) && !isDdl(node)) {
       if (!options.mayCommit) session.begin(); // beside other statements even SET belongs to their transaction
-      return await session.utility(statement, options);
+      return session.utility(statement, options);
     }
     const isAlone = options.mayCommit && session.begin().isUntouched;
     if ("IndexStmt" in node && node.IndexStmt.concurrent === true) {
       if (!isAlone) {
         throw new SqlError("25001", "CREATE INDEX CONCURRENTLY cannot run inside a transaction block");
       }
-      return { type: "done", tag: await createIndexOnline(session, statement, node.IndexStmt) };
+      return createIndexOnline(session, statement, node.IndexStmt).then((tag) => ({ type: "done", tag }));
     }
     if (
       isAlone &&
@@ -131,9 +132,9 @@ export class StatementRunner implements StatementServices {
     ) {
       const define = (definition: Definition): Promise<StatementRun> =>
         this.#runAgain(statement, options, true, definition);
-      return await alterTableOnline(session, statement, node.AlterTableStmt, define);
+      return alterTableOnline(session, statement, node.AlterTableStmt, define);
     }
-    return await this.#runAgain(statement, options, isAlone);
+    return this.#runAgain(statement, options, isAlone);
   }
 
   /** R1 */
