@@ -13,6 +13,7 @@ import { SqlError } from "../../sql/sql-error.ts";
 import { type ClientMessage, MessageReader } from "./client-messages.ts";
 import type { PgLoad } from "./pg-load.ts";
 import { MessageWriter } from "./server-messages.ts";
+import { readIntoShared } from "./shared-reads.ts";
 
 /** B2 */
 const UNREAD_BYTES_MAX = 1024 * 1024;
@@ -40,8 +41,11 @@ export class Fatal extends Error {
   }
 }
 
-/** How long a client may say nothing, and what it hears then. Asked for only when there is no message yet. */
-export type Patience = () => { readonly ms: number; readonly error: SqlError } | undefined;
+/** How long a client may say nothing, and what it hears then. */
+export interface Patience {
+  readonly ms: number;
+  readonly error: SqlError;
+}
 
 export class ClientStream {
   readonly reader: MessageReader = new MessageReader();
@@ -57,6 +61,8 @@ export class ClientStream {
   /** Bytes of this client in the budget of all: those of the message at work too. */
   #charged = 0;
   #isGone = false;
+  /** B2. The socket may also come paused. */
+  #isPaused = true;
   /** B4: after the login, because clients take no such message before it. */
   isAsked = false;
   #asking: NodeJS.Timeout | undefined;
@@ -70,6 +76,17 @@ export class ClientStream {
     socket.once("end", () => this.#leave());
     socket.on("drain", () => this.#drained?.());
     socket.on("data", (piece: Buffer) => this.#take(piece));
+  }
+
+  /** The client has logged in. */
+  trust(): void {
+    this.reader.isTrusted = true;
+    readIntoShared(this.#socket, (bytes, length) => {
+      // A piece from the pool keeps the whole pool alive, so a message that comes byte by byte must not have many of them.
+      const piece = this.reader.pendingBytes === 0 ? Buffer.allocUnsafe(length) : Buffer.allocUnsafeSlow(length);
+      bytes.copy(piece, 0, 0, length);
+      this.#take(piece);
+    });
   }
 
   get isGone(): boolean {
@@ -89,7 +106,7 @@ export class ClientStream {
     this.#charged = 0;
     this.reader.skip(this.reader.pendingBytes); // they are in no budget any more, and the socket lingers with all that it knows
     this.#left();
-    this.#wake?.();
+    this.#wakeUp();
     this.#drained?.();
   }
 
@@ -99,10 +116,17 @@ export class ClientStream {
     this.#load.received.charge(piece.length);
     this.#charged += piece.length;
     if (this.reader.pendingBytes > UNREAD_BYTES_MAX && this.#wake === undefined) {
+      this.#isPaused = true;
       this.#socket.pause(); // B2
       if (this.isAsked) this.#asking ??= setInterval(() => this.#ask(), ASK_MS);
     }
-    this.#wake?.();
+    this.#wakeUp();
+  }
+
+  #wakeUp(): void {
+    const wake = this.#wake;
+    this.#wake = undefined;
+    wake?.();
   }
 
   /** B4 */
@@ -111,13 +135,13 @@ export class ClientStream {
   }
 
   /** The next message; undefined: the client has gone. Fails with `Fatal` if there can be none. */
-  async next(patience?: Patience): Promise<ClientMessage | undefined> {
+  async next(): Promise<ClientMessage | undefined> {
     for (;;) {
       if (this.#isGone) return undefined; // B3
       this.#forgetDone();
       const message = this.#ahead.shift() ?? this.reader.next();
       if (message === undefined) {
-        await this.more(patience);
+        await this.more();
         continue;
       }
       if (message.type === "invalid" && message.isLast) throw new Fatal(message.error);
@@ -136,6 +160,11 @@ export class ClientStream {
       return undefined;
     this.#ahead.shift();
     return message;
+  }
+
+  /** The next message has not arrived yet, or not all of it. */
+  get needsMore(): boolean {
+    return !this.#isGone && this.peek() === undefined;
   }
 
   /** The message before is done. */
@@ -173,8 +202,8 @@ export class ClientStream {
     return pieces.length === 1 ? first : Buffer.concat(pieces);
   }
 
-  /** Resolves when there are more bytes, or the client has gone. */
-  async more(patience?: Patience): Promise<void> {
+  /** Resolves when there are more bytes, or the client has gone. Throws `Fatal`, or fails with it. */
+  more(patience?: Patience): Promise<void> {
     if (this.#charged > UNREAD_BYTES_MAX && this.#load.received.isSpent) {
       throw new Fatal(
         new SqlError("53200", "out of memory for messages", {
@@ -184,22 +213,27 @@ export class ClientStream {
         }),
       );
     }
-    const limit = patience?.();
-    let isLate = false;
-    const late = (): void => {
-      isLate = true;
-      this.#wake?.();
-    };
-    const timer = limit === undefined ? undefined : setTimeout(late, limit.ms);
-    await new Promise<void>((resolve) => {
-      this.#wake = resolve;
+    if (this.#isPaused) {
+      this.#isPaused = false;
       clearInterval(this.#asking);
       this.#asking = undefined;
       this.#socket.resume();
+    }
+    const arrived = new Promise<void>((resolve) => {
+      this.#wake = resolve;
     });
-    this.#wake = undefined;
+    return patience === undefined ? arrived : this.#within(patience, arrived);
+  }
+
+  async #within({ ms, error }: Patience, arrived: Promise<void>): Promise<void> {
+    let isLate = false;
+    const timer = setTimeout(() => {
+      isLate = true;
+      this.#wakeUp();
+    }, ms);
+    await arrived;
     clearTimeout(timer);
-    if (isLate && limit !== undefined) throw new Fatal(limit.error);
+    if (isLate) throw new Fatal(error);
   }
 
   /** Sends what was written. A promise, if there is no room for more: it resolves when there is, or the client has gone (B1). */

@@ -103,7 +103,7 @@ export class PgConnection {
       const start = await this.#start();
       if (start === undefined) return;
       await this.#login(start, () => clearTimeout(timer));
-      stream.reader.isTrusted = true;
+      stream.trust();
       await this.#serveMessages();
     } catch (error) {
       stream.writer.error(this.#sqlErrorOf(error), "FATAL");
@@ -222,13 +222,13 @@ export class PgConnection {
   }
 
   /** `idle_session_timeout` and `idle_in_transaction_session_timeout`. undefined: for ever. */
-  readonly #patience: Patience = () => {
+  #patience(): Patience | undefined {
     const ms = this.#isIdle ? (this.#session?.idleLimitMs ?? 0) : 0;
     if (ms === 0) return undefined;
     const isFree = this.#session?.transaction === "none";
     const [sqlState, what] = isFree ? ["57P05", "idle-session"] : ["25P03", "idle-in-transaction"];
     return { ms, error: new SqlError(sqlState, `terminating connection due to ${what} timeout`) };
-  };
+  }
 
   #notified(notification: SqlNotification): void {
     if (this.#stream.isGone) return;
@@ -250,7 +250,12 @@ export class PgConnection {
   async #serveMessages(): Promise<void> {
     const session = this.#session as SqlSession; // the login has opened it
     for (;;) {
-      const message = this.#stream.nextNow() ?? (await this.#stream.next(this.#patience));
+      let message = this.#stream.nextNow();
+      while (message === undefined && this.#stream.needsMore) {
+        await this.#stream.more(this.#patience());
+        message = this.#stream.nextNow();
+      }
+      message ??= await this.#stream.next();
       if (this.#isIdle) this.#beganMs = this.#options.traffic?.begin();
       const isFirst = this.#isIdle;
       this.#isIdle = false;
@@ -333,7 +338,9 @@ export class PgConnection {
 
   async #execute({ portal, rowsMax }: Message<"execute">, session: SqlSession): Promise<void> {
     const endsHere = this.#stream.peek()?.type === "sync";
-    await this.#send(await session.execute(portal, rowsMax, endsHere), this.#formats.get(portal) ?? [], true);
+    const result = await session.execute(portal, rowsMax, endsHere);
+    if (result.type === "done") this.#stream.writer.complete(result.tag);
+    else await this.#send(result, this.#formats.get(portal) ?? [], true);
   }
 
   async #close({ kind, name }: Message<"describe" | "close">, session: SqlSession): Promise<void> {

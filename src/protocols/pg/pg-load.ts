@@ -14,8 +14,8 @@ export class PgLoad {
   readonly received: ByteBudget = new ByteBudget(RECEIVED_BYTES_MAX);
   /** For answers about users that do not exist. */
   readonly secret: Uint8Array;
-  /** When this turn of the event loop has done enough. undefined: nothing was done in it. */
-  #untilMs: number | undefined;
+  /** From then on messages wait for the next turn of the event loop. That costs less than noticing the end of each turn. */
+  #untilMs = 0;
   #nextTurn: Promise<void> | undefined;
 
   constructor(random: Random) {
@@ -31,20 +31,14 @@ export class PgLoad {
   }
 
   hasTime(): boolean {
-    if (this.#untilMs !== undefined) return performance.now() <= this.#untilMs;
-    this.#untilMs = performance.now() + TURN_MS;
-    setImmediate(this.#turnEnded);
-    return true;
+    return performance.now() <= this.#untilMs;
   }
-
-  readonly #turnEnded = (): void => {
-    this.#untilMs = undefined;
-  };
 
   async #wait(): Promise<void> {
     await (this.#nextTurn ??= new Promise((resolve) => {
       setImmediate(() => {
         this.#nextTurn = undefined;
+        this.#untilMs = performance.now() + TURN_MS;
         resolve();
       });
     }));

@@ -9,6 +9,7 @@ import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 const FIRST_BYTES = 2_048;
 /** A row may be larger, but no second one is made. */
 const FULL_BYTES = 64 * 1024;
+const SHORT_TEXT = 24;
 
 /** Counting costs more than the room, except for long texts. */
 const bytesMaxOf = (text: string): number => (text.length < 4_096 ? text.length * 3 : Buffer.byteLength(text));
@@ -97,10 +98,22 @@ export class MessageWriter {
     return this;
   }
 
+  /** There is room. Returns the number of bytes. Tags, names and numbers are copied here: calling the encoder would take longer. */
+  #write(text: string, at: number): number {
+    const buffer = this.#buffer;
+    if (text.length > SHORT_TEXT) return buffer.write(text, at, "utf8");
+    for (let i = 0; i < text.length; i++) {
+      const unit = text.charCodeAt(i);
+      if (unit >= 0x80) return buffer.write(text, at, "utf8");
+      buffer[at + i] = unit;
+    }
+    return text.length;
+  }
+
   /** Ends with a zero byte. */
   #text(text: string): this {
     this.#room(bytesMaxOf(text) + 1);
-    this.#length += this.#buffer.write(text, this.#length, "utf8");
+    this.#length += this.#write(text, this.#length);
     this.#buffer[this.#length++] = 0;
     return this;
   }
@@ -108,7 +121,7 @@ export class MessageWriter {
   /** Its length in front. */
   #value(text: string): this {
     this.#room(bytesMaxOf(text) + 4);
-    const bytes = this.#buffer.write(text, this.#length + 4, "utf8");
+    const bytes = this.#write(text, this.#length + 4);
     this.#buffer.writeUInt32BE(bytes, this.#length);
     this.#length += 4 + bytes;
     return this;
