@@ -10,6 +10,7 @@ import type { BackgroundLane } from "../ports/background-lane.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { ReaderLane } from "../storage/engine/reader-lane.ts";
+import type { Caller } from "../group/handle.ts";
 import { AutoCompaction, type AutoCompactionMode } from "./auto-compaction.ts";
 import { ClusterService } from "./cluster-service.ts";
 import { ElectionService } from "./election-service.ts";
@@ -158,7 +159,7 @@ export class Coordination {
       damaged: () => this.#lessor.close(), // its lease table no longer changes, so another node must expire the leases
     });
     this.#stopFollowing = handle.onChange(() => this.watches.endIfRefused());
-    handle.onCall((call) => this.#handleCall(call));
+    handle.onCall((call, from, isStranger = false) => this.#handleCall(call, { from, isStranger }));
   }
 
   close(): void {
@@ -176,13 +177,13 @@ export class Coordination {
   }
 
   /** Answers the calls of other nodes. */
-  async #handleCall(bytes: Uint8Array): Promise<Uint8Array> {
+  async #handleCall(bytes: Uint8Array, caller: Caller): Promise<Uint8Array> {
     return await encodeLeaderReply(async () => {
       try {
         const call = decodeLeaderCall(bytes);
         switch (call.type) {
           case "timestamps":
-            return await this.#oracle.take(call.count);
+            return await this.#oracle.take(call.count, { ...caller, term: call.term });
           case "learner-ready":
             return this.cluster.learnerReady(call.member) ? 1 : 0;
           default:

@@ -12,8 +12,8 @@ export type LeaderCall =
   | { readonly type: "lease-time-to-live"; readonly id: bigint }
   /** Asks whether a learner has caught up. */
   | { readonly type: "learner-ready"; readonly member: number }
-  /** Asks for `count` consecutive timestamps. */
-  | { readonly type: "timestamps"; readonly count: number };
+  /** Asks for `count` consecutive timestamps. `term`: the caller's when it sends this; 0: it is of a version that does not tell. */
+  | { readonly type: "timestamps"; readonly count: number; readonly term: number };
 
 /**
  * For leases: seconds, or −1 if the lease does not exist. For `learner-ready`: 1 or 0. For `timestamps`: the first one.
@@ -22,7 +22,7 @@ export type LeaderReply = number;
 
 const Lease = message({ id: field(1, "int64") });
 const Learner = message({ member: field(1, "uint53") });
-const Count = message({ count: field(1, "uint53") });
+const Count = message({ count: field(1, "uint53"), term: field(2, "uint53") });
 const Reply = message({ value: field(1, "int53") });
 
 const SUCCEEDED = 0;
@@ -57,9 +57,9 @@ export function decodeLeaderCall(bytes: Uint8Array): LeaderCall {
     case 3:
       return { type: "learner-ready", member: Learner.decode(body).member };
     case 4: {
-      const { count } = Count.decode(body);
+      const { count, term } = Count.decode(body);
       if (!isCount(count)) throw new BytesError(`a request for ${count} timestamps`);
-      return { type: "timestamps", count };
+      return { type: "timestamps", count, term };
     }
     default:
       throw new BytesError(`unknown call ${bytes[0]}`);

@@ -21,7 +21,7 @@ import { CoreDriver } from "./driver.ts";
 import { EntryBuilder } from "./entry-builder.ts";
 import { removedError } from "./group-errors.ts";
 import { type GroupOptions, type GroupSettings, settingsOf } from "./group-options.ts";
-import type { CallOptions, ChangeOptions, GroupHandle, GroupStatus } from "./handle.ts";
+import type { Caller, CallOptions, ChangeOptions, GroupHandle, GroupStatus } from "./handle.ts";
 import { Housekeeping } from "./housekeeping.ts";
 import { LeaderTracker } from "./leader-tracker.ts";
 import { noteRepaired } from "./lost-entries.ts";
@@ -315,6 +315,10 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
     return this.#refusal("read") === undefined && this.#reads.mayReadNow();
   }
 
+  leadsWith({ from, isStranger }: Caller, term: number): boolean {
+    return !isStranger && !this.#driver.closed && this.#driver.core.leadsWith?.(from, term) === true;
+  }
+
   // ---------------------------------------------------------------- members, calls, snapshots
 
   changeMembers(change: (members: readonly Member[]) => readonly Member[], options: ChangeOptions = {}): Promise<void> {
@@ -507,7 +511,7 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
         this.#reads.granted(frame.context, frame.index === 0 ? undefined : frame.index);
         return;
       case "call":
-        this.#calls.onRequest(from, frame);
+        this.#calls.onRequest(from, frame, isStranger);
         return;
       case "reply":
         this.#calls.onReply(frame);

@@ -10,6 +10,12 @@ import type { CoreStatus } from "../consensus/contract/core.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
 import type { Outcome, ReadLevel } from "./outcome.ts";
 
+/** `isStranger`: it has another data folder than the member of that id, so it has not that member's vote. */
+export interface Caller {
+  readonly from: NodeId;
+  readonly isStranger: boolean;
+}
+
 export interface CallOptions {
   readonly signal?: AbortSignal;
   /** Default: the group's `callTimeoutMs`. */
@@ -51,6 +57,11 @@ export interface GroupHandle<Result, Query, Answer> {
    * the same turn: the process may have been paused during the read until the lease had ended.
    */
   mayReadNow(): boolean;
+  /**
+   * True if no later leader than this node was elected before the caller sent its call: it was in `term` then, and the two are a quorum.
+   * Absent: never.
+   */
+  leadsWith?(caller: Caller, term: number): boolean;
   /** Reads the local replica as it is now, without asking the leader. The answer may be stale. */
   query(query: Query): Answer;
 
@@ -86,7 +97,7 @@ export interface GroupHandle<Result, Query, Answer> {
    * Sets the handler of `call` and `callLeader`, from this node and from others. There is one handler. If it rejects,
    * the caller's promise rejects with the same error code.
    */
-  onCall(handler: (request: Uint8Array, from: NodeId) => Promise<Uint8Array>): void;
+  onCall(handler: (request: Uint8Array, from: NodeId, isStranger?: boolean) => Promise<Uint8Array>): void;
   /**
    * A consistent copy of the state, in chunks that `restore` of the same kind of machine accepts. Close it after use.
    */

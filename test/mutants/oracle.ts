@@ -171,8 +171,9 @@ export const oracleMutants: readonly Mutant[] = [
       },
       {
         file: requests,
-        find: 'encodeLeaderCall({ type: "timestamps", count })',
-        replace: 'encodeLeaderCall({ type: "timestamps", count: Math.min(TIMESTAMPS_TAKEN_MAX, count + 50) })',
+        find: 'encodeLeaderCall({ type: "timestamps", count, term: handle.term })',
+        replace:
+          'encodeLeaderCall({ type: "timestamps", count: Math.min(TIMESTAMPS_TAKEN_MAX, count + 50), term: handle.term })',
       },
       {
         file: requests,
@@ -189,5 +190,18 @@ export const oracleMutants: readonly Mutant[] = [
     invariant: "coordination O8",
     edits: [{ file: requests, find: "next += caller.count;", replace: "next += 1;" }],
     why: "the parts of two callers of one turn overlap",
+  },
+  {
+    name: "any-caller-proves-the-oracle",
+    engine: "oracle",
+    invariant: "coordination O6",
+    edits: [
+      {
+        file: "src/consensus/raft/linearizable-reads.ts",
+        find: " && hasQuorum(voters, (voter) => voter === id || voter === peer)",
+        replace: "",
+      },
+    ],
+    why: "of five nodes, a deposed leader and one follower go on handing out timestamps",
   },
 ];

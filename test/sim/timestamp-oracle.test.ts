@@ -13,6 +13,7 @@ const reached: Readonly<Record<OracleKind, readonly string[]>> = {
   paxos: usual,
   lease: usual,
   severed: ["fault-partition", "fault-reset"],
+  pairs: ["fault-partition", "fault-reset"],
   lulls: ["fault-crash", "fault-clock-jump"],
 };
 

@@ -203,6 +203,11 @@ export interface ConsensusCore {
    */
   leaseHolds(nowMs: number): boolean;
   /**
+   * True if this node leads in `term`, and is a quorum together with `peer`. Then no later leader was elected before a moment at which `peer` was in
+   * that term. Absent: a round is always needed.
+   */
+  leadsWith?(peer: NodeId, term: number): boolean;
+  /**
    * T1 of `term-leap.ts`: true if a log from another node cannot have this term, because it is too far above this node's.
    * The host asks before it uses a term that came outside of a consensus message.
    */

@@ -223,6 +223,7 @@ export class Election {
       readyIndex: logIndex(replica.log.lastIndex + 1),
       heartbeatDueMs: replica.nowMs + options.heartbeatMs,
       commitDueMs: Number.POSITIVE_INFINITY,
+      askAllMs: Number.POSITIVE_INFINITY,
       transfer: undefined,
       askedToCampaign: false,
       uncommittedBytes: 0,

@@ -110,7 +110,10 @@ export class LeaderReplication {
       state.commitDueMs = Number.POSITIVE_INFINITY;
       this.#replicator.sendCommitIndex(state, () => true);
     }
-    if (nowMs < state.heartbeatDueMs) return;
+    if (nowMs < state.heartbeatDueMs) {
+      if (nowMs >= state.askAllMs) this.#reads.beginRound(state);
+      return;
+    }
     state.heartbeatDueMs = nowMs + options.heartbeatMs;
     this.#reads.beginRound(state);
     for (const [peer, p] of state.progress) {

@@ -13,16 +13,23 @@
  *   Nodes 2 and 3 answer with term 4: node 1 steps down, and the client asks again elsewhere.
  *   An old answer to round 11, which is still on its way, must not confirm the read: it was sent before the election.
  *
+ * A round for a read goes only to the followers that confirmed the last one, because any quorum proves as much as all. If they do not answer within
+ * `ASK_ALL_MS`, all are asked. The regular heartbeats go to all, so the quickest are chosen again and again.
+ *
  * A lease saves that round. Followers that answered round 12 refuse votes for an election timeout. So until `leaseMs`
  * after the leader *sent* round 12 nobody else can have been elected, and it answers reads at once. Counting from the
  * arrival of the answers would be wrong: the followers began to count earlier.
  */
 import { assert } from "../../base/assert.ts";
+import type { NodeId } from "../../base/ids.ts";
 import { hasQuorum } from "../quorum/quorum.ts";
 import type { Progress } from "./progress.ts";
 import type { Replica } from "./replica.ts";
 import type { Replicator } from "./replicator.ts";
 import type { Leader } from "./roles.ts";
+
+/** So much longer a read takes if a follower that used to be quick has stopped. */
+const ASK_ALL_MS = 5;
 
 export class LinearizableReads {
   readonly #replica: Replica;
@@ -44,7 +51,16 @@ export class LinearizableReads {
       return;
     }
     state.reads.add(context, commit);
-    this.beginRound(state);
+    const { voters, id, nowMs } = this.#replica;
+    if (!hasQuorum(voters, (voter) => voter === id || state.progress.get(voter)?.isQuick === true))
+      return this.beginRound(state);
+    state.reads.begin(nowMs);
+    for (const [peer, p] of state.progress) {
+      // The read may be that follower's, which has to apply up to the commit index then.
+      if (p.isQuick || p.sentCommit < Math.min(commit, p.match)) this.#replicator.sendHeartbeat(state, peer, p);
+    }
+    state.askAllMs = Math.min(state.askAllMs, nowMs + ASK_ALL_MS);
+    this.#grant(state);
   }
 
   /** The first entry of the leader's term is committed: the reads that waited for it can now be confirmed. */
@@ -55,6 +71,7 @@ export class LinearizableReads {
 
   /** Starts a new round of heartbeats. A follower that answers it had not voted for a newer leader when it answered. */
   beginRound(state: Leader): void {
+    state.askAllMs = Number.POSITIVE_INFINITY;
     state.reads.begin(this.#replica.nowMs);
     for (const [peer, p] of state.progress) this.#replicator.sendHeartbeat(state, peer, p);
     this.#grant(state);
@@ -64,8 +81,11 @@ export class LinearizableReads {
   heard(state: Leader, p: Progress, round: number): void {
     p.lastHeardMs = this.#replica.nowMs;
     p.answeredMs = this.#replica.nowMs;
+    const wasOpen = round > p.round && !this.#hasQuorum(state, round);
     if (round > p.round) {
       p.round = round;
+      if (wasOpen && this.#hasQuorum(state, round))
+        for (const each of state.progress.values()) each.isQuick = each.round >= round;
       this.#grant(state);
     }
   }
@@ -83,8 +103,15 @@ export class LinearizableReads {
     return confirmedMs !== undefined && nowMs < confirmedMs + options.leaseMs;
   }
 
+  /** A message of `peer` that names our term proves as much as its answer to a round that began when it was sent. */
+  leadsWith(peer: NodeId, peerTerm: number): boolean {
+    const { state, commit, term, voters, id } = this.#replica;
+    const isReady = state.type === "leader" && commit >= state.readyIndex; // R5
+    return isReady && peerTerm === term && hasQuorum(voters, (voter) => voter === id || voter === peer);
+  }
+
   #grant(state: Leader): void {
-    const { effects, commit } = this.#replica;
+    const { effects, commit, nowMs } = this.#replica;
     for (const grant of state.reads.take((round) => this.#hasQuorum(state, round))) {
       assert(
         grant.index === undefined || (state.readyIndex <= grant.index && grant.index <= commit),
@@ -92,6 +119,7 @@ export class LinearizableReads {
         grant,
       );
       effects.grant(grant);
+      state.askAllMs = state.reads.isWaiting ? nowMs + ASK_ALL_MS : Number.POSITIVE_INFINITY;
     }
   }
 

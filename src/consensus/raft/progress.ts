@@ -49,6 +49,8 @@ export class Progress {
   awaitedIndex: number = 0;
   /** The newest heartbeat round that the follower has answered in this term. */
   round = 0;
+  /** It was among the first to answer the newest round that a quorum has answered. */
+  isQuick = false;
   /** The present round of a learner's catching up (Ongaro 2014, section 4.2.1). */
   catchUp: { readonly target: LogIndex; readonly startedMs: number } | undefined;
 
@@ -157,6 +159,7 @@ export class Progress {
     this.#next = this.#meetingPoint;
     this.#match = logIndex(0);
     this.round = 0;
+    this.isQuick = false;
     this.sentCommit = 0;
     this.#enter("probe");
   }

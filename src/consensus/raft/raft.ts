@@ -107,7 +107,12 @@ export class Raft implements ConsensusCore {
   get deadlineMs(): number {
     const { state } = this.#replica;
     if (state.type !== "leader") return mayCampaign(this.#replica) ? state.deadlineMs : Number.POSITIVE_INFINITY;
-    return Math.min(state.heartbeatDueMs, state.commitDueMs, state.transfer?.deadlineMs ?? Number.POSITIVE_INFINITY);
+    return Math.min(
+      state.heartbeatDueMs,
+      state.commitDueMs,
+      state.askAllMs,
+      state.transfer?.deadlineMs ?? Number.POSITIVE_INFINITY,
+    );
   }
 
   isLeap(theirs: Term): boolean {
@@ -120,6 +125,10 @@ export class Raft implements ConsensusCore {
 
   leaseHolds(nowMs: number): boolean {
     return this.#reads.leaseHolds(nowMs);
+  }
+
+  leadsWith(peer: NodeId, term: number): boolean {
+    return this.#reads.leadsWith(peer, term);
   }
 
   status(): CoreStatus {

@@ -28,6 +28,11 @@ export class ReadQueue {
     return this.#round;
   }
 
+  /** Some read waits for answers to a round. */
+  get isWaiting(): boolean {
+    return this.#pending.length > 0;
+  }
+
   /** The read waits for the next round. */
   add(context: number, index: LogIndex): void {
     this.#pending.push({ context, index, round: this.#round + 1 });

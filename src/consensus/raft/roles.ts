@@ -37,6 +37,8 @@ export interface Leader {
   heartbeatDueMs: number;
   /** When to send the newest commit index to followers without waiting clients, if no append has told them before. */
   commitDueMs: number;
+  /** When to ask all followers, because those that were asked have not confirmed a read. */
+  askAllMs: number;
   transfer: { readonly to: NodeId; readonly deadlineMs: number } | undefined;
   /**
    * The leader asked another node to campaign. The request may arrive late, so there is no lease in this term any more.

@@ -11,11 +11,12 @@
  * O6. A request is answered after a proof of leadership that began after the request arrived, and only if this node
  *     still leads in the same term. So if caller A has its timestamp before caller B asks, B gets a higher one, even
  *     from another leader: the next leader's first reservation lies above everything that this leader can hand out.
+ *     A request of a follower in the same term is such a proof itself if the two nodes are a quorum: one of them would have voted for a later leader.
  *
  * Without requests nothing is reserved, so a cluster that does not use timestamps has no reservations in its log.
  */
 import { AlthingError } from "../../base/errors.ts";
-import type { GroupHandle } from "../../group/handle.ts";
+import type { Caller, GroupHandle } from "../../group/handle.ts";
 import type { Outcome } from "../../group/outcome.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { CommandTag, command, TimestampReservation } from "../store/command.ts";
@@ -24,7 +25,7 @@ import { TimestampWindow } from "./timestamp-window.ts";
 
 type Handle = Pick<
   GroupHandle<StoreResult, never, unknown>,
-  "submit" | "whenReadable" | "mayReadNow" | "isReadyLeader" | "term" | "onChange"
+  "submit" | "whenReadable" | "mayReadNow" | "leadsWith" | "isReadyLeader" | "term" | "onChange"
 >;
 
 export interface TimestampOracleOptions {
@@ -81,14 +82,16 @@ export class TimestampOracle {
   /**
    * Takes `count` consecutive timestamps and returns the first one. Throws GROUP_NO_LEADER if this node is not the
    * leader, or has stopped being it; the caller then tries the next leader. Throws DISK_FULL if the log cannot take a
-   * reservation.
+   * reservation. `caller`: another node, and its term when it sent the request.
    */
-  take(count: number): Promise<number> {
+  take(count: number, caller?: Caller & { readonly term: number }): Promise<number> {
     return new Promise((resolve, reject) => {
       const state = this.#state;
       if (state.type !== "leading") return reject(notLeading());
       const request = { count, resolve, reject };
       const { handle, proof, attemptMs } = this.#options;
+      if (caller !== undefined && handle.leadsWith?.(caller, caller.term) === true)
+        return this.#confirmed(state, request, undefined); // O6
       handle.whenReadable(proof, (error) => this.#confirmed(state, request, error), { timeoutMs: attemptMs });
     });
   }

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../base/assert.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { type NodeId, nodeId } from "../../base/ids.ts";
+import { type NodeId, nodeId, term } from "../../base/ids.ts";
 import { simKernels } from "../../sim/sim-kernels.ts";
 import { ManualClock, settle } from "../../sim/testing/manual-clock.ts";
 import { decodeLeaderCall, encodeLeaderReply } from "../leader-call.ts";
@@ -47,6 +47,7 @@ class Rig {
         },
       },
       handle: {
+        term: term(1),
         get leader() {
           return rig.leader;
         },

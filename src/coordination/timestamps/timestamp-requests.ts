@@ -23,7 +23,7 @@ import { isCount, TIMESTAMPS_TAKEN_MAX } from "./timestamp-window.ts";
 import type { Timestamps } from "./timestamps.ts";
 
 export interface TimestampRequestsOptions {
-  readonly handle: Pick<GroupHandle<never, never, unknown>, "callLeader" | "leader" | "onChange"> & {
+  readonly handle: Pick<GroupHandle<never, never, unknown>, "callLeader" | "leader" | "term" | "onChange"> & {
     status(): Pick<GroupStatus, "missing">;
   };
   /** This node's own oracle, for the time in which it leads. */
@@ -152,7 +152,8 @@ export class TimestampRequests implements Timestamps {
     if (oracle.isLeading) return oracle.take(count);
     const oldestMs = callers[0]?.deadlineMs ?? 0;
     const timeoutMs = Math.max(1, Math.min(attemptMs, oldestMs - clock.monotonicMs()));
-    return handle.callLeader(encodeLeaderCall({ type: "timestamps", count }), { timeoutMs }).then(decodeLeaderReply);
+    const call = encodeLeaderCall({ type: "timestamps", count, term: handle.term });
+    return handle.callLeader(call, { timeoutMs }).then(decodeLeaderReply);
   }
 
   #answered(attempt: Attempt, first: number): void {

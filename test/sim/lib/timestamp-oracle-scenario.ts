@@ -9,10 +9,11 @@
  * - If a clock jumps ahead, the timestamps follow in limited steps, however far it jumps (O3).
  * - After the faults every node hands out timestamps again.
  *
- * Two variants go where these guarantees are hardest to keep. `severed`: one node after the other loses its
+ * Three variants go where these guarantees are hardest to keep. `severed`: one node after the other loses its
  * connections, for slightly less or more than an election timeout. The others elect a new leader at once, while the old
  * one continues for a while and gets as many requests as they do. `lulls`: sometimes nobody takes timestamps for so
- * long that checkpoints contain the last reservation, and machines restart from them.
+ * long that checkpoints contain the last reservation, and machines restart from them. `pairs`: as `severed`, but the old
+ * leader of five nodes keeps one follower, whose requests must not count as a proof.
  *
  * The order of calls is the order in which the simulator ran their first and last steps on the nodes. This is stricter
  * than the order that clients see.
@@ -49,7 +50,7 @@ export interface OracleOptions {
   readonly story?: OracleStory;
 }
 
-export type OracleStory = "severed" | "lulls";
+export type OracleStory = "severed" | "pairs" | "lulls";
 
 interface OracleNode {
   readonly node: AlthingNode;
@@ -95,7 +96,7 @@ export function oracleScenario(
   options: OracleOptions,
 ): Scenario<OracleNode> & { readonly takings: readonly Taking[] } {
   const { nodes, durationMs, story } = options;
-  const takers = story === "severed" ? TAKERS_WHEN_SEVERED : TAKERS;
+  const takers = story === "severed" || story === "pairs" ? TAKERS_WHEN_SEVERED : TAKERS;
   const lulls = story === "lulls" ? drawLulls(new Prng(seed), durationMs) : [];
   const takings: Taking[] = [];
   let step = 0;
@@ -139,7 +140,9 @@ function faultsOf(
 ): readonly Fault[] | Partial<FaultPlan> {
   switch (story) {
     case "severed":
-      return drawSevered(new Prng(run.seed), run.nodes, run.durationMs);
+      return drawSevered(new Prng(run.seed), run.nodes, run.durationMs, 1);
+    case "pairs":
+      return drawSevered(new Prng(run.seed), run.nodes, run.durationMs, 2);
     case "lulls":
       return { kinds: ["crash", "clock-jump"], meanGapMs: 300, electionMs: ELECTION_MS / 2, swarm: false };
     case undefined:
@@ -147,15 +150,17 @@ function faultsOf(
   }
 }
 
-/** One node after the other loses its connections, and cannot make new ones for a while. */
-function drawSevered(prng: Prng, nodes: number, durationMs: number): readonly Fault[] {
+/** Again and again `count` nodes lose their connections to the others, and cannot make new ones for a while. */
+function drawSevered(prng: Prng, nodes: number, durationMs: number, count: number): readonly Fault[] {
   const faults: Fault[] = [];
   for (let atMs = prng.between(100, 1_000); atMs < durationMs; atMs += prng.between(500, 1_500)) {
-    const node = prng.between(1, nodes);
-    const others = Array.from({ length: nodes }, (_, i) => i + 1).filter((other) => other !== node);
-    const cuts = others.flatMap((other) => [[node, other] as const, [other, node] as const]);
+    const first = prng.between(1, nodes);
+    const all = Array.from({ length: nodes }, (_, i) => i + 1);
+    const severed = all.filter((node) => (node - first + nodes) % nodes < count);
+    const links = severed.flatMap((a) => all.filter((b) => !severed.includes(b)).map((b) => [a, b] as const));
+    const cuts = links.flatMap(([a, b]) => [[a, b] as const, [b, a] as const]);
     faults.push({ type: "partition", atMs, shape: "isolate", cuts, forMs: prng.between(50, 2 * ELECTION_MS) });
-    for (const b of others) faults.push({ type: "reset", atMs, a: node, b });
+    for (const [a, b] of links) faults.push({ type: "reset", atMs, a, b });
   }
   return faults;
 }
@@ -176,7 +181,7 @@ function drawLulls(prng: Prng, durationMs: number): readonly Lull[] {
   return lulls;
 }
 
-export const oracleKinds = ["raft", "paxos", "lease", "severed", "lulls"] as const;
+export const oracleKinds = ["raft", "paxos", "lease", "severed", "pairs", "lulls"] as const;
 export type OracleKind = (typeof oracleKinds)[number];
 
 export interface OracleRun {
@@ -186,18 +191,24 @@ export interface OracleRun {
 }
 
 /**
- * Makes one run with every check. `lease`: Raft, with leases that prove the leadership. For the two special variants
+ * Makes one run with every check. `lease`: Raft, with leases that prove the leadership. `pairs`: Raft on five nodes. For the other two special variants
  * the seed decides the engine. Rejects if a guarantee was violated.
  */
 export async function runOracle(
   kind: OracleKind,
   run: { readonly seed: number; readonly nodes: number; readonly durationMs?: number },
 ): Promise<OracleRun> {
-  const { seed, nodes, durationMs = 8_000 } = run;
+  const { seed, durationMs = 8_000 } = run;
+  if (kind === "pairs")
+    return await runWith(seed, { consensus: "raft", lease: false, nodes: 5, durationMs, story: kind });
   const story = kind === "severed" || kind === "lulls" ? kind : undefined;
   const consensus = kind === "paxos" || (story !== undefined && seed % 2 === 0) ? "paxos" : "raft";
-  const options = { consensus, lease: kind === "lease", nodes, durationMs } as const;
-  const scenario = oracleScenario(seed, story === undefined ? options : { ...options, story });
+  const options = { consensus, lease: kind === "lease", nodes: run.nodes, durationMs } as const;
+  return await runWith(seed, story === undefined ? options : { ...options, story });
+}
+
+async function runWith(seed: number, options: OracleOptions): Promise<OracleRun> {
+  const scenario = oracleScenario(seed, options);
   const { trace, virtualMs } = await runSimulation(scenario);
   checkPace(scenario.takings, { virtualMs, leaders: trace.counts.get("role") ?? 0 });
   return { takings: scenario.takings.length, counts: trace.counts };
