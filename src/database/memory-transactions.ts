@@ -119,6 +119,8 @@ class MemoryTransaction implements PlainTransaction {
         const rows = (step.reverse ? found.reverse() : found).slice(0, step.limit);
         return { type: "rows", rows, at: timestamp(at) };
       }
+      case "locked-read":
+        return { type: "declined" };
       case "compute":
         return { type: "computed", page: undefined };
       case "lock":

@@ -5,7 +5,7 @@
  */
 import type { KeyRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
-import type { ReadRequest, RowLockRequest, TabletAnswer, TabletRequest } from "./tablet-protocol.ts";
+import type { LockingRequest, ReadRequest, TabletAnswer, TabletRequest } from "./tablet-protocol.ts";
 
 /**
  * Which tablet holds a key, as far as this gateway knows. The map may be out of date: a tablet that does not hold the
@@ -40,7 +40,7 @@ export interface TabletLink {
    */
   readNow?(key: Uint8Array, request: ReadRequest): TabletAnswer | undefined;
   /** The grant of a leader in this process, if the lock is free; undefined: nothing was done, `send` it. Absent: never. */
-  lockNow?(request: RowLockRequest): TabletAnswer | undefined;
+  lockNow?(key: Uint8Array, request: LockingRequest): TabletAnswer | undefined;
   /** Sends a message to the gateway of a process, perhaps this one. It is lost if that process cannot be reached. */
   tell(process: number, message: DeadlockMessage): void;
 }

@@ -48,6 +48,21 @@ export interface LockedKey {
   readonly grant?: number;
 }
 
+export type GrantedLock = Required<LockedKey>;
+
+/** A lock, and the newest version of its key. `grant`: a number that no other grant of this tablet ever has, under any leader. */
+export interface LockGrant {
+  readonly seen: Timestamp;
+  readonly value: Uint8Array | undefined;
+  readonly grant: number;
+}
+
+/** A condition: this is the newest value of the key, and nobody is committing another one. */
+export interface Guard {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
 /** Everything that a transaction did in one tablet, for the tablet to validate. */
 export interface TabletWork {
   /** Sorted by key; each key once. */
@@ -108,6 +123,21 @@ export type TabletRequest =
       readonly key: Uint8Array;
       readonly strength: LockStrength;
       readonly waitMs: number;
+    }
+  /**
+   * Locks `shared` (`key-share`) and those of `keys` that are free, without waiting (`gateway/locked-read.ts`). The answer is `locked-values`, or `done`:
+   * then nothing was locked.
+   */
+  | {
+      readonly type: "locked-read";
+      readonly transaction: TransactionId;
+      readonly guard: Guard;
+      readonly shared: Uint8Array;
+      /** Only if all of them exist. */
+      readonly keys: readonly Uint8Array[];
+      readonly strength: LockStrength;
+      /** Only if this leader has granted this lock, and the transaction still has it. */
+      readonly witness: Pick<GrantedLock, "key" | "grant"> | undefined;
     }
   /**
    * Releases a transaction's locks on these keys: after rolling back to a savepoint, or at the end of a transaction
@@ -227,12 +257,13 @@ export type TabletAnswer =
       readonly rows: readonly (readonly [key: Uint8Array, value: Uint8Array])[];
       readonly more: Uint8Array | undefined;
     }
-  /** `grant`: a number that no other grant of this tablet ever has, under any leader. */
+  | ({ readonly type: "locked" } & LockGrant)
+  /** `rows`: one for each key; undefined: it is not free. `isProved`: this leader knows without asking that it still leads. */
   | {
-      readonly type: "locked";
-      readonly seen: Timestamp;
-      readonly value: Uint8Array | undefined;
-      readonly grant: number;
+      readonly type: "locked-values";
+      readonly shared: LockGrant;
+      readonly rows: readonly (LockGrant | undefined)[];
+      readonly isProved: boolean;
     }
   | { readonly type: "lock-refused"; readonly why: "timeout" | "deadlock"; readonly holders: readonly TransactionId[] }
   /** Validated, prepared, staged or committed, at exactly the timestamp of the request. What was written is durable. */
@@ -277,3 +308,6 @@ export type ComputeRequest = Extract<TabletRequest, { readonly type: "compute" }
 /** A request that a tablet's leader can often answer from memory. */
 export type ReadRequest = Extract<TabletRequest, { readonly type: "read" | "scan" }>;
 export type RowLockRequest = Extract<TabletRequest, { readonly type: "lock" }>;
+export type LockedReadRequest = Extract<TabletRequest, { readonly type: "locked-read" }>;
+/** A request for locks, which a tablet's leader can often grant at once. */
+export type LockingRequest = RowLockRequest | LockedReadRequest;

@@ -68,6 +68,7 @@ const refusal: fc.Arbitrary<Refusal> = fc.oneof(
   fc.record({ type: type("intent"), key, holder: id }),
 );
 const version: fc.Arbitrary<VersionedValue> = fc.record({ timestamp: at, value });
+const grant = fc.record({ seen: at, grant: fc.maxSafeNat(), value: optional(value) });
 
 const request: fc.Arbitrary<TabletRequest> = fc.oneof(
   fc.record({ type: type("read"), at, keys, transaction: optional(id) }),
@@ -79,6 +80,15 @@ const request: fc.Arbitrary<TabletRequest> = fc.oneof(
     key,
     strength: fc.constantFrom(...lockStrengths),
     waitMs: fc.maxSafeNat(),
+  }),
+  fc.record({
+    type: type("locked-read"),
+    transaction: id,
+    guard: fc.record({ key, value }),
+    shared: key,
+    keys,
+    strength: fc.constantFrom(...lockStrengths),
+    witness: optional(fc.record({ key, grant: fc.maxSafeNat() })),
   }),
   fc.record({ type: type("unlock"), transaction: id, keys }),
   fc.record({ type: type("validate"), transaction: id, at, work }),
@@ -99,6 +109,7 @@ const answer: fc.Arbitrary<TabletAnswer> = fc.oneof(
   fc.record({ type: type("values"), values: fc.array(optional(version), { maxLength: 4 }) }),
   fc.record({ type: type("rows"), rows: fc.array(fc.tuple(key, version), { maxLength: 4 }), more: optional(key) }),
   fc.record({ type: type("locked"), seen: at, grant: fc.maxSafeNat(), value: optional(value) }),
+  fc.record({ type: type("locked-values"), shared: grant, rows: fc.array(optional(grant)), isProved: fc.boolean() }),
   fc.record({ type: type("lock-refused"), why: fc.constantFrom("timeout", "deadlock"), holders: ids }),
   fc.record({ type: fc.constantFrom("yes", "prepared", "forbidden", "done", "unknown") }),
   fc.record({ type: type("later"), after: at }),

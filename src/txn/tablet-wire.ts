@@ -14,7 +14,7 @@ import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { decodeRange, encodeRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
 import { rankOf } from "./lock-strength.ts";
-import type { TabletAnswer, TabletRequest, VersionedValue } from "./tablet-protocol.ts";
+import type { LockGrant, TabletAnswer, TabletRequest, VersionedValue } from "./tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId } from "./transaction-id.ts";
 import {
   putKeys,
@@ -62,6 +62,7 @@ const requestTags = [
   "heartbeat",
   "watch",
   "compute",
+  "locked-read",
 ] as const satisfies readonly TabletRequest["type"][];
 
 const answerTags = [
@@ -82,6 +83,7 @@ const answerTags = [
   "unknown",
   "changed",
   "computed",
+  "locked-values",
 ] as const satisfies readonly TabletAnswer["type"][];
 
 const messageTags = ["blocked", "probe", "victim"] as const satisfies readonly DeadlockMessage["type"][];
@@ -110,6 +112,13 @@ export function encodeRequest(request: TabletRequest): Uint8Array {
       encodeTransactionId(out, request.transaction);
       out.bytes(request.key).u8(rankOf(request.strength));
       out.varint(Math.min(Math.ceil(request.waitMs), Number.MAX_SAFE_INTEGER)); // an infinite wait stays one
+      break;
+    case "locked-read":
+      encodeTransactionId(out, request.transaction);
+      out.bytes(request.guard.key).bytes(request.guard.value).bytes(request.shared).u8(rankOf(request.strength));
+      putKeys(out, request.keys);
+      putOptional(out, request.witness?.key);
+      if (request.witness !== undefined) out.u53(request.witness.grant);
       break;
     case "unlock":
       encodeTransactionId(out, request.transaction);
@@ -187,6 +196,15 @@ function takeRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
       const strength = takeStrength(input);
       return { type, transaction, key, strength, waitMs: input.varint() };
     }
+    case "locked-read": {
+      const transaction = decodeTransactionId(input);
+      const guard = { key: input.bytes(), value: input.bytes() };
+      const shared = input.bytes();
+      const strength = takeStrength(input);
+      const keys = takeKeys(input);
+      const key = takeOptional(input);
+      return { type, transaction, guard, shared, keys, strength, witness: key && { key, grant: input.u53() } };
+    }
     case "unlock":
       return { type, transaction: decodeTransactionId(input), keys: takeKeys(input) };
     case "validate":
@@ -263,7 +281,15 @@ export function encodeAnswer(answer: TabletAnswer, mark?: number): Uint8Array {
       putOptional(out, answer.more);
       break;
     case "locked":
-      putOptional(out.u53(answer.seen).u53(answer.grant), answer.value);
+      putGrant(out, answer);
+      break;
+    case "locked-values":
+      putGrant(out.u8(answer.isProved ? 1 : 0), answer.shared);
+      out.varint(answer.rows.length);
+      for (const row of answer.rows) {
+        out.u8(row === undefined ? 0 : 1);
+        if (row !== undefined) putGrant(out, row);
+      }
       break;
     case "lock-refused":
       putTransactions(out.u8(lockRefusals.indexOf(answer.why)), answer.holders);
@@ -338,7 +364,14 @@ function takeAnswer(input: ByteReader, type: TabletAnswer["type"]): TabletAnswer
       return { type, rows, more: takeOptional(input) };
     }
     case "locked":
-      return { type, seen: takeTimestamp(input), grant: input.u53(), value: takeOptional(input) };
+      return { type, ...takeGrant(input) };
+    case "locked-values": {
+      const isProved = takeFlag(input);
+      const shared = takeGrant(input);
+      const rows: (LockGrant | undefined)[] = [];
+      for (let left = takeCount(input, 1); left > 0; left--) rows.push(takeFlag(input) ? takeGrant(input) : undefined);
+      return { type, shared, rows, isProved };
+    }
     case "lock-refused":
       return { type, why: takeTag(input, lockRefusals), holders: takeTransactions(input) };
     case "later":
@@ -362,6 +395,14 @@ function takeAnswer(input: ByteReader, type: TabletAnswer["type"]): TabletAnswer
     case "unknown":
       return { type };
   }
+}
+
+function putGrant(out: ByteWriter, { seen, grant, value }: LockGrant): void {
+  putOptional(out.u53(seen).u53(grant), value);
+}
+
+function takeGrant(input: ByteReader): LockGrant {
+  return { seen: takeTimestamp(input), grant: input.u53(), value: takeOptional(input) };
 }
 
 // Deadlock probes
@@ -425,6 +466,7 @@ function requestBytes(request: TabletRequest): number {
   if ("anchor" in request) size += request.anchor.length;
   if (request.type === "watch") for (const { key } of request.keys) size += key.length + 10;
   else if ("keys" in request) for (const key of request.keys) size += key.length + 2;
+  if (request.type === "locked-read") size += 64 + request.guard.value.length;
   if (!("work" in request)) return size;
   const { writes, locks, absent, reads } = request.work;
   size += 64 * (locks.length + absent.length + reads.length);
@@ -438,5 +480,6 @@ function answerBytes(answer: TabletAnswer): number {
   if (answer.type === "rows") for (const [key, { value }] of answer.rows) size += 20 + key.length + value.length;
   if (answer.type === "computed") for (const [key, value] of answer.rows) size += 8 + key.length + value.length;
   if (answer.type === "locked") size += answer.value?.length ?? 0;
+  if (answer.type === "locked-values") for (const row of answer.rows) size += 20 + (row?.value?.length ?? 0);
   return size;
 }

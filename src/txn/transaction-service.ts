@@ -14,7 +14,7 @@
  */
 import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
-import type { LockStrength, TransactionId, WatchedKey, Write } from "./tablet-protocol.ts";
+import type { Guard, LockStrength, TransactionId, WatchedKey, Write } from "./tablet-protocol.ts";
 import type { TxnLimits } from "./txn-limits.ts";
 
 export interface TransactionService {
@@ -217,6 +217,21 @@ export type Statement =
       /** One more key, which is locked `key-share`. Its state comes last. */
       readonly shared?: Uint8Array | undefined;
     }
+  /**
+   * READ COMMITTED: the newest values of rows that are locked in the same step, or written by this transaction. It needs no snapshot
+   * (`gateway/locked-read.ts`). The result is `values`, or `declined`: then the caller reads and locks as usual. Only in the process of the gateway.
+   */
+  | {
+      readonly type: "locked-read";
+      /** Each key once. */
+      readonly keys: readonly Uint8Array[];
+      readonly guard: Guard;
+      /** `shared`: one more key, which is locked `key-share`. undefined: only what this transaction has written is read. */
+      readonly lock: { readonly shared: Uint8Array; readonly strength: "no-key-update" | "update" } | undefined;
+      readonly waitMs: number;
+      /** The client sees the values, or something that is made of them, before the commit. */
+      readonly isShown: boolean;
+    }
   | {
       readonly type: "write";
       readonly writes: readonly WriteStatement[];
@@ -250,6 +265,7 @@ export type StatementResult =
   /** `page` undefined: the program did not run, and the caller scans the rows themselves. */
   | { readonly type: "computed"; readonly page: RowPage | undefined }
   | { readonly type: "locked" }
+  | { readonly type: "declined" }
   /** One for each key of `lock-rows`, and for `shared`. */
   | { readonly type: "row-locks"; readonly states: readonly RowLockState[] }
   | { readonly type: "written" }

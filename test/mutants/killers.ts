@@ -18,6 +18,7 @@
  *   node/keyspace:17        whole nodes with many tablets                  `test/sim/lib/keyspace-scenario.ts`
  *   node/split:raft:17      a split that comes late                        `test/sim/lib/tablet-stories.ts`
  *   node/claims:17          uploads of new names on all nodes at once      `test/sim/lib/file-claims.ts`
+ *   node/deposed:17         SQL at a leader that has been replaced         `test/sim/lib/deposed-leader.ts`
  *   saga/story:17           sagas whose processes die and stand still      `test/sim/lib/saga-stories.ts`
  *   unit/src/a/b.test.ts    one test file, for a mutant that names it      `unit-test.ts`
  *
@@ -87,7 +88,7 @@ export function* attempts(engine: Engine): Generator<string> {
       continue;
     }
     if (engine === "oracle") {
-      for (const kind of ["raft", "severed", "paxos", "lulls", "lease"])
+      for (const kind of ["raft", "severed", "paxos", "lulls", "lease", "pairs"])
         yield `oracle/${kind}:${seed % 4 === 0 ? 5 : 3}:${seed}`;
       continue;
     }
@@ -96,7 +97,7 @@ export function* attempts(engine: Engine): Generator<string> {
       continue;
     }
     if (engine === "node") {
-      yield* [`node/split:raft:${seed}`, `node/claims:${seed}`];
+      yield* [`node/split:raft:${seed}`, `node/claims:${seed}`, `node/deposed:${seed}`];
       yield* [`node/keyspace:${2 * seed - 1}`, `node/keyspace:${2 * seed}`];
       continue;
     }
@@ -219,6 +220,13 @@ export async function attempt(name: string): Promise<void> {
   if (engine === "node" && killer === "claims") {
     const { claimsAlone, filesScenario } = await import("../sim/lib/files-scenario.ts");
     await runSimulation(filesScenario(seed, claimsAlone));
+    return;
+  }
+  if (engine === "node" && killer === "deposed") {
+    const { keyspaceScenario } = await import("../sim/lib/keyspace-scenario.ts");
+    const { deposedLeader } = await import("../sim/lib/deposed-leader.ts");
+    await (await import("../../src/sql/syntax/parse-statement.ts")).loadParser();
+    await runSimulation(keyspaceScenario(seed, deposedLeader("raft")));
     return;
   }
   if (engine === "node") {

@@ -38,4 +38,40 @@ export const nodeMutants: readonly Mutant[] = [
     edits: [{ file: guessed, find: "keys: trace.remembered }", replace: "keys: [] }" }],
     why: "an upload goes into a folder that another node has renamed",
   },
+  {
+    name: "locked-read-shown-unproved",
+    engine: "node",
+    invariant: "txn U2",
+    edits: [
+      {
+        file: "src/txn/gateway/statement-run.ts",
+        find: "statement.isShown ? this.#prove(result) : undefined",
+        replace: "statement.isShown ? undefined : undefined",
+      },
+    ],
+    why: "RETURNING shows a value that a deposed leader has given",
+  },
+  {
+    name: "snapshot-after-an-unproved-read",
+    engine: "node",
+    invariant: "txn U2",
+    edits: [{ file: "src/txn/gateway/statement-run.ts", find: "this.#prove(undefined) ?? ", replace: "" }],
+    why: "a query shows own writes that were made from the rows of a deposed leader",
+  },
+  {
+    name: "error-from-an-unproved-read",
+    engine: "node",
+    invariant: "txn U2",
+    edits: [{ file: "src/sql/session/statement-runner.ts", find: "!/^(40|5)/.test(error.sqlState)", replace: "false" }],
+    why: "a CHECK fails for a row that only a deposed leader has",
+  },
+  {
+    name: "locked-read-of-a-missing-row",
+    engine: "node",
+    invariant: "txn U3",
+    edits: [
+      { file: "src/txn/tablet/row-locks.ts", find: "if (newest?.value === undefined) return NOT_DONE;", replace: "" },
+    ],
+    why: "an UPDATE misses a row that the next leader has committed",
+  },
 ];

@@ -370,4 +370,26 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [{ file: "src/sql/syntax/deparse.ts", find: " && isSameTree(node, again)", replace: "" }],
     why: "a view is stored with another meaning",
   },
+  {
+    name: "locked-reads-of-two-leaders",
+    engine: "unit",
+    invariant: "txn U1",
+    test: "src/txn/gateway/locked-read.test.ts",
+    edits: [{ file: "src/txn/tablet/row-locks.ts", find: "witness !== undefined && ", replace: "false && " }],
+    why: "the proof of a new leader counts for what a deposed one has answered",
+  },
+  {
+    name: "guard-under-an-intent",
+    engine: "unit",
+    invariant: "txn U1",
+    test: "src/txn/gateway/locked-read.test.ts",
+    edits: [
+      {
+        file: "src/txn/tablet/row-locks.ts",
+        find: "intentOn(state, key) !== undefined || inFlight",
+        replace: "inFlight",
+      },
+    ],
+    why: "a statement runs with the old catalog after DDL was acknowledged",
+  },
 ];

@@ -15,6 +15,7 @@ import type { EngineOpener } from "../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { rowProgramWorks } from "../../src/txn/tablet/row-programs.ts";
 import { advisoryLoad } from "./lib/advisory-load.ts";
+import { deposedLeader } from "./lib/deposed-leader.ts";
 import { type KeyspaceRunOptions, keyspaceScenario, shapeOf, type Tally } from "./lib/keyspace-scenario.ts";
 import { scanLoad } from "./lib/scan-load.ts";
 import { sqlLoad } from "./lib/sql-load.ts";
@@ -62,6 +63,13 @@ test("lists grow during the faults in nine of ten seeds", () => {
   const idleMax = firstSeed === 1 ? seeds / 10 : Math.ceil(seeds / 10);
   expect(idleSeeds.length, `not in ${idleSeeds.join(", ")}`).toBeLessThanOrEqual(idleMax);
 });
+
+test.each(["raft", "paxos"] as const)(
+  "no client sees or commits the rows of a deposed leader, %s",
+  async (consensus) => {
+    for (const seed of allSeeds) await run(seed, deposedLeader(consensus));
+  },
+);
 
 /** One node after the other, for so long that its holders lose their locks. */
 const longPauses = [0, 1, 2, 3, 4, 5].map(

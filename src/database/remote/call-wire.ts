@@ -99,8 +99,8 @@ const steps = [
   "roll-back-to",
 ] as const satisfies readonly TransactionStep["type"][];
 /** Statements of SQL run beside their gateway, and need no encoding. */
-type LocalStep = Extract<TransactionStep, { readonly type: "lock-rows" | "compute" }>;
-type LocalResult = Extract<StepResult, { readonly type: "row-locks" | "computed" }>;
+type LocalStep = Extract<TransactionStep, { readonly type: "lock-rows" | "locked-read" | "compute" }>;
+type LocalResult = Extract<StepResult, { readonly type: "row-locks" | "computed" | "declined" }>;
 const answers = ["result", "outcome", "acknowledged", "changed"] as const satisfies readonly CallAnswer["type"][];
 const results = [
   "values",
@@ -238,7 +238,10 @@ function putStep(out: ByteWriter, step: TransactionStep): void {
 }
 
 const isLocal = (step: TransactionStep): step is LocalStep =>
-  step.type === "lock-rows" || step.type === "compute" || (step.type === "read" && step.at !== undefined);
+  step.type === "lock-rows" ||
+  step.type === "locked-read" ||
+  step.type === "compute" ||
+  (step.type === "read" && step.at !== undefined);
 
 function takeStep(input: ByteReader): TransactionStep {
   const type = takeTag(input, steps);
@@ -383,7 +386,7 @@ function putResult(out: ByteWriter, result: StepResult): void {
 }
 
 const isLocalResult = (result: StepResult): result is LocalResult =>
-  result.type === "row-locks" || result.type === "computed";
+  result.type === "row-locks" || result.type === "computed" || result.type === "declined";
 
 function takeResult(input: ByteReader): StepResult {
   const type = takeTag(input, results);

@@ -18,7 +18,7 @@ import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { DeadlockMessage } from "../../txn/deadlock.ts";
 import type { Routing, TabletLink } from "../../txn/tablet-link.ts";
-import type { ReadRequest, RowLockRequest, TabletAnswer, TabletRequest } from "../../txn/tablet-protocol.ts";
+import type { LockingRequest, ReadRequest, TabletAnswer, TabletRequest } from "../../txn/tablet-protocol.ts";
 import {
   decodeAnswer,
   decodeDeadlockMessage,
@@ -35,7 +35,7 @@ export interface LocalTablet {
   readonly leader: NodeId | undefined;
   handle(request: TabletRequest, timeoutMs: number, done: (answer: TabletAnswer) => void): () => void;
   readNow(request: ReadRequest): TabletAnswer | undefined;
-  lockNow(request: RowLockRequest): TabletAnswer | undefined;
+  lockNow(request: LockingRequest): TabletAnswer | undefined;
 }
 
 export interface TabletRouterOptions {
@@ -103,8 +103,8 @@ export class TabletRouter implements TabletLink {
     return this.#localAt(key)?.readNow(request);
   }
 
-  lockNow(request: RowLockRequest): TabletAnswer | undefined {
-    const here = this.#localAt(request.key);
+  lockNow(key: Uint8Array, request: LockingRequest): TabletAnswer | undefined {
+    const here = this.#localAt(key);
     return here?.leader === this.#options.nodeId ? here.lockNow(request) : undefined;
   }
 

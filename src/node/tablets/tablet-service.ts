@@ -19,8 +19,8 @@ import { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TabletLink } from "../../txn/tablet-link.ts";
 import type {
   ComputeRequest,
+  LockingRequest,
   ReadRequest,
-  RowLockRequest,
   TabletAnswer,
   TabletRequest,
 } from "../../txn/tablet-protocol.ts";
@@ -87,7 +87,7 @@ export class TabletService {
   }
 
   /** As `TabletServer.lockNow`. */
-  lockNow(request: RowLockRequest): TabletAnswer | undefined {
+  lockNow(request: LockingRequest): TabletAnswer | undefined {
     const answer = this.server.lockNow(request);
     if (answer !== undefined) this.#count(request); // otherwise it comes to `handle`
     return answer;
@@ -165,6 +165,8 @@ function keyOf(request: TabletRequest): Uint8Array {
       return request.range.from;
     case "lock":
       return request.key;
+    case "locked-read":
+      return request.keys[0] ?? request.shared;
     case "validate":
     case "one-phase-commit":
     case "prepare":

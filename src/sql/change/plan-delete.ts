@@ -14,6 +14,7 @@ export function planDelete(statement: DeleteStmt, change: ChangeBinding, context
   return {
     columns: returning?.columns,
     shown: { title: `Delete on ${table.name}`, source: targets.shown },
+    byKey: targets.isByKey ? { table, strength: "update" } : undefined,
     run: changeLocked(targets, "update", async (row, execution) => {
       await writer.remove(row[0] as Uint8Array, row.slice(2, 2 + width), execution); // the key
       return row;

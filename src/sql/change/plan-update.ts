@@ -20,10 +20,12 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
   const width = table.columns.length;
   const keys = new Set(table.indexes.filter(isKey).flatMap(({ key }) => key.map(({ column }) => column)));
   const changesKeys = assigned.some(({ column }) => keys.has(column)) || keys.has(undefined);
+  const strength = changesKeys ? "update" : "no-key-update";
   return {
     columns: returning?.columns,
     shown: { title: `Update on ${table.name}`, source: targets.shown },
-    run: changeLocked(targets, changesKeys ? "update" : "no-key-update", (row, execution) => {
+    byKey: targets.isByKey ? { table, strength } : undefined,
+    run: changeLocked(targets, strength, (row, execution) => {
       const before = row.slice(2, 2 + width);
       return follow(assign(before, row.slice(assignedAt), execution), (after) =>
         follow(writer.update(row[0] as Uint8Array, before, after, execution), () =>

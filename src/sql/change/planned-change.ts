@@ -1,4 +1,5 @@
 /** What planning INSERT, UPDATE or DELETE gives. Types only. */
+import type { Table } from "../catalog/relation.ts";
 import type { ChangePlan } from "../query/query-plan.ts";
 import type { ResultColumn } from "../session/sql-session.ts";
 
@@ -9,6 +10,13 @@ export interface PlannedChange {
   readonly columns: readonly ResultColumn[] | undefined;
   readonly run: ChangeRun;
   readonly shown: ShownChange;
+  readonly byKey?: RowsByKey | undefined;
+}
+
+/** The statement begins by reading rows by their keys, and locks each one that it finds. */
+export interface RowsByKey {
+  readonly table: Table;
+  readonly strength: "update" | "no-key-update";
 }
 
 /** For EXPLAIN. */

@@ -129,6 +129,7 @@ export class ChangeBinding {
       assignedAt: row.length,
       assigned: assignments.map(({ assigned }) => assigned),
       returning: returning && returningRows(binding, scope, returning, row),
+      isByKey: operator.isByKey === true,
       shown: operator,
       run: (execution) => start(operator, execution),
     };

@@ -168,6 +168,8 @@ export interface TargetRows {
   readonly assignedAt: number;
   readonly assigned: readonly Assigned[];
   readonly returning: ReturningRows | undefined;
+  /** They are read by their keys in one call, and no condition leaves one out. */
+  readonly isByKey: boolean;
   /** The operator, for EXPLAIN. */
   readonly shown: unknown;
   run(execution: Execution): QueryRows;

@@ -1,16 +1,21 @@
 /**
  * A statement that makes sure, with its first read, that the catalog it was planned with is that of its snapshot (L2 of `catalog/catalog-store.ts`), and
  * before its first write to a table, that nobody changes the table meanwhile (L5 of `catalog/catalog-change.ts`).
+ *
+ * A statement that reads only rows that it locks, or none, does both with a locked read (`txn/gateway/locked-read.ts`), whose guard is the row with the
+ * catalog's version. That is enough for writes, which count only if the transaction commits. `check` takes a snapshot even then: it comes before
+ * what a rollback does not take back, such as an error or the next value of a sequence.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import type { Guard, LockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import { decodeHeader, headerKey } from "../catalog/catalog-store.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
+import type { RowsByKey } from "../change/planned-change.ts";
 import { follow, type Soon } from "../soon.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
-import type { SqlStatement } from "../storage/sql-statement.ts";
+import type { LockedReadWish, SqlStatement } from "../storage/sql-statement.ts";
 import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } from "../storage/statement-reads.ts";
 
 /** The statement has done nothing yet, and runs again with the newest catalog. */
@@ -35,6 +40,11 @@ export class CatalogHeaderRow {
     }
     return this.#version;
   }
+
+  /** The row as it is at this version. undefined: the session has not read that. */
+  guardFor(version: number | undefined): Guard | undefined {
+    return this.#bytes === undefined || version !== this.#version ? undefined : { key: this.key, value: this.#bytes };
+  }
 }
 
 export interface CheckedCatalog {
@@ -49,6 +59,10 @@ export class CheckedStatement implements StatementWrites {
   readonly #version: number | undefined;
   #check: Soon<void> | undefined;
   #isChecked: boolean;
+  /** What its locked read would be. undefined: it makes none, or no further one. */
+  #wish: (LockedReadWish & { readonly isByKey: boolean }) | undefined;
+  /** A locked read has succeeded. */
+  #isGuarded = false;
 
   constructor(inner: SqlStatement, { header, version }: CheckedCatalog) {
     this.#inner = inner;
@@ -62,8 +76,41 @@ export class CheckedStatement implements StatementWrites {
     return this.#isChecked;
   }
 
+  /** The catalog is right, or the transaction cannot commit. */
+  get mayWrite(): boolean {
+    return this.#isChecked || this.#isGuarded;
+  }
+
+  /** It changes rows. `byKey`: it begins with a `get`, and changes each row that it finds. `isShown`: the client gets rows before the commit. */
+  willChange(byKey: RowsByKey | undefined, isShown: boolean): void {
+    const lock = byKey && { shared: storagePrefix(byKey.table.rows.storage), strength: byKey.strength };
+    this.#wish = { lock, isShown, isByKey: lock !== undefined };
+  }
+
+  /** It is a query that makes one `get`, perhaps of rows that its transaction has written. */
+  willReadByKey(): void {
+    this.#wish = { lock: undefined, isShown: true, isByKey: true };
+  }
+
   get(keys: readonly Uint8Array[]): Soon<StoredValues> {
+    const wish = this.#wish;
+    if (wish?.isByKey === true) return follow(this.#lockedRead(keys, wish), (values) => values ?? this.get(keys));
     return this.#isChecked ? this.#inner.get(keys) : this.#firstGet(keys);
+  }
+
+  #lockedRead(keys: readonly Uint8Array[], wish: LockedReadWish): Soon<StoredValues | undefined> {
+    this.#wish = undefined;
+    const guard = this.#header.guardFor(this.#version);
+    if (guard === undefined) return undefined;
+    return follow(this.#inner.lockedRead(keys, guard, wish), (values) => {
+      this.#isGuarded ||= values !== undefined;
+      return values;
+    });
+  }
+
+  /** Without a snapshot it has read no other rows than those of its locked read. */
+  get #hasLockedAll(): boolean {
+    return this.#isGuarded && !this.#inner.hasSnapshot;
   }
 
   /** One call for the rows and the version. */
@@ -80,11 +127,12 @@ export class CheckedStatement implements StatementWrites {
   }
 
   lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): Soon<readonly RowLockState[]> {
+    if (this.#hasLockedAll) return keys.map(() => "locked");
     return follow(this.check(), () => this.#inner.lock(keys, strength, wait));
   }
 
   async getLocked(keys: readonly Uint8Array[], strength: LockStrength): Promise<readonly (Uint8Array | undefined)[]> {
-    if (!this.#isChecked) await this.check();
+    if (!this.mayWrite) await this.check();
     return await this.#inner.getLocked(keys, strength);
   }
 
@@ -121,7 +169,18 @@ export class CheckedStatement implements StatementWrites {
   }
 
   /** L5. Once for each table in a transaction. */
-  lockForWrites({ rows }: Table): Soon<void> {
+  lockForWrites(table: Table): Soon<void> {
+    return follow(this.guard(table), (isLocked) => (isLocked ? undefined : this.#lockTable(table)));
+  }
+
+  /** A locked read of no rows, if the statement may make one. True: the table is locked, and the statement may write. */
+  guard({ rows }: Table): Soon<boolean> {
+    if (this.#wish?.isByKey !== false) return false;
+    const lock = { shared: storagePrefix(rows.storage), strength: "update" } as const;
+    return follow(this.#lockedRead([], { lock, isShown: this.#wish.isShown }), (found) => found !== undefined);
+  }
+
+  #lockTable({ rows }: Table): Soon<void> {
     const inner = this.#inner;
     const key = storagePrefix(rows.storage);
     // A lock compares with the snapshot, so there has to be one.
@@ -132,6 +191,7 @@ export class CheckedStatement implements StatementWrites {
 
   /** The same, and the first rows in one call. The statement has read them, so the catalog was right at its snapshot. */
   lockFirstRows({ rows }: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]> {
+    if (this.#hasLockedAll) return keys.map(() => "locked");
     return follow(this.#inner.lock(keys, strength, "wait", storagePrefix(rows.storage)), withoutTable);
   }
 }

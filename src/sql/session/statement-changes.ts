@@ -57,7 +57,9 @@ export class StatementChanges implements ChangeSession {
   }
 
   lockForWrites(table: Table): Soon<void> {
-    if (this.#needsLock(table)) return follow(this.#place.checked.lockForWrites(table), () => this.#locked(table));
+    const { checked } = this.#place;
+    if (this.#needsLock(table)) return follow(checked.lockForWrites(table), () => this.#locked(table));
+    return follow(checked.guard(table), () => undefined); // it saves the snapshot for checking the catalog
   }
 
   /** Counted for the transaction, because many small statements may follow each other without waiting for anything. */

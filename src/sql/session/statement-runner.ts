@@ -237,7 +237,8 @@ export class StatementRunner implements StatementServices {
     const execution = this.setup.execution(block, catalog, parameters);
     if (planned.type === "query") return await this.#query(planned.plan, execution, isAlone);
     if (block.isReadOnly) throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
-    const { columns, verb } = planned.plan;
+    const { columns, verb, byKey } = planned.plan;
+    execution.checked.willChange(byKey, columns !== undefined && !isAlone);
     const { rows, count } = await this.#change(planned, execution);
     const tag = `${verb} ${count}`;
     return columns === undefined
@@ -304,6 +305,7 @@ export class StatementRunner implements StatementServices {
     isAlone: boolean,
   ): Promise<StatementRun> {
     const { columns } = plan;
+    if (plan.isDirect && execution.block.transaction.hasWritten) execution.checked.willReadByKey();
     const rows = plan.run(execution);
     if (!plan.isWriting) {
       const next = rows.next();
@@ -335,11 +337,11 @@ export class StatementRunner implements StatementServices {
     try {
       count = await plan.run(execution, (rows) => kept.add(rows));
     } catch (error) {
-      // A row may break only what an older catalog wants.
-      if (error instanceof SqlError && /^2[23]/.test(error.sqlState)) await execution.checked.check();
+      // A row may break only what an older catalog wants, or come from a leader that has been replaced.
+      if (error instanceof SqlError && !/^(40|5)/.test(error.sqlState)) await execution.checked.check();
       throw error;
     }
-    if (!execution.checked.isChecked) await execution.checked.check(); // it has not read a table
+    if (!execution.checked.mayWrite) await execution.checked.check(); // it has not read a table
     const finished = this.#finish(execution);
     if (finished !== undefined) await finished;
     return { rows: kept.rows, count };

@@ -15,7 +15,7 @@ async function stepsOf(server: MemoryServer, session: TestSession, text: string)
   return steps;
 }
 
-test("a transaction of TPC-B sends one read a statement, and one lock a row and a table", async () => {
+test("a transaction of TPC-B sends one request a statement, and needs one proof and one timestamp", async () => {
   const server = new MemoryServer();
   const session = await server.connect();
   await session.run(`
@@ -36,7 +36,9 @@ test("a transaction of TPC-B sends one read a statement, and one lock a row and 
   await stepsOf(server, session, text);
   expect(await stepsOf(server, session, text)).toEqual({ oracle: 0, "one-phase-commit": 1 });
   server.cluster.link.readsNow = false; // as if another node led the tablet
-  expect(await stepsOf(server, session, text)).toEqual({ oracle: 6, read: 5, lock: 7, "one-phase-commit": 1 });
+  await stepsOf(server, session, text); // the id of the next one has the timestamp of this commit
+  const steps = await stepsOf(server, session, text);
+  expect(steps).toEqual({ oracle: 1, "locked-read": 5, validate: 1, "one-phase-commit": 1 });
 });
 
 test("a small transaction takes no turn of the node for itself, and one with many small statements leaves some to others", async () => {

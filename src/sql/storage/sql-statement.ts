@@ -6,7 +6,7 @@ import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import { keyName } from "../../txn/key-name.ts";
-import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import type { Guard, LockStrength } from "../../txn/tablet-protocol.ts";
 import type {
   PlainRead,
   PlainWrite,
@@ -28,6 +28,7 @@ const PAGE_ROWS_MAX = 1_024;
 const KEYS_AT_ONCE = 256;
 
 export type Answer = Exclude<StepResult, { readonly type: "failed" | "refused" }>;
+export type LockedReadWish = Pick<Extract<TransactionStep, { readonly type: "locked-read" }>, "lock" | "isShown">;
 type LockStates = readonly RowLockState[];
 
 interface StatementContext {
@@ -41,6 +42,7 @@ interface StatementContext {
   /** Of one transaction, so also of one statement. */
   readonly sizeMax: Size;
   readonly isLatest: boolean;
+  readonly isReadCommitted: boolean;
   readonly pause: (() => Promise<void>) | undefined;
   readonly lockedEntriesMax: number;
   readonly plainRows: number;
@@ -205,6 +207,21 @@ export class SqlStatement implements StatementWrites {
       values.push(...valuesOf(await this.#context.run({ type: "read", keys: part, lock, waitMs, isLatest })));
     }
     return values;
+  }
+
+  /**
+   * The newest values of rows that are locked in the same call, or without `lock` of rows that its transaction has written. The statement needs no
+   * snapshot for them; if it takes one later, they are the same there. undefined: not in this way.
+   */
+  lockedRead(
+    keys: readonly Uint8Array[],
+    guard: Guard,
+    { lock, isShown }: LockedReadWish,
+  ): Soon<StoredValues | undefined> {
+    const { isReadCommitted, lockMs: waitMs } = this.#context;
+    if (!isReadCommitted || this.#snapshot !== undefined) return undefined;
+    const result = this.#context.run({ type: "locked-read", keys, guard, lock, waitMs, isShown });
+    return follow(result, (answer) => (answer.type === "values" ? answer.values : undefined));
   }
 
   /** K3 */

@@ -85,7 +85,7 @@ export class SqlTransaction {
   #size: Size = { bytes: 0, rows: 0 };
   readonly #sizeMax: Size;
   /** READ COMMITTED, so a statement may read beside the transaction, as long as that has written nothing (K3). */
-  readonly #readsNow: boolean;
+  #readsNow: boolean;
   #hasWritten = false;
   readonly #tabletStarts: TabletStarts | undefined;
   #readers: SideReaders | undefined;
@@ -145,6 +145,7 @@ export class SqlTransaction {
       apply: (writes) => this.#apply(writes),
       sizeMax: this.#sizeMax,
       isLatest,
+      isReadCommitted: this.#level === "read-committed",
       pause: this.#pause,
       lockedEntriesMax: this.#lockedEntriesMax,
       plainRows: this.#plainRows,
@@ -220,6 +221,7 @@ export class SqlTransaction {
     this.#check?.();
     if (this.#lost !== undefined) throw this.#lost;
     if (step.type === "write") this.#hasWritten = true;
+    if (step.type === "locked-read") this.#readsNow = false; // the next snapshot has to prove it
     const writes = this.#takeWrites();
     const call = this.#call(writes, step);
     if (writes.length > 0 && call instanceof Promise) {

@@ -7,7 +7,7 @@
  * Y1. Every call ends once: with a result, an outcome, or an error which says that nothing was done.
  * Y2. A timestamp is used only for the request that it was taken for. The first call's timestamp is part of the
  *     transaction's id and is its snapshot. If the first call is the commit, a second timestamp comes with it: so a
- *     transaction that only writes asks the oracle once.
+ *     transaction that only writes asks the oracle once. A locked read needs no snapshot, so its id may have an older timestamp.
  * Y3. Each request of the state machine is sent once. Only the state machine repeats requests.
  * Y4. Answers that are there at once come after all effects of the same step, as later ones do.
  */
@@ -39,6 +39,8 @@ export interface GatewayContext {
    * the result, with the number `request`.
    */
   takeTimestamps(transaction: GatewayTransaction, count: number, request: number): void;
+  /** One that somebody has got from the oracle a moment ago: good for an id, but not for a snapshot. undefined: there is none. */
+  recentTimestamp(): Timestamp | undefined;
   /** Creates the transaction's id. From now on the transaction gets ticks until it has ended. */
   name(transaction: GatewayTransaction, start: Timestamp): TransactionId;
   unblocked(id: TransactionId, key: Uint8Array): void;
@@ -201,9 +203,22 @@ export class GatewayTransaction implements PlainTransaction {
       else if (call.type === "commit" && call.writes.length === 0) {
         // There was no statement before, so there is nothing to commit.
         this.#commitDone({ type: "committed", at: TIMESTAMP_ZERO });
-      } else this.#askOracle(call.type === "commit" ? 2 : 1);
+      } else this.#begin(call);
     }
     this.#isRunning = false;
+  }
+
+  /** Y2 */
+  #begin(call: Call): void {
+    const needsNone = call.type === "step" && call.step.type === "locked-read";
+    const recent = needsNone ? this.#gateway.recentTimestamp() : undefined;
+    if (recent === undefined) this.#askOracle(call.type === "commit" ? 2 : 1);
+    else this.#startFirst(call, recent);
+  }
+
+  #startFirst(call: Call, start: Timestamp): void {
+    this.#machine = new Transaction(this.#gateway.name(this, start), this.#gateway.routing, this.#options);
+    this.#start(call, this.#machine);
   }
 
   #start(call: Call, machine: Transaction): void {
@@ -230,6 +245,7 @@ export class GatewayTransaction implements PlainTransaction {
       case "compute":
       case "lock":
       case "lock-rows":
+      case "locked-read":
       case "write":
         return this.#runStatement(machine, step);
       case "savepoint":
@@ -278,8 +294,7 @@ export class GatewayTransaction implements PlainTransaction {
     } else if (call !== undefined) {
       this.#snapshot = first;
       if (call.type === "commit") this.#commitAt = timestamp(first + 1);
-      this.#machine = new Transaction(this.#gateway.name(this, first), this.#gateway.routing, this.#options);
-      this.#start(call, this.#machine);
+      this.#startFirst(call, first);
     }
   }
 

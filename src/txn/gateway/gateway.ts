@@ -77,7 +77,10 @@ export const LOCK_ASK_MS = 5_000;
 const CLOSE_MS = 5_000;
 /** Open calls of `watch`. A process has a few of them for all its keys. */
 const WATCH_CALLS_MAX = 10_000;
-const COUNTERS = 2 ** 24;
+/** A transaction may seem so much older than it is: to garbage collection, and when the victim of a deadlock is chosen. */
+const RECENT_MS = 50;
+/** From 1, because probes have 0 (C6 of `coordinator.ts`). */
+const COUNTER_MAX = 2 ** 24 - 1;
 const ignore = (): void => undefined;
 
 export class Gateway implements TransactionService {
@@ -94,6 +97,8 @@ export class Gateway implements TransactionService {
   #counter = 0;
   /** The newest timestamp from the oracle. */
   #newest: Timestamp = TIMESTAMP_ZERO;
+  /** When the oracle has last answered a call. */
+  #answeredMs = Number.NEGATIVE_INFINITY;
   /** Z5: rows that were read at once in this turn. */
   #rowsNow = 0;
   #timer: Timer | undefined;
@@ -122,13 +127,14 @@ export class Gateway implements TransactionService {
       routing: { at: (key) => link.routing.at(key), below: (end) => link.routing.below(end) },
       nowMs: () => clock.monotonicMs(),
       takeTimestamps: (transaction, count, request) => this.#takeTimestamps(transaction, count, request),
+      recentTimestamp: () => (clock.monotonicMs() - this.#answeredMs < RECENT_MS ? this.#newest : undefined),
       name: (transaction, start) => this.#name(transaction, start),
       unblocked: (transaction, key) => void this.#detector.step({ type: "unblocked", transaction, key }),
       ended: (transaction) => this.#ended(transaction),
       send: (transaction, effect) => this.#send(transaction, effect),
       answerNow: ({ key, request }) => {
         if (this.#closing !== undefined) return undefined;
-        if (request.type === "lock") return link.lockNow?.(request);
+        if (request.type === "lock" || request.type === "locked-read") return link.lockNow?.(key, request);
         return request.type === "read" && request.keys.length <= KEYS_NOW_MAX
           ? link.readNow?.(key, request)
           : undefined;
@@ -257,6 +263,7 @@ export class Gateway implements TransactionService {
       (first) => {
         this.#unnamed -= unnamed;
         if (first > this.#newest) this.#newest = first;
+        this.#answeredMs = this.#options.clock.monotonicMs();
         // A transaction without an id has sent nothing, even if it waits for the timestamp of its commit.
         const isLate = this.#isClosed || (this.#closing !== undefined && !transaction.isCommitting);
         if (isLate) transaction.end(closed());
@@ -273,7 +280,7 @@ export class Gateway implements TransactionService {
   }
 
   #name(transaction: GatewayTransaction, start: Timestamp): TransactionId {
-    this.#counter = (this.#counter + 1) % COUNTERS;
+    this.#counter = (this.#counter % COUNTER_MAX) + 1;
     const id = transactionId({ start, process: this.#options.process, counter: this.#counter });
     this.#named.set(id, transaction);
     this.#detector.step({ type: "begun", transaction: id });

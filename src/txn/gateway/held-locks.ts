@@ -14,7 +14,7 @@ import { compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { keyName } from "../key-name.ts";
 import { rankOf } from "../lock-strength.ts";
-import type { LockedKey, LockStrength, Write } from "../tablet-protocol.ts";
+import type { GrantedLock, LockedKey, LockStrength, Write } from "../tablet-protocol.ts";
 import type { CommitWork } from "./commit-work.ts";
 
 interface HeldLock {
@@ -53,6 +53,12 @@ export class HeldLocks {
 
   has(key: Uint8Array): boolean {
     return this.#byName.has(keyName(key));
+  }
+
+  /** The first grant of a lock that the transaction has, as the weakest lock. */
+  granted(key: Uint8Array): GrantedLock | undefined {
+    const lock = this.#byName.get(keyName(key));
+    return lock && { key, strength: "key-share", seen: lock.seen, grant: lock.grant };
   }
 
   /** True if the transaction holds a lock of the key that is at least this strong. */

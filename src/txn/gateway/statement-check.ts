@@ -25,6 +25,7 @@ export function statementFault(
     case "read":
     case "lock":
     case "lock-rows":
+    case "locked-read":
       return statement.keys.some(isLong) ? keyFault : undefined;
     case "scan":
       if (!Number.isSafeInteger(statement.limit) || statement.limit < 0) return "a limit is not a count";

@@ -18,7 +18,8 @@ export function statementNow(
   read: ReadNow,
 ): StatementResult | undefined {
   if (state.options.level !== "read-committed") return undefined;
-  if (statement.type === "read") return statement.lock === undefined ? valuesNow(statement, state, read) : undefined;
+  if (statement.type === "read")
+    return statement.lock === undefined && !state.isUnproved ? valuesNow(statement, state, read) : undefined;
   if (statement.type !== "write") return undefined;
   for (const { locks, ifAbsent } of statement.writes) if (locks === true || ifAbsent === true) return undefined;
   state.write(statement.writes);

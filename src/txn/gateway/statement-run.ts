@@ -18,7 +18,7 @@ import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { type FinalAnswer, RetriedKeysRequest, RetriedRequest, type SendEffect } from "../retried-request.ts";
-import type { LockStrength, TabletAnswer } from "../tablet-protocol.ts";
+import type { LockedReadRequest, LockStrength, TabletAnswer } from "../tablet-protocol.ts";
 import type {
   AbortReason,
   Row,
@@ -29,6 +29,7 @@ import type {
   WriteStatement,
 } from "../transaction-service.ts";
 import { LockCheck } from "./lock-check.ts";
+import { type LockedRead, lockedReadRequest, proofOf, takeLockedValues } from "./locked-read.ts";
 import { pieceOf, restOf } from "./read-now.ts";
 import { ScanCursor } from "./scan-cursor.ts";
 import { MANY_LOCKS, TOO_MANY_LOCKS } from "../txn-limits.ts";
@@ -47,6 +48,9 @@ export type StatementEffect =
 type Stage =
   | { readonly type: "timing" }
   | { readonly type: "locking"; readonly open: LockCall[]; readonly untilMs: number }
+  | { readonly type: "trying"; readonly id: number; readonly request: LockedReadRequest }
+  /** `result`: of a locked read. undefined: the statement has its snapshot, and goes on. */
+  | { readonly type: "proving"; readonly call: RetriedRequest; readonly result: StatementResult | undefined }
   | { readonly type: "reading"; readonly call: RetriedKeysRequest }
   | { readonly type: "scanning"; readonly scan: ScanCursor }
   /** `id`: of the request. `piece`: the part of `range` that it asks for. */
@@ -60,6 +64,7 @@ interface LockCall {
 
 const NOTHING: readonly StatementEffect[] = [];
 const NOT_COMPUTED: StatementResult = { type: "computed", page: undefined };
+const DECLINED: StatementResult = { type: "declined" };
 /** How much longer than its tablet the gateway waits for a lock: time for the answer to arrive. */
 const GRACE_MS = 1_000;
 /** A lock request that got no refusal for so long is in the tablet's queue. Shorter than `LOCK_ASK_MS` of `gateway.ts`. */
@@ -121,7 +126,9 @@ export class StatementRun {
 
   /** Keys whose locks are requested and not answered. */
   get wantedLocks(): readonly Uint8Array[] {
-    return this.#stage.type === "locking" ? this.#stage.open.map(({ key }) => key) : [];
+    const stage = this.#stage;
+    if (stage.type === "trying") return [stage.request.shared, ...stage.request.keys];
+    return stage.type === "locking" ? stage.open.map(({ key }) => key) : [];
   }
 
   /** M1 */
@@ -144,7 +151,7 @@ export class StatementRun {
   /** READ COMMITTED needs none for a blind write, or for a write under a lock whose grant tells the value. */
   #needsSnapshot(): boolean {
     const statement = this.#statement;
-    if (statement.type === "lock") return false;
+    if (statement.type === "lock" || statement.type === "locked-read") return false;
     if (statement.type !== "write" || this.#state.options.level !== "read-committed") return true;
     const { usesLockedValues } = this.#state;
     return statement.writes.some(({ ifAbsent, locks }) => ifAbsent === true && !(locks === true && usesLockedValues));
@@ -157,7 +164,7 @@ export class StatementRun {
       this.#state.snapshot = at;
       this.#state.newestSnapshot = at;
     }
-    return this.#timed(nowMs);
+    return this.#prove(undefined) ?? this.#timed(nowMs);
   }
 
   /** The statement's snapshot is known. */
@@ -174,6 +181,8 @@ export class StatementRun {
         return this.#scan(statement);
       case "compute":
         return this.#compute(statement);
+      case "locked-read":
+        return this.#try(statement);
       case "lock": {
         const { keys, strength } = statement;
         const wanted = keys.filter((key) => !this.#isLocked({ key, strength }));
@@ -281,6 +290,8 @@ export class StatementRun {
       }
       case "scan":
         return this.#isOutdated ? this.#restart() : this.#finish();
+      case "locked-read":
+        return this.#try(statement); // the grants may be from another leader (U1 of `locked-read.ts`)
       case "lock":
         return done({ type: "locked" });
       case "lock-rows": {
@@ -298,6 +309,33 @@ export class StatementRun {
         return this.#isOutdated && keys.length > 0 ? this.#restart() : this.#read(keys);
       }
     }
+  }
+
+  /** One request, which is not repeated: the usual way knows what to do about each answer. */
+  #try(statement: LockedRead): readonly StatementEffect[] {
+    const request = this.#restarts++ < 2 ? lockedReadRequest(statement, this.#state) : undefined;
+    if (request === undefined) return done(DECLINED);
+    const id = this.#state.ids.next();
+    this.#stage = { type: "trying", id, request };
+    return [{ type: "send", id, key: request.shared, request }];
+  }
+
+  #tried(request: LockedReadRequest, answer: TabletAnswer, nowMs: number): readonly StatementEffect[] {
+    const statement = this.#statement;
+    if (statement.type !== "locked-read" || answer.type !== "locked-values") return done(DECLINED);
+    const end = takeLockedValues(statement, request, answer, this.#state);
+    if ("busy" in end) return this.#lock(end.busy, request.strength, nowMs);
+    const result = { type: "values", values: end.values } as const;
+    return (statement.isShown ? this.#prove(result) : undefined) ?? done(result);
+  }
+
+  /** U2 of `locked-read.ts`. undefined: there is nothing to prove. */
+  #prove(result: StatementResult | undefined): readonly StatementEffect[] | undefined {
+    const proof = proofOf(this.#state);
+    if (proof === undefined) return undefined;
+    const call = new RetriedRequest(proof, this.#state.ids, this.#state.options);
+    this.#stage = { type: "proving", call, result };
+    return [call.send()];
   }
 
   // Reads
@@ -439,6 +477,15 @@ export class StatementRun {
         return NOTHING;
       case "locking":
         return this.#lockAnswer(stage.open, id, answer, nowMs);
+      case "trying":
+        return id === stage.id ? this.#tried(stage.request, answer, nowMs) : NOTHING;
+      case "proving": {
+        const final = stage.call.has(id) ? stage.call.take(id, answer, nowMs) : undefined;
+        if (final === undefined) return NOTHING;
+        if (final.type !== "yes") return fail({ type: "retry", why: "changed" });
+        this.#state.isUnproved = false;
+        return stage.result === undefined ? this.#timed(nowMs) : done(stage.result);
+      }
       case "reading": {
         const { answer: final, keys, sends } = stage.call.take(id, answer, nowMs);
         if (final === undefined) return sends;
@@ -511,10 +558,12 @@ export class StatementRun {
     }
     switch (stage.type) {
       case "timing":
+      case "trying":
       case "computing":
         return NOTHING;
       case "locking":
         return stage.open.flatMap(({ call }) => call.tick(nowMs));
+      case "proving":
       case "reading":
         return stage.call.tick(nowMs);
       case "scanning":

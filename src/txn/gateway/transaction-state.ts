@@ -9,7 +9,7 @@ import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { keysByTablet, type Pace, RequestIds, type SendEffect } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
-import type { TransactionId, Write } from "../tablet-protocol.ts";
+import type { GrantedLock, TransactionId, Write } from "../tablet-protocol.ts";
 import type { IsolationLevel, ReadBefore, WriteStatement } from "../transaction-service.ts";
 import type { CommitWork } from "./commit-work.ts";
 import { HeldLocks } from "./held-locks.ts";
@@ -68,6 +68,10 @@ export class TransactionState {
   snapshot: Timestamp = TIMESTAMP_ZERO;
   /** The newest snapshot so far: the next page of a READ COMMITTED scan goes back to that of its first page. */
   newestSnapshot: Timestamp = TIMESTAMP_ZERO;
+  /** U1 of `locked-read.ts`. */
+  witness: GrantedLock | undefined;
+  /** U2: the leader that has granted the witness has answered a locked read, and has not proved since that it leads. */
+  isUnproved = false;
 
   constructor(id: TransactionId, routing: Routing, options: StatementOptions) {
     this.id = id;

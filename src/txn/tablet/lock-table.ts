@@ -142,10 +142,11 @@ export class LockTable {
     return "waiting";
   }
 
-  /** As `acquire`, if nobody waits for the key and no holder conflicts. False: nothing was done. */
+  /** As `acquire`, if the transaction has the lock, or nobody waits for the key and no holder conflicts. False: nothing was done. */
   acquireIfFree(transaction: TransactionId, name: string, strength: LockStrength): boolean {
     const rank = rankOf(strength);
     const lock = this.#locks.get(name);
+    if ((lock?.holders.get(transaction)?.hint ?? -1) >= rank) return true;
     if (this.entries >= this.#entriesMax) return false;
     if (lock !== undefined && (lock.waiters.length > 0 || !this.#isFree(lock, transaction, rank, 0))) return false;
     this.#hold(lock ?? this.#lock(name), transaction, rank);

@@ -25,6 +25,8 @@ export function faultOf(request: TabletRequest, limits: TxnLimits): string | und
       return Number.isSafeInteger(request.limit) && request.limit >= 1 ? undefined : "its limit is no positive number";
     case "lock":
       return isLong(request.key) ? LONG_KEY : undefined;
+    case "locked-read":
+      return isLong(request.guard.key) || isLong(request.shared) || request.keys.some(isLong) ? LONG_KEY : undefined;
     case "validate":
       return request.work.writes.length > 0 ? "work that is only validated writes" : faultOfWork(request.work, limits);
     case "one-phase-commit":

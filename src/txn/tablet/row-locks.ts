@@ -17,10 +17,20 @@
  * number of T1's grant, and the new leader does not know that number: T1 runs again.
  */
 import { assert } from "../../base/assert.ts";
+import { equalBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
-import type { TabletState } from "../../keyspace/tablet-state.ts";
+import { containsKey } from "../../keyspace/key-range.ts";
+import type { TabletState, Version } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
-import type { Refusal, RowLockRequest, TabletAnswer, TabletWork, TransactionId } from "../tablet-protocol.ts";
+import type {
+  Guard,
+  LockedReadRequest,
+  Refusal,
+  RowLockRequest,
+  TabletAnswer,
+  TabletWork,
+  TransactionId,
+} from "../tablet-protocol.ts";
 import { processOf } from "../transaction-id.ts";
 import { TOO_MANY_LOCKS, type TxnLimits } from "../txn-limits.ts";
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
@@ -45,6 +55,10 @@ export interface RowLocksPort {
   blocked(id: number, transaction: TransactionId, by: readonly Blocker[]): void;
 }
 
+type WantedLock = Pick<RowLockRequest, "transaction" | "key" | "strength">;
+type Locked = Extract<TabletAnswer, { readonly type: "locked" }>;
+
+const NOT_DONE: TabletAnswer = { type: "done" };
 /** How many times within `lockSilenceMs` the leader looks for holders without heartbeats. */
 const CHECKS_PER_SILENCE = 6;
 /** Ticks come at least every half second while locks are held. */
@@ -88,12 +102,45 @@ export class RowLocks {
   }
 
   /** The grant, if nobody has to be waited for; undefined: the transaction has no more than before. */
-  requestNow({ transaction, key, strength }: RowLockRequest, nowMs: number): TabletAnswer | undefined {
+  requestNow({ transaction, key, strength }: WantedLock, nowMs: number): Locked | undefined {
     const name = this.#port.latin1(key);
     this.#pinWriter(key, name);
     if (!this.#table.acquireIfFree(transaction, name, strength)) return undefined;
     this.#heartbeats.heard(transaction, nowMs);
     return this.#lockedAnswer(transaction, key, name);
+  }
+
+  /** U1 and U3 of `gateway/locked-read.ts`. Never waits. */
+  lockAndRead(request: LockedReadRequest, nowMs: number): TabletAnswer {
+    const { transaction, guard, shared, keys, strength, witness } = request;
+    const { state, latin1 } = this.#port;
+    if (!containsKey(state.range, shared) || !this.#holds(guard)) return NOT_DONE;
+    if (witness !== undefined && this.#table.grantOf(transaction, latin1(witness.key)) !== witness.grant)
+      return NOT_DONE;
+    const found: Version[] = [];
+    for (const key of keys) {
+      const newest = containsKey(state.range, key) ? state.latest(key) : undefined;
+      if (newest?.value === undefined) return NOT_DONE;
+      found.push(newest);
+    }
+    const first = this.requestNow({ transaction, key: shared, strength: "key-share" }, nowMs);
+    if (first === undefined) return NOT_DONE;
+    const rows = keys.map((key, i) => {
+      const name = latin1(key);
+      this.#pinWriter(key, name);
+      const isFree = this.#table.acquireIfFree(transaction, name, strength);
+      return isFree ? this.#lockedAnswer(transaction, key, name, found[i]) : undefined;
+    });
+    return { type: "locked-values", shared: first, rows, isProved: false };
+  }
+
+  /** An intent may belong to a transaction that has been acknowledged already. */
+  #holds({ key, value }: Guard): boolean {
+    const { state, inFlight, latin1 } = this.#port;
+    if (!containsKey(state.range, key)) return false;
+    if (intentOn(state, key) !== undefined || inFlight.on(latin1(key)) !== undefined) return false;
+    const newest = state.latest(key)?.value;
+    return newest !== undefined && equalBytes(valueOf(newest), value);
   }
 
   request(id: number, request: RowLockRequest, nowMs: number): void {
@@ -261,10 +308,14 @@ export class RowLocks {
     if (intent !== undefined) this.#table.pin(intent.transaction, name, intentStrength(intent));
   }
 
-  #lockedAnswer(transaction: TransactionId, key: Uint8Array, name = this.#port.latin1(key)): TabletAnswer {
+  #lockedAnswer(
+    transaction: TransactionId,
+    key: Uint8Array,
+    name = this.#port.latin1(key),
+    newest = this.#port.state.latest(key),
+  ): Locked {
     const grant = this.#table.grantOf(transaction, name);
     assert(grant !== undefined, "a lock that was granted is held", { transaction });
-    const newest = this.#port.state.latest(key);
     const value = newest?.value === undefined ? undefined : valueOf(newest.value);
     return { type: "locked", seen: newest?.timestamp ?? TIMESTAMP_ZERO, value, grant };
   }

@@ -41,9 +41,9 @@ import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
 import type {
   ComputeRequest,
+  LockingRequest,
   ReadRequest,
   Refusal,
-  RowLockRequest,
   TabletAnswer,
   TabletRequest,
   TabletWork,
@@ -229,6 +229,8 @@ export class TabletLeader {
       case "lock":
         if (!containsKey(this.#state.range, request.key)) return this.#answer(id, this.#elsewhere());
         return this.#locks.request(id, request, nowMs);
+      case "locked-read":
+        return this.#answer(id, this.#locks.lockAndRead(request, nowMs));
       case "unlock":
         this.#locks.unlock(request.transaction, request.keys);
         return this.#answer(id, DONE);
@@ -268,8 +270,9 @@ export class TabletLeader {
   }
 
   /** The grant of a lock that is free; undefined: it has to be requested. */
-  lockNow(request: RowLockRequest, nowMs: number): TabletAnswer | undefined {
+  lockNow(request: LockingRequest, nowMs: number): TabletAnswer | undefined {
     if (this.#phase !== "open" || faultOf(request, this.#limits) !== undefined) return undefined;
+    if (request.type === "locked-read") return this.#locks.lockAndRead(request, nowMs);
     return containsKey(this.#state.range, request.key) ? this.#locks.requestNow(request, nowMs) : undefined;
   }
 

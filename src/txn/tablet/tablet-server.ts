@@ -35,8 +35,8 @@ import { RecoveryDriver } from "../recovery/recovery-driver.ts";
 import type { TabletLink } from "../tablet-link.ts";
 import type {
   Decision,
+  LockingRequest,
   ReadRequest,
-  RowLockRequest,
   TabletAnswer,
   TabletRequest,
   TabletWork,
@@ -219,14 +219,19 @@ export class TabletServer {
   }
 
   /** Like every lock, it needs no proof of leadership: the commit checks it. */
-  lockNow(request: RowLockRequest): TabletAnswer | undefined {
+  lockNow(request: LockingRequest): TabletAnswer | undefined {
     if (this.#behindLarge !== undefined) return undefined;
     const nowMs = this.#options.clock.monotonicMs();
     const answer = this.#lifecycle.leader?.lockNow(request, nowMs);
     if (answer === undefined) return undefined;
     this.#lastRequestMs = nowMs;
     this.#tickWithin(LOCK_TICK_MS, nowMs);
-    return answer;
+    return this.#withProof(answer);
+  }
+
+  /** H5, in the turn in which the values were read. */
+  #withProof(answer: TabletAnswer): TabletAnswer {
+    return answer.type === "locked-values" && this.#options.group.mayReadNow() ? { ...answer, isProved: true } : answer;
   }
 
   /** A gateway's process is gone: its transactions lose their locks here, but not what they have prepared. */
@@ -291,7 +296,7 @@ export class TabletServer {
   #evaluate(leader: TabletLeader, call: PendingRequest, nowMs: number): void {
     const { id, request } = call;
     const { type } = request;
-    if (type === "lock" || type === "watch") this.#tickWithin(LOCK_TICK_MS, nowMs);
+    if (type === "lock" || type === "locked-read" || type === "watch") this.#tickWithin(LOCK_TICK_MS, nowMs);
     if (type === "watch") this.#calls.wait(call); // so that the leader hears when its caller gives up
     // A watch is only a hint, and a proof for each would keep the group from becoming quiescent. Whoever waits at a leader that has been replaced hears of it
     // as soon as that leader does.
@@ -383,7 +388,7 @@ export class TabletServer {
         const call = this.#calls.get(effect.id);
         if (call === undefined) return;
         this.#stopWaiting(call.id);
-        return this.#calls.answer(call, effect.answer);
+        return this.#calls.answer(call, this.#withProof(effect.answer));
       }
       case "propose":
         this.#stopWaiting(effect.id);

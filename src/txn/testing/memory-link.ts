@@ -20,7 +20,7 @@ import { computeRows, type ProgramRun } from "../tablet/row-programs.ts";
 import { decodeCommand } from "../tablet/tablet-command-codec.ts";
 import { TabletLeader } from "../tablet/tablet-leader.ts";
 import type { TabletLink } from "../tablet-link.ts";
-import type { ReadRequest, RowLockRequest, TabletAnswer, TabletRequest } from "../tablet-protocol.ts";
+import type { LockingRequest, ReadRequest, TabletAnswer, TabletRequest } from "../tablet-protocol.ts";
 import { processOf } from "../transaction-id.ts";
 import { defaultTxnLimits } from "../txn-limits.ts";
 import { PlainRouting } from "./plain-routing.ts";
@@ -89,9 +89,10 @@ export class MemoryLink implements TabletLink {
     return this.readsNow ? this.#tablets.get(this.routing.at(key).tablet)?.leader.readNow(request) : undefined;
   }
 
-  lockNow(request: RowLockRequest): TabletAnswer | undefined {
-    const tablet = this.readsNow ? this.#tablets.get(this.routing.at(request.key).tablet) : undefined;
-    return tablet?.leader.lockNow(request, this.clock.monotonicMs());
+  lockNow(key: Uint8Array, request: LockingRequest): TabletAnswer | undefined {
+    const tablet = this.readsNow ? this.#tablets.get(this.routing.at(key).tablet) : undefined;
+    const answer = tablet?.leader.lockNow(request, this.clock.monotonicMs());
+    return answer?.type === "locked-values" ? { ...answer, isProved: true } : answer; // as for `readNow`
   }
 
   /** Sets who receives the messages for a process. */

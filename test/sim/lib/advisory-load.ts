@@ -50,7 +50,7 @@ export function advisoryLoad(): Load {
 
   return {
     step: async (client) => {
-      if (isMade) return (await inSession(client, (session) => hold(client, session), TURN_MS)).end;
+      if (isMade) return (await inSession(client, (session) => hold(client, session), { timeoutMs: TURN_MS })).end;
       const create = "create table if not exists turns (turn int, n int, seen int, primary key (turn, n))";
       const { end } = await inSession(client, (session) => rowsOf(session, create));
       isMade ||= end === "committed";

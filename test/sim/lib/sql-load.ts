@@ -1,7 +1,7 @@
 /**
  * list-append through SQL, for the checker `sim/checkers/list-append.ts`, while other sessions change the table itself.
  *
- * A list is a row. Appending is an upsert; reading goes through the primary key, another unique index, or a scan, which must all show the same lists.
+ * A list is a row. Appending is an upsert, or an update by key; reading goes through the primary key, another unique index, or a scan, which must all show the same lists.
  * Other sessions add and drop columns and indexes, and copy the rows into another shape.
  *
  * Source  Kingsbury & Alvaro 2020, section 3.
@@ -11,7 +11,7 @@ import { checkListAppend } from "../../../src/sim/checkers/list-append.ts";
 import { type AppendOp, TransactionHistory } from "../../../src/sim/checkers/transaction.ts";
 import { verdictText } from "../../../src/sim/checkers/txn-verdict.ts";
 import { type PlannedOp, TxnWorkload } from "../../../src/sim/checkers/txn-workload.ts";
-import type { SqlSession } from "../../../src/sql/session/sql-session.ts";
+import type { SqlServer, SqlSession } from "../../../src/sql/session/sql-session.ts";
 import { SqlError } from "../../../src/sql/sql-error.ts";
 import type { SqlValue } from "../../../src/sql/values/sql-value.ts";
 import type { IsolationLevel } from "../../../src/txn/transaction-service.ts";
@@ -64,7 +64,7 @@ export function sqlLoad({ seed, level, repeatChance }: LoadOptions): Load & { re
         if (op.type === "read")
           done.push({ type: "read", key: op.key, list: await read(session, op.key, ways[i] ?? 0) });
         else {
-          await append(session, op.key, op.value, (ways[i] ?? 0) > 0);
+          await append(session, op.key, op.value, ways[i] ?? 0);
           done.push({ type: "append", key: op.key, value: op.value });
         }
       }
@@ -117,23 +117,22 @@ export function sqlLoad({ seed, level, repeatChance }: LoadOptions): Load & { re
   };
 }
 
-/** Runs `work` in a session of its own at some node. */
+export function openSession(sql: SqlServer): Promise<SqlSession> {
+  const listener = { notice: () => undefined, notification: () => undefined, setting: () => undefined };
+  return sql.open({ user: "althing", database: "althing", settings: new Map(), listener });
+}
+
+/** Runs `work` in a session of its own, by default at some node. */
 export async function inSession<R>(
   client: Client,
   work: (session: SqlSession) => Promise<R>,
-  timeoutMs: number = CALL_MS,
+  { timeoutMs = CALL_MS, node = client.anyNode() }: { readonly timeoutMs?: number; readonly node?: number } = {},
 ): Promise<{ readonly end: End; readonly value?: R }> {
-  const node = client.anyNode();
   const call = await client.call(
     node,
     async ({ sql }) => {
       assert(sql !== undefined, "nodes of this load have SQL");
-      const session = await sql.open({
-        user: "althing",
-        database: "althing",
-        settings: new Map(),
-        listener: { notice: () => undefined, notification: () => undefined, setting: () => undefined },
-      });
+      const session = await openSession(sql);
       try {
         return await work(session);
       } finally {
@@ -161,11 +160,16 @@ export async function inSession<R>(
   }
 }
 
-async function append(session: SqlSession, key: string, value: number, isPrepared: boolean): Promise<void> {
+async function append(session: SqlSession, key: string, value: number, way: number): Promise<void> {
+  if (way === 2) {
+    await rowsOf(session, "select from lists where key = ''"); // a session makes locked reads once it has seen the catalog's version
+    for await (const result of session.query(`update lists set list = list || ${value} where key = '${key}'`))
+      if (result.type === "done" && result.tag === "UPDATE 1") return;
+  }
   const upsert = (list: string, name: string): string =>
     `insert into lists (key, name, list) values (${name}, 'n' || ${name}, ${list})
      on conflict (key) do update set list = lists.list || excluded.list`;
-  if (!isPrepared) return void (await rowsOf(session, upsert(`array[${value}]`, `'${key}'`)));
+  if (way === 0) return void (await rowsOf(session, upsert(`array[${value}]`, `'${key}'`)));
   await session.prepare("", upsert("array[$2::int]", "$1::text"), []);
   await session.bind("", "", [key, value]);
   const result = await session.execute("", 0);

@@ -42,6 +42,8 @@ export interface Operator {
   readonly keyed?: KeyedRows;
   /** It reads rows by their keys, and does nothing else that may have to wait. */
   readonly isDirect?: boolean;
+  /** It is direct, and gives each row that it finds. */
+  readonly isByKey?: boolean;
 }
 
 export interface KeyedRows {

@@ -61,6 +61,7 @@ export function project(
     variables,
     shown,
     isDirect: input.isDirect === true,
+    isByKey: input.isByKey === true,
     open: (runtime) => mapped(input, runtime, (batch) => batch.map((row) => map(row, runtime))),
   };
 }

@@ -154,6 +154,7 @@ export function lookup({ parts, variables, keys, condition, isDirect, shown }: L
     shown,
     keyed: { keys, take },
     isDirect,
+    isByKey: isDirect && condition === undefined,
     open: (runtime) => {
       const wanted = keys(runtime);
       if (wanted instanceof Promise) return fromGenerator(inParts(wanted, runtime));

@@ -1,0 +1,155 @@
+import { describe, expect, it } from "vitest";
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { MemoryCluster } from "../../database/testing/memory-database.ts";
+import type { PlainTransaction, PlainWrite, StepResult } from "../transaction-service.ts";
+import type { LockedRead } from "./locked-read.ts";
+
+const put = (key: string, value: string): PlainWrite => ({ key: utf8(key), value: utf8(value) });
+
+/** "g" is the guard, "h" the shared key. */
+const read = (keys: string, more: Partial<LockedRead> = {}): LockedRead => ({
+  type: "locked-read",
+  keys: keys.split("").map(utf8),
+  guard: { key: utf8("g"), value: utf8("G") },
+  lock: { shared: utf8("h"), strength: "update" },
+  waitMs: 5_000,
+  isShown: false,
+  ...more,
+});
+
+function textOf(result: StepResult): string {
+  if (result.type !== "values") return result.type;
+  return result.values.map((value) => (value === undefined ? "" : fromUtf8(value))).join();
+}
+
+/** Two tablets, which another node leads. The second begins at "m". */
+class Rig {
+  readonly cluster = new MemoryCluster(["m"]);
+  readonly link = this.cluster.link;
+
+  static async filled(): Promise<Rig> {
+    const rig = new Rig();
+    rig.link.readsNow = false;
+    await rig.cluster.until(rig.begin().commit(["a", "b", "g", "z"].map((key) => put(key, key.toUpperCase()))));
+    await rig.cluster.pass(20); // intents are removed after the client has its answer
+    rig.link.sent.length = 0;
+    return rig;
+  }
+
+  begin(): PlainTransaction {
+    return this.cluster.gateway.begin({ level: "read-committed" });
+  }
+
+  async run(transaction: PlainTransaction, step: LockedRead, writes: readonly PlainWrite[] = []): Promise<string> {
+    return textOf(await this.cluster.until(transaction.run(writes, step)));
+  }
+
+  /** The types of the requests since the last call. */
+  sent(): string {
+    const types = this.link.sent.splice(0).map(({ type }) => type);
+    return types.filter((type) => type !== "heartbeat").join();
+  }
+
+  async isFree(key: string): Promise<boolean> {
+    const other = this.begin();
+    const step = { type: "lock", keys: [utf8(key)], strength: "update", waitMs: 0 } as const;
+    const { type } = await this.cluster.until(other.run([], step));
+    other.giveUp();
+    return type === "locked";
+  }
+
+  /** As a change of leaders does. */
+  async loseWitness(): Promise<void> {
+    const request = this.link.sent.find((one) => one.type === "locked-read");
+    if (request === undefined) return expect.unreachable("there was a locked read");
+    const { transaction, shared } = request;
+    this.link.send(shared, { type: "unlock", transaction, keys: [shared] }, 1_000, () => undefined);
+    await this.cluster.pass(1);
+  }
+}
+
+describe("a locked read", () => {
+  it("locks and reads with one request, and needs no timestamp soon after another one", async () => {
+    const rig = await Rig.filled();
+    const { oracleCalls } = rig.link;
+    expect(await rig.run(rig.begin(), read("ab"))).toBe("A,B");
+    expect([rig.sent(), rig.link.oracleCalls]).toEqual(["locked-read", oracleCalls]);
+    expect([await rig.isFree("a"), await rig.isFree("h"), await rig.isFree("g")]).toEqual([false, false, true]);
+  });
+
+  it("waits for a lock, and reads what its holder has committed", async () => {
+    const rig = await Rig.filled();
+    const [first, second] = [rig.begin(), rig.begin()];
+    await rig.run(first, read("b"));
+    const waiting = second.run([], read("ab"));
+    await rig.cluster.pass(20);
+    await rig.cluster.until(first.commit([put("b", "new")]));
+    expect(textOf(await rig.cluster.until(waiting))).toBe("A,new");
+  });
+
+  it("U3: leaves a missing row to the usual way, and locks nothing then", async () => {
+    const rig = await Rig.filled();
+    expect(await rig.run(rig.begin(), read("ac"))).toBe("declined");
+    expect([await rig.isFree("a"), await rig.isFree("c"), await rig.isFree("h")]).toEqual([true, true, true]);
+  });
+
+  it("is declined without a request for another tablet, under a savepoint, and at the higher levels", async () => {
+    const rig = await Rig.filled();
+    const saved = rig.begin();
+    await rig.cluster.until(saved.run([], { type: "savepoint", number: 1 }));
+    expect(await rig.run(saved, read("a"))).toBe("declined");
+    expect(await rig.run(rig.begin(), read("az"))).toBe("declined");
+    expect(await rig.run(rig.cluster.gateway.begin({ level: "repeatable-read" }), read("a"))).toBe("declined");
+    expect(rig.sent()).toBe("");
+  });
+
+  it("is declined if the guard has changed, also while that commit is not resolved", async () => {
+    const rig = await Rig.filled();
+    let isResolved = false;
+    rig.link.onSend = ({ type }) => (type === "resolve" && !isResolved ? { type: "unknown" } : undefined);
+    const outcome = await rig.cluster.until(rig.begin().commit([put("z", "new"), put("g", "new")]));
+    expect(outcome.type).toBe("committed");
+    expect(await rig.run(rig.begin(), read("a"))).toBe("declined");
+    isResolved = true;
+    await rig.cluster.pass(1_000);
+    expect(await rig.run(rig.begin(), read("a"))).toBe("declined");
+  });
+
+  it("U2: validates the witness once before values are shown", async () => {
+    const rig = await Rig.filled();
+    const transaction = rig.begin();
+    await rig.run(transaction, read("a"));
+    expect(await rig.run(transaction, read("a", { lock: undefined, isShown: true }), [put("a", "own")])).toBe("own");
+    await rig.cluster.until(transaction.run([], { type: "read", keys: [utf8("b")] }));
+    expect(rig.sent()).toBe("locked-read,locked-read,validate,read");
+  });
+
+  it("U1, U2: a leader that has not granted the witness answers nothing, although it can prove that it leads", async () => {
+    const rig = await Rig.filled();
+    const transaction = rig.begin();
+    await rig.run(transaction, read("a"));
+    await rig.loseWitness();
+    rig.link.readsNow = true;
+    expect(await rig.run(transaction, read("b"), [put("a", "own")])).toBe("declined");
+    const result = await rig.cluster.until(transaction.run([], { type: "read", keys: [utf8("a")] }));
+    expect(result).toMatchObject({ type: "failed", outcome: { type: "retry" } });
+  });
+
+  it("U1: its transaction cannot commit without the witness", async () => {
+    const rig = await Rig.filled();
+    const transaction = rig.begin();
+    await rig.run(transaction, read(""));
+    await rig.loseWitness();
+    expect((await rig.cluster.until(transaction.commit([put("z", "new")]))).type).toBe("retry");
+  });
+
+  it("gives its locks back if the client leaves before the answer", async () => {
+    const rig = await Rig.filled();
+    rig.link.onSend = ({ type }) => (type === "locked-read" ? "lost-answer" : undefined);
+    const transaction = rig.begin();
+    void transaction.run([], read("a"));
+    await rig.cluster.pass(20);
+    transaction.giveUp();
+    expect([await rig.isFree("a"), await rig.isFree("h")]).toEqual([true, true]);
+  });
+});

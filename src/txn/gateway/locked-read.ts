@@ -1,0 +1,84 @@
+/**
+ * Locks rows and reads them in one request, without a snapshot and without a proof of leadership (ADR 46).
+ * Owns    what such a request needs, and what its answer adds to the transaction.
+ * Leaves  waiting for locks, and the proof when one is needed, to `statement-run.ts`; the leader's half to `tablet/row-locks.ts`.
+ * Source  a read under a lock that is kept until the commit needs no timestamp: Gray & Reuter 1993, section 7.6.
+ *
+ * U1. All locked reads of a transaction are answered by one leader: the one that has granted its *witness*, a lock that
+ *     the transaction keeps until its end. The commit checks that lock (K3 of `tablet/row-locks.ts`). So if the transaction commits, that leader had
+ *     not been replaced when it answered, and its answers had everything that was acknowledged before.
+ * U2. Before the client sees a value that may come from a locked read, the witness is validated, which takes a proof of leadership. So it is validated
+ *     before the next snapshot of the transaction is used, and before the end of a locked read whose values are shown.
+ * U3. Only rows that exist are read in this way. "There is no such row" would leave no lock that the commit could check.
+ *
+ * Example: n1 has been replaced and does not know it. It has balance=100; its successor has committed balance=0.
+ *     `UPDATE … SET balance = balance - 50` gets 100 from n1, and the client hears "UPDATE 1". Its commit fails (U1).
+ *     With `RETURNING balance` the client would hear 50, and could act on that without a commit. So the statement fails instead (U2).
+ */
+import { containsKey } from "../../keyspace/key-range.ts";
+import type { KeyedRequest } from "../retried-request.ts";
+import type { LockedReadRequest, TabletAnswer } from "../tablet-protocol.ts";
+import { startOf } from "../transaction-id.ts";
+import type { Statement } from "../transaction-service.ts";
+import type { TransactionState } from "./transaction-state.ts";
+
+export type LockedRead = Extract<Statement, { readonly type: "locked-read" }>;
+
+type Values = readonly (Uint8Array | undefined)[];
+
+/** `busy`: rows that others have locked. */
+export type LockedReadEnd = { readonly values: Values } | { readonly busy: readonly Uint8Array[] };
+
+/** All of them are locked and read in one turn of the leader. */
+const KEYS_MAX = 64;
+
+/** undefined: not in this way. */
+export function lockedReadRequest(
+  { keys, guard, lock }: LockedRead,
+  state: TransactionState,
+): LockedReadRequest | undefined {
+  const { id: transaction, buffer, locks, routing, witness } = state;
+  const shared = lock?.shared ?? witness?.key;
+  if (!state.usesLockedValues || shared === undefined || keys.length > KEYS_MAX) return undefined;
+  const { range } = routing.at(guard.key);
+  if (!containsKey(range, shared)) return undefined;
+  const unwritten: Uint8Array[] = [];
+  for (const key of keys) {
+    if (buffer.get(key) === undefined) {
+      if (lock === undefined || !containsKey(range, key)) return undefined;
+      unwritten.push(key);
+    } else if (lock !== undefined && !locks.covers(key, lock.strength)) return undefined;
+  }
+  const held = witness ?? locks.granted(shared); // U1
+  const strength = lock?.strength ?? "update";
+  return { type: "locked-read", transaction, guard, shared, keys: unwritten, strength, witness: held };
+}
+
+export function takeLockedValues(
+  statement: LockedRead,
+  { shared, keys, strength }: LockedReadRequest,
+  answer: Extract<TabletAnswer, { readonly type: "locked-values" }>,
+  state: TransactionState,
+): LockedReadEnd {
+  const { locks, buffer } = state;
+  locks.take(shared, "key-share", answer.shared);
+  const busy: Uint8Array[] = [];
+  for (const [i, key] of keys.entries()) {
+    const row = answer.rows[i];
+    if (row === undefined) busy.push(key);
+    else locks.take(key, strength, row);
+  }
+  if (busy.length > 0) return { busy };
+  state.witness ??= locks.granted(shared);
+  state.isUnproved = !answer.isProved;
+  let next = 0;
+  return { values: statement.keys.map((key) => (buffer.get(key) ?? answer.rows[next++])?.value) };
+}
+
+/** U2. undefined: there is nothing to prove. */
+export function proofOf({ id: transaction, witness, isUnproved }: TransactionState): KeyedRequest | undefined {
+  if (!isUnproved || witness === undefined) return undefined;
+  const at = startOf(transaction); // any would do, because no read is validated
+  const work = { writes: [], locks: [witness], absent: [], reads: [], snapshot: at };
+  return { key: witness.key, request: { type: "validate", transaction, at, work } };
+}

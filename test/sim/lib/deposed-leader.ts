@@ -1,0 +1,106 @@
+/**
+ * Statements of SQL at a tablet's leader that has been replaced and does not know it yet (U1 to U3 of `txn/gateway/locked-read.ts`).
+ *
+ * Node 1 leads, and has open transactions. It is paused; the others elect a leader, which changes the rows. Then node 1 goes on, hears nothing for a
+ * moment, and gets the next statement of each transaction. It still has the old rows, and nothing that a client sees or commits may come from them.
+ */
+import { assert } from "../../../src/base/assert.ts";
+import type { ConsensusEngine } from "../../../src/config/node-config.ts";
+import type { SimClient } from "../../../src/sim/sim-client.ts";
+import type { SqlSession } from "../../../src/sql/session/sql-session.ts";
+import { SqlError } from "../../../src/sql/sql-error.ts";
+import type { KeyspaceNode, KeyspaceRunOptions } from "./keyspace-scenario.ts";
+import { inSession, openSession, rowsOf } from "./sql-load.ts";
+import { lead, toFirst } from "./tablet-stories.ts";
+
+const [OLD, NEW] = [1, 2];
+const PAUSE_AT_MS = 2_500;
+const PAUSE_MS = 3_000;
+/** So long after the pause no message reaches the old leader. */
+const DEAF_MS = 50;
+
+const TABLE = `create table t (id int primary key, n int check (n >= 0));
+  insert into t select id, 10 from generate_series(1, 6) id`;
+const CHANGES = "update t set n = 100; insert into t values (7, 100)";
+
+/** The statements of each transaction, and what its client may hear of them. "again": an error that tells it to try again. */
+const transactions: readonly (readonly [statements: string, allowed: readonly string[]])[] = [
+  ["update t set n = n + 1 where id = 1; commit", ["UPDATE 1; again"]],
+  ["update t set n = n + 1 where id = 2 returning n", ["again"]],
+  ["update t set n = n + 1 where id = 3; select n from t where id = 3", ["UPDATE 1; again"]],
+  ["update t set n = n + 1 where id = 4; select n from t where id + 0 = 4", ["UPDATE 1; again"]],
+  ["update t set n = n - 50 where id = 5", ["again"]],
+  ["insert into t values (8, 0); commit", ["INSERT 0 1; again"]],
+  ["update t set n = n + 1 where id = 7", ["again", "UPDATE 1"]],
+];
+
+export function deposedLeader(consensus: ConsensusEngine): KeyspaceRunOptions {
+  const others = [2, 3];
+  const cuts = others.flatMap((other) => [[OLD, other] as const, [other, OLD] as const]);
+  return {
+    consensus,
+    durationMs: 9_000,
+    loads: ["counter"],
+    clients: 1,
+    operations: story,
+    tuning: { controller: { splitBytes: 2 ** 20 } },
+    network: { datagram: undefined },
+    faults: [
+      { type: "pause", atMs: PAUSE_AT_MS, node: OLD, forMs: PAUSE_MS },
+      { type: "partition", shape: "isolate", atMs: PAUSE_AT_MS, cuts, forMs: PAUSE_MS + DEAF_MS },
+    ],
+  };
+}
+
+async function story(client: SimClient<KeyspaceNode>): Promise<void> {
+  const beganMs = client.nowMs;
+  const until = (ms: number): Promise<void> => {
+    assert(client.nowMs < beganMs + ms, "each part of the story ends in time", { ms });
+    return client.sleep(beganMs + ms - client.nowMs);
+  };
+  const commit = async (node: number, text: string): Promise<void> => {
+    for (let end; end !== "committed"; await client.sleep(20)) {
+      ({ end } = await inSession(client, (session) => rowsOf(session, text), { node }));
+      assert(end !== "unknown", "the story knows its rows");
+    }
+  };
+  await lead(client, undefined, NEW);
+  await commit(NEW, TABLE);
+  await toFirst(client, NEW, (_, tablet) => lead(client, tablet, OLD));
+  const sessions: SqlSession[] = [];
+  for (const _ of transactions) {
+    const call = await client.call(OLD, async ({ sql }) => {
+      const session = await openSession(sql);
+      await rowsOf(session, "begin; select n from t where id = 6"); // now it needs no timestamp for its id
+      sessions.push(session);
+    });
+    assert(call.type === "answer", "a transaction begins", call);
+  }
+  await until(PAUSE_AT_MS);
+  await client.sleep(1_500);
+  await commit(NEW, CHANGES);
+  await until(PAUSE_AT_MS + PAUSE_MS - 10);
+  await Promise.all(
+    transactions.map(async ([statements, allowed], i) => {
+      const session = sessions[i] as SqlSession; // one for each
+      const call = await client.call(OLD, () => heard(session, statements), { timeoutMs: 60_000 });
+      assert(call.type === "answer" && allowed.includes(call.value), "nothing comes of old rows", { statements, call });
+    }),
+  );
+}
+
+/** Tags and rows, up to the first error. */
+async function heard(session: SqlSession, statements: string): Promise<string> {
+  const all: string[] = [];
+  try {
+    for await (const result of session.query(statements)) {
+      if (result.type === "done") all.push(result.tag);
+      else if (result.type === "rows") all.push(JSON.stringify(await result.next()));
+    }
+  } catch (error) {
+    if (!(error instanceof SqlError)) throw error;
+    all.push(["40001", "57P03"].includes(error.sqlState) ? "again" : `${error.sqlState} ${error.message}`);
+  }
+  await session.close();
+  return all.join("; ");
+}
