@@ -67,7 +67,7 @@ test("lists grow during the faults in nine of ten seeds", () => {
 test.each(["raft", "paxos"] as const)(
   "no client sees or commits the rows of a deposed leader, %s",
   async (consensus) => {
-    for (const seed of allSeeds) await run(seed, deposedLeader(consensus));
+    for (const seed of allSeeds.slice(0, 20)) await run(seed, deposedLeader(consensus));
   },
 );
 

@@ -14,24 +14,24 @@ import { inSession, openSession, rowsOf } from "./sql-load.ts";
 import { lead, toFirst } from "./tablet-stories.ts";
 
 const [OLD, NEW] = [1, 2];
-const PAUSE_AT_MS = 2_500;
-const PAUSE_MS = 3_000;
+const PAUSE_AT_MS = 8_000;
+const PAUSE_MS = 7_000;
 /** So long after the pause no message reaches the old leader. */
 const DEAF_MS = 50;
 
 const TABLE = `create table t (id int primary key, n int check (n >= 0));
   insert into t select id, 10 from generate_series(1, 6) id`;
-const CHANGES = "update t set n = 100; insert into t values (7, 100)";
+const CHANGES = "update t set n = 100; insert into t values (7, 100); alter table t alter n set default 100";
 
-/** The statements of each transaction, and what its client may hear of them. "again": an error that tells it to try again. */
-const transactions: readonly (readonly [statements: string, allowed: readonly string[]])[] = [
-  ["update t set n = n + 1 where id = 1; commit", ["UPDATE 1; again"]],
-  ["update t set n = n + 1 where id = 2 returning n", ["again"]],
-  ["update t set n = n + 1 where id = 3; select n from t where id = 3", ["UPDATE 1; again"]],
-  ["update t set n = n + 1 where id = 4; select n from t where id + 0 = 4", ["UPDATE 1; again"]],
-  ["update t set n = n - 50 where id = 5", ["again"]],
-  ["insert into t values (8, 0); commit", ["INSERT 0 1; again"]],
-  ["update t set n = n + 1 where id = 7", ["again", "UPDATE 1"]],
+/** The statements of each transaction, and what its client may hear beside an error that tells it to try again. */
+const transactions: readonly (readonly [statements: string, right: string])[] = [
+  ["update t set n = n + 1 where id = 1; commit; select n from t where id = 1", "UPDATE 1; COMMIT; 101"],
+  ["update t set n = n + 1 where id = 2 returning n", "101"],
+  ["update t set n = n + 1 where id = 3; select n from t where id = 3", "UPDATE 1; 101"],
+  ["update t set n = n + 1 where id = 4; select n from t where id + 0 = 4", "UPDATE 1; 101"],
+  ["update t set n = n - 50 where id = 5", "UPDATE 1"],
+  ["update t set n = n + 1 where id = 7", "UPDATE 1"],
+  ["insert into t values (8); commit; select n from t where id = 8", "INSERT 0 1; COMMIT; 100"],
 ];
 
 export function deposedLeader(consensus: ConsensusEngine): KeyspaceRunOptions {
@@ -39,7 +39,7 @@ export function deposedLeader(consensus: ConsensusEngine): KeyspaceRunOptions {
   const cuts = others.flatMap((other) => [[OLD, other] as const, [other, OLD] as const]);
   return {
     consensus,
-    durationMs: 9_000,
+    durationMs: 17_000,
     loads: ["counter"],
     clients: 1,
     operations: story,
@@ -81,26 +81,33 @@ async function story(client: SimClient<KeyspaceNode>): Promise<void> {
   await commit(NEW, CHANGES);
   await until(PAUSE_AT_MS + PAUSE_MS - 10);
   await Promise.all(
-    transactions.map(async ([statements, allowed], i) => {
+    transactions.map(async ([statements, right], i) => {
       const session = sessions[i] as SqlSession; // one for each
       const call = await client.call(OLD, () => heard(session, statements), { timeoutMs: 60_000 });
-      assert(call.type === "answer" && allowed.includes(call.value), "nothing comes of old rows", { statements, call });
+      assert(call.type === "answer", "the old leader answers", { statements, call });
+      const { text, isAgain } = call.value;
+      assert(isAgain ? right.startsWith(text) : right === text, "nothing comes of old rows", { statements, text });
     }),
   );
 }
 
 /** Tags and rows, up to the first error. */
-async function heard(session: SqlSession, statements: string): Promise<string> {
+async function heard(
+  session: SqlSession,
+  statements: string,
+): Promise<{ readonly text: string; readonly isAgain: boolean }> {
   const all: string[] = [];
+  let isAgain = false;
   try {
     for await (const result of session.query(statements)) {
       if (result.type === "done") all.push(result.tag);
-      else if (result.type === "rows") all.push(JSON.stringify(await result.next()));
+      else if (result.type === "rows") all.push(JSON.stringify((await result.next())?.[0]?.[0]));
     }
   } catch (error) {
     if (!(error instanceof SqlError)) throw error;
-    all.push(["40001", "57P03"].includes(error.sqlState) ? "again" : `${error.sqlState} ${error.message}`);
+    isAgain = ["40001", "57P03"].includes(error.sqlState);
+    if (!isAgain) all.push(`${error.sqlState} ${error.message}`);
   }
   await session.close();
-  return all.join("; ");
+  return { text: all.join("; "), isAgain };
 }
