@@ -13,6 +13,8 @@
  * S4. A split is complete in the directory only when the new tablet has a leader that has committed an entry. Then most of
  *     its members have its keys on their own disks. Until then they may be only in the logs of the old tablet, so that one is
  *     neither merged nor moved.
+ * S5. Row locks are lost with a leader, and their transactions fail. So the leadership goes to the preferred node when nothing is
+ *     locked. A tablet that is never without locks is handed over after a minute, but not while a long transaction has one.
  *
  * Example for S4: tablet 1000 takes in its neighbour, and is split again at "m". Node 3 has the new tablet 1001, and nodes 1
  * and 2 have both changes in their logs only. All three restart. If the directory named 1001 already, nodes 1 and 2 would begin it
@@ -34,6 +36,7 @@ import { declareMerge, declareSplit, completeSplit, type TabletMap } from "../..
 import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { TabletServer } from "../../txn/tablet/tablet-server.ts";
+import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { MergeDriver, type MergeDriverOptions } from "./merge-driver.ts";
 import { nodesFor, slotTable } from "./placement.ts";
 import { decodeTabletLeaderInfo } from "./tablet-call-wire.ts";
@@ -75,6 +78,8 @@ const STEP_MS = 50;
 const LOOK_MS = 2_000;
 /** A new leader keeps its role for this time before it is moved to the preferred node. */
 const LEADER_STAYS_MS = 10_000;
+/** S5 */
+const LOCKS_WAIT_MS = 60_000;
 /** Two tablets are merged after they have been small and without much load for this time. */
 const SMALL_MS = 60_000;
 
@@ -95,6 +100,8 @@ export class TabletController {
    */
   #lastPreferred: NodeId | undefined;
   #leadsSinceMs: number | undefined;
+  /** S5: since when locks keep the leadership here, and who had them at the last look. */
+  #locked: { readonly sinceMs: number; readonly by: ReadonlySet<TransactionId> } | undefined;
   /** Since when the tablet has been small and without much load. */
   #smallSinceMs: number | undefined;
   /** Since when a member is to be removed. */
@@ -122,6 +129,7 @@ export class TabletController {
     const { group } = this.#options.replica;
     if (!group.isReadyLeader) {
       this.#leadsSinceMs = undefined;
+      this.#locked = undefined;
       return;
     }
     this.#leadsSinceMs ??= this.#options.ports.clock.monotonicMs();
@@ -245,10 +253,20 @@ export class TabletController {
     const isNews = preferred !== this.#lastPreferred;
     this.#lastPreferred = preferred;
     if (!isNews || preferred === undefined || preferred === replica.group.nodeId) return false;
-    if (ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS) return false;
+    if (ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS || this.#waitsForLocks()) return false;
     this.#leadsSinceMs = ports.clock.monotonicMs(); // if the other node does not take over, it is asked again later
     await replica.group.transferLeader(preferred);
     return false;
+  }
+
+  /** S5. Heartbeats and the commit of a holder are requests, so there will be another look. */
+  #waitsForLocks(): boolean {
+    const { server, ports } = this.#options;
+    const [by, before, nowMs] = [new Set(server.lockHolders()), this.#locked, ports.clock.monotonicMs()];
+    const sinceMs = before?.sinceMs ?? nowMs;
+    const isOverdue = nowMs - sinceMs >= LOCKS_WAIT_MS && ![...by].some((holder) => before?.by.has(holder) === true);
+    this.#locked = by.size === 0 || isOverdue ? undefined : { sinceMs, by };
+    return this.#locked !== undefined;
   }
 
   // Splitting

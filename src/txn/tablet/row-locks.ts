@@ -92,6 +92,11 @@ export class RowLocks {
     return this.#table.size;
   }
 
+  /** Those that hold a lock or wait for one. */
+  transactions(): Iterable<TransactionId> {
+    return this.#table.transactions();
+  }
+
   get waiting(): number {
     return this.#waiting.size;
   }

@@ -167,6 +167,10 @@ export class TabletLeader {
     return { locks: this.#locks.size, waiting, inFlight: this.#inFlight.size, abandoned: this.#inFlight.abandoned };
   }
 
+  lockHolders(): Iterable<TransactionId> {
+    return this.#locks.transactions();
+  }
+
   /** Transactions that have waited for a lock since `sinceMs` or longer, and who blocks them. */
   lockWaits(sinceMs: number): readonly WaitEdge[] {
     return this.#locks.edges(sinceMs);

@@ -267,6 +267,11 @@ export class TabletServer {
     return { leader, locks, waiting: waiting + this.#queue.size, inFlight, intents, staging, oldest: prepared[0] };
   }
 
+  /** Transactions that hold a row lock here, or wait for one. */
+  lockHolders(): Iterable<TransactionId> {
+    return this.#lifecycle.leader?.lockHolders() ?? [];
+  }
+
   /** Transactions that have prepared here or wait for a lock, oldest first. */
   transactions(limit: number): readonly SeenTransaction[] {
     return this.#survey().transactions.slice(0, limit);
