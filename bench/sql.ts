@@ -44,9 +44,6 @@ const loads: readonly Load[] = [1, 16].flatMap((clients) => [
 /** PostgreSQL counts the time of a connection's process once that has ended. */
 const SETTLE_MS = 300;
 
-/** The leaders of tablets change some 10 s after a start, which would count as new terms. */
-const HANDOVER_MS = 15_000;
-
 interface Measured {
   readonly tps: number;
   readonly cpuMicros: number;
@@ -130,7 +127,6 @@ function partsOf(
   const withNodes = (measure: (system: System) => Promise<string>) => async (): Promise<string> => {
     const system = await althing(nodes, mkdtempSync(join(folder, "part-")));
     try {
-      if (nodes > 1) await sleep(HANDOVER_MS);
       return await measure(system);
     } finally {
       await system.close();

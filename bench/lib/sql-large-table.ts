@@ -32,6 +32,8 @@ export interface LargeTable {
 const SUMS = 3;
 const SORTED_ROWS = 1_000_000;
 const LINES_AT_ONCE = 10_000;
+/** A tablet that is in use goes to its preferred node 10 s after it got a leader, or after the load. That is no new term because of a query. */
+const HANDOVER_SECONDS = 13;
 const valueOf = (id: number): number => id % 1_000;
 
 export const cpuMsOfSystem = ({ pids }: System): number => pids.reduce((sum, pid) => sum + treeCpuMs(pid), 0);
@@ -88,6 +90,10 @@ export async function measureLargeTable(system: System, rows: number): Promise<L
     if (answer.rows[0]?.sum !== String(expected)) throw new Error(`${system.name}: the sum is wrong`);
     return { ms: performance.now() - fromMs, cpuMs: cpuMsOfSystem(system) - cpuMs };
   };
+  for (let i = 0; (system.metricsPorts?.length ?? 0) > 1 && i < HANDOVER_SECONDS; i++) {
+    await client.query("SELECT n FROM large WHERE id = ANY ($1)", [[0, rows >> 1, rows - 1]]);
+    await sleep(1_000);
+  }
   const terms = await termsOf(system);
   await sum(); // a warm-up
   const sums = [];
