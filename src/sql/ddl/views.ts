@@ -29,6 +29,10 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
   const names = namesOf(aliases);
   if (names.length > plan.columns.length)
     throw ddl.error("42601", "CREATE VIEW specifies more column names than columns");
+  for (const [i, { name: own, type }] of plan.columns.entries()) {
+    if ((type.element ?? type).kind === "pseudo" && type.name !== "unknown")
+      throw ddl.error("42P16", `column "${names[i] ?? own}" has pseudo-type ${type.sqlName}`);
+  }
   const columns = plan.columns.map((column, i) => ({
     number: i + 1,
     name: names[i] ?? column.name,
