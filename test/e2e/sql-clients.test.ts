@@ -269,12 +269,14 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
        create index open_orders on orders (customer desc) where state = 'new';
        comment on table orders is 'all of them';
        alter table orders add constraint few check (id < 100) not valid, add unique (customer) deferrable;
+       create view names as select name from customers;
        insert into customers (name) values ('Ann'), ('Bob');
        insert into orders (customer) values (2)`,
     );
     for (const [command, line] of [
       ["\\d", "public|orders_id_seq|sequence|althing"],
       ["\\d orders", "state|state|||'new'::state"],
+      ["\\sv names", "CREATE OR REPLACE VIEW public.names AS"],
       ["\\dt+", "|all of them"],
       ["\\di", "public|open_orders|index|althing|orders"],
       ["\\df pg_catalog.md5", "pg_catalog|md5|text|text|func"],
@@ -289,7 +291,7 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
       expect(await psql("shop", command), command).toContain(line);
     }
     await psql("shop", "create table big as select n, repeat('x', 1000) from generate_series(1, 2000) n");
-    await psql("shop", "create index on big (n); alter table big owner to ann; analyze big");
+    await psql("shop?user=ann", "create index on big (n); alter table big owner to ann; analyze big");
     expect(await psql("shop", "\\dt+ big")).toMatch(/\|ann\|.*\|20\d\d kB\|/);
     expect(await psql("shop", "\\du")).toMatch(/^althing\|.*\nann\|Superuser, Create DB\|.*\n$/);
     const facts = `select reltuples, pg_indexes_size(oid) / 20000, pg_total_relation_size(oid) - pg_indexes_size(oid) = pg_relation_size('big'),
@@ -304,7 +306,7 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
     expect(dump).not.toMatch(/SET STATISTICS|ALTER COLUMN \w+ SET \(/);
     expect(dump).toContain("CHECK ((id < 100)) NOT VALID");
     writeFileSync(join(dir, "shop.sql"), dump);
-    await tool("psql", "copy", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", join(dir, "shop.sql"));
+    await tool("psql", "copy?user=ann", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", join(dir, "shop.sql"));
     expect(await dumpOf("copy")).toBe(dump);
     expect(await psql("althing", "\\du")).not.toContain("ann");
     expect(await psql("copy", "insert into customers (name) values ('Cy') returning id")).toBe("3\n");

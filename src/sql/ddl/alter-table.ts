@@ -52,7 +52,7 @@ export async function alterTable(
   if (found.kind !== "table") {
     for (const command of commands) {
       if (command.subtype !== "AT_ChangeOwner") throw ddl.error("42809", `"${found.name}" is not a table`);
-      ddl.change.put({ ...found, owner: command.newowner?.rolename ?? ddl.user });
+      ddl.change.put({ ...found, owner: ddl.owner(command.newowner) });
     }
     return { tag };
   }
@@ -191,7 +191,7 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
     case "AT_DropIdentity":
       return await changeIdentity(ddl, table, command);
     case "AT_ChangeOwner":
-      return { ...table, owner: command.newowner?.rolename ?? ddl.user };
+      return { ...table, owner: ddl.owner(command.newowner) };
     // Hints for a storage that we do not have.
     case "AT_SetStatistics":
     case "AT_SetStorage":

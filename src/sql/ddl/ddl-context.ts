@@ -1,5 +1,5 @@
 /** What a statement of DDL works with. */
-import type { RangeVar, TypeName } from "@pgsql/types";
+import type { RangeVar, RoleSpec, TypeName } from "@pgsql/types";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
 import type { Constraint, Index, Oid, Schema, Sequence, Table, View } from "../catalog/relation.ts";
 import { Binding } from "../query/bind/binding.ts";
@@ -43,6 +43,7 @@ export interface DdlOptions {
   /** What positions in the tree refer to. */
   readonly text: string;
   readonly user: string;
+  readonly userNames: UserNames;
   readonly rows: RowChanges;
   /** For values of defaults. */
   readonly execution: Execution;
@@ -57,15 +58,25 @@ export class DdlContext {
   readonly rows: RowChanges;
   readonly execution: Execution;
   readonly #notice: DdlOptions["notice"];
+  readonly #userNames: UserNames;
 
-  constructor({ change, plan, text, user, rows, execution, notice }: DdlOptions) {
+  constructor({ change, plan, text, user, userNames, rows, execution, notice }: DdlOptions) {
     this.change = change;
     this.plan = plan;
     this.text = text;
     this.user = user;
+    this.#userNames = userNames;
     this.rows = rows;
     this.execution = execution;
     this.#notice = notice;
+  }
+
+  /** Whom OWNER TO or AUTHORIZATION names. 42704 unless `pg_roles` has it. */
+  owner(role: RoleSpec | undefined): string {
+    const name = role?.roletype === "ROLESPEC_PUBLIC" ? "public" : (role?.rolename ?? this.user);
+    const owners = Array.from(this.change.catalog.objects(), ({ owner }) => owner);
+    checkRole(name, [this.user, ...owners], this.#userNames);
+    return name;
   }
 
   get path(): readonly string[] {
@@ -140,3 +151,13 @@ export const isSystemSchema = (name: string): boolean => name.startsWith("pg_") 
 
 export const nameOfRange = (name: RangeVar | undefined): string =>
   name?.schemaname === undefined ? (name?.relname ?? "") : `${name.schemaname}.${name.relname ?? ""}`;
+
+type UserNames = (() => readonly string[]) | undefined;
+
+/** Roles are the users of the cluster, two that are always there, and `others`. */
+export function checkRole(name: string, others: readonly string[], userNames: UserNames): void {
+  if (["althing", "pg_database_owner", ...others, ...(userNames?.() ?? [])].includes(name)) return;
+  throw new SqlError("42704", `role "${name}" does not exist`, {
+    hint: "Make it with `althing user create`. pg_dump leaves owners out with --no-owner.",
+  });
+}

@@ -177,7 +177,7 @@ export function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStmt): st
 }
 
 export function changeOwner(ddl: DdlContext, statement: AlterOwnerStmt): string {
-  const owner = statement.newowner?.rolename ?? ddl.user;
+  const owner = ddl.owner(statement.newowner);
   if (statement.objectType === "OBJECT_SCHEMA") {
     const name = as(statement.object, "String")?.sval ?? "";
     const schema = ddl.change.catalog.schema(name);

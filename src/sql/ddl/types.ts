@@ -97,8 +97,8 @@ export function createComposite(ddl: DdlContext, { typevar, coldeflist }: Compos
 
 export function createSchema(ddl: DdlContext, statement: CreateSchemaStmt): string {
   if ((statement.schemaElts ?? []).length > 0) throw notSupported("CREATE SCHEMA with other statements in it");
-  const owner = statement.authrole?.rolename;
-  const name = statement.schemaname ?? owner ?? ddl.user;
+  const owner = ddl.owner(statement.authrole);
+  const name = statement.schemaname ?? owner;
   if (isSystemSchema(name)) {
     throw ddl.error("42939", `unacceptable schema name "${name}"`).with({
       detail: 'The prefix "pg_" is reserved for system schemas.',
@@ -109,6 +109,6 @@ export function createSchema(ddl: DdlContext, statement: CreateSchemaStmt): stri
     ddl.notice("42P06", `schema "${name}" already exists, skipping`);
     return "CREATE SCHEMA";
   }
-  ddl.change.put({ oid: ddl.change.newOid(), kind: "schema", name, owner: owner ?? ddl.user });
+  ddl.change.put({ oid: ddl.change.newOid(), kind: "schema", name, owner });
   return "CREATE SCHEMA";
 }

@@ -2,11 +2,11 @@
  * Which queries are about the catalog, and how they are put to the mirror.
  * A query over tables and the catalog at once has no answer yet: the mirror has no rows, and we have no catalog.
  */
-import type { Node, RangeVar } from "@pgsql/types";
+import type { Node, RangeVar, SelectStmt, TypeCast } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
-import { as, nameOf } from "../syntax/node-tag.ts";
+import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 
 /** Functions that read the catalog. */
@@ -36,7 +36,7 @@ export function catalogQuestion(
 ): string | undefined {
   if (!("SelectStmt" in node)) return undefined;
   const { hasCatalogCall, ranges, ctes } = mentionsOf(node);
-  let isCatalog = hasCatalogCall;
+  let isCatalog = hasCatalogCall || (ranges.length === 0 && asksForNumber(node.SelectStmt));
   let table: RangeVar | undefined;
   for (const range of ranges) {
     if (isCatalogTable(range, catalog, path)) isCatalog = true;
@@ -51,6 +51,16 @@ export function catalogQuestion(
   if (copy === undefined) return undefined;
   visit(copy, (each) => putFacts(each, facts));
   return textOfNode(copy);
+}
+
+/** `SELECT 'v'::pg_catalog.regclass::pg_catalog.oid`, as in psql's `\sv`. The number is for the next query over the catalog, so it has to be the mirror's. */
+function asksForNumber({ targetList = [], fromClause, whereClause }: SelectStmt): boolean {
+  if (targetList.length !== 1 || fromClause !== undefined || whereClause !== undefined) return false;
+  const typeOf = (cast: TypeCast | undefined): string => namesOf(cast?.typeName?.names).join(".");
+  const outer = as(as(targetList[0], "ResTarget")?.val, "TypeCast");
+  const inner = as(outer?.arg, "TypeCast");
+  const isLiteral = as(inner?.arg, "A_Const") !== undefined;
+  return isLiteral && typeOf(inner) === "pg_catalog.regclass" && typeOf(outer) === "pg_catalog.oid";
 }
 
 interface Mentions {

@@ -1,5 +1,6 @@
 /** CREATE DATABASE and DROP DATABASE. */
 import type { CreatedbStmt, DropdbStmt } from "@pgsql/types";
+import { checkRole } from "../ddl/ddl-context.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { SessionContext } from "./session-context.ts";
@@ -38,6 +39,7 @@ export async function createDatabase(session: SessionContext, node: CreatedbStmt
     else if (!Object.hasOwn(usualOptions, defname) || usualOptions[defname]?.test(value) !== true)
       throw notSupported(`CREATE DATABASE with ${defname.toUpperCase()} ${value}`);
   }
+  checkRole(owner, [session.user], session.parts.userNames);
   if (await session.parts.store.createDatabase(dbname, owner)) return "CREATE DATABASE";
   throw new SqlError("42P04", `database "${dbname}" already exists`);
 }

@@ -1,10 +1,17 @@
 /** PREPARE, EXECUTE and DEALLOCATE. They share their names with the statements of the protocol. */
-import type { DeallocateStmt, ExecuteStmt, PrepareStmt } from "@pgsql/types";
+import type { DeallocateStmt, ExecuteStmt, Node, PrepareStmt } from "@pgsql/types";
 import { quotedName } from "../mirror/schema-text.ts";
+import type { Binding } from "../query/bind/binding.ts";
+import { coerce } from "../query/bind/coercion.ts";
+import { Scope } from "../query/bind/scope.ts";
+import { typeOf } from "../query/bind/type-names.ts";
+import { some, startOf } from "../query/bound/expression.ts";
+import { withinSteps } from "../query/bound/planning-steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { faithfulText, textOfNode } from "../syntax/deparse.ts";
 import { as } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { Prepared, StatementRun } from "./portal.ts";
 import type { SessionContext } from "./session-context.ts";
@@ -36,7 +43,8 @@ export async function prepare(session: SessionContext, node: PrepareStmt, whole:
   const { name = "", query, argtypes = [] } = node;
   if (session.prepared.has(name)) throw new SqlError("42P05", `prepared statement "${name}" already exists`);
   if (query === undefined) throw new SqlError("42601", "PREPARE needs a statement");
-  const types = await Promise.all(argtypes.map((argument) => session.runner.typeOid(as(argument, "TypeName"), text)));
+  const binding = await session.runner.binding(text);
+  const types = argtypes.map((argument) => typeOf(binding, as(argument, "TypeName")).type.oid);
   const own = text.length > SHARED_CHARACTERS_MAX ? faithfulText(query) : undefined;
   const statement = parseStatements(own ?? "")[0] ?? innerStatement(query, whole);
   const description = await session.runner.describe(statement, types);
@@ -54,6 +62,7 @@ export function executedColumns(
 export async function execute(
   session: SessionContext,
   { name = "", params = [] }: ExecuteStmt,
+  whole: ParsedStatement,
   mayCommit: boolean,
 ): Promise<StatementRun> {
   const { statement, parameterTypes, description } = session.preparedStatement(name);
@@ -66,6 +75,8 @@ export async function execute(
   }
   let parameters: readonly SqlValue[] = [];
   if (params.length > 0) {
+    const binding = await session.runner.binding(whole.text);
+    withinSteps(() => checkArguments(binding, params, wanted));
     // Not by its name in SQL: `character` would mean a length of one.
     const names = wanted.map(({ schema, name }) => `${quotedName(schema)}.${quotedName(name)}`);
     const values = params.map((param, i) => `CAST(${textOfNode(param)} AS ${names[i] ?? "text"})`);
@@ -74,6 +85,20 @@ export async function execute(
   }
   const options = { place: 0, parameters, parameterTypes, mayCommit, described: description };
   return await session.runner.run(statement, options);
+}
+
+/** Source  EvaluateParams() in src/backend/commands/prepare.c of PostgreSQL 15. There are as many types as arguments. */
+function checkArguments(binding: Binding, nodes: readonly Node[], types: readonly SqlType[]): void {
+  const scope = new Scope(undefined);
+  scope.clause = "EXECUTE parameters";
+  for (const [i, type] of types.entries()) {
+    const given = binding.binders.expression(binding, scope, nodes[i] as Node);
+    if (some(given, (e) => e.type === "subquery"))
+      throw binding.error("0A000", "cannot use subquery in EXECUTE parameter", startOf(given));
+    if (coerce(binding, given, type, { typmod: -1, context: "assignment" }) !== undefined) continue;
+    const message = `parameter $${i + 1} of type ${given.dataType.sqlName} cannot be coerced to the expected type ${type.sqlName}`;
+    throw binding.error("42804", message, startOf(given), { hint: "You will need to rewrite or cast the expression." });
+  }
 }
 
 export function deallocate(session: SessionContext, { name, isall }: DeallocateStmt): string {

@@ -1,13 +1,14 @@
 /**
  * What the parts of a session have of each other. Types only: `session.ts` and `statement-runner.ts` implement them.
  */
-import type { RangeVar, TypeName } from "@pgsql/types";
+import type { RangeVar } from "@pgsql/types";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import type { ChangeExecution } from "../change/change-execution.ts";
 import type { TableLoader } from "../change/table-loader.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
+import type { Binding } from "../query/bind/binding.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { TemporaryFiles } from "../query/run/temporary-files.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
@@ -111,7 +112,8 @@ export interface StatementServices {
   /** A query without parameters, inside of the statement that runs. */
   select(sql: string): Promise<readonly SqlRow[]>;
   explain(statement: ParsedStatement, given: GivenParameters): Promise<readonly string[]>;
-  typeOid(name: TypeName | undefined, text: string): Promise<number>;
+  /** For types and expressions outside of a query, by the current catalog. `text` is what their positions refer to. */
+  binding(text: string): Promise<Binding>;
   /** Whether the open transaction has made this table. */
   hasMade(range: RangeVar): boolean;
   /** COPY FROM. Rows go in as they come; `finish` of the loader ends the statement. */

@@ -10,7 +10,7 @@
  *     T1 reads 5, locks the row, writes 6, commits
  *     T2 read 5 before that, and waits for the lock. Then the row has changed, so it reads again: 6. It writes 7.
  */
-import type { RangeVar, TypeName } from "@pgsql/types";
+import type { RangeVar } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { withdrawChecks } from "../catalog/announced-checks.ts";
 import { CatalogChange } from "../catalog/catalog-change.ts";
@@ -23,7 +23,6 @@ import { DdlContext, nameOfRange } from "../ddl/ddl-context.ts";
 import { isDdl, runDdl } from "../ddl/run-ddl.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
-import { typeOf } from "../query/bind/type-names.ts";
 import { changeOperator, explain } from "../query/explain.ts";
 import { planQuery } from "../query/plan-query.ts";
 import { type Execution, type PlanContext, type QueryRows, RowChanged } from "../query/query-plan.ts";
@@ -395,10 +394,9 @@ export class StatementRunner implements StatementServices {
     return table?.kind === "table" && draft?.storages.has(table.rows.storage) === true;
   }
 
-  async typeOid(name: TypeName | undefined, text: string): Promise<number> {
+  async binding(text: string): Promise<Binding> {
     const block = this.#session.begin();
-    const binding = new Binding(this.setup.context(block, await this.setup.current(block), []), text, binders);
-    return typeOf(binding, name).type.oid;
+    return new Binding(this.setup.context(block, await this.setup.current(block), []), text, binders);
   }
 
   /** EXPLAIN, with its options. ANALYZE also runs the statement. */
@@ -523,6 +521,7 @@ export class StatementRunner implements StatementServices {
       plan: context(),
       text: statement.text,
       user,
+      userNames: parts.userNames,
       rows,
       execution,
       notice: (notice) => listener.notice(notice),

@@ -69,7 +69,7 @@ export async function runUtility(
   if ("VariableShowStmt" in node) return show(session, node.VariableShowStmt.name ?? "");
   if ("DiscardStmt" in node) return done(discard(session, node.DiscardStmt.target));
   if ("PrepareStmt" in node) return done(await prepare(session, node.PrepareStmt, statement));
-  if ("ExecuteStmt" in node) return await execute(session, node.ExecuteStmt, mayCommit);
+  if ("ExecuteStmt" in node) return await execute(session, node.ExecuteStmt, statement, mayCommit);
   if ("DeallocateStmt" in node) return done(deallocate(session, node.DeallocateStmt));
   if ("DeclareCursorStmt" in node) return done(await declareCursor(session, node.DeclareCursorStmt, statement, given));
   if ("FetchStmt" in node) return await fetchRows(session, node.FetchStmt);

@@ -64,6 +64,7 @@ export type Clause =
   | "window ROWS"
   | "window RANGE"
   | "window GROUPS"
+  | "EXECUTE parameters"
   | "check constraints"
   | "DEFAULT expressions"
   | "column generation expressions"
