@@ -20,6 +20,8 @@ import type { Oid, Table } from "./relation.ts";
 
 const LOCK_MS = 1_000;
 const PAUSE_MS = 5_000;
+/** After so many pauses a node also looks for announcements that none of its statements has met. */
+const PAUSES_TO_LOOK = 4;
 
 export const announcedTables = (catalog: CatalogVersion): readonly Table[] =>
   [...catalog.objects()].filter((it): it is Table => it.kind === "table" && it.announced !== undefined);
@@ -97,7 +99,7 @@ export async function tryWithdrawing(service: TransactionService, store: Catalog
   }
 }
 
-/** O1 and O3, for statements whose node has died. Asks nobody as long as no catalog of this node has an announcement. */
+/** O1 and O3, for statements whose node has died. Only in databases that this node has used. */
 export async function withdrawAbandoned(
   service: TransactionService,
   store: CatalogStore,
@@ -105,13 +107,23 @@ export async function withdrawAbandoned(
   signal: AbortSignal,
 ): Promise<void> {
   const clean = new WeakSet<CatalogVersion>();
-  for (;;) {
+  for (let pauses = 1; ; pauses++) {
     await sleep(clock, PAUSE_MS, signal);
     if (signal.aborted) return;
+    if (pauses % PAUSES_TO_LOOK === 0) await refresh(store);
     for (const [database, catalog] of [...store.allNewest()]) {
       if (clean.has(catalog) || announcedTables(catalog).length + claimedIndexes(catalog).length === 0)
         clean.add(catalog);
       else await tryWithdrawing(service, store, database);
     }
+  }
+}
+
+/** Otherwise the first writer would meet the announcement, however long ago its node has died. */
+async function refresh(store: CatalogStore): Promise<void> {
+  try {
+    for (const { oid } of await store.databases()) if (store.newest(oid) !== undefined) await store.current(oid);
+  } catch (error) {
+    if (!(error instanceof SqlError)) throw error;
   }
 }
