@@ -6,6 +6,7 @@
  * W1. After a statement each row has exactly one entry in each index, unless a condition of the index leaves it out.
  * W2. While a unique index is being filled, two rows may want one entry, and one of them has none. Only the row that has it changes or removes it. So the
  *     one that fills the index meets the entry, and refuses to go on.
+ * W3. A row without an entry gets one when its primary key changes. The one that fills the index may have passed its new place already.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import type { Column, Index, Table } from "../catalog/relation.ts";
@@ -227,8 +228,10 @@ export class TableWriter {
       const previous = old.get(entry.index.oid);
       old.delete(entry.index.oid);
       if (previous !== undefined && equalBytes(previous.key, entry.key)) {
-        const isSameEntry = equalBytes(previous.value, entry.value) || !(await this.#owns(previous, execution));
-        if (!isSameEntry && !writes.update(entry.key, entry.value)) throw work.duplicateOf(entry.key);
+        if (equalBytes(previous.value, entry.value)) continue;
+        if (await this.#owns(previous, execution)) {
+          if (!writes.update(entry.key, entry.value)) throw work.duplicateOf(entry.key);
+        } else if (!equalBytes(key, newKey)) this.#insertEntry(entry, execution); // W3
         continue;
       }
       if (previous !== undefined) {

@@ -27,7 +27,7 @@ async function setUp(isStill = false) {
     };
     return { hasStopped: gate.pages >= stopsAt, goOn };
   };
-  return { server, a, b, starts };
+  return { server, a, b, starts, gateway: still.transactions };
 }
 
 const checks = [
@@ -93,7 +93,7 @@ describe("ADD UNIQUE", () => {
 
   /** The first portion has its entries, and the second one waits for the row 3, which `c` has locked. */
   async function halfWay(isStill = false) {
-    const { server, a, b } = await setUp(isStill);
+    const { server, a, b, gateway } = await setUp(isStill);
     const c = await server.connect();
     await b.run("update t set s = id");
     await c.run("begin; select from t where id = 3 for update");
@@ -103,7 +103,7 @@ describe("ADD UNIQUE", () => {
       await c.run("commit");
       return (await server.until(result))[0];
     };
-    return { server, a, b, ends };
+    return { server, a, b, ends, gateway };
   }
 
   test("lets writers go on for as long as it takes, and they keep it", async () => {
@@ -128,6 +128,21 @@ describe("ADD UNIQUE", () => {
     expect(await b.run(breaks)).toEqual(["INSERT 0 2"]);
   });
 
+  test("W3: has an entry for a row that has moved to where it has been already", async () => {
+    const { server, a, b } = await setUp();
+    const c = await server.connect();
+    await b.run("update t set s = id; insert into t values (4, 4, '4'), (5, 5, '5'), (6, 6, '1')");
+    await c.run("begin; select from t where id = 3 for update");
+    const result = a.start(text);
+    await server.cluster.pass(200);
+    expect(await b.run("update t set id = -5 where id = 5")).toEqual(["UPDATE 1"]);
+    expect(await b.run("update t set id = -6 where id = 6")).toEqual([expect.stringMatching(/^23505 .*"k"/)]);
+    await c.run("delete from t where id = 6; commit");
+    expect(await server.until(result)).toEqual(["ALTER TABLE"]);
+    expect(await b.run("select id from t where s = '5'")).toEqual(["-5"]);
+    expect(await b.run("insert into t values (7, 7, '5')")).toEqual([expect.stringMatching(/^23505 .*"k"/)]);
+  });
+
   test("gives its index to no reference before it is filled", async () => {
     const { b } = await halfWay();
     expect((await b.run("create table u (s text references t (s))"))[0]).toMatch(/^42830/);
@@ -150,6 +165,13 @@ describe("ADD UNIQUE", () => {
     expect(await ends()).toMatch(/^57014/);
     await b.run("commit");
     await server.cluster.pass(6_000);
+    expect(await b.run(breaks)).toEqual(["INSERT 0 2"]);
+  });
+
+  test("O3: leaves nothing after its node has died, although no other one has seen the index", async () => {
+    const { server, b, gateway } = await halfWay(true);
+    void gateway?.close();
+    await server.cluster.pass(30_000);
     expect(await b.run(breaks)).toEqual(["INSERT 0 2"]);
   });
 
