@@ -19,7 +19,7 @@ import type { Database } from "../../../src/database/database.ts";
 import { jsonValues } from "../../../src/database/value-codec.ts";
 import { partsOf } from "../../../src/fs/contents/content-blobs.ts";
 import type { Content } from "../../../src/fs/contents/content-store.ts";
-import { liveSessions } from "../../../src/fs/contents/sessions.ts";
+import { liveSessions, sessionCount } from "../../../src/fs/contents/sessions.ts";
 import type { ObjectStore } from "../../../src/fs/objects/object-store.ts";
 import { references } from "../../../src/fs/objects/references.ts";
 import type { NodeFiles } from "../../../src/node/files/node-files.ts";
@@ -326,11 +326,18 @@ async function untidy(client: Client): Promise<string | undefined> {
     if (call.type !== "answer") return `node ${node} does not answer`;
     const { auditedVersion, blobs, damaged, missing, lost, orphanBytes, surplus } = call.value;
     const left = { damaged, missing, lost, orphanBytes, surplus };
-    if (auditedVersion === 0 || Object.values(left).some((count) => count > 0)) {
+    const lacksAudit = auditedVersion === 0 && (blobs > 0 || (await mayHaveBlobs(client, node)));
+    if (lacksAudit || Object.values(left).some((count) => count > 0)) {
       return `node ${node}, which has ${blobs} blobs and has audited version ${auditedVersion}: ${JSON.stringify(left)}`;
     }
   }
   return undefined;
+}
+
+/** Nobody audits before the first blob was to be written. In a few seeds only small files get through. */
+async function mayHaveBlobs(client: Client, node: number): Promise<boolean> {
+  const call = await client.call(node, (at) => sessionCount(at.database), { timeoutMs: 20_000 });
+  return call.type !== "answer" || call.value > 0;
 }
 
 interface NamedBlob {
