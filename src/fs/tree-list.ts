@@ -14,8 +14,10 @@ const LISTED = 1;
 const PAGE_ROWS = 32;
 /** Of a folder that is read ahead. */
 const AHEAD_ROWS = 128;
-/** About three milliseconds of decoding, which nothing interrupts. */
-const PAGE_ROWS_MAX = 512;
+/** Pages grow up to this size while nobody knows how many rows are needed. */
+const GROWN_ROWS_MAX = 512;
+/** A whole page of S3, and the row behind it. About three milliseconds of decoding, which nothing interrupts. */
+const PAGE_ROWS_MAX = 1_024;
 const FOLDERS_AHEAD_MAX = 16;
 /** A scan that meets so many further rows of one file begins again behind them. */
 const FURTHER_ROWS_MAX = 8;
@@ -61,10 +63,12 @@ interface Walk {
   readonly tree: NameTree;
   readonly reader: RowReader;
   readonly isEverything: boolean;
-  /** Rows of the first page of each folder. Later pages are larger. */
+  /** Rows of the first page of each folder, unless more are needed. Later pages are larger. */
   readonly pageRows: number;
-  /** The same for folders that are read ahead. */
-  readonly aheadRows: number;
+  /** Rows that are still needed if each becomes an entry. Zero: not known. */
+  readonly neededRows: () => number;
+  /** In this folder, names from this one on do not begin with the prefix. */
+  readonly end?: { readonly id: string; readonly name: string | undefined };
   /** Folders that are read ahead. */
   ahead: number;
 }
@@ -76,6 +80,7 @@ interface Start {
   readonly behind: readonly TupleElement[];
 }
 
+const NOTHING: Tuple = [];
 const BEGINNING: Start = { names: [""], behind: [] };
 
 export async function listTree(
@@ -88,7 +93,7 @@ export async function listTree(
   const files: TreeListEntry[] = [];
   const groups: string[] = [];
   const listing = (next?: string): TreeListing => ({ files, groups, next });
-  const { folders } = splitPath(prefix);
+  const { folders, name: begun } = splitPath(prefix);
   let id = root;
   for (const name of folders) {
     const folder = await tree.folderIn(reader, id, name);
@@ -97,13 +102,15 @@ export async function listTree(
   }
   const path = folders.join("");
   const isByFolder = delimiter === "/";
-  // Without a delimiter nearly every row becomes an entry, so the limit says how many are needed.
-  const { pageRows = delimiter === "" ? Math.min(Math.max(limit, PAGE_ROWS), PAGE_ROWS_MAX) : PAGE_ROWS } = options;
-  const aheadRows = Math.min(pageRows, AHEAD_ROWS);
-  const walk: Walk = { tree, reader, isEverything: everything !== undefined, pageRows, aheadRows, ahead: 1 };
+  // Without a delimiter nearly every row becomes an entry, so the limit says how many are needed. One more says where the next listing begins.
+  const isDense = delimiter === "" && options.pageRows === undefined;
+  const neededRows = (): number => (isDense ? Math.min(limit + 1 - files.length, PAGE_ROWS_MAX) : 0);
+  const { pageRows = PAGE_ROWS } = options;
+  const end = { id, name: pathAfter(begun) };
+  const walk: Walk = { tree, reader, isEverything: everything !== undefined, pageRows, neededRows, end, ahead: 1 };
   let behind = comparePaths(prefix, from) <= 0 ? (everything?.behind ?? []) : [];
   let start: string | undefined = comparePaths(prefix, from) < 0 ? from : prefix;
-  while (start !== undefined) {
+  while (start?.startsWith(prefix) === true) {
     const lower: string = start;
     start = undefined;
     walking: for await (const run of walkFrom(walk, { id, path }, { lower, behind }, isByFolder)) {
@@ -135,7 +142,7 @@ export async function* walkTree(
   root: string,
   prefix: string,
 ): AsyncGenerator<TreeListEntry, void, undefined> {
-  const walk: Walk = { tree, reader, isEverything: true, pageRows: PAGE_ROWS, aheadRows: PAGE_ROWS, ahead: 1 };
+  const walk: Walk = { tree, reader, isEverything: true, pageRows: PAGE_ROWS, neededRows: () => 0, ahead: 1 };
   for await (const run of walkFrom(walk, { id: root, path: "" }, { lower: prefix, behind: [] }, false)) {
     for (const item of run) {
       if (!item.path.startsWith(prefix)) return;
@@ -148,8 +155,14 @@ interface At {
   readonly id: string;
   /** The folder's own path. */
   readonly path: string;
-  /** Its first rows. */
-  readonly fetched?: Promise<readonly Row[]>;
+  readonly fetched?: Fetched;
+}
+
+/** The first rows of a folder. */
+interface Fetched {
+  readonly page: Promise<readonly Row[]>;
+  /** As many were asked for. */
+  readonly size: number;
 }
 
 /** What is in a folder from the path `lower` on. */
@@ -193,9 +206,9 @@ async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shall
   const own = tree.space.length + 2; // the elements of a file's key
   const isEntered = ({ mayHide }: Folder, name: string): boolean =>
     !shallow || !name.endsWith("/") || (mayHide && !isEverything);
-  let size = fetched === undefined ? walk.pageRows : walk.aheadRows;
+  let size = fetched?.size ?? Math.max(walk.pageRows, walk.neededRows());
   let skipped = 0;
-  for (let page = fetched ?? pageOf(walk, start, size); ; page = pageOf(walk, start, size)) {
+  for (let page = fetched?.page ?? pageOf(walk, start, size); ; page = pageOf(walk, start, size)) {
     const rows = await page;
     const ahead = new FoldersAhead(walk, rows, isEntered);
     let next: Tuple | undefined;
@@ -221,23 +234,24 @@ async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shall
       } else {
         skipped = 0;
         const { isHidden, value: content } = decodeFile(value);
-        if (isEverything || !isHidden) run.push({ path: path + name, further: [], isHidden, value: content });
+        if (isEverything || !isHidden) run.push({ path: path + name, further: NOTHING, isHidden, value: content });
       }
     }
     if (run.length > 0) yield run;
     const last = rows.at(-1);
     if (next === undefined && (last === undefined || rows.length < size)) return;
     start = next ?? [...(last?.[0] ?? []), null]; // behind the last row: null is the smallest element
-    size = Math.min(4 * size, PAGE_ROWS_MAX);
+    size = Math.max(Math.min(4 * size, GROWN_ROWS_MAX), walk.neededRows());
   }
 }
 
 type Row = readonly [key: Tuple, value: Uint8Array];
 
 /** Rows of one folder. */
-async function pageOf({ tree, reader }: Walk, from: Tuple, limit: number): Promise<readonly Row[]> {
+async function pageOf({ tree, reader, end }: Walk, from: Tuple, limit: number): Promise<readonly Row[]> {
   const rows: Row[] = [];
-  const to = [...from.slice(0, tree.space.length + 1), LAST];
+  const folder = from.slice(0, tree.space.length + 1);
+  const to = [...folder, (end?.id === folder.at(-1) ? end?.name : undefined) ?? LAST];
   for await (const row of reader.scan({ from, to, limit, pageRows: limit })) rows.push(row);
   return rows;
 }
@@ -250,7 +264,7 @@ class FoldersAhead {
   readonly #walk: Walk;
   readonly #rows: readonly Row[];
   readonly #isEntered: (folder: Folder, name: string) => boolean;
-  readonly #fetched = new Map<string, Promise<readonly Row[]>>();
+  readonly #fetched = new Map<string, Fetched>();
   #next = 0;
 
   constructor(walk: Walk, rows: readonly Row[], isEntered: (folder: Folder, name: string) => boolean) {
@@ -261,15 +275,18 @@ class FoldersAhead {
 
   take({ id }: Folder, path: string): At {
     const walk = this.#walk;
-    const { tree, aheadRows } = walk;
+    const { tree } = walk;
     if (!this.#fetched.has(id)) {
       for (; this.#next < this.#rows.length && this.#fetched.size < walk.ahead; this.#next++) {
         const [key, value] = this.#rows[this.#next] as Row; // in range by the loop's condition
         const folder = tree.folderOfRow(key, value);
         if (folder === undefined || !this.#isEntered(folder, key[tree.space.length + 1] as string)) continue;
-        const page = pageOf(walk, [...tree.space, folder.id], aheadRows);
+        // The walk enters this one now, and may never come to the others.
+        const needed = folder.id === id ? walk.neededRows() : Math.min(walk.neededRows(), AHEAD_ROWS);
+        const size = Math.max(walk.pageRows, needed);
+        const page = pageOf(walk, [...tree.space, folder.id], size);
         page.catch(() => undefined); // whoever takes the page gets the error
-        this.#fetched.set(folder.id, page);
+        this.#fetched.set(folder.id, { page, size });
       }
       walk.ahead = Math.min(2 * walk.ahead, FOLDERS_AHEAD_MAX);
     }

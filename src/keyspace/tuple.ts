@@ -76,36 +76,35 @@ export class TupleSequence {
    * The texts at the beginning of the last tuple. Other elements may be objects, which tuples must not share. And the tuple itself belongs to the
    * caller, who may change it.
    */
-  #texts: readonly string[] = [];
+  readonly #texts: string[] = [];
   /** Where each of them ends. */
-  #ends: readonly number[] = [];
+  readonly #ends: number[] = [];
+  /** So many of both are about the last tuple. */
+  #count = 0;
 
   /** As `decodeTuple`. */
   next(bytes: Uint8Array): Tuple {
     const last = this.#bytes;
     let same = 0;
     while (same < bytes.length && bytes[same] === last[same]) same++;
-    const texts: string[] = [];
-    const ends: number[] = [];
-    for (const end of this.#ends) {
-      // A zero byte that ends a text here may be a part of it there: the byte behind it tells.
-      if (end >= same) break;
-      texts.push(this.#texts[ends.length] as string); // there is one for each end
-      ends.push(end);
-    }
-    const tuple: TupleElement[] = [...texts];
-    const input = new TupleReader(bytes, ends.at(-1));
+    const texts = this.#texts;
+    const ends = this.#ends;
+    let count = 0;
+    // A zero byte that ends a text here may be a part of it there: the byte behind it tells.
+    while (count < this.#count && (ends[count] ?? same) < same) count++;
+    const tuple: TupleElement[] = texts.slice(0, count);
+    const input = new TupleReader(bytes, count === 0 ? 0 : ends[count - 1]);
+    this.#count = 0; // if the bytes are no tuple
     while (!input.isAtEnd) {
       const element = input.element(input.u8(), 1);
-      if (typeof element === "string" && texts.length === tuple.length) {
-        texts.push(element);
-        ends.push(input.offset);
+      if (typeof element === "string" && count === tuple.length) {
+        texts[count] = element;
+        ends[count++] = input.offset;
       }
       tuple.push(element);
     }
     this.#bytes = bytes;
-    this.#texts = texts;
-    this.#ends = ends;
+    this.#count = count;
     return tuple;
   }
 }

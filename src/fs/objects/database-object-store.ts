@@ -370,14 +370,15 @@ class DatabaseObjectStore implements OpenObjectStore {
     return this.#listing(request, (rows, bucket) => listVersions(this.#parts.names, rows, bucket, request));
   }
 
-  /** The bucket and the folders of the prefix are read in one call. */
+  /** The bucket, the folders of the prefix and those in which the listing goes on are read in one call. */
   async #listing<Page>(
-    { bucket, prefix = "" }: Pick<ListRequest, "bucket" | "prefix">,
+    { bucket, prefix = "", continuation }: Pick<ListRequest, "bucket" | "prefix" | "continuation">,
     list: (rows: TransactionRows, bucket: BucketRow) => Promise<Page>,
   ): Promise<Page> {
     return await this.#parts.database.snapshot(async (snapshot) => {
       const rows = new TransactionRows(snapshot);
-      await this.#load(rows, [{ objects: [{ bucket, key: prefix }] }]);
+      const keys = continuation?.startsWith(prefix) === true ? [prefix, continuation] : [prefix];
+      await this.#load(rows, [{ objects: keys.map((key) => ({ bucket, key })) }]);
       return await list(rows, await bucketIn(rows, bucket));
     });
   }

@@ -7,7 +7,7 @@ import { ownerXml } from "./acl.ts";
 import { checksumNames, typeText } from "./checksums.ts";
 import { S3Error } from "./s3-error.ts";
 import { numberIn, type S3Answer, type S3Parts, type S3Request, versionText, xmlAnswer } from "./s3-request.ts";
-import { element, field, joined, quoted, type Xml, xmlDocument, xmlTime } from "./xml-writer.ts";
+import { element, escaped, field, joined, type Xml, xml, xmlDocument, xmlTime } from "./xml-writer.ts";
 
 const ROWS_MAX = 1_000;
 
@@ -119,28 +119,22 @@ function compareUtf8(a: string, b: string): number {
 }
 
 function contentsXml(page: ObjectPage, encode: Paging["encode"], owner: string | undefined): readonly Xml[] {
-  const owners = owner === undefined ? [] : [ownerXml(owner)];
+  const end = xml`${owner === undefined ? nothingXml : ownerXml(owner)}</Contents>`;
   return [
-    ...page.objects.map((info) => element("Contents", field("Key", encode(info.key)), infoXml(info), ...owners)),
+    ...page.objects.map((info) => xml`<Contents><Key>${escaped(encode(info.key))}</Key>${infoXml(info)}${end}`),
     ...prefixesXml(page.prefixes, encode),
   ];
 }
 
 function infoXml({ modifiedMs, etag, byteCount, checksum }: ObjectInfo): Xml {
-  return joined(
-    field("LastModified", xmlTime(modifiedMs)),
-    quoted("ETag", etag),
-    checksum === undefined ? nothingXml : checksumXml(checksum),
-    field("Size", byteCount),
-    storageClass,
-  );
+  const [time, tag, sum] = [xmlTime(modifiedMs), escaped(etag), checksum === undefined ? nothingXml : checksumXml(checksum)];
+  return xml`<LastModified>${time}</LastModified><ETag>&quot;${tag}&quot;</ETag>${sum}<Size>${byteCount}</Size><StorageClass>STANDARD</StorageClass>`;
 }
 
 const checksumXml = ({ algorithm, type }: Checksum): Xml =>
   joined(field("ChecksumAlgorithm", checksumNames[algorithm]), field("ChecksumType", typeText(type)));
 
 const nothingXml: Xml = joined();
-const storageClass: Xml = field("StorageClass", "STANDARD");
 
 const prefixesXml = (prefixes: readonly string[], encode: Paging["encode"]): readonly Xml[] =>
   prefixes.map((prefix) => element("CommonPrefixes", field("Prefix", encode(prefix))));

@@ -8,9 +8,16 @@ const NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/";
 const escapes: Readonly<Record<string, string>> = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
 
 /** XML 1.0 does not have most control characters at all. S3 sends them as references, which tolerant parsers read. */
-function escaped(text: string): string {
-  if (/^[\w ./:;=+*(),!@#$%~-]*$/.test(text)) return text; // nearly all texts, and much quicker
-  return text.replaceAll(/[&<>"\p{Cc}\ufffe\uffff]/gu, (one) => escapes[one] ?? `&#${one.charCodeAt(0)};`);
+export function escaped(text: string): Xml {
+  if (/^[\w ./:;=+*(),!@#$%~-]*$/.test(text)) return text as Xml; // nearly all texts, and much quicker
+  return text.replaceAll(/[&<>"\p{Cc}\ufffe\uffff]/gu, (one) => escapes[one] ?? `&#${one.charCodeAt(0)};`) as Xml;
+}
+
+/** For elements that an answer has a thousand times: a template has a third of the pieces that `element` and `field` would put together. */
+export function xml(markup: TemplateStringsArray, ...values: readonly (Xml | number)[]): Xml {
+  let text = markup[0] ?? "";
+  for (let i = 0; i < values.length; i++) text += `${values[i]}${markup[i + 1]}`;
+  return text as Xml;
 }
 
 /** An element with a text. Undefined gives no element. */
@@ -53,10 +60,10 @@ export function errorDocument(...children: readonly Xml[]): string {
 let lastSecond = { second: Number.NaN, text: "" };
 
 /** A time as S3 writes it in XML: `2026-12-24T04:00:00.000Z`. Objects that are listed together often have the same second. */
-export function xmlTime(ms: number): string {
+export function xmlTime(ms: number): Xml {
   const second = Math.floor(ms / 1_000);
   if (second !== lastSecond.second) {
     lastSecond = { second, text: new Date(1_000 * second).toISOString().slice(0, -"000Z".length) };
   }
-  return `${lastSecond.text}${String(Math.floor(ms - 1_000 * second)).padStart(3, "0")}Z`;
+  return `${lastSecond.text}${String(Math.floor(ms - 1_000 * second)).padStart(3, "0")}Z` as Xml;
 }

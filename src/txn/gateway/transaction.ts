@@ -60,7 +60,7 @@ export const defaultTransactionOptions: TransactionOptions = {
   statementMs: 30_000,
   commit: defaultCoordinatorOptions,
   limits: defaultTxnLimits,
-  pageRowsMax: 1_000,
+  pageRowsMax: 1_024,
   readSpansMax: 1_000,
   heartbeatMs: 750,
   restartsMax: 16,
