@@ -43,7 +43,11 @@ const REMEMBERED_MAX = 20_000;
 
 /** The rows of a path that are being read: those behind the first `depth` folders. */
 interface Search {
+  /** Among the paths of `load`. */
+  readonly index: number;
   readonly path: TreePath;
+  /** The key of the file if all guesses are right. */
+  readonly file: NamedKey | undefined;
   readonly depth: number;
   /** The next folders, with the ids that they were taken to have. */
   readonly guesses: readonly { readonly key: FolderKey; readonly id: string | undefined }[];
@@ -96,28 +100,31 @@ export class NameTree {
     return await this.#make(rows, root, { folders, name, since }, (id) => this.#key(id, name));
   }
 
-  /** Reads what `find` and `make` will need for many paths, and the rows `others`, in few calls. */
+  /** Reads what `find` and `make` will need for many paths, and the rows `others`, in few calls. Returns the row of each file that exists. */
   async load(
     rows: TransactionRows,
     paths: readonly { readonly root: string; readonly path: string }[],
     others: readonly Tuple[] = [],
-  ): Promise<void> {
+  ): Promise<readonly (Uint8Array | undefined)[]> {
+    const files: (Uint8Array | undefined)[] = paths.map(() => undefined);
     let keys = others.map(named);
-    let open = paths.map(({ root, path }) => this.#guess(splitPath(path), root, 0, keys));
+    let open = paths.map(({ root, path }, index) => this.#guess({ index, path: splitPath(path) }, root, 0, keys));
     while (keys.length > 0) {
       await rows.loadNamed(keys);
       keys = [];
       const next: Search[] = [];
       for (const search of open) {
         const further = this.#follow(rows, search, keys);
-        if (further !== undefined) next.push(further);
+        if (further === search) files[search.index] = search.file && rows.known(search.file.name)?.value;
+        else if (further !== undefined) next.push(further);
       }
       open = next;
     }
+    return files;
   }
 
   /** Adds the keys on the way to the file, as far as the ids of the folders are remembered. It begins behind `from` folders, the last of which is `first`. */
-  #guess(path: TreePath, first: string, from: number, keys: NamedKey[]): Search {
+  #guess({ index, path }: Pick<Search, "index" | "path">, first: string, from: number, keys: NamedKey[]): Search {
     const guesses: Search["guesses"][number][] = [];
     let id: string | undefined = first;
     for (let depth = from; depth < path.folders.length && id !== undefined; depth++) {
@@ -126,8 +133,9 @@ export class NameTree {
       id = key.guess;
       guesses.push({ key, id });
     }
-    if (id !== undefined) keys.push(named(this.#key(id, path.name)));
-    return { path, depth: from, guesses };
+    const file = id === undefined ? undefined : named(this.#key(id, path.name));
+    if (file !== undefined) keys.push(file);
+    return { index, path, file, depth: from, guesses };
   }
 
   /** Stores a file at the place that `make` has found. `file` is what `encodeFile` returned. */
@@ -314,18 +322,18 @@ export class NameTree {
 
   /**
    * Where the search goes on: at the first folder whose id was remembered wrongly, or not at all. It adds to `keys` what has to be
-   * read then. Undefined: all rows were read.
+   * read then. The same search: all its guesses were right. Undefined: a folder is missing.
    */
-  #follow(rows: TransactionRows, { path, depth: from, guesses }: Search, keys: NamedKey[]): Search | undefined {
-    let depth = from;
-    for (const { key, id: guessed } of guesses) {
+  #follow(rows: TransactionRows, search: Search, keys: NamedKey[]): Search | undefined {
+    let { depth } = search;
+    for (const { key, id: guessed } of search.guesses) {
       const row = rows.known(key.name)?.value;
-      if (row === undefined) return undefined; // there is no such folder
+      if (row === undefined) return undefined;
       const { id } = key.decode(row);
       depth++;
-      if (id !== guessed) return this.#guess(path, id, depth, keys);
+      if (id !== guessed) return this.#guess(search, id, depth, keys);
     }
-    return undefined;
+    return search;
   }
 
   #key(folder: string, name: string): Tuple {

@@ -1,6 +1,7 @@
 /** The rows of a tree of names as bytes: files, with a value that the tree does not know, and folders. `name-tree.ts` says what they mean. */
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter, fromUtf8, utf8 } from "../base/bytes.ts";
+import { Slab } from "../base/slab.ts";
 import type { Tuple } from "../keyspace/tuple.ts";
 
 const FILE = 1;
@@ -13,6 +14,8 @@ const FOLDER_THAT_HIDES = 4;
 const SINCE = 16;
 /** For the type and the snapshot. */
 const ROOM_BYTES = 5;
+/** They are forgotten soon after their commit. */
+const newRows = new Slab(32 * 1024);
 
 export interface Folder {
   readonly id: string;
@@ -31,7 +34,7 @@ export interface TreeFile {
 }
 
 function beginRow(type: number, since: number, valueBytes: number): ByteWriter {
-  const out = new ByteWriter(valueBytes + ROOM_BYTES);
+  const out = new ByteWriter(newRows.take(valueBytes + ROOM_BYTES));
   return since === 0 ? out.u8(type) : out.u8(type + SINCE).u32(since);
 }
 

@@ -10,6 +10,7 @@
 import { concatBytes } from "../../base/bytes.ts";
 import type { Crc32 } from "../../base/crc.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { Slab } from "../../base/slab.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { slotOfBlob } from "./blob-nodes.ts";
 import { PagedBody } from "./body-buffers.ts";
@@ -35,6 +36,9 @@ export interface ContentWriterParts {
 const UNDER_WAY_MAX = 2;
 /** A content that is small enough for the metadata stays in copies of the pieces in which it came, if they are few: each has its own cost. */
 const PIECES_MAX = 16;
+
+/** Most small contents come in one piece. The blocks are small, because a slow client keeps a whole one. */
+const firstPieces = new Slab(8 * 1024);
 
 export class BlobContentWriter implements ContentWriter {
   readonly #parts: ContentWriterParts;
@@ -65,7 +69,9 @@ export class BlobContentWriter implements ContentWriter {
     this.#demandOpen();
     const isFirst = this.#body === undefined && this.#sentBytes === 0;
     if (isFirst && this.#pieces.length < PIECES_MAX && this.#pieceBytes + bytes.length <= this.#parts.inlineBytesMax) {
-      this.#pieces.push(new Uint8Array(bytes));
+      const piece = this.#pieces.length === 0 ? firstPieces.take(bytes.length) : new Uint8Array(bytes.length);
+      piece.set(bytes);
+      this.#pieces.push(piece);
       this.#pieceBytes += bytes.length;
       return;
     }

@@ -18,7 +18,15 @@ import { storedRows, TransactionRows } from "../transaction-rows.ts";
 import { append } from "./appends.ts";
 import { countedIn } from "./bucket-counts.ts";
 import { checkBucketName, checkObjectKey } from "./bucket-names.ts";
-import { type BucketRow, BucketTable, bucketIn, encodeBucket, firstSettings, trashOf } from "./bucket-table.ts";
+import {
+  type BucketRow,
+  BucketTable,
+  bucketIn,
+  decodeBucket,
+  encodeBucket,
+  firstSettings,
+  trashOf,
+} from "./bucket-table.ts";
 import { ChangeQueue, type Needs } from "./change-queue.ts";
 import { checkRead, checkWrite } from "./conditions.ts";
 import { copy, rename } from "./copies.ts";
@@ -29,7 +37,7 @@ import { allBuckets, bucketKey, countKey, NAMES } from "./object-keys.ts";
 import { loadAround } from "./load-around.ts";
 import { idsOf } from "./new-ids.ts";
 import { listObjects, listVersions } from "./object-lists.ts";
-import { infoOf } from "./object-row.ts";
+import { decodeObject, infoOf, type ObjectRow } from "./object-row.ts";
 import {
   type BucketInfo,
   type BucketSettings,
@@ -43,6 +51,7 @@ import {
   type ObjectPage,
   type ObjectStore,
   type QuotaLimits,
+  type ReadConditions,
   Refusal,
   type StoredObject,
   type UploadName,
@@ -51,7 +60,7 @@ import {
 } from "./object-store.ts";
 import { ObjectVersions, reportedId, resultOf, rowsOf, targetIn } from "./object-versions.ts";
 import { owning } from "./owned-content.ts";
-import { ReadQueue } from "./read-queue.ts";
+import { type LoadedObjects, ReadQueue } from "./read-queue.ts";
 import { DatabaseSnapshots } from "./snapshot-store.ts";
 import { pathsOutsideSnapshots, snapshotAt, sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
@@ -132,7 +141,8 @@ class DatabaseObjectStore implements OpenObjectStore {
     const newId = idsOf(random);
     const names = new NameTree(NAMES, newId);
     const layouts = new Layouts(newId, tuning);
-    const load = (rows: TransactionRows, needs: readonly Needs[]): Promise<void> => this.#load(rows, needs);
+    const load = (rows: TransactionRows, needs: readonly Needs[]): Promise<LoadedObjects | undefined> =>
+      this.#load(rows, needs);
     const release = (released: readonly Content[]): void => contents.release(released);
     const own = {
       ...tuning,
@@ -296,20 +306,36 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   async get(name: ObjectName, options: Parameters<ObjectStore["get"]>[1] = {}): Promise<StoredObject> {
-    const [outside = ""] = pathsOutsideSnapshots(name.key);
-    checkObjectKey(outside === "" ? name.key : outside); // the path in a snapshot is longer
+    const outside = pathsOutsideSnapshots(name.key)[0];
+    checkObjectKey(outside === undefined || outside === "" ? name.key : outside); // the path in a snapshot is longer
     const { reads, versions } = this.#parts;
+    const { versionId, conditions } = options;
     return await reads.submit({
       objects: [name],
-      run: async (rows) => {
-        const row = await versions.get(rows, await sourceIn(rows, name), options.versionId);
-        checkRead(options.conditions ?? {}, row, name.key);
-        const info = infoOf(name.key, row);
-        if (row.content.type === "inline") return { info, content: row.content };
-        const { content, partSizes } = await versions.layouts.load(rows, row);
-        return { info: partSizes === undefined ? info : { ...info, partSizes }, content };
+      run: (rows, loaded) => {
+        // Most reads want the newest version, and need not look for it again.
+        const stored = outside === undefined && versionId === undefined ? loaded?.get(name) : undefined;
+        const newest = stored === undefined ? undefined : decodeObject(stored);
+        if (newest?.isDeleteMarker === false) return this.#objectOf(rows, name, newest, conditions);
+        return sourceIn(rows, name)
+          .then((source) => versions.get(rows, source, versionId))
+          .then((row) => this.#objectOf(rows, name, row, conditions));
       },
     });
+  }
+
+  #objectOf(
+    rows: TransactionRows,
+    { key }: ObjectName,
+    row: ObjectRow,
+    conditions: ReadConditions | undefined,
+  ): StoredObject | Promise<StoredObject> {
+    if (conditions !== undefined) checkRead(conditions, row, key);
+    const info = infoOf(key, row);
+    if (row.content.type === "inline") return { info, content: row.content };
+    return this.#parts.versions.layouts
+      .load(rows, row)
+      .then(({ content, partSizes }) => ({ info: partSizes === undefined ? info : { ...info, partSizes }, content }));
   }
 
   async delete(name: ObjectName, options: Parameters<ObjectStore["delete"]>[1] = {}): Promise<DeleteResult> {
@@ -460,13 +486,13 @@ class DatabaseObjectStore implements OpenObjectStore {
 
   /**
    * Reads what requests need, in one call if their folders were used before. `counts`: also what this node has counted in the buckets. Only changes need it:
-   * if each GET read this row, the commit of every PUT would come too late for its timestamp.
+   * if each GET read this row, the commit of every PUT would come too late for its timestamp. Returns the rows of the objects, if all their buckets were known.
    */
   async #load(
     rows: TransactionRows,
     needs: readonly Needs[],
     { counts = false }: { readonly counts?: boolean } = {},
-  ): Promise<void> {
+  ): Promise<LoadedObjects | undefined> {
     const { names } = this.#parts;
     const objects: ObjectName[] = [];
     const keys: Tuple[] = [];
@@ -480,16 +506,22 @@ class DatabaseObjectStore implements OpenObjectStore {
       keys.push(bucketKey(name));
       if (counts && id !== undefined) keys.push(countKey(id, this.#node));
     }
-    await names.load(rows, pathsIn(objects, guessed), keys);
+    const files = await names.load(rows, pathsIn(objects, guessed), keys);
     const wrong = new Map<string, string>();
+    let areRight = true;
     for (const [name, guess] of guessed) {
-      if ((await rows.get(bucketKey(name))) === undefined) continue;
-      const { id } = await bucketIn(rows, name);
-      if (id === guess) continue;
+      const stored = await rows.get(bucketKey(name));
+      const id = stored === undefined ? undefined : decodeBucket(stored).id;
+      areRight &&= id !== undefined && id === guess;
+      if (id === undefined || id === guess) continue;
       this.#buckets.noteId(name, id);
       wrong.set(name, id);
     }
     if (wrong.size > 0) await names.load(rows, pathsIn(objects, wrong));
+    if (!areRight || counts) return undefined;
+    const loaded = new Map<ObjectName, Uint8Array | undefined>();
+    objects.forEach((object, i) => void loaded.set(object, files[i])); // each has a path
+    return loaded;
   }
 
   /** A transaction of its own, for changes of buckets. */

@@ -129,7 +129,7 @@ export function decodeObjectValue(value: Uint8Array): ObjectRow {
   return row;
 }
 
-type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
+export type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
 
 const NONE: Readonly<Record<string, string>> = Object.freeze({});
 

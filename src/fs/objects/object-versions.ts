@@ -24,7 +24,7 @@ import { checkWrite } from "./conditions.ts";
 import type { FolderQuotas } from "./folder-quotas.ts";
 import { joinLineage, leaveToSnapshots } from "./lineages.ts";
 import { KEPT, NAMES, tokensOf, versionKey, versionsOf } from "./object-keys.ts";
-import { decodeObject, encodeObject, type ObjectRow } from "./object-row.ts";
+import { decodeObject, encodeObject, type Mutable, type ObjectRow } from "./object-row.ts";
 import {
   type DeleteResult,
   type ObjectAttributes,
@@ -106,7 +106,7 @@ export class ObjectVersions {
     const stored = await work.rows.get(place.key);
     const newest = stored === undefined ? undefined : decodeObject(stored);
     checkWrite(conditions, newest, key);
-    return await this.#add(work, { bucket, key }, { place, newest }, { ...make(newest), isDeleteMarker: false });
+    return await this.#add(work, { bucket, key }, { place, newest }, make(newest), false);
   }
 
   /** Deletes the object, or in a bucket with versions adds a delete marker. */
@@ -126,7 +126,7 @@ export class ObjectVersions {
     if (found === undefined) await work.rows.get(place.key);
     const marker = { modifiedMs, etag: "", attributes: NO_ATTRIBUTES, content: NO_CONTENT, isShared: false };
     const at = { place, newest: found?.newest };
-    const row = await this.#add(work, { bucket, key }, at, { ...marker, isDeleteMarker: true });
+    const row = await this.#add(work, { bucket, key }, at, marker, true);
     return { versionId: row.versionId, isDeleteMarker: true };
   }
 
@@ -251,9 +251,11 @@ export class ObjectVersions {
     work: Work,
     target: Target,
     { place, newest }: { readonly place: Place; readonly newest: ObjectRow | undefined },
-    { isHeir = false, ...version }: NewVersion & Pick<ObjectRow, "isDeleteMarker">,
+    version: NewVersion,
+    isDeleteMarker: boolean,
   ): Promise<ObjectRow> {
     const { rows } = work;
+    const { isHeir = false } = version;
     const { settings, snapshotNumber: since } = target.bucket;
     const number = (newest?.number ?? 0) + 1;
     const isVersioned = settings.versioning === "enabled";
@@ -275,13 +277,26 @@ export class ObjectVersions {
       await this.#removeOlder(work, target, place, replaced);
       nullNumber = undefined;
     }
-    const stored = await this.layouts.store(rows, version, isShared);
-    const { partSizes: _, ...rest } = version;
-    const tokenCount = newest?.tokenCount;
-    const row = asNewest(
-      { ...rest, ...stored, isShared, lineage, number, versionId },
-      { nullNumber, tokenCount, since },
-    );
+    const { content, partSizes } =
+      version.content.type === "inline" ? version : await this.layouts.store(rows, version, isShared);
+    const { etag, attributes, modifiedMs, checksum, uploadId, untilMs } = version;
+    // Assigned for the same reason as in `decodeObjectValue`.
+    const own: Mutable<ObjectRow> = {
+      number,
+      versionId,
+      isDeleteMarker,
+      modifiedMs,
+      etag,
+      attributes,
+      content,
+      isShared,
+      lineage,
+    };
+    if (checksum !== undefined) own.checksum = checksum;
+    if (partSizes !== undefined && partSizes.length > 0) own.partSizes = partSizes;
+    if (uploadId !== undefined) own.uploadId = uploadId;
+    if (untilMs !== undefined) own.untilMs = untilMs;
+    const row = asNewest(own, { nullNumber, tokenCount: newest?.tokenCount, since });
     await this.#names.put(rows, place, encodeObject(row));
     await this.#countVersion(work, target, row, 1);
     return row;
@@ -339,9 +354,9 @@ export class ObjectVersions {
     return (await this.layouts.share(rows, content)) || isShared;
   }
 
-  async #countVersion(work: Work, target: Target, row: ObjectRow, sign: 1 | -1): Promise<void> {
-    if (row.isDeleteMarker) return;
-    await this.#count(work, target, { bytes: sign * byteCountOf(row.content), objects: sign });
+  #countVersion(work: Work, target: Target, row: ObjectRow, sign: 1 | -1): Promise<void> {
+    if (row.isDeleteMarker) return Promise.resolve();
+    return this.#count(work, target, { bytes: sign * byteCountOf(row.content), objects: sign });
   }
 
   /** A version is gone for good. Its bucket goes on counting what snapshots have of it, and its folders do not. */

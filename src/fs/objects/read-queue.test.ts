@@ -16,6 +16,7 @@ function rig() {
       const end = new Deferred<void>();
       snapshots.push({ reads: needs.length, end });
       await end.promise;
+      return undefined;
     },
   });
   const read = (): Promise<number> => queue.submit({ objects: [], run: () => Promise.resolve(snapshots.length) });
@@ -94,6 +95,7 @@ test("R3: a read that the database refuses fails alone", async () => {
     load: async (_, needs) => {
       if (needs.some(({ keys = [] }) => keys.length > 0))
         throw new AlthingError("REQUEST_INVALID", "the key is too long");
+      return undefined;
     },
   });
   const reads = Array.from({ length: 7 }, (_, i) =>
@@ -116,6 +118,7 @@ test("R4: a read waits only for a moment for the rows of others, and the next on
     load: async (_, needs) => {
       sizes.push(needs.length);
       if (needs.some(({ objects }) => objects[0]?.key.startsWith("a/"))) await elected.promise;
+      return undefined;
     },
   });
   const answered: string[] = [];

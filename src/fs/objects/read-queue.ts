@@ -20,16 +20,19 @@ import type { Database } from "../../database/database.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { nameOf, TransactionRows } from "../transaction-rows.ts";
 import { isAboutContents, type Needs } from "./change-queue.ts";
-import { Refusal } from "./object-store.ts";
+import { type ObjectName, Refusal } from "./object-store.ts";
+
+/** The rows of objects that were found while loading. One that is missing here may still exist. */
+export type LoadedObjects = ReadonlyMap<ObjectName, Uint8Array | undefined>;
 
 export interface Read<R> extends Needs {
-  run(rows: TransactionRows): Promise<R>;
+  run(rows: TransactionRows, loaded: LoadedObjects | undefined): R | Promise<R>;
 }
 
 export interface ReadQueueOptions {
   readonly database: Database<Uint8Array>;
   readonly clock: Clock;
-  readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<void>;
+  readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<LoadedObjects | undefined>;
 }
 
 /** Reads in one snapshot at most: they share their fate. */
@@ -164,7 +167,7 @@ class Lane {
     try {
       await database.snapshot(async (snapshot) => {
         const rows = new TransactionRows(snapshot);
-        await load(
+        const loaded = await load(
           rows,
           batch.map(({ read }) => read),
         );
@@ -172,7 +175,8 @@ class Lane {
         const answer = async (waiting: Waiting): Promise<void> => {
           if (waiting.isAnswered) return;
           try {
-            waiting.resolve(await waiting.read.run(rows));
+            const result = waiting.read.run(rows, loaded);
+            waiting.resolve(result instanceof Promise ? await result : result);
           } catch (error) {
             if (!(error instanceof Refusal)) throw error;
             waiting.reject(error);
