@@ -2,6 +2,7 @@
 import type { ObjectAttributes, ObjectInfo } from "../../fs/objects/object-store.ts";
 import { cannedAcl } from "./acl.ts";
 import { checksumHeaders } from "./checksums.ts";
+import { httpDate } from "./http-date.ts";
 import { S3Error } from "./s3-error.ts";
 import { type S3Request, versionText } from "./s3-request.ts";
 import { checkTags } from "./tags.ts";
@@ -21,17 +22,12 @@ const METADATA_PREFIX = "x-amz-meta-";
 const METADATA_BYTES_MAX = 2 * 1024;
 
 /** Headers that ask for something we do not have. To ignore them would be a broken promise. */
-const unsupportedHeaders = [
-  "x-amz-server-side-encryption",
-  "x-amz-object-lock-",
-  "x-amz-website-redirect-location",
-  "x-amz-bucket-object-lock-enabled",
-  "x-amz-write-offset-bytes",
-];
+const unsupportedHeaders =
+  /^x-amz-(?:server-side-encryption|object-lock-|website-redirect-location|bucket-object-lock-enabled|write-offset-bytes)/;
 
 /** Fails with NotImplemented. */
 export function checkHeaders({ headers }: Pick<S3Request, "headers">): void {
-  const unsupported = Object.keys(headers).find((name) => unsupportedHeaders.some((one) => name.startsWith(one)));
+  const unsupported = Object.keys(headers).find((name) => unsupportedHeaders.test(name));
   if (unsupported !== undefined) throw new S3Error("NotImplemented", `The header ${unsupported} is not supported`);
   const storage = headers["x-amz-storage-class"];
   if (storage !== undefined && storage !== "STANDARD" && storage !== "REDUCED_REDUNDANCY") {
@@ -85,7 +81,7 @@ const overrides = keptHeaders.map((name) => [`response-${name}`, name] as const)
 export function objectHeaders(info: ObjectInfo, request: S3Request): Record<string, string | undefined> {
   const { query, headers, caller } = request;
   const out: Record<string, string | undefined> = {};
-  for (const [name, value] of Object.entries(info.headers)) out[name] = headerText(value);
+  for (const name in info.headers) out[name] = headerText(info.headers[name] ?? "");
   for (const [parameter, name] of query.size === 0 ? [] : overrides) {
     const value = query.get(parameter);
     if (value === undefined) continue;
@@ -100,13 +96,13 @@ export function objectHeaders(info: ObjectInfo, request: S3Request): Record<stri
     out[name] = value;
   }
   let missing = 0;
-  for (const [name, value] of Object.entries(info.metadata)) {
-    if (/^[\w!#$%&'*+.^`|~-]+$/.test(name)) out[`${METADATA_PREFIX}${name}`] = headerText(value);
+  for (const name in info.metadata) {
+    if (/^[\w!#$%&'*+.^`|~-]+$/.test(name)) out[`${METADATA_PREFIX}${name}`] = headerText(info.metadata[name] ?? "");
     else missing++;
   }
   if (missing > 0) out["x-amz-missing-meta"] = String(missing);
   out["etag"] = `"${info.etag}"`;
-  out["last-modified"] = new Date(info.modifiedMs).toUTCString();
+  out["last-modified"] = httpDate(info.modifiedMs);
   out["accept-ranges"] = "bytes";
   out["x-amz-version-id"] = info.versionId === null ? undefined : versionText(info.versionId);
   const tagCount = Object.keys(info.tags).length;

@@ -157,7 +157,7 @@ function chunksOf(
   if (payload.startsWith("STREAMING-")) {
     throw new S3Error("NotImplemented", `The payload ${payload.slice(0, 100)} is not supported: use AWS4-HMAC-SHA256`);
   }
-  if ((headers["content-encoding"] ?? "").split(",").some((one) => one.trim() === "aws-chunked")) {
+  if (headers["content-encoding"]?.split(",").some((one) => one.trim() === "aws-chunked") === true) {
     throw new S3Error("InvalidRequest", "An aws-chunked body needs the header x-amz-content-sha256: STREAMING-…");
   }
   if (payload !== "" && payload !== UNSIGNED_PAYLOAD && !isDigest(payload)) {

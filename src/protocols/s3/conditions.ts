@@ -12,6 +12,9 @@ type Headers = Readonly<Record<string, string | undefined>>;
  * `If-Match` the header `If-Unmodified-Since` has no meaning, and with `If-None-Match` neither has `If-Modified-Since`.
  */
 export function readConditions(headers: Headers, prefix = ""): ReadConditions {
+  const any =
+    headers["if-match"] ?? headers["if-none-match"] ?? headers["if-modified-since"] ?? headers["if-unmodified-since"];
+  if (prefix === "" && any === undefined) return {}; // as most reads
   const ifMatch = etagsOf(headers[`${prefix}if-match`]);
   const ifNoneMatch = etagsOf(headers[`${prefix}if-none-match`]);
   const modified = ifNoneMatch === undefined ? timeOf(headers[`${prefix}if-modified-since`]) : undefined;
@@ -74,7 +77,9 @@ export function rangeOf(
   headers: Headers,
   info: Pick<ObjectInfo, "byteCount" | "etag" | "modifiedMs">,
 ): ByteRange | undefined {
-  const [, first = "", last = ""] = /^bytes=(\d*)-(\d*)$/.exec((headers["range"] ?? "").replaceAll(" ", "")) ?? [];
+  const { range } = headers;
+  if (range === undefined) return undefined;
+  const [, first = "", last = ""] = /^bytes=(\d*)-(\d*)$/.exec(range.replaceAll(" ", "")) ?? [];
   if ((first === "" && last === "") || !isFresh(headers["if-range"], info)) return undefined;
   const { byteCount } = info;
   const from = first === "" ? Math.max(0, byteCount - Number(last)) : Number(first);

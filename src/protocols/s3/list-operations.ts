@@ -127,7 +127,11 @@ function contentsXml(page: ObjectPage, encode: Paging["encode"], owner: string |
 }
 
 function infoXml({ modifiedMs, etag, byteCount, checksum }: ObjectInfo): Xml {
-  const [time, tag, sum] = [xmlTime(modifiedMs), escaped(etag), checksum === undefined ? nothingXml : checksumXml(checksum)];
+  const [time, tag, sum] = [
+    xmlTime(modifiedMs),
+    escaped(etag),
+    checksum === undefined ? nothingXml : checksumXml(checksum),
+  ];
   return xml`<LastModified>${time}</LastModified><ETag>&quot;${tag}&quot;</ETag>${sum}<Size>${byteCount}</Size><StorageClass>STANDARD</StorageClass>`;
 }
 

@@ -1,11 +1,13 @@
 /** Objects: writing, reading, deleting, and their tags and access control lists. Copies are in `copy-operations.ts`. */
 import type { Content } from "../../fs/contents/content-store.ts";
-import { type ObjectInfo, Refusal } from "../../fs/objects/object-store.ts";
+import type { Mutable } from "../../fs/objects/object-row.ts";
+import { type NewObject, type ObjectInfo, Refusal } from "../../fs/objects/object-store.ts";
 import { aclDocument, cannedAcl, readAcl } from "./acl.ts";
 import { attributesOf, checkHeaders, objectHeaders } from "./attributes.ts";
 import { declaredLength, type ReceivedBody, receiveBody, type ReceiveOptions, receiveText } from "./body.ts";
 import { checksumField, checksumHeaders, typeText } from "./checksums.ts";
 import { type ByteRange, rangeOf, readConditions, writeConditions } from "./conditions.ts";
+import { httpDate } from "./http-date.ts";
 import { S3Error } from "./s3-error.ts";
 import {
   noContent,
@@ -46,12 +48,15 @@ export async function storeBody(
 export async function putObject(parts: S3Parts, request: S3Request): Promise<S3Answer> {
   const { bucket, key, headers } = request;
   checkHeaders(request);
-  const attributes = attributesOf(request);
-  const conditions = writeConditions(headers);
+  const { headers: kept, metadata, tags, acl } = attributesOf(request);
+  const { conditions } = writeConditions(headers);
   const { content, received } = await storeBody(parts, request, { bytesMax: PUT_BYTES_MAX });
   const { checksum } = received;
-  const object = { bucket, key, content, etag: received.md5, ...attributes, ...conditions };
-  const result = await parts.store.put(checksum === undefined ? object : { ...object, checksum });
+  const object: Mutable<NewObject> = { bucket, key, content, etag: received.md5, headers: kept, metadata, tags };
+  if (acl !== undefined) object.acl = acl;
+  if (conditions !== undefined) object.conditions = conditions;
+  if (checksum !== undefined) object.checksum = checksum;
+  const result = await parts.store.put(object);
   return {
     status: 200,
     headers: {
@@ -64,7 +69,8 @@ export async function putObject(parts: S3Parts, request: S3Request): Promise<S3A
 
 export async function getObject({ store }: S3Parts, request: S3Request): Promise<S3Answer> {
   const { bucket, key, query, headers, method } = request;
-  const options = { ...versionOf(query), conditions: readConditions(headers) };
+  const conditions = readConditions(headers);
+  const options = query.size === 0 ? { conditions } : { ...versionOf(query), conditions };
   const { info, content } = await store.get({ bucket, key }, options);
   const part = numberIn(query, "partNumber", { min: 1, max: PARTS_MAX });
   if (part !== undefined && headers["range"] !== undefined) {
@@ -81,7 +87,8 @@ export async function getObject({ store }: S3Parts, request: S3Request): Promise
   if (range !== undefined && info.byteCount > 0) out["content-range"] = `bytes ${from}-${to - 1}/${info.byteCount}`;
   if (part !== undefined && info.partSizes !== undefined) out["x-amz-mp-parts-count"] = String(info.partSizes.length);
   if (method === "HEAD") return { status, headers: out };
-  if (content.type === "inline") return { status, headers: out, body: content.bytes.subarray(from, to) };
+  if (content.type === "inline")
+    return { status, headers: out, body: isWhole ? content.bytes : content.bytes.subarray(from, to) };
   const sent = (part: Uint8Array): void => store.contents.giveBack?.(part);
   return { status, headers: out, body: { byteCount: to - from, parts: store.contents.read(content, from, to), sent } };
 }
@@ -136,7 +143,7 @@ export async function getObjectAttributes({ store }: S3Parts, request: S3Request
       ...(wanted.has("StorageClass") ? [field("StorageClass", "STANDARD")] : []),
       ...(wanted.has("ObjectSize") ? [field("ObjectSize", info.byteCount)] : []),
     ]),
-    { "last-modified": new Date(info.modifiedMs).toUTCString(), "x-amz-version-id": versionText(info.versionId) },
+    { "last-modified": httpDate(info.modifiedMs), "x-amz-version-id": versionText(info.versionId) },
   );
 }
 

@@ -434,17 +434,27 @@ export const laterFeatures: Readonly<Record<string, string>> = {
 };
 
 /** By method and what they are about: `PUT object`. */
-const operationsByKind: ReadonlyMap<string, readonly Operation[]> = Map.groupBy(
-  operations,
-  ({ method, on }) => `${method} ${on}`,
-);
+type ByMethod = ReadonlyMap<string, readonly Operation[]>;
+
+function byKind(all: readonly Operation[]): Readonly<Record<Operation["on"], ByMethod>> {
+  const on = (kind: Operation["on"]): ByMethod =>
+    Map.groupBy(
+      all.filter((one) => one.on === kind),
+      ({ method }) => method,
+    );
+  return { service: on("service"), bucket: on("bucket"), object: on("object") };
+}
+
+const allOperations = byKind(operations);
+/** Those that a request without a query can mean. */
+const plainOperations = byKind(operations.filter(({ query = [] }) => query.length === 0));
 
 /** Fails with NotImplemented, MethodNotAllowed, InvalidArgument. */
 export function operationOf({ method, bucket, key, query, headers }: S3Request): Operation {
   const later = query.size === 0 ? undefined : Object.keys(laterFeatures).find((name) => query.has(name));
   if (later !== undefined) throw new S3Error("NotImplemented", `Althing has no ${laterFeatures[later] ?? later} yet`);
   const on = bucket === "" ? "service" : key === "" ? "bucket" : "object";
-  const found = operationsByKind.get(`${method} ${on}`)?.find(
+  const found = (query.size === 0 ? plainOperations : allOperations)[on].get(method)?.find(
     (one) =>
       (one.header === undefined || headers[one.header] !== undefined) &&
       (one.query ?? []).every((parameter) => {

@@ -6,7 +6,7 @@ test("R3: a file that a policy denies is denied in every snapshot", async () => 
   const rights = [{ actions: ["read"] as const, bucket: "photos", prefix: "" }];
   const deny = { Effect: "Deny", Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::photos/a/secret/*" };
   const policy = JSON.stringify({ Version: "2012-10-17", Statement: [deny] });
-  const mayRead = (key: string): Promise<boolean> =>
+  const mayRead = (key: string): boolean | Promise<boolean> =>
     isAllowed({
       caller: { type: "user", user: { name: "ada", isAdmin: false, rights } },
       action: "s3:GetObject",

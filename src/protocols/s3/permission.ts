@@ -32,7 +32,8 @@ export interface Wish {
   readonly objectAcl?: () => Promise<string | undefined>;
 }
 
-export async function isAllowed(wish: Wish): Promise<boolean> {
+/** A promise only if the ACL of the object has to be read. */
+export function isAllowed(wish: Wish): boolean | Promise<boolean> {
   const { caller, action, right, bucket, key, settings, isPrefix = false } = wish;
   if (caller.type === "everybody") return true;
   const user = caller.type === "user" ? caller.user : undefined;
@@ -52,7 +53,7 @@ export async function isAllowed(wish: Wish): Promise<boolean> {
   const bucketAcl = settings?.documents["acl"];
   if (right === "list") return aclGrants(bucketAcl, "READ", isAnonymous);
   if (right === "write" || right === "delete") return aclGrants(bucketAcl, "WRITE", isAnonymous);
-  return aclGrants(await wish.objectAcl?.(), "READ", isAnonymous);
+  return Promise.resolve(wish.objectAcl?.()).then((acl) => aclGrants(acl, "READ", isAnonymous));
 }
 
 const POLICIES_MAX = 200;

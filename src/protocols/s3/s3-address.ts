@@ -21,15 +21,21 @@ export function isOwnPath(segment: string): boolean {
  * put the bucket into the host unless they are told otherwise, and every system resolves `photos.localhost` to itself.
  */
 export function bucketOfHost(host: string): string | undefined {
-  const name = host.replace(/:\d+$/, "").toLowerCase();
-  return /^(.+?)\.(?:localhost$|s3\.)/.exec(name)?.[1];
+  if (host !== last.host) {
+    const name = host.replace(/:\d+$/, "").toLowerCase();
+    last = { host, bucket: /^(.+?)\.(?:localhost$|s3\.)/.exec(name)?.[1] };
+  }
+  return last.bucket;
 }
+
+/** Nearly all requests to a node name the same host. */
+let last: { readonly host: string; readonly bucket: string | undefined } = { host: "", bucket: undefined };
 
 /** `path` is as it was sent. Fails with InvalidURI. */
 export function addressOf(path: string, host: string): S3Address {
-  let decoded: string;
+  let decoded = path.slice(1);
   try {
-    decoded = decodeURIComponent(path.slice(1));
+    if (decoded.includes("%")) decoded = decodeURIComponent(decoded);
   } catch {
     throw new S3Error("InvalidURI"); // not UTF-8
   }

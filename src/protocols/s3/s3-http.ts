@@ -18,6 +18,8 @@ import { errorDocument, field } from "./xml-writer.ts";
 
 /** A client that sends or takes nothing for so long is given up. */
 const IDLE_MS = 60_000;
+/** How a socket of IPv6 writes an address of IPv4. */
+const MAPPED = "::ffff:";
 
 export interface S3HttpOptions extends S3ServiceOptions {
   /** For tests of slow clients. */
@@ -30,6 +32,16 @@ export interface S3HttpOptions extends S3ServiceOptions {
 export interface S3HttpRequest extends Pick<RawRequest, "method" | "headers" | "body" | "address"> {
   readonly url: string;
 }
+
+/** What is sent. */
+export interface S3HttpAnswer extends S3Answer {
+  /** For the header `x-amz-request-id`. */
+  readonly id: string;
+  readonly isSilent: boolean;
+}
+
+/** For the header `server`. */
+export const SERVER = "Althing";
 
 /** What tells requests of S3 from others. */
 interface DecidingHeaders {
@@ -57,7 +69,8 @@ export class S3Http {
   /** False: the path belongs to another part of the port, or a person with a browser wants to see the port. */
   wants({ url = "", headers }: { readonly url?: string | undefined; readonly headers: DecidingHeaders }): boolean {
     const path = pathOf(url);
-    const [, segment = ""] = path.split("/", 2);
+    const slash = path.indexOf("/", 1);
+    const segment = slash < 0 ? path.slice(1) : path.slice(1, slash);
     const isSigned = headers.authorization !== undefined || /[?&](X-Amz-Signature|Signature)=/.test(url);
     const hasBucketInHost = bucketOfHost(headers.host ?? "") !== undefined;
     // A health check by such a host name is still a health check, but no tool signs it. And `aws s3 mb s3://metrics` hears why it fails.
@@ -70,13 +83,7 @@ export class S3Http {
   }
 
   /** Also an error becomes an answer. Never fails, except by a failed assertion. */
-  async answer({
-    method,
-    url,
-    headers,
-    body,
-    address,
-  }: S3HttpRequest): Promise<S3Answer & { readonly isSilent: boolean }> {
+  async answer({ method, url, headers, body, address }: S3HttpRequest): Promise<S3HttpAnswer> {
     const path = pathOf(url);
     const { traffic } = this.#options;
     const beganMs = traffic?.begin() ?? 0;
@@ -87,15 +94,16 @@ export class S3Http {
       headers,
       body,
       address,
-      isLocal: isLoopback(address.replace(/^::ffff:/, "")),
+      isLocal: isLoopback(address.startsWith(MAPPED) ? address.slice(MAPPED.length) : address),
     });
     traffic?.end("files", beganMs, answer.status >= 500);
-    const id = `${this.#idPrefix}${(this.#requests++ % 2 ** 32).toString(16).toUpperCase().padStart(8, "0")}`;
+    const id = `${this.#idPrefix}${String(this.#requests++).padStart(8, "0")}`;
     const whole = answer instanceof S3Error ? errorAnswer(answer, path, id) : answer;
     return {
       status: whole.status,
       body: whole.body ?? "",
-      headers: { "x-amz-request-id": id, server: "Althing", ...whole.headers },
+      headers: whole.headers ?? {},
+      id,
       isSilent: answer instanceof S3Error && answer.code === "RequestTimeout",
     };
   }
@@ -150,9 +158,10 @@ function decoded(path: string): string {
 
 async function send(
   response: ServerResponse,
-  { status, headers = {}, body = "" }: S3Answer,
+  { status, headers = {}, body = "", id }: S3HttpAnswer,
   options: { readonly isHead: boolean; readonly idleMs: number },
 ): Promise<void> {
+  response.setHeader("x-amz-request-id", id).setHeader("server", SERVER);
   for (const [name, value] of Object.entries(headers)) if (value !== undefined) response.setHeader(name, value);
   response.statusCode = status;
   if (typeof body === "string" || body instanceof Uint8Array) {

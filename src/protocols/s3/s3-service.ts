@@ -71,7 +71,8 @@ export class S3Service {
   async answer(raw: RawRequest): Promise<S3Answer | S3Error> {
     let cors = NO_HEADERS;
     try {
-      const request = await whenCaughtUp(this.#options.users, () => this.#authenticate(raw));
+      const known = whenCaughtUp(this.#options.users, () => this.#authenticate(raw));
+      const request = known instanceof Promise ? await known : known;
       const isProgram = request.caller.type === "user" && raw.headers["origin"] === undefined;
       if (!isProgram || raw.method === "OPTIONS") cors = await this.#judgePage(raw, request);
       if (raw.method === "OPTIONS") return { status: 200, headers: cors };
@@ -147,7 +148,8 @@ export class S3Service {
     if (operation.name === "ListBuckets") return this.#listBuckets(request);
     if (operation.name === "DeleteObjects") return this.#deleteObjects(request, settings);
     if (operation.name === "PostObject") return this.#postObject(request, operation, settings);
-    await this.#authorize(request, operation, settings);
+    const authorizing = this.#authorize(request, operation, settings);
+    if (authorizing !== undefined) await authorizing;
     if (operation.header === "x-amz-copy-source") await this.#authorizeSource(request);
     try {
       return await runnerOf(operation)(this.#options, request);
@@ -157,8 +159,12 @@ export class S3Service {
     }
   }
 
-  /** S1. Fails with AccessDenied. */
-  async #authorize(request: S3Request, operation: Operation, settings: BucketSettings | undefined): Promise<void> {
+  /** S1. Fails with AccessDenied. Undefined: allowed, and nothing had to be read for it. */
+  #authorize(
+    request: S3Request,
+    operation: Operation,
+    settings: BucketSettings | undefined,
+  ): Promise<void> | undefined {
     const { caller, bucket, key, query } = request;
     const { action, versionAction, right } = operation;
     const asked = query.has("versionId") && versionAction !== undefined ? versionAction : action;
@@ -166,8 +172,11 @@ export class S3Service {
     const prefix = right === "list" && key === "" ? (query.get("prefix") ?? "") : key;
     const facts = (): PolicyFacts => factsOf(request);
     const objectAcl = (): Promise<string | undefined> => this.#objectAcl(bucket, key, versionId);
-    if (!(await isAllowed({ caller, action: asked, right, bucket, key, prefix, facts, settings, objectAcl })))
-      throw denied(caller, right);
+    const verdict = isAllowed({ caller, action: asked, right, bucket, key, prefix, facts, settings, objectAcl });
+    if (verdict === true) return undefined;
+    return Promise.resolve(verdict).then((isGranted) => {
+      if (!isGranted) throw denied(caller, right);
+    });
   }
 
   async #objectAcl(bucket: string, key: string, versionId: string | undefined): Promise<string | undefined> {

@@ -32,25 +32,28 @@ const requestLine = /^(GET|HEAD|PUT|POST|DELETE) (\/[\x21-\x7e]*) HTTP\/1\.1\r\n
 /** The white space around a value is a part of it here: two repetitions that match the same would take seconds for 16 KiB of spaces. */
 const fieldLine = /([\w!#$%&'*+.^`|~-]+):([\t\x20-\x7e\x80-\xff]*)\r\n/y;
 /** How the body is sent, or what becomes of the connection. */
-const notHere = ["transfer-encoding", "expect", "upgrade", "trailer", "te"];
+const notHere = /\n(?:transfer-encoding|expect|upgrade|trailer|te):/i;
+const HEAD_END = Buffer.from("\r\n\r\n");
+const NO_BODY = new Uint8Array(0);
 
 export function readShortRequest(bytes: Buffer): ShortRequest | "incomplete" | "other" {
-  const end = bytes.indexOf("\r\n\r\n");
+  const end = bytes.indexOf(HEAD_END);
   if (end < 0) return bytes.length < HEAD_BYTES_MAX ? "incomplete" : "other";
   if (end > HEAD_BYTES_MAX) return "other";
   const text = bytes.toString("latin1", 0, end + 2);
   const line = requestLine.exec(text);
   if (line === null) return "other";
-  const [{ length }, method = "", url = ""] = line;
-  const headers = fieldsIn(text, length);
-  if (headers?.["host"] === undefined || notHere.some((name) => headers[name] !== undefined)) return "other";
-  const { connection = "keep-alive", "content-length": declared = "0" } = headers;
-  if (connection.toLowerCase() !== "keep-alive" || !/^\d{1,5}$/.test(declared)) return "other";
-  const bodyBytes = Number(declared);
+  const headers = fieldsIn(text, line[0].length);
+  if (headers?.["host"] === undefined || notHere.test(text)) return "other";
+  const { connection, "content-length": declared } = headers;
+  if (connection !== undefined && connection.toLowerCase() !== "keep-alive") return "other";
+  if (declared !== undefined && !/^\d{1,5}$/.test(declared)) return "other";
+  const bodyBytes = Number(declared ?? 0);
   if (bodyBytes > BODY_BYTES_MAX) return "other";
   const byteCount = end + 4 + bodyBytes;
   if (byteCount > bytes.length) return "incomplete";
-  return { method, url, headers, body: bytes.subarray(end + 4, byteCount), byteCount };
+  const body = bodyBytes === 0 ? NO_BODY : bytes.subarray(end + 4, byteCount);
+  return { method: line[1] ?? "", url: line[2] ?? "", headers, body, byteCount };
 }
 
 /** Undefined: a field is there twice, or is not written as it should be. */
@@ -60,17 +63,17 @@ function fieldsIn(text: string, from: number): Record<string, string | undefined
     fieldLine.lastIndex = at;
     const field = fieldLine.exec(text);
     if (field === null) return undefined;
-    const [, name = "", value = ""] = field;
-    const lower = name.toLowerCase();
+    const lower = (field[1] ?? "").toLowerCase();
     if (headers[lower] !== undefined) return undefined; // also names that every object has, such as `constructor`
-    headers[lower] = withoutSpace(value);
+    headers[lower] = withoutSpace(field[2] ?? "");
   }
   return headers;
 }
 
 /** Without spaces and tabs at both ends. `trim()` would take more, such as the byte 0xA0. */
 function withoutSpace(value: string): string {
-  let [from, to] = [0, value.length];
+  let from = 0;
+  let to = value.length;
   while (from < to && isSpace(value.charCodeAt(from))) from++;
   while (to > from && isSpace(value.charCodeAt(to - 1))) to--;
   return value.slice(from, to);

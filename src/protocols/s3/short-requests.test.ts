@@ -178,7 +178,7 @@ test("J4: answers no further requests of a client that does not read", async () 
     wants: () => true,
     answer: () => {
       answers++;
-      return Promise.resolve({ status: 200, body });
+      return Promise.resolve({ status: 200, body, id: "1", isSilent: false });
     },
     giveAway: (socket) => socket.destroy(),
     idleMs: 60_000,
@@ -210,7 +210,7 @@ test("a connection is not idle while a request arrives, or while the client stil
   const requests = new ShortRequests({
     observer: { observe: () => undefined },
     wants: () => true,
-    answer: () => Promise.resolve({ status: 200, body: "short" }),
+    answer: () => Promise.resolve({ status: 200, body: "short", id: "1", isSilent: false }),
     giveAway: () => undefined,
     idleMs: 60_000,
   });
@@ -236,6 +236,23 @@ test("a connection is not idle while a request arrives, or while the client stil
   arriving.destroy();
 });
 
+test("J5: a small answer that waits in its socket is not overwritten by the next one", async () => {
+  const requests = new ShortRequests({
+    observer: { observe: () => undefined },
+    wants: () => true,
+    answer: ({ url }) => Promise.resolve({ status: 200, body: url, id: "1", isSilent: false }),
+    giveAway: () => undefined,
+    idleMs: 60_000,
+  });
+  const waiting: Buffer[] = [];
+  for (const path of ["/a", "/b", "/c"]) {
+    const socket = new Duplex({ read: () => undefined, write: (bytes: Buffer) => void waiting.push(bytes) });
+    requests.take(Object.assign(socket, { setTimeout: () => undefined }) as unknown as Socket);
+    socket.push(request(`GET ${path} HTTP/1.1`, HOST));
+  }
+  await expect.poll(() => waiting.map((bytes) => bytes.toString().slice(-2))).toEqual(["/a", "/b", "/c"]);
+});
+
 test("J5: gives the memory of a long answer back when the socket has taken it, and not before", async () => {
   const partBytes = 1_000_000;
   const count = 20;
@@ -253,7 +270,12 @@ test("J5: gives the memory of a long answer back when the socket has taken it, a
         }
       };
       const sent = (part: Uint8Array): void => void free.push(part.fill(0));
-      return Promise.resolve({ status: 200, body: { byteCount: count * partBytes, parts: parts(), sent } });
+      return Promise.resolve({
+        status: 200,
+        body: { byteCount: count * partBytes, parts: parts(), sent },
+        id: "1",
+        isSilent: false,
+      });
     },
     giveAway: (socket) => socket.destroy(),
     idleMs: 60_000,

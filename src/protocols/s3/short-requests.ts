@@ -16,8 +16,9 @@ import type { Socket } from "node:net";
 import { AssertionError } from "../../base/assert.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { http } from "../../host/node-http.ts";
-import type { S3HttpRequest } from "./s3-http.ts";
-import type { ByteSource, S3Answer } from "./s3-request.ts";
+import { httpDate } from "./http-date.ts";
+import { type S3HttpAnswer, type S3HttpRequest, SERVER } from "./s3-http.ts";
+import type { ByteSource, S3AnswerBody } from "./s3-request.ts";
 import { readShortRequest, SHORT_REQUEST_BYTES_MAX, type ShortRequest } from "./short-request.ts";
 
 export interface ShortRequestsOptions {
@@ -25,7 +26,7 @@ export interface ShortRequestsOptions {
   /** False: another part of the port serves the request. */
   readonly wants: (request: ShortRequest) => boolean;
   /** Never fails, except by a failed assertion. */
-  readonly answer: (request: S3HttpRequest) => Promise<S3Answer>;
+  readonly answer: (request: S3HttpRequest) => Promise<S3HttpAnswer>;
   /** J2 */
   readonly giveAway: (socket: Socket) => void;
   /** A client that takes nothing for so long is given up. */
@@ -43,6 +44,9 @@ const UNREAD_BYTES_MAX: number = SHORT_REQUEST_BYTES_MAX;
 /** An answer up to this size leaves in one write. */
 const ONE_WRITE_BYTES_MAX: number = 64 * 1024;
 const NOTHING = Buffer.alloc(0);
+/** Small answers are put together in one buffer, because a socket nearly always takes them at once. */
+const SHARED_BYTES: number = 8 * 1024;
+let shared = Buffer.allocUnsafeSlow(SHARED_BYTES);
 
 export class ShortRequests {
   readonly #options: ShortRequestsOptions;
@@ -180,7 +184,8 @@ class Connection {
     if (socket.destroyed) return;
     this.#state = "sending";
     try {
-      await this.#send(answer, method === "HEAD");
+      const sending = this.#send(answer, method === "HEAD");
+      if (sending !== undefined) await sending;
     } catch (error) {
       if (error instanceof AssertionError) throw error;
       const path = url.slice(0, 256);
@@ -194,18 +199,27 @@ class Connection {
     if (this.#state === "idle" && socket.isPaused()) socket.resume();
   }
 
-  async #send({ status, headers = {}, body = "" }: S3Answer, isHead: boolean): Promise<void> {
-    const hasNone = isHead || status === 204 || status === 304;
-    if (typeof body === "string" || body instanceof Uint8Array) {
-      const bytes = typeof body === "string" ? Buffer.from(body) : body;
-      const length = status === 204 || status === 304 ? undefined : bytes.length;
-      const head = headOf(status, headers, length, this.#isLast);
-      const isFull = this.#write(hasNone || bytes.length === 0 ? [head] : [head, bytes]);
-      if (isFull !== undefined) await isFull;
-      return;
-    }
-    const { byteCount, parts, sent } = body;
-    let waiting: Uint8Array[] = [headOf(status, headers, byteCount, this.#isLast)];
+  /** Undefined: the next request may be answered at once. */
+  #send(answer: S3HttpAnswer, isHead: boolean): Promise<void> | undefined {
+    const { status, body = "" } = answer;
+    if (typeof body !== "string" && !(body instanceof Uint8Array))
+      return this.#sendParts(headOf(answer, body.byteCount, this.#isLast), body);
+    const whole = body === "" ? NOTHING : typeof body === "string" ? Buffer.from(body) : body;
+    const hasNone = status === 204 || status === 304;
+    const head = headOf(answer, hasNone ? undefined : whole.length, this.#isLast);
+    const bytes = isHead || hasNone ? NOTHING : whole;
+    const byteCount = head.length + bytes.length;
+    if (byteCount > SHARED_BYTES || this.#socket.writableLength > 0)
+      return this.#write([Buffer.from(head, "latin1"), bytes]);
+    shared.write(head, 0, "latin1");
+    shared.set(bytes, head.length);
+    const sending = this.#write([shared.subarray(0, byteCount)]);
+    if (this.#socket.writableLength > 0) shared = Buffer.allocUnsafeSlow(SHARED_BYTES); // J5
+    return sending;
+  }
+
+  async #sendParts(head: string, { byteCount, parts, sent }: S3AnswerBody): Promise<void> {
+    let waiting: Uint8Array[] = [Buffer.from(head, "latin1")];
     for await (const part of parts) {
       if (this.#socket.destroyed) return; // leaving the loop ends the read
       waiting.push(part);
@@ -254,8 +268,8 @@ function sourceOf(body: Uint8Array): ByteSource {
 }
 
 /** `length`: of the body, unless the headers say it. Undefined: the status allows none. */
-function headOf(status: number, headers: S3Answer["headers"], length: number | undefined, isLast: boolean): Buffer {
-  let head = `HTTP/1.1 ${status} ${http.STATUS_CODES[status] ?? "Unknown"}\r\n`;
+function headOf({ status, headers, id }: S3HttpAnswer, length: number | undefined, isLast: boolean): string {
+  let head = `HTTP/1.1 ${status} ${http.STATUS_CODES[status] ?? "Unknown"}\r\nx-amz-request-id: ${id}\r\n`;
   for (const name in headers) {
     const value = headers[name];
     if (value === undefined) continue;
@@ -264,16 +278,14 @@ function headOf(status: number, headers: S3Answer["headers"], length: number | u
     head += `${name}: ${value}\r\n`;
   }
   if (length !== undefined && headers?.["content-length"] === undefined) head += `content-length: ${length}\r\n`;
-  head += isLast
-    ? "connection: close\r\n"
-    : `connection: keep-alive\r\nkeep-alive: timeout=${KEEP_ALIVE_MS / 1_000}\r\n`;
-  return Buffer.from(`${head}date: ${dateNow()}\r\n\r\n`, "latin1");
+  return `${head}${isLast ? "connection: close\r\n" : KEEP_ALIVE}${lastLines()}`;
 }
 
-let lastDate = { second: 0, text: "" };
+const KEEP_ALIVE = `connection: keep-alive\r\nkeep-alive: timeout=${KEEP_ALIVE_MS / 1_000}\r\n`;
+let last = { second: 0, text: "" };
 
-function dateNow(): string {
+function lastLines(): string {
   const second = Math.floor(Date.now() / 1_000);
-  if (second !== lastDate.second) lastDate = { second, text: new Date(1_000 * second).toUTCString() };
-  return lastDate.text;
+  if (second !== last.second) last = { second, text: `server: ${SERVER}\r\ndate: ${httpDate(1_000 * second)}\r\n\r\n` };
+  return last.text;
 }

@@ -74,9 +74,9 @@ export function readClaim(request: SignedRequest, nowMs: number): SignatureClaim
       `The difference between the request time ${claim.time} and the server's time is too large`,
     );
   }
-  const signed = new Set(claim.signedHeaders);
+  const signed = namesOf(claim.signedHeaders).set;
   const missing = signed.has("host")
-    ? Object.keys(request.headers).find((name) => name.startsWith("x-amz-") && !signed.has(name))
+    ? Object.keys(request.headers).find((name) => !signed.has(name) && name.startsWith("x-amz-"))
     : "host";
   if (missing !== undefined) {
     throw new S3Error("AccessDenied", `There were headers present in the request which were not signed: ${missing}`);
@@ -84,10 +84,27 @@ export function readClaim(request: SignedRequest, nowMs: number): SignatureClaim
   return claim;
 }
 
+type Scope = Pick<SignatureClaim, "accessKeyId" | "day" | "region">;
+
+interface Derived {
+  readonly secret: string;
+  readonly key: Uint8Array;
+}
+
+let lastNames = { list: [] as readonly string[], set: new Set<string>(), text: "" };
+
+/** Other forms of the signed headers. The requests of a known signer have the very same list. */
+function namesOf(list: readonly string[]): { readonly set: ReadonlySet<string>; readonly text: string } {
+  if (list !== lastNames.list) lastNames = { list, set: new Set(list), text: list.join(";") };
+  return lastNames;
+}
+
 export class SignatureVerifier {
   readonly #kernels: Kernels;
   /** By access key, day and region. The one that was made first goes first. */
-  readonly #derived = new Map<string, { readonly secret: string; readonly key: Uint8Array }>();
+  readonly #derived = new Map<string, Derived>();
+  /** The one that was used last. */
+  #last: (Scope & Derived) | undefined;
 
   constructor(kernels: Kernels) {
     this.#kernels = kernels;
@@ -116,6 +133,15 @@ export class SignatureVerifier {
 
   /** Signs a text with the key of the claim's day and region. Returns hexadecimal digits. */
   sign({ accessKeyId, day, region }: Omit<SignatureClaim, "signature">, secret: string, text: string): string {
+    let last = this.#last;
+    if (last?.accessKeyId !== accessKeyId || last.day !== day || last.region !== region || last.secret !== secret) {
+      last = { accessKeyId, day, region, secret, key: this.#keyOf({ accessKeyId, day, region }, secret) };
+      this.#last = last;
+    }
+    return hexOf(this.#kernels.hmacSha256(last.key, Buffer.from(text)));
+  }
+
+  #keyOf({ accessKeyId, day, region }: Scope, secret: string): Uint8Array {
     const name = `${accessKeyId}/${day}/${region}`;
     let derived = this.#derived.get(name);
     if (derived?.secret !== secret) {
@@ -125,7 +151,7 @@ export class SignatureVerifier {
       const [oldest] = this.#derived.keys();
       if (this.#derived.size > DERIVED_MAX && oldest !== undefined) this.#derived.delete(oldest);
     }
-    return hexOf(this.#kernels.hmacSha256(derived.key, Buffer.from(text)));
+    return derived.key;
   }
 }
 
@@ -139,7 +165,7 @@ function canonicalRequest(
     const value = (headers[name] ?? "").trim();
     lines += `${name}:${value.includes("  ") ? value.replaceAll(/ {2,}/g, " ") : value}\n`;
   }
-  return `${method}\n${canonicalPath(path)}\n${canonicalQuery(query)}\n${lines}\n${signedHeaders.join(";")}\n${payload}`;
+  return `${method}\n${canonicalPath(path)}\n${canonicalQuery(query)}\n${lines}\n${namesOf(signedHeaders).text}\n${payload}`;
 }
 
 /** Most paths have nothing that is encoded. */
@@ -165,11 +191,17 @@ type Signer = Pick<SignatureClaim, "accessKeyId" | "day" | "region" | "signedHea
  * read first goes first.
  */
 const knownSigners = new Map<string, Signer>();
+/** To compare a text costs less than to hash it. */
+let lastSigner: { readonly before: string; readonly signer: Signer } | undefined;
 
 function headerClaim(authorization: string, request: SignedRequest): SignatureClaim {
   const before = authorization.slice(0, -SIGNATURE_DIGITS);
   const signature = authorization.slice(-SIGNATURE_DIGITS);
-  const known = knownSigners.get(before);
+  if (before !== lastSigner?.before) {
+    const signer = knownSigners.get(before);
+    lastSigner = signer === undefined ? undefined : { before, signer };
+  }
+  const known = lastSigner?.signer;
   const { "x-amz-date": time, "x-amz-content-sha256": payload } = request.headers;
   if (known !== undefined && time !== undefined && payload !== undefined) {
     const isWhole = isSignature(signature) && time.startsWith(known.day) && !Number.isNaN(timeMsOf(time));
