@@ -4,7 +4,7 @@
  * K1. A bucket that was changed or deleted through this node is read anew by the next request. What other nodes change is seen within
  *     `FRESH_MS`.
  */
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { RowReader, TransactionRows } from "../transaction-rows.ts";
@@ -40,12 +40,17 @@ export const trashOf = (bucket: string): string => `${bucket}~trash`;
 
 /** The changes of a batch get the same bytes, which may have a long policy. */
 const decoded = new WeakMap<Uint8Array, BucketRow>();
+/** And the next batch usually gets equal ones. */
+let last: { readonly bytes: Uint8Array; readonly row: BucketRow } | undefined;
 
 export function decodeBucket(bytes: Uint8Array): BucketRow {
-  const known = decoded.get(bytes);
-  if (known !== undefined) return known;
-  const row = JSON.parse(fromUtf8(bytes)) as BucketRow; // written by `encodeBucket`
-  decoded.set(bytes, row);
+  if (bytes === last?.bytes) return last.row;
+  let row = last !== undefined && equalBytes(last.bytes, bytes) ? last.row : decoded.get(bytes);
+  if (row === undefined) {
+    row = JSON.parse(fromUtf8(bytes)) as BucketRow; // written by `encodeBucket`
+    decoded.set(bytes, row);
+  }
+  last = { bytes, row };
   return row;
 }
 
