@@ -7,9 +7,8 @@
  * G3. Changes run in the order in which they came, so those of one object keep theirs.
  * G4. If the transaction fails because of what is in it, each half is tried alone. So a change that can never succeed, or meets others again and
  *     again, fails alone.
- * G5. After a transaction with several changes, the next one waits for an eighth of the time that the last one took, at most `GATHER_MS_MAX`. Clients
- *     that have just got their results send the next requests, and these come along: half as many transactions do the same work. A single client never
- *     waits (as PostgreSQL's `commit_delay` and `commit_siblings`).
+ * G5. After a transaction with several changes, the next one waits until as many have come again (`gathering.ts`): for a quarter of the time that the
+ *     last one took, and at most for `GATHER_MS_MAX`. Half as many transactions then do the same work. A single client never waits.
  * G6. A transaction that has only puts guesses what it reads, as long as they bring new objects into the folders of the last one
  *     (`database/guessed-reads.ts`).
  *
@@ -22,10 +21,11 @@ import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import type { GuessedReads } from "../../database/guessed-reads.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
-import { type Clock, sleep } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Content } from "../contents/content-store.ts";
 import type { KeptPlace, NameTree } from "../name-tree.ts";
 import { TransactionRows } from "../transaction-rows.ts";
+import { Gathering } from "./gathering.ts";
 import { type ObjectName, Refusal } from "./object-store.ts";
 
 /** What a transaction does besides writing rows. */
@@ -76,7 +76,7 @@ const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 const WAITING_MAX = 20_000;
 /** G5 */
 const GATHER_MS_MAX = 5;
-const GATHER_SHARE = 1 / 8;
+const GATHER_SHARE = 1 / 4;
 
 interface Waiting {
   readonly change: Change<unknown>;
@@ -93,12 +93,14 @@ export class ChangeQueue {
   readonly #batchMax: number;
   readonly #waitingMax: number;
   readonly #puts: GuessedReads<Uint8Array>;
+  readonly #gathering: Gathering;
   #waiting: Waiting[] = [];
   #isRunning = false;
 
   constructor(options: ChangeQueueOptions) {
     this.#options = options;
     this.#puts = options.database.guessing();
+    this.#gathering = new Gathering(options.clock, () => options.clock.afterTurn(() => void this.#run()));
     this.#batchMax = options.batchMax ?? BATCH_MAX;
     this.#waitingMax = options.waitingMax ?? WAITING_MAX;
   }
@@ -111,6 +113,7 @@ export class ChangeQueue {
     }
     return new Promise((resolve, reject) => {
       this.#waiting.push({ change, resolve: resolve as (result: unknown) => void, reject }); // its own change's result
+      this.#gathering.arrived();
       if (this.#isRunning) return;
       this.#isRunning = true;
       this.#options.clock.afterTurn(() => void this.#run());
@@ -132,7 +135,8 @@ export class ChangeQueue {
       const beganMs = clock.monotonicMs();
       await this.#commit(batch);
       if (batch.length === 1 || this.#waiting.length >= this.#batchMax) continue;
-      await sleep(clock, Math.min(GATHER_MS_MAX, (clock.monotonicMs() - beganMs) * GATHER_SHARE)); // G5
+      this.#gathering.begin(batch.length, Math.min(GATHER_MS_MAX, (clock.monotonicMs() - beganMs) * GATHER_SHARE)); // G5
+      return; // its end goes on here
     }
     this.#isRunning = false;
   }

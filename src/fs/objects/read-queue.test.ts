@@ -43,6 +43,34 @@ test("R5: reads that arrive while others are under way gather, and share the nex
   expect(clock.timerCount).toBe(0);
 });
 
+test("R6: after a large snapshot the next one waits until its clients are back, or for a moment", async () => {
+  const { clock, snapshots, read, sizes } = rig();
+  const answerAfter = async (ms: number): Promise<void> => {
+    await clock.advance(ms);
+    snapshots.at(-1)?.end.resolve();
+    await clock.advance(0);
+  };
+  const all = [read(), read(), read(), read()];
+  await answerAfter(4);
+  all.push(read());
+  await clock.advance(1);
+  expect(sizes()).toEqual([4]);
+  all.push(read(), read(), read());
+  await clock.advance(0);
+  expect(sizes(), "all are back").toEqual([4, 4]);
+  await answerAfter(40);
+  all.push(read());
+  await clock.advance(2);
+  expect(sizes(), "three have left").toEqual([4, 4, 1]);
+  await answerAfter(4);
+  all.push(read());
+  await clock.advance(0);
+  expect(sizes(), "a single client").toEqual([4, 4, 1, 1]);
+  await answerAfter(4);
+  await Promise.all(all);
+  expect(clock.timerCount).toBe(0);
+});
+
 test("R2: a read does not wait for snapshots that hang", async () => {
   const { clock, snapshots, read, sizes } = rig();
   const hanging = [read()];

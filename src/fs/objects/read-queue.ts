@@ -10,6 +10,8 @@
  *     a lane of their own, and so do later reads of that folder, until the lane is empty.
  * R5. A snapshot begins beside another one only if as many reads wait for it as for the other one. So few clients never wait for each other, and many share
  *     large snapshots: each costs messages to the timestamp oracle, to tablets, and to prove that their leaders still lead.
+ * R6. After a snapshot with `GATHER_READS_MIN` reads or more, the next one waits until as many have come again (`gathering.ts`): for half of the time
+ *     that the snapshot took, and at most for `GATHER_MS_MAX`.
  *
  * Example: the tablet with the folder `a/` has lost its leader, and gets a new one after a second.
  *     0 ms       a/1 and b/1 are read in one snapshot, which hangs
@@ -20,6 +22,7 @@ import type { Database } from "../../database/database.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { nameOf, TransactionRows } from "../transaction-rows.ts";
 import { isAboutContents, type Needs } from "./change-queue.ts";
+import { Gathering } from "./gathering.ts";
 import { type ObjectName, Refusal } from "./object-store.ts";
 
 /** The rows of objects that were found while loading. One that is missing here may still exist. */
@@ -43,6 +46,11 @@ const RUNNING_MAX = 2;
 const WAIT_MS = 10;
 /** R4 */
 const LATE_MS = 50;
+/** R6 */
+const GATHER_READS_MIN = 4;
+const GATHER_MS_MAX = 2;
+/** Timers have whole milliseconds, so after a quicker snapshot the pause would cost more than a further one. */
+const SLOW_MS = 1;
 /** Folders with a lane. On a cluster that is slow everywhere, more snapshots would make it slower. */
 const LANES_MAX = 64;
 
@@ -96,6 +104,12 @@ function folderOf({ objects, keys = [] }: Needs): string {
   return nameOf(key.slice(0, -1));
 }
 
+function unansweredIn(batch: readonly Waiting[]): number {
+  let count = 0;
+  for (const { isAnswered } of batch) count += isAnswered ? 0 : 1;
+  return count;
+}
+
 interface LaneEvents {
   /** The rows of these reads have not come after `LATE_MS`. The lane still waits for them. */
   readonly onLate?: (late: readonly Waiting[]) => void;
@@ -113,14 +127,22 @@ class Lane {
   readonly #running = new Set<readonly Waiting[]>();
   /** R2: runs while reads gather. */
   #timer: Timer | undefined;
+  /** R6 */
+  readonly #gathering: Gathering;
 
   constructor(options: ReadQueueOptions, events: LaneEvents) {
     this.#options = options;
     this.#events = events;
+    this.#gathering = new Gathering(options.clock, () => this.#schedule());
   }
 
   add(waiting: Waiting): void {
     this.#waiting.push(waiting);
+    this.#gathering.arrived();
+    this.#schedule();
+  }
+
+  #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     this.#options.clock.afterTurn(() => {
@@ -131,14 +153,15 @@ class Lane {
 
   #beginIfFree(): void {
     if (this.#waiting.length === 0) return;
-    if (this.#running.size < RUNNING_MAX && this.#waiting.length >= this.#unanswered()) this.#begin();
+    const isFree = !this.#gathering.isOn && this.#running.size < RUNNING_MAX;
+    if (isFree && this.#waiting.length >= this.#unanswered()) this.#begin();
     else this.#timer ??= this.#options.clock.timer(WAIT_MS, () => this.#begin());
   }
 
   /** R5. Reads that still fetch rows of their own count, and those that have their result do not. */
   #unanswered(): number {
     let count = 0;
-    for (const batch of this.#running) for (const { isAnswered } of batch) count += isAnswered ? 0 : 1;
+    for (const batch of this.#running) count += unansweredIn(batch);
     return count;
   }
 
@@ -163,6 +186,7 @@ class Lane {
     if (batch.length === 0) return;
     const { database, clock, load } = this.#options;
     const { onLate } = this.#events;
+    const beganMs = clock.monotonicMs();
     const late = onLate === undefined ? undefined : clock.timer(LATE_MS, () => onLate(batch));
     try {
       await database.snapshot(async (snapshot) => {
@@ -172,6 +196,10 @@ class Lane {
           batch.map(({ read }) => read),
         );
         late?.cancel(); // what a read fetches now, others do not wait for
+        const tookMs = clock.monotonicMs() - beganMs;
+        const count = unansweredIn(batch);
+        if (count >= GATHER_READS_MIN && tookMs >= SLOW_MS)
+          this.#gathering.begin(count, Math.min(GATHER_MS_MAX, tookMs / 2)); // R6
         const answer = async (waiting: Waiting): Promise<void> => {
           if (waiting.isAnswered) return;
           try {
@@ -184,7 +212,7 @@ class Lane {
           waiting.isAnswered = true;
         };
         const answered = batch.map(answer);
-        clock.afterTurn(() => this.#beginIfFree()); // R5: most of them have their result by then
+        this.#schedule(); // R5: most of them have their result by then
         await Promise.all(answered); // R2: some fetch further rows
       });
     } catch (error) {
