@@ -132,6 +132,21 @@ export class DatabaseTransaction<V> implements Reader<V> {
 
   /** Options are checked at once. Entries are fetched while the caller iterates. */
   scan<K extends Key = Key, T extends V = V>(options: ScanOptions<K> & LockOptions = {}): AsyncIterable<Entry<K, T>> {
+    return this.#entries(this.#pagesOf(options));
+  }
+
+  /** For Althing's own parts: all entries of a scan that has a limit. It saves the promises that a loop needs for each of them. */
+  async scanAll<K extends Key = Key>(
+    options: ScanOptions<K> & { readonly limit: number },
+  ): Promise<readonly Entry<K, V>[]> {
+    const keys = new KeySequence();
+    const entries: Entry<K, V>[] = [];
+    for await (const page of this.#pagesOf(options))
+      for (const row of page) entries.push(this.#entryOf<K, V>(keys, row));
+    return entries;
+  }
+
+  #pagesOf(options: ScanOptions & LockOptions): AsyncIterable<Rows["rows"]> {
     checkKnownOptions("scan", options, scanOptions);
     const { limit = Number.POSITIVE_INFINITY, pageRows = PAGE_ROWS } = options;
     if (!(Number.isSafeInteger(pageRows) && pageRows >= 1))
@@ -139,7 +154,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
     if (limit !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(limit) && limit >= 0)) {
       throw invalid("scan", "limit must be a whole number from 0");
     }
-    return this.#entries(encodeSpan("scan", options, this.#calls.limits.keyBytesMax), limit, pageRows, {
+    return this.#pages(encodeSpan("scan", options, this.#calls.limits.keyBytesMax), limit, pageRows, {
       reverse: options.reverse === true,
       ...lockOf("scan", options),
     });
@@ -159,12 +174,24 @@ export class DatabaseTransaction<V> implements Reader<V> {
   }
 
   async *#entries<K extends Key, T extends V>(
+    pages: AsyncIterable<Rows["rows"]>,
+  ): AsyncGenerator<Entry<K, T>, void, undefined> {
+    const keys = new KeySequence();
+    for await (const page of pages) for (const row of page) yield this.#entryOf<K, T>(keys, row);
+  }
+
+  #entryOf<K extends Key, T extends V>(keys: KeySequence, row: Rows["rows"][number]): Entry<K, T> {
+    const key = keys.next(row[0]);
+    // All keys of a span have the form of its bounds.
+    return [key as KeyForm<K>, decodeValue("scan", this.#codec, row[1], key) as T];
+  }
+
+  async *#pages(
     range: KeyRange,
     limit: number,
     pageRows: number,
     how: { readonly reverse: boolean } & Locking,
-  ): AsyncGenerator<Entry<K, T>, void, undefined> {
-    const keys = new KeySequence();
+  ): AsyncGenerator<Rows["rows"], void, undefined> {
     const parts = [...partsIn(this.#reach, range, how.reverse)];
     let rest = parts.shift();
     let left = limit;
@@ -176,15 +203,11 @@ export class DatabaseTransaction<V> implements Reader<V> {
       const found: Rows = await this.#calls.call("scan", () => step, rowsOf);
       const page = found.rows;
       snapshot = { at: found.at }; // all pages of a scan read one snapshot, also at READ COMMITTED
-      for (const [stored, value] of page) {
-        const key = keys.next(stored);
-        // All keys of a span have the form of its bounds.
-        yield [key as KeyForm<K>, decodeValue("scan", this.#codec, value, key) as T];
-      }
+      yield page;
       const last = page.at(-1);
       left -= page.length;
       if (last === undefined || page.length < wanted) rest = undefined;
-      else {
+      else if (left > 0) {
         rest = how.reverse ? { from: rest.from, to: last[0] } : rangeAfter(last[0], rest.to, this.#calls.limits);
         rows = nextPageRows(page, rows, pageRowsMax);
       }

@@ -29,6 +29,20 @@ export interface RowReader {
   known?(name: string): { readonly value: Uint8Array | undefined } | undefined;
   get(key: Tuple): Promise<Uint8Array | undefined>;
   scan(span: RowSpan): AsyncIterable<readonly [key: Tuple, value: Uint8Array]>;
+  scanAll?(span: LimitedSpan): Promise<readonly ScannedRow[]>;
+}
+
+type LimitedSpan = RowSpan & { readonly limit: number };
+export type ScannedRow = readonly [key: Tuple, value: Uint8Array];
+
+/** All rows of a scan, in the quickest way that the reader has. */
+export const allRows = (reader: RowReader, span: LimitedSpan): Promise<readonly ScannedRow[]> =>
+  reader.scanAll?.(span) ?? collected(reader.scan(span));
+
+async function collected(scan: AsyncIterable<ScannedRow>): Promise<readonly ScannedRow[]> {
+  const rows: ScannedRow[] = [];
+  for await (const row of scan) rows.push(row);
+  return rows;
 }
 
 /** A key with its text, for callers that look at it several times. */
@@ -128,6 +142,10 @@ export class TransactionRows implements RowReader {
   /** V2 */
   scan(span: RowSpan): AsyncIterable<readonly [key: Tuple, value: Uint8Array]> {
     return this.#tx === undefined ? this.#reader.scan<Tuple>(span) : this.#scanAfterWrites(span); // a snapshot does not change
+  }
+
+  scanAll(span: LimitedSpan): Promise<readonly ScannedRow[]> {
+    return this.#tx === undefined ? allRows(this.#reader, span) : collected(this.#scanAfterWrites(span));
   }
 
   async *#scanAfterWrites(span: RowSpan): AsyncGenerator<readonly [key: Tuple, value: Uint8Array], void, undefined> {

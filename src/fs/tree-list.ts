@@ -6,7 +6,7 @@ import type { Tuple, TupleElement } from "../keyspace/tuple.ts";
 import { comparePaths, pathAfter } from "./name-order.ts";
 import { splitPath } from "./name-path.ts";
 import { LAST, type NameTree } from "./name-tree.ts";
-import type { RowReader } from "./transaction-rows.ts";
+import { allRows, type RowReader, type ScannedRow as Row } from "./transaction-rows.ts";
 import { decodeFile, type Folder, type TreeFile } from "./tree-rows.ts";
 
 /** Listings of everything have the further rows whose keys go on with this number. Others only belong to their file. */
@@ -213,7 +213,7 @@ async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shall
     const ahead = new FoldersAhead(walk, rows, isEntered);
     let next: Tuple | undefined;
     let run: Item[] = [];
-    for (const [at, value] of rows) {
+    for (const { 0: at, 1: value } of rows) {
       const name = at[own - 1] as string; // the name of every entry is text
       const folder = tree.folderOfRow(at, value);
       if (folder !== undefined) {
@@ -245,15 +245,11 @@ async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shall
   }
 }
 
-type Row = readonly [key: Tuple, value: Uint8Array];
-
 /** Rows of one folder. */
 async function pageOf({ tree, reader, end }: Walk, from: Tuple, limit: number): Promise<readonly Row[]> {
-  const rows: Row[] = [];
   const folder = from.slice(0, tree.space.length + 1);
   const to = [...folder, (end?.id === folder.at(-1) ? end?.name : undefined) ?? LAST];
-  for await (const row of reader.scan({ from, to, limit, pageRows: limit })) rows.push(row);
-  return rows;
+  return await allRows(reader, { from, to, limit, pageRows: limit });
 }
 
 /**

@@ -7,7 +7,7 @@ import { ownerXml } from "./acl.ts";
 import { checksumNames, typeText } from "./checksums.ts";
 import { S3Error } from "./s3-error.ts";
 import { numberIn, type S3Answer, type S3Parts, type S3Request, versionText, xmlAnswer } from "./s3-request.ts";
-import { element, escaped, field, joined, type Xml, xml, xmlDocument, xmlTime } from "./xml-writer.ts";
+import { element, escaped, field, joined, many, type Xml, xml, xmlDocument, xmlTime } from "./xml-writer.ts";
 
 const ROWS_MAX = 1_000;
 
@@ -121,17 +121,15 @@ function compareUtf8(a: string, b: string): number {
 function contentsXml(page: ObjectPage, encode: Paging["encode"], owner: string | undefined): readonly Xml[] {
   const end = xml`${owner === undefined ? nothingXml : ownerXml(owner)}</Contents>`;
   return [
-    ...page.objects.map((info) => xml`<Contents><Key>${escaped(encode(info.key))}</Key>${infoXml(info)}${end}`),
+    ...many(page.objects, (info) => xml`<Contents><Key>${escaped(encode(info.key))}</Key>${infoXml(info)}${end}`),
     ...prefixesXml(page.prefixes, encode),
   ];
 }
 
 function infoXml({ modifiedMs, etag, byteCount, checksum }: ObjectInfo): Xml {
-  const [time, tag, sum] = [
-    xmlTime(modifiedMs),
-    escaped(etag),
-    checksum === undefined ? nothingXml : checksumXml(checksum),
-  ];
+  const time = xmlTime(modifiedMs);
+  const tag = escaped(etag);
+  const sum = checksum === undefined ? nothingXml : checksumXml(checksum);
   return xml`<LastModified>${time}</LastModified><ETag>&quot;${tag}&quot;</ETag>${sum}<Size>${byteCount}</Size><StorageClass>STANDARD</StorageClass>`;
 }
 
@@ -166,7 +164,7 @@ export async function listObjectVersions({ store }: S3Parts, request: S3Request)
       field("IsTruncated", page.next !== undefined),
       field("NextKeyMarker", page.next === undefined ? undefined : encode(page.next.key)),
       field("NextVersionIdMarker", versionText(page.next?.versionId)),
-      page.versions.map((version) => versionXml(version, encode, owner)),
+      many(page.versions, (version) => versionXml(version, encode, owner)),
       prefixesXml(page.prefixes, encode),
     ),
   );

@@ -37,6 +37,24 @@ export function joined(...elements: readonly Xml[]): Xml {
   return text as Xml;
 }
 
+const GROUP_ITEMS = 50;
+
+/**
+ * The elements of many items. V8 keeps a text in the pieces that it was made of, and the collector would copy twenty thousand of them for one listing.
+ * `join` makes one piece of each group.
+ */
+export function many<Item>(items: readonly Item[], toXml: (item: Item) => Xml): readonly Xml[] {
+  const groups: Xml[] = [];
+  for (let at = 0; at < items.length; at += GROUP_ITEMS)
+    groups.push(
+      items
+        .slice(at, at + GROUP_ITEMS)
+        .map(toXml)
+        .join("") as Xml,
+    );
+  return groups;
+}
+
 export function element(name: string, ...children: readonly (Xml | readonly Xml[])[]): Xml {
   let content = "";
   for (const child of children) content += typeof child === "string" ? child : child.join("");
