@@ -232,6 +232,29 @@ describe("T3: a folder", () => {
   });
 });
 
+test("a listing reads few rows besides those that it returns", async () => {
+  for (let i = 100; i < 300; i++) await put(`a/${i}`, { further: i >= 280 ? 20 : 0 });
+  /** The rows of each scan. */
+  const scansOf = async (options: TreeListOptions): Promise<readonly number[]> => {
+    const scans: number[] = [];
+    const listing = db.snapshot(async (snapshot) => {
+      const rows = new TransactionRows(snapshot);
+      const scanAll: typeof rows.scanAll = async (span) => {
+        const found = await rows.scanAll(span);
+        scans.push(found.length);
+        return found;
+      };
+      await listTree(tree, { get: (key) => rows.get(key), scan: (span) => rows.scan(span), scanAll }, ROOT, options);
+    });
+    await cluster.until(listing);
+    return scans;
+  };
+  expect(await scansOf({ limit: 150 }), "the root, and the page with one more").toEqual([1, 151]);
+  expect(await scansOf({ prefix: "a/11", limit: 150 })).toEqual([10]);
+  const [, ...later] = await scansOf({ prefix: "a/28", limit: 150 });
+  expect(Math.max(...later), "behind a file with many versions").toBe(32);
+});
+
 test("paths sort as their UTF-8 bytes do, and pathAfter() is the end of a prefix", () => {
   const text = fc.array(fc.constantFrom("a", "/", "é", "\u{d7ff}", "\u{e000}", "\u{ffee}", "\u{1f600}", "\u{10ffff}"), {
     maxLength: 5,

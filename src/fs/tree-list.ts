@@ -241,7 +241,8 @@ async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shall
     const last = rows.at(-1);
     if (next === undefined && (last === undefined || rows.length < size)) return;
     start = next ?? [...(last?.[0] ?? []), null]; // behind the last row: null is the smallest element
-    size = Math.max(Math.min(4 * size, GROWN_ROWS_MAX), walk.neededRows());
+    // The rest of the page was read in vain if rows are skipped, and the next file may have as many.
+    size = next === undefined ? Math.max(Math.min(4 * size, GROWN_ROWS_MAX), walk.neededRows()) : walk.pageRows;
   }
 }
 
