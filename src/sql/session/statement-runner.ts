@@ -237,7 +237,8 @@ export class StatementRunner implements StatementServices {
     if (planned.type === "query") return await this.#query(planned.plan, execution, isAlone);
     if (block.isReadOnly) throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
     const { columns, verb, byKey } = planned.plan;
-    execution.checked.willChange(byKey, columns !== undefined && !isAlone);
+    // A deposed leader would fail the commit. Without BEGIN no client expects that, so the statement has to be able to run again (R1).
+    if (isAlone || block.isExplicit) execution.checked.willChange(byKey, columns !== undefined && !isAlone);
     const { rows, count } = await this.#change(planned, execution);
     const tag = `${verb} ${count}`;
     return columns === undefined
