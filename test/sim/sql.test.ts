@@ -15,7 +15,7 @@ import type { EngineOpener } from "../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { rowProgramWorks } from "../../src/txn/tablet/row-programs.ts";
 import { advisoryLoad } from "./lib/advisory-load.ts";
-import { deposedLeader } from "./lib/deposed-leader.ts";
+import { deposedLeader, writesWithoutBlocks } from "./lib/deposed-leader.ts";
 import { type KeyspaceRunOptions, keyspaceScenario, shapeOf, type Tally } from "./lib/keyspace-scenario.ts";
 import { scanLoad } from "./lib/scan-load.ts";
 import { sqlLoad } from "./lib/sql-load.ts";
@@ -70,6 +70,10 @@ test.each(["raft", "paxos"] as const)(
     for (const seed of allSeeds.slice(0, 20)) await run(seed, deposedLeader(consensus));
   },
 );
+
+test.each(["raft", "paxos"] as const)("no statement without BEGIN fails when leaders change, %s", async (consensus) => {
+  for (const seed of allSeeds.slice(0, Math.ceil(seeds / 2))) await run(seed, writesWithoutBlocks(consensus));
+});
 
 /** One node after the other, for so long that its holders lose their locks. */
 const longPauses = [0, 1, 2, 3, 4, 5].map(

@@ -14,6 +14,7 @@ import { inSession, openSession, rowsOf } from "./sql-load.ts";
 import { lead, toFirst } from "./tablet-stories.ts";
 
 const [OLD, NEW] = [1, 2];
+const OLD_ALONE = [2, 3].flatMap((other) => [[OLD, other] as const, [other, OLD] as const]);
 const PAUSE_AT_MS = 8_000;
 const PAUSE_MS = 7_000;
 /** So long after the pause no message reaches the old leader. */
@@ -35,8 +36,6 @@ const transactions: readonly (readonly [statements: string, right: string])[] = 
 ];
 
 export function deposedLeader(consensus: ConsensusEngine): KeyspaceRunOptions {
-  const others = [2, 3];
-  const cuts = others.flatMap((other) => [[OLD, other] as const, [other, OLD] as const]);
   return {
     consensus,
     durationMs: 17_000,
@@ -47,7 +46,7 @@ export function deposedLeader(consensus: ConsensusEngine): KeyspaceRunOptions {
     network: { datagram: undefined },
     faults: [
       { type: "pause", atMs: PAUSE_AT_MS, node: OLD, forMs: PAUSE_MS },
-      { type: "partition", shape: "isolate", atMs: PAUSE_AT_MS, cuts, forMs: PAUSE_MS + DEAF_MS },
+      { type: "partition", shape: "isolate", atMs: PAUSE_AT_MS, cuts: OLD_ALONE, forMs: PAUSE_MS + DEAF_MS },
     ],
   };
 }
@@ -58,14 +57,8 @@ async function story(client: SimClient<KeyspaceNode>): Promise<void> {
     assert(client.nowMs < beganMs + ms, "each part of the story ends in time", { ms });
     return client.sleep(beganMs + ms - client.nowMs);
   };
-  const commit = async (node: number, text: string): Promise<void> => {
-    for (let end; end !== "committed"; await client.sleep(20)) {
-      ({ end } = await inSession(client, (session) => rowsOf(session, text), { node }));
-      assert(end !== "unknown", "the story knows its rows");
-    }
-  };
   await lead(client, undefined, NEW);
-  await commit(NEW, TABLE);
+  await commit(client, NEW, TABLE);
   await toFirst(client, NEW, (_, tablet) => lead(client, tablet, OLD));
   const sessions: SqlSession[] = [];
   for (const _ of transactions) {
@@ -78,7 +71,7 @@ async function story(client: SimClient<KeyspaceNode>): Promise<void> {
   }
   await until(PAUSE_AT_MS);
   await client.sleep(1_500);
-  await commit(NEW, CHANGES);
+  await commit(client, NEW, CHANGES);
   await until(PAUSE_AT_MS + PAUSE_MS - 10);
   await Promise.all(
     transactions.map(async ([statements, right], i) => {
@@ -89,6 +82,54 @@ async function story(client: SimClient<KeyspaceNode>): Promise<void> {
       assert(isAgain ? right.startsWith(text) : right === text, "nothing comes of old rows", { statements, text });
     }),
   );
+}
+
+/** A client of node 3 sends one statement after the other, without BEGIN, while the tablet's leader hands over, is cut off, and is killed. None may fail. */
+export function writesWithoutBlocks(consensus: ConsensusEngine): KeyspaceRunOptions {
+  const gateway = 3;
+  const [cutAtMs, killAtMs, endMs] = [5_000, 11_000, 15_000];
+  const write = async (client: SimClient<KeyspaceNode>, untilMs: number): Promise<void> => {
+    let n = 10;
+    const work = async (session: SqlSession): Promise<void> => {
+      for (; client.nowMs < untilMs; await client.sleep(100)) {
+        const [row] = await rowsOf(session, "update t set n = n + 1 where id = 1 returning n");
+        assert(row?.[0] === ++n, "each statement counts once", { row, n });
+      }
+    };
+    const { end } = await inSession(client, work, { node: gateway, timeoutMs: 60_000 });
+    assert(end === "committed", "a statement without BEGIN runs again by itself", { end, n });
+  };
+  return {
+    consensus,
+    durationMs: endMs,
+    loads: ["counter"],
+    clients: 1,
+    operations: async (client) => {
+      const beganMs = client.nowMs;
+      const handOver = (to: number): Promise<void> => toFirst(client, gateway, (_, tablet) => lead(client, tablet, to));
+      await lead(client, undefined, gateway);
+      await commit(client, gateway, TABLE);
+      const moves = async (): Promise<void> => {
+        for (const to of [NEW, gateway, OLD]) await handOver(to);
+        await client.sleep(Math.max(0, beganMs + killAtMs - 1_000 - client.nowMs));
+        await handOver(NEW);
+      };
+      await Promise.all([write(client, beganMs + endMs), moves()]);
+    },
+    tuning: { controller: { splitBytes: 2 ** 20 } },
+    network: { datagram: undefined },
+    faults: [
+      { type: "partition", shape: "isolate", atMs: cutAtMs, cuts: OLD_ALONE, forMs: 3_000 },
+      { type: "crash", atMs: killAtMs, node: NEW, mode: "process", downMs: 3_000 },
+    ],
+  };
+}
+
+async function commit(client: SimClient<KeyspaceNode>, node: number, text: string): Promise<void> {
+  for (let end; end !== "committed"; await client.sleep(20)) {
+    ({ end } = await inSession(client, (session) => rowsOf(session, text), { node }));
+    assert(end !== "unknown", "the story knows its rows");
+  }
 }
 
 /** Tags and rows, up to the first error. */
