@@ -174,6 +174,38 @@ test("T1, T2, T4: lists, after any puts, removals and renames, what a flat list 
   );
 });
 
+test("T1: pages that are as large as their limit end anywhere, under every prefix that a path has", async () => {
+  const long = "a".repeat(200);
+  const odd = [
+    "a",
+    "a\0",
+    "a0",
+    "b",
+    long,
+    `${long}/`,
+    `${long}b`,
+    "\u{d7ff}",
+    "\u{e000}",
+    "\u{10ffff}",
+    "\u{10ffff}/a",
+  ];
+  const many = ["a/", "a/5/", "é"].flatMap((start) => Array.from({ length: 40 }, (_, i) => `${start}${i}`));
+  const model: Model = new Map();
+  for (const [i, one] of [...odd, ...many].entries()) {
+    const isHidden = i % 13 === 12;
+    await put(one, { isHidden, further: i % 50 === 0 ? 12 : 0 });
+    model.set(one, { value: one, isHidden });
+  }
+  for (const prefix of ["", "a/", "a/5", "a/5/", "é", long.slice(1), ...odd]) {
+    for (const from of ["", "a/5/2", `${prefix}\0`]) {
+      for (const limit of [31, 32, 36, 37, 1_000]) {
+        const options = { prefix, from, limit };
+        expect(await listAll(options), JSON.stringify(options)).toEqual(expected(model, options));
+      }
+    }
+  }
+});
+
 /** Renames the first folder of the path. */
 async function renameBoth(model: Model, chosen: string, to: string): Promise<void> {
   const from = chosen.slice(0, chosen.indexOf("/") + 1);
