@@ -285,6 +285,9 @@ test("a listing reads few rows besides those that it returns", async () => {
   expect(await scansOf({ prefix: "a/11", limit: 150 })).toEqual([10]);
   const [, ...later] = await scansOf({ prefix: "a/28", limit: 150 });
   expect(Math.max(...later), "behind a file with many versions").toBe(32);
+  for (let i = 100; i < 500; i++) await put(`b/${i}`, { further: i % 40 === 20 ? 12 : 0 });
+  const [, ...sparse] = await scansOf({ prefix: "b/", limit: 1_000 });
+  expect(Math.max(...sparse), "between such files").toBe(128);
 });
 
 test("paths sort as their UTF-8 bytes do, and pathAfter() is the end of a prefix", () => {

@@ -208,6 +208,7 @@ async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shall
     !shallow || !name.endsWith("/") || (mayHide && !isEverything);
   let size = fetched?.size ?? Math.max(walk.pageRows, walk.neededRows());
   let skipped = 0;
+  let hasJumped = false;
   for (let page = fetched?.page ?? pageOf(walk, start, size); ; page = pageOf(walk, start, size)) {
     const rows = await page;
     const ahead = new FoldersAhead(walk, rows, isEntered);
@@ -241,8 +242,10 @@ async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shall
     const last = rows.at(-1);
     if (next === undefined && (last === undefined || rows.length < size)) return;
     start = next ?? [...(last?.[0] ?? []), null]; // behind the last row: null is the smallest element
-    // The rest of the page was read in vain if rows are skipped, and the next file may have as many.
-    size = next === undefined ? Math.max(Math.min(4 * size, GROWN_ROWS_MAX), walk.neededRows()) : walk.pageRows;
+    // The rest of the page was read in vain if rows are skipped, and later files may have as many: pages grow slowly from there on.
+    hasJumped ||= next !== undefined;
+    const needed = hasJumped ? 0 : walk.neededRows();
+    size = next === undefined ? Math.max(Math.min(4 * size, GROWN_ROWS_MAX), needed) : walk.pageRows;
   }
 }
 
