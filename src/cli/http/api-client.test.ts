@@ -97,6 +97,17 @@ describe("ApiClient", () => {
     expect(performance.now() - start).toBeLessThan(30_000);
   });
 
+  test("F2: a call is not repeated when its answer would come too late", async () => {
+    const error = { code: "GROUP_NO_LEADER", message: "Cannot write: no leader answers", retry: "safe" };
+    let asked = 0;
+    const slow = await serve((request, response) => {
+      asked++;
+      setTimeout(() => answer({ error }, 503)(request, response), 1_000);
+    });
+    const failure = await failureOf(connect([slow], 2_000).post("x", {}, anyAnswer));
+    expect({ exit: failure.exit, asked }).toEqual({ exit: "unhealthy", asked: 1 });
+  });
+
   test("F4: a lost majority is reported at once, unless another node still hopes for a leader", async () => {
     const asked = { lost: 0, electing: 0 };
     const refusal = {

@@ -67,6 +67,8 @@ const errorAnswer = v.object({
 /** Errors of one node after which another node, or the same one a moment later, may succeed. */
 const movesOn: ReadonlySet<string> = new Set<ErrorCode>(["GROUP_NO_LEADER", "NOT_LEADER", "CLOSED", "UNREACHABLE"]);
 const PAUSE_MS = 100;
+/** No call is repeated with less time left. It would be cut off, and a clear refusal would become an unknown outcome. */
+const LAST_ROUND_MS = 1_000;
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 
 export class ApiClient {
@@ -150,9 +152,9 @@ export class ApiClient {
         if (error.progress !== "not-sent" && !mayRepeat) throw failure; // F1
       }
       if ((tried + 1) % this.endpoints.length > 0) continue;
-      if (refusal === undefined || !mayRecover || leftMs() <= PAUSE_MS || this.#signal.aborted)
-        throw refusal ?? failure;
-      await sleep(clock, PAUSE_MS, this.#signal);
+      if (refusal === undefined || !mayRecover || this.#signal.aborted) throw refusal ?? failure;
+      await sleep(clock, Math.min(PAUSE_MS, Math.max(0, leftMs())), this.#signal);
+      if (leftMs() < Math.min(LAST_ROUND_MS, this.timeoutMs / 2)) throw refusal;
       refusal = undefined;
       mayRecover = false;
     }
