@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
+import type { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs, promisify } from "node:util";
@@ -49,13 +50,19 @@ interface Measured {
   readonly cpuMicros: number;
 }
 
-async function althing(nodes: number, folder: string): Promise<System> {
+/** Only the first port is known to be free, and `dev` needs some behind it too. */
+const START_TRIES = 5;
+
+async function althing(nodes: number, folder: string, triesLeft = START_TRIES): Promise<System> {
   const [port = 0] = await freePorts(1);
   const program = join(root, "dist/bundle/main.js");
   if (!existsSync(program)) throw new Error("Run `npm run build` first: the benchmark measures the published program");
   const args = ["dev", "--nodes", String(nodes), "--port", String(port), "--dir", join(folder, "data"), "--json"];
   const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "ignore"] });
-  for await (const line of createInterface({ input: child.stdout })) if (line.includes('"ready"')) break;
+  if (!(await isReady(child.stdout))) {
+    if (triesLeft > 1) return await althing(nodes, mkdtempSync(join(folder, "again-")), triesLeft - 1);
+    throw new Error(`Cannot start the nodes. To see why, run: node ${program} ${args.join(" ")}`);
+  }
   return {
     name: `Althing, ${nodes === 1 ? "one node" : `${nodes} nodes`}`,
     port,
@@ -64,6 +71,11 @@ async function althing(nodes: number, folder: string): Promise<System> {
     metricsPorts: Array.from({ length: nodes }, (_, i) => port + 10 * i),
     close: () => ended(child),
   };
+}
+
+async function isReady(output: Readable): Promise<boolean> {
+  for await (const line of createInterface({ input: output })) if (line.includes('"ready"')) return true;
+  return false;
 }
 
 function ended(child: ChildProcess): Promise<void> {
