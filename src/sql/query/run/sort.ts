@@ -85,17 +85,16 @@ async function mergeRuns<T>(
   by: (a: T, b: T) => number,
   runtime: Runtime,
 ): Promise<T[]> {
-  const out: T[] = [];
+  const out = new Array<T>(left.length + right.length); // one that grows would be copied in one turn, again and again
   let [i, j] = [0, 0];
-  while (i < left.length && j < right.length) {
-    for (const end = out.length + runRows; out.length < end && i < left.length && j < right.length; ) {
-      out.push(by(left[i] as T, right[j] as T) <= 0 ? (left[i++] as T) : (right[j++] as T));
+  while (i + j < out.length) {
+    for (let at = i + j, end = Math.min(out.length, at + runRows); at < end; at++) {
+      const isLeft = j === right.length || (i < left.length && by(left[i] as T, right[j] as T) <= 0);
+      out[at] = (isLeft ? left[i++] : right[j++]) as T;
     }
     const pause = runtime.spend(runRows);
     if (pause !== undefined) await pause;
   }
-  while (i < left.length) out.push(left[i++] as T);
-  while (j < right.length) out.push(right[j++] as T);
   return out;
 }
 
@@ -144,7 +143,8 @@ class SortedRuns {
     const sources = [
       ...files.map((file) => file.rows()),
       (async function* () {
-        yield last.map(({ item }) => item);
+        for (let at = 0; at < last.length; at += batchRows)
+          yield last.slice(at, at + batchRows).map(({ item }) => item);
       })(),
     ];
     interface Head {
