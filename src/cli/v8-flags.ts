@@ -19,7 +19,7 @@ export const nodeV8Flags: readonly string[] = ["--max-semi-space-size=4", "--ini
 export function setHeapFlags(): void {
   flushCompileCache(); // code that is cached later has the mark of these flags, so the next start could not use it
   setFlagsFromString(HEAP_GROWTH);
-  // The young generation is collected in less time than it takes to wake other threads for it.
+  // The young generation is small, so more threads for its collection only cost processor time.
   setFlagsFromString("--no-parallel-scavenge");
   // Each read of a socket makes a buffer outside of V8's heap. By default V8 marks the whole heap whenever 64 MB of such buffers
   // were made: ten times during an upload of 64 MiB, which took half of its processor time. With this flag the buffers count as a
@@ -35,7 +35,7 @@ let servesSql = false;
 
 /**
  * A transaction of SQL calls most of its functions once, so they would wait long for V8's second compiler. If that begins
- * early, the first several thousand transactions are a sixth slower, and the later ones a fifth faster.
+ * early, the first several thousand transactions are slower, and the later ones faster.
  */
 export function setSqlFlags(): void {
   servesSql = true;

@@ -1,8 +1,8 @@
 /**
  * Tells the servers of clients that have hung up, a few in each turn of the event loop.
  *
- * Ending a session and closing its socket takes 20 to 100 µs. When a host with 10,000 connections goes away, all their ends arrive
- * in one turn. Handled in that turn, they would hold up the calls of the others, and the heartbeats.
+ * When a host with 10,000 connections goes away, all their ends arrive in one turn. Handled in that turn, they would hold up the
+ * calls of the others, and the heartbeats. `npm run bench connections` measures it.
  */
 import type { Socket } from "node:net";
 import { Readable } from "node:stream";
