@@ -234,9 +234,9 @@ describe("explain()", () => {
         "  Group Key: t.name",
         "  ->  Hash Join (actual rows=3 loops=1)",
         "        Hash Cond: (s.id = t.id)",
+        "        ->  Seq Scan on s (actual rows=3 loops=1)",
         "        ->  Index Scan using t_pkey on t (actual rows=3 loops=1)",
         "              Index Cond: (t.id > 0)",
-        "        ->  Seq Scan on s (actual rows=3 loops=1)",
       ]
     `);
     const [json = ""] = await explain({ operator }, execution(), { ...options, format: "json" });

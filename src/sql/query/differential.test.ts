@@ -10,6 +10,7 @@ import { Prng } from "../../base/prng.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { checkDividedRows } from "./testing/divided-rows.ts";
 import { createSql, MemoryTables } from "./testing/memory-tables.ts";
+import { pageTables, randomPage } from "./testing/random-pages.ts";
 import { QueryGenerator, randomTables } from "./testing/random-query.ts";
 import { outcomeOf, runQuery } from "./testing/run-query.ts";
 
@@ -17,6 +18,7 @@ const only = process.env["SQL_SEED"];
 const isLong = process.env["ALTHING_LONG"] === "1";
 const seeds = only !== undefined ? [Number(only)] : Array.from({ length: isLong ? 400 : 3 }, (_, i) => i + 1);
 const queriesEach = 20;
+const pagesEach = 60;
 
 const asText = Object.fromEntries(Array.from({ length: 5000 }, (_, oid) => [oid, (text: string) => text]));
 const lineOf = (row: readonly (string | null)[]): string => row.map((value) => value ?? "∅").join("|");
@@ -62,6 +64,21 @@ describe("queries give what PostgreSQL gives", () => {
       const { sql, isOrdered } = generator.query();
       const wanted = await theirs(sql, isOrdered);
       expect(await ours(tables, sql, isOrdered), `seed ${seed}, query ${i}: ${sql}`).toBe(wanted);
+    }
+  });
+});
+
+describe("pages and look-ups give what PostgreSQL gives", () => {
+  it.each(seeds)("seed %i", async (seed) => {
+    const random = new Prng(seed + 2_000_000);
+    const definitions = pageTables(random);
+    const tables = new MemoryTables(definitions);
+    await postgres.exec(`DROP SCHEMA public CASCADE; CREATE SCHEMA public; ${createSql(definitions)}`);
+    for (let i = 0; i < pagesEach; i++) {
+      const sql = randomPage(random);
+      const wanted = await theirs(sql, true);
+      expect(wanted, sql).toContain(":"); // it has columns, and is no error
+      expect(await ours(tables, sql, true), `seed ${seed}, query ${i}: ${sql}`).toBe(wanted);
     }
   });
 });

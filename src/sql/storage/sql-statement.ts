@@ -23,6 +23,8 @@ import type { ScanAhead } from "./scan-ahead.ts";
 import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } from "./statement-reads.ts";
 
 export const FIRST_PAGE_ROWS = 128;
+/** A smaller page costs no less. */
+const FEW_ROWS = 8;
 const PAGE_ROWS_MAX = 1_024;
 /** Keys that one call locks or writes: other work of the node comes between two calls. */
 const KEYS_AT_ONCE = 256;
@@ -113,7 +115,7 @@ export class SqlStatement implements StatementWrites {
     let left = limit;
     let { plainRows } = this.#context;
     let plainLeft = plainRows;
-    let size = Math.min(FIRST_PAGE_ROWS, left, plainRows);
+    let size = Math.min(FIRST_PAGE_ROWS, Math.max(FEW_ROWS, options.firstRows ?? left), left, plainRows);
     let program: Uint8Array | undefined;
     let makeProgram = reverse ? undefined : options.program;
     let ahead: ScanAhead | undefined;

@@ -25,6 +25,8 @@ export interface ScanOptions {
   readonly isReversed?: boolean;
   /** How many rows the caller will need at most. Default: all. */
   readonly limit?: number;
+  /** How many it probably needs: the first page is no larger. */
+  readonly firstRows?: number | undefined;
   /**
    * Makes a row program (`query/programs/`), for a scan in the order of keys. It is called once the scan has turned out to be large. From then on any
    * page may be what the program has made of its rows.

@@ -10,6 +10,7 @@ import type { Operator } from "../run/operator.ts";
 import type { Frame, Place } from "../run/place.ts";
 import { firstValues, projectSoon } from "../run/row-operators.ts";
 import { type CompiledBound, window } from "../run/window.ts";
+import { planFirstGroups } from "./order-plans.ts";
 import { type Planning, type Wish, withColumns } from "./planning.ts";
 
 const isTable = (node: QueryNode): boolean =>
@@ -68,6 +69,7 @@ function planEnds(
         frame,
         order: [{ expression: value, isDescending, nullsFirst: isDescending }],
         limit: () => 1,
+        first: 1,
       },
     );
     const position = operator.variables.findIndex(({ id }) => id === value.variable.id);
@@ -90,8 +92,9 @@ function planEnds(
 export function planAggregate(
   planner: Planning,
   node: QueryNode & { readonly type: "aggregate" },
-  { needed, frame }: Wish,
+  wish: Wish,
 ): Operator {
+  const { needed, frame } = wish;
   const aggregates = node.aggregates.filter(({ variable }) => needed.has(variable.id));
   const ends = planEnds(planner, node, aggregates, frame);
   if (ends !== undefined) return ends;
@@ -106,10 +109,11 @@ export function planAggregate(
   ];
   const states = hiddenVariable(planner, statesColumn.type, -1);
   const grouping = { keys: node.keys.map(({ expression }) => expression), aggregates, states };
-  const input = ready(planner, node.input, expressions, {
-    frame,
-    grouping: isTable(node.input) ? grouping : undefined,
-  });
+  const read = withColumns(new Set(), expressions);
+  const below =
+    planFirstGroups(planner, node, { ...wish, needed: read }) ??
+    planner.plan(node.input, { needed: read, frame, grouping: isTable(node.input) ? grouping : undefined }).operator;
+  const input = ready(planner, below, expressions, frame);
   const keys = node.keys.map(({ expression }) => input.compile(expression));
   const isPlain = node.keys.length === 0;
   const groups = isPlain ? 1 : Math.max(1, input.operator.shown.rows / 10);
@@ -152,15 +156,14 @@ export function planAggregate(
  */
 function ready(
   planner: Planning,
-  node: QueryNode,
+  below: Operator,
   expressions: readonly (Expression | undefined)[],
-  { frame, grouping, needed = new Set() }: Pick<Wish, "frame" | "grouping"> & { readonly needed?: ReadonlySet<number> },
+  frame: Frame | undefined,
 ): {
   readonly operator: Operator;
   readonly place: Place;
   readonly compile: (e: Expression) => Compute;
 } {
-  const below = planner.plan(node, { needed: withColumns(needed, expressions), frame, grouping }).operator;
   const waiting = new Map(expressions.flatMap((e) => (e !== undefined && mayWait(e) ? [[keyOf(e), e] as const] : [])));
   if (waiting.size === 0) {
     const place = planner.placeOver(below, frame);
@@ -198,7 +201,9 @@ export function planWindow(
     ...node.order.map(({ expression }) => expression),
     ...node.calls.flatMap(({ args, filter: condition }) => [...args, condition]),
   ];
-  const input = ready(planner, node.input, [...expressions, ...offsets], { frame, needed });
+  const all = [...expressions, ...offsets];
+  const below = planner.plan(node.input, { needed: withColumns(needed, all), frame }).operator;
+  const input = ready(planner, below, all, frame);
   const currentSlot = planner.slots.take();
   const place = node.frame.current === undefined ? input.place : input.place.with([[node.frame.current, currentSlot]]);
   const bound = (at: FrameBound): CompiledBound =>

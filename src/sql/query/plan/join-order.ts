@@ -4,35 +4,57 @@
  *
  * Left-deep trees only: one table is added at a time. Up to `exactMax` tables all orders are looked at, beyond that the next table is always the one that
  * gives the fewest rows.
+ *
+ * A table that is added is either read once, or looked up in an index for each row so far. So in `FROM posts JOIN users … WHERE email = $1` the user comes
+ * first. With `ORDER BY posts.created_at LIMIT 20` the posts do, because the join ends after some twenty of them.
  */
-import type { Expression, QueryNode } from "../bound/bound-tree.ts";
+import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, mapChildren, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
-import { rowsOf } from "./estimate.ts";
-import type { Planning } from "./planning.ts";
+import { isKeyColumn, rowsOf, variableIn } from "./estimate.ts";
+import { mayBeLookedUp } from "./join-plans.ts";
+import { firstRowsOf, type Planning } from "./planning.ts";
 
 const exactMax = 8;
+/** Costs are in rows of a scan. A row that is found through an index, and one that goes into a hash table. */
+const lookupCost = 5;
+const hashedCost = 0.5;
 
 interface Relation {
   readonly node: QueryNode;
   readonly ids: ReadonlySet<number>;
   readonly rows: number;
-  /** The conditions that name one of its variables, and all variables of each. */
-  readonly conditions: readonly { readonly condition: Expression; readonly ids: readonly number[] }[];
+  /** Of reading it alone. */
+  readonly cost: number;
+  /** The conditions that name one of its variables. */
+  readonly conditions: readonly Link[];
+}
+
+interface Link {
+  readonly ids: readonly number[];
+  readonly share: number;
+  /** An index of the relation can find the rows that fit the others. */
+  readonly isLookup: boolean;
+}
+
+/** What is known about the rows that are taken from a node. */
+interface Taken {
+  readonly first: number;
+  /** What they are sorted by before. "other": nothing that an index could deliver. */
+  readonly key: Variable | "other" | undefined;
 }
 
 /** What one set of relations gives when it is joined in the best order. */
 interface Best {
   readonly order: readonly number[];
   readonly rows: number;
-  /** All rows on the way. */
   readonly cost: number;
 }
 
-type Estimates = Pick<Planning, "shareOf">;
+type Estimates = Pick<Planning, "shareOf" | "tableOf">;
 
-export function orderJoins(node: QueryNode, planning: Estimates): QueryNode {
+export function orderJoins(node: QueryNode, planning: Estimates, taken?: Taken): QueryNode {
   const inside = (e: Expression): Expression => {
     const mapped = mapChildren(e, inside);
     return mapped.type === "subquery" ? { ...mapped, query: orderJoins(mapped.query, planning) } : mapped;
@@ -41,7 +63,7 @@ export function orderJoins(node: QueryNode, planning: Estimates): QueryNode {
   const conditions: Expression[] = [];
   if (node.type !== "join" || !collect(node, relations, conditions) || relations.length < 2) {
     return mapExpressions(
-      mapInputs(node, (input) => orderJoins(input, planning)),
+      mapInputs(node, (input) => orderJoins(input, planning, takenFrom(input, node, taken))),
       inside,
     );
   }
@@ -49,7 +71,27 @@ export function orderJoins(node: QueryNode, planning: Estimates): QueryNode {
     relations.map((relation) => orderJoins(relation, planning)),
     conditions.map(inside),
     planning,
+    taken,
   );
+}
+
+/** undefined: probably all rows of the input. */
+function takenFrom(input: QueryNode, node: QueryNode, taken: Taken | undefined): Taken | undefined {
+  if (node.type === "limit") {
+    const first = firstRowsOf(node);
+    return first === undefined ? undefined : { first, key: undefined };
+  }
+  if (taken === undefined) return undefined;
+  const { first, key } = taken;
+  const by = (e: Expression | undefined): Taken => ({ first, key: e?.type === "variable" ? e.variable : "other" });
+  const source = (computed: readonly Computed[], { id }: Variable): Taken =>
+    by(computed.find(({ variable }) => variable.id === id)?.expression);
+  if (node.type === "sort") return key === undefined ? by(node.keys[0]?.expression) : undefined;
+  if (node.type === "project") return typeof key === "object" ? source(node.outputs, key) : taken;
+  if (node.type === "aggregate") return typeof key === "object" ? source(node.keys, key) : undefined;
+  if (node.type === "join") return input === node.left ? taken : undefined;
+  const isPassed = node.type === "filter" || node.type === "distinct" || node.type === "lock" || node.type === "with";
+  return isPassed && input === node.input ? taken : undefined;
 }
 
 /** The inputs and conditions of inner joins that stand directly in each other. False: one of them is lateral, so its place matters. */
@@ -63,15 +105,24 @@ function collect(node: QueryNode, relations: QueryNode[], conditions: Expression
   return collect(node.left, relations, conditions) && collect(node.right, relations, conditions);
 }
 
-function ordered(nodes: readonly QueryNode[], conditions: readonly Expression[], planning: Estimates): QueryNode {
-  let left = conditions.map((condition) => ({ condition, ids: [...variablesIn(condition)] }));
+function ordered(
+  nodes: readonly QueryNode[],
+  conditions: readonly Expression[],
+  planning: Estimates,
+  taken: Taken | undefined,
+): QueryNode {
+  let left = conditions.map((condition) => {
+    return { condition, ids: [...variablesIn(condition)], share: planning.shareOf(condition) };
+  });
   spend(nodes.length * conditions.length);
   const relations = nodes.map((node): Relation => {
     const ids = new Set(variablesOf(node).map(({ id }) => id));
     const own = left.filter((it) => it.ids.some((id) => ids.has(id)));
-    return { node, ids, rows: guess(node, planning), conditions: own };
+    const hasIndexes = mayBeLookedUp(node);
+    const links = own.map((it) => ({ ...it, isLookup: hasIndexes && comparesKey(it.condition, ids, planning) }));
+    return { node, ids, rows: guess(node, planning), cost: costOf(node, planning), conditions: links };
   });
-  const order = relations.length <= exactMax ? exact(relations, planning) : greedy(relations, planning);
+  const { order } = bestOrder(relations, planning, taken);
   const have = new Set<number>();
   const all = new Set(relations.flatMap(({ ids }) => [...ids]));
   let tree: QueryNode | undefined;
@@ -91,6 +142,26 @@ function ordered(nodes: readonly QueryNode[], conditions: readonly Expression[],
   const rest = conjunction(left.map(({ condition }) => condition));
   const whole = tree as QueryNode; // there are two relations at least
   return rest === undefined ? whole : { type: "filter", input: whole, condition: rest };
+}
+
+/** Whether it compares a column of an index, which is one of `ids`, with something. */
+function comparesKey(condition: Expression, ids: ReadonlySet<number>, planning: Estimates): boolean {
+  const isComparison = condition.type === "call" && /^[<>]?=$|^[<>]$/.test(condition.call.name);
+  const sides = isComparison ? condition.args : condition.type === "quantified" ? [condition.left] : [];
+  return sides.some((side) => {
+    const variable = variableIn(side);
+    return variable !== undefined && ids.has(variable.id) && isKeyColumn(variable, planning);
+  });
+}
+
+/** Of reading all its rows, roughly. */
+function costOf(node: QueryNode, planning: Estimates): number {
+  if (node.type === "project" || node.type === "aggregate") return costOf(node.input, planning);
+  if (node.type !== "filter" || node.input.type !== "scan") return guess(node, planning);
+  const ids = new Set(node.input.columns.map(({ id }) => id));
+  const narrowing = conjunction(conjunctsOf(node.condition).filter((e) => comparesKey(e, ids, planning)));
+  const share = narrowing === undefined ? 1 : Math.min(1, lookupCost * planning.shareOf(narrowing));
+  return rowsOf(node.input.table) * share;
 }
 
 /** A rough number of rows, without planning. */
@@ -116,9 +187,7 @@ function guess(node: QueryNode, planning: Estimates): number {
     case "lock":
       return guess(node.input, planning);
     case "limit":
-      return node.count?.type === "constant" && node.count.value !== null
-        ? Number(node.count.value)
-        : guess(node.input, planning);
+      return Math.min(firstRowsOf(node) ?? Number.POSITIVE_INFINITY, guess(node.input, planning));
     case "set-operation":
       return guess(node.left, planning) + guess(node.right, planning);
     case "functions":
@@ -129,16 +198,35 @@ function guess(node: QueryNode, planning: Estimates): number {
   }
 }
 
-/** The rows when one more relation joins those of `have`. */
-function joinedRows(rows: number, have: ReadonlySet<number>, next: Relation, planning: Estimates): number {
+function bestOrder(relations: readonly Relation[], planning: Estimates, taken: Taken | undefined): Best {
+  const search = relations.length <= exactMax ? exact : greedy;
+  const starts = relations.map(({ rows, cost }, i): Best => ({ order: [i], rows, cost }));
+  const whole = search(relations, starts);
+  if (taken === undefined || taken.key === "other" || taken.first >= whole.rows) return whole;
+  const { key } = taken;
+  const share = taken.first / whole.rows;
+  const isInOrder = ({ ids }: Relation): boolean =>
+    key === undefined || (ids.has(key.id) && isKeyColumn(key, planning));
+  const early = starts
+    .filter((_, i) => isInOrder(relations[i] as Relation)) // one start for each
+    .map(({ order, rows, cost }) => ({ order, rows: Math.max(1, rows * share), cost: cost * share * lookupCost }));
+  const ended = early.length === 0 ? whole : search(relations, early);
+  return ended.cost < whole.cost + (key === undefined ? 0 : whole.rows) ? ended : whole;
+}
+
+/** One more relation joins those of `from`, whose variables are `have`. */
+function joined(from: Best, have: ReadonlySet<number>, number: number, next: Relation): Best {
   spend(3 + next.conditions.length);
   const between = next.conditions.filter(
     ({ ids }) => ids.some((id) => have.has(id)) && ids.every((id) => have.has(id) || next.ids.has(id)),
   );
-  return Math.max(
+  const rows = Math.max(
     1,
-    between.reduce((product, { condition }) => product * planning.shareOf(condition), rows * next.rows),
+    between.reduce((product, { share }) => product * share, from.rows * next.rows),
   );
+  const hashed = next.cost + hashedCost * next.rows;
+  const lookedUp = between.some(({ isLookup }) => isLookup) ? lookupCost * Math.max(from.rows, rows) : hashed;
+  return { order: [...from.order, number], rows, cost: from.cost + rows + Math.min(hashed, lookedUp) };
 }
 
 function idsOf(relations: readonly Relation[], order: readonly number[]): ReadonlySet<number> {
@@ -147,37 +235,31 @@ function idsOf(relations: readonly Relation[], order: readonly number[]): Readon
   return new Set(ids);
 }
 
-function exact(relations: readonly Relation[], planning: Estimates): readonly number[] {
-  const best = new Map<number, Best>(relations.map(({ rows }, i) => [1 << i, { order: [i], rows, cost: rows }]));
+/** `starts`: the relations that may come first; one at least. */
+function exact(relations: readonly Relation[], starts: readonly Best[]): Best {
+  const best = new Map<number, Best>(starts.map((start) => [1 << (start.order[0] ?? 0), start]));
   const all = (1 << relations.length) - 1;
-  for (let set = 1; set <= all; set++) {
+  for (let set = 1; set < all; set++) {
     const from = best.get(set);
     if (from === undefined) continue;
     const have = idsOf(relations, from.order);
     for (const [i, relation] of relations.entries()) {
       if ((set & (1 << i)) !== 0) continue;
-      const rows = joinedRows(from.rows, have, relation, planning);
-      const cost = from.cost + rows + relation.rows;
+      const next = joined(from, have, i, relation);
       const known = best.get(set | (1 << i));
-      if (known === undefined || cost < known.cost) best.set(set | (1 << i), { order: [...from.order, i], rows, cost });
+      if (known === undefined || next.cost < known.cost) best.set(set | (1 << i), next);
     }
   }
-  return best.get(all)?.order ?? relations.map((_, i) => i);
+  return best.get(all) as Best; // each start leads there
 }
 
-function greedy(relations: readonly Relation[], planning: Estimates): readonly number[] {
+function greedy(relations: readonly Relation[], starts: readonly Best[]): Best {
+  const fewer = (a: Best, b: Best): Best => (b.rows < a.rows ? b : a);
+  let best = starts.reduce(fewer);
   const left = new Set(relations.keys());
-  const first = [...left].reduce((a, b) => ((relations[b] as Relation).rows < (relations[a] as Relation).rows ? b : a));
-  const order = [first];
-  left.delete(first);
-  let { rows } = relations[first] as Relation;
-  while (left.size > 0) {
-    const have = idsOf(relations, order);
-    const sizes = [...left].map((i) => [i, joinedRows(rows, have, relations[i] as Relation, planning)] as const);
-    const [next, size] = sizes.reduce((a, b) => (b[1] < a[1] ? b : a));
-    order.push(next);
-    left.delete(next);
-    rows = size;
+  while (left.delete(best.order.at(-1) ?? 0) && left.size > 0) {
+    const [from, have] = [best, idsOf(relations, best.order)];
+    best = [...left].map((i) => joined(from, have, i, relations[i] as Relation)).reduce(fewer);
   }
-  return order;
+  return best;
 }

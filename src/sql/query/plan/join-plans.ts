@@ -1,7 +1,15 @@
 /** Chooses how two inputs are joined, and in which order several are. */
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { childrenOf, conjunction, conjunctsOf, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
-import { variablesOf, visitExpressions } from "../bound/query-node.ts";
+import {
+  childrenOf,
+  conjunction,
+  conjunctsOf,
+  isVolatile,
+  keyOf,
+  variableOf,
+  variablesIn,
+} from "../bound/expression.ts";
+import { inputsOf, variablesOf, visitExpressions } from "../bound/query-node.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import { hashJoin } from "../run/hash-join.ts";
 import { type JoinParts, nestedLoop } from "../run/join.ts";
@@ -9,6 +17,7 @@ import { mergeJoin } from "../run/merge-join.ts";
 import type { Operator } from "../run/operator.ts";
 import { Frame } from "../run/place.ts";
 import { project } from "../run/row-operators.ts";
+import { widened } from "./other-types.ts";
 import { isOrderOf, type Planned, type Planning, type Wish } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
 
@@ -22,6 +31,8 @@ interface Pair {
   readonly left: Expression;
   readonly right: Expression;
   readonly condition: Expression;
+  /** The right side as it stands in the condition, which may compare two types. */
+  readonly written: Expression;
 }
 
 const titles = { inner: "", left: " Left", right: " Right", full: " Full", semi: " Semi", anti: " Anti" } as const;
@@ -37,10 +48,13 @@ export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
     wish.order?.every(({ expression }) => [...variablesIn(expression)].every((id) => leftIds.has(id))) === true;
   // a lateral right side reads columns of the left one, too
   if (node.isLateral) for (const id of leftIds) needed.add(id);
+  const mayEndEarly = keepsOrder && (wish.order === undefined || isLeftOrder);
+  const first = mayEndEarly && wish.first !== undefined ? wish.first / partnerShare(planner, node) : undefined;
   const left = planner.plan(node.left, {
     needed,
     frame: wish.frame,
     order: keepsOrder && isLeftOrder ? wish.order : undefined,
+    first,
   });
   const isOrdered = keepsOrder && isLeftOrder && left.isOrdered;
   if (node.isLateral)
@@ -48,8 +62,9 @@ export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
 
   const rightIds = new Set(variablesOf(node.right).map(({ id }) => id));
   const pairs = conditions.flatMap((e) => pairOf(e, leftIds, rightIds) ?? []);
-  if (keepsOrder && pairs.length > 0 && isTable(node.right)) {
-    const looked = lookedUp(planner, node, left.operator, conditions, needed, wish);
+  if (keepsOrder && conditions.length > 0 && mayBeLookedUp(node.right)) {
+    const taken = isOrdered || wish.order === undefined ? first : undefined;
+    const looked = lookedUp(planner, node, left.operator, conditions, { needed, frame: wish.frame, first: taken });
     if (looked !== undefined) return { operator: looked, isOrdered };
   }
   const right = planner.plan(node.right, { needed, frame: wish.frame }).operator;
@@ -71,6 +86,13 @@ export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
   return { operator: joined(planner, node, left.operator, right, pairs, rest, wish, way), isOrdered };
 }
 
+/** The share of left rows that stay, as far as conditions on the right side tell. */
+function partnerShare(planner: Planning, { kind, right }: Join): number {
+  const passing = (node: QueryNode): number =>
+    node.type === "filter" ? planner.shareOf(node.condition) : node.type === "project" ? passing(node.input) : 1;
+  return kind === "left" ? 1 : kind === "anti" ? 0.5 : passing(right);
+}
+
 const orderOf = (pairs: readonly Pair[], side: "left" | "right"): readonly SortKey[] =>
   pairs.map((pair) => ({ expression: pair[side], isDescending: false, nullsFirst: false }));
 
@@ -85,6 +107,21 @@ const isTable = (node: QueryNode): boolean => isScanned(node) && !isDeeper(node,
 
 const isScanned = (node: QueryNode): boolean =>
   node.type === "scan" || ((node.type === "filter" || node.type === "project") && isScanned(node.input));
+
+/**
+ * One table, perhaps grouped, so that a condition of the join may reach its indexes. It would run once for each left row, so it must give the same rows each
+ * time.
+ */
+export function mayBeLookedUp(node: QueryNode): boolean {
+  const isOverTable = (at: QueryNode): boolean =>
+    at.type === "scan" || (passesConditions.has(at.type) && inputsOf(at).every(isOverTable));
+  if (!isOverTable(node) || isDeeper(node, TRIED_LEVELS_MAX)) return false;
+  let isStable = true;
+  visitExpressions(node, (e) => (isStable &&= !isVolatile(e)));
+  return isStable;
+}
+
+const passesConditions: ReadonlySet<QueryNode["type"]> = new Set(["filter", "project", "aggregate"]);
 
 /** Whether it has more levels of sub-queries than these. */
 function isDeeper(node: QueryNode, levels: number): boolean {
@@ -104,7 +141,10 @@ function pairOf(condition: Expression, left: ReadonlySet<number>, right: Readonl
   const reads = (e: Expression, side: ReadonlySet<number>): boolean => [...variablesIn(e)].some((id) => side.has(id));
   const [onLeft, onRight] = reads(a, right) ? [b, a] : [a, b];
   if (reads(onLeft, right) || !reads(onRight, right) || reads(onRight, left) || !reads(onLeft, left)) return undefined;
-  return a.dataType.oid === b.dataType.oid ? { left: onLeft, right: onRight, condition } : undefined;
+  const [lefts, rights] = [widened(onLeft, onRight.dataType), widened(onRight, onLeft.dataType)];
+  return lefts.dataType.oid === rights.dataType.oid
+    ? { left: lefts, right: rights, condition, written: onRight }
+    : undefined;
 }
 
 const variablesOfJoin = (kind: Join["kind"], left: Operator, right: Operator): readonly Variable[] =>
@@ -213,12 +253,13 @@ function fromTheRight(
   needed: ReadonlySet<number>,
   wish: Wish,
 ): Operator | undefined {
-  const outputs = pairs.map(({ right }) => {
+  const outputs = pairs.map((pair) => {
+    const right = pair.written;
     const id = -1_000_000 - planner.slots.take(); // no variable of the query has it
     const { dataType: type, typmod } = right;
     return { variable: { id, name: "value", type, typmod, tableOid: 0, columnNumber: 0 }, expression: right };
   });
-  const conditions = pairs.map(({ condition, right }, i): Expression => {
+  const conditions = pairs.map(({ condition, written: right }, i): Expression => {
     const { variable } = outputs[i] as (typeof outputs)[number]; // one for each
     return condition.type === "call"
       ? { ...condition, args: condition.args.map((arg) => (arg === right ? variableOf(variable) : arg)) }
@@ -234,7 +275,7 @@ function fromTheRight(
   );
   const ids = new Set([...needed, ...variables.map(({ id }) => id)]);
   const turned: Join = { ...node, kind: "inner", left: node.right, right: node.left };
-  return lookedUp(planner, turned, left, conditions, ids, wish);
+  return lookedUp(planner, turned, left, conditions, { needed: ids, frame: wish.frame });
 }
 
 /** Few rows on the left, and an index on the right: each row asks for its partners. undefined: reading the right side once is cheaper. */
@@ -243,21 +284,25 @@ function lookedUp(
   node: Join,
   left: Operator,
   conditions: readonly Expression[],
-  needed: ReadonlySet<number>,
   wish: Wish,
 ): Operator | undefined {
+  const { needed, first = Number.POSITIVE_INFINITY } = wish;
   const right = new Set(variablesOf(node.right).map(({ id }) => id));
   // a condition on the left row alone decides about the whole row, not about its partners
-  const movable = conditions.filter((e) => !mayWait(e) && [...variablesIn(e)].some((id) => right.has(id)));
+  const movable = conditions.filter(
+    (e) => !mayWait(e) && !isVolatile(e) && [...variablesIn(e)].some((id) => right.has(id)),
+  );
   const moved = new Set(movable);
   const rest = conjunction(conditions.filter((e) => !moved.has(e)));
   const place = planner.placeOver(left, wish.frame);
   const inside = pushDown(node.right, movable);
   const trial = planner.plan(inside, { needed, frame: new Frame(place) }).operator;
   const whole = planner.plan(node.right, { needed, frame: wish.frame }).operator;
-  const hashCost = whole.shown.cost + (left.shown.rows + whole.shown.rows) * 0.001;
+  const lefts = Math.min(first, left.shown.rows);
+  const hashCost = whole.shown.cost + (lefts + whole.shown.rows) * 0.001;
   // by their keys, the partners of many rows are read at once
   const cost = trial.keyed === undefined ? trial.shown.cost : keyedRowCost;
-  if (left.shown.rows * cost >= hashCost) return undefined;
+  // a right side that no index narrows is read once, also if a single left row is expected: that is only a guess
+  if (lefts * cost >= hashCost || (trial.keyed === undefined && cost >= whole.shown.cost)) return undefined;
   return lateral(planner, node, left, inside, rest, needed, wish);
 }

@@ -15,7 +15,7 @@ import { encodeKey, type KeyColumn } from "../../values/key-codec.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { constantOf, isVolatile, keyOf, variablesIn } from "../bound/expression.ts";
+import { conjunctsOf, constantOf, isVolatile, keyOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { compileSoon } from "../run/compile-expression.ts";
 import type { ComputeSoon } from "../run/compute.ts";
@@ -23,6 +23,7 @@ import { allOf, batchRows } from "../run/operator.ts";
 import type { Place } from "../run/place.ts";
 import { type Runtime, workUnitsMax } from "../run/runtime.ts";
 import { type Sortable, sortItems } from "../run/sort.ts";
+import { timeBounds, widened } from "./other-types.ts";
 
 /** `column op value`, with the column on the left. */
 interface Comparison {
@@ -77,11 +78,7 @@ function comparisonsOf(condition: Expression, column: IndexColumn, own: Readonly
   if (type.name === "bool" && (isColumn(condition) || (condition.type === "not" && isColumn(condition.argument)))) {
     return [{ operator: "=", values: [constantOf(condition.type !== "not", type)], condition }];
   }
-  if (condition.type === "or") {
-    const parts = condition.args.flatMap((arg) => comparisonsOf(arg, column, own));
-    const areValues = parts.every(({ operator }) => operator === "=") && parts.length === condition.args.length;
-    return areValues ? [{ operator: "=", values: parts.flatMap(({ values }) => values), condition }] : [];
-  }
+  if (condition.type === "or") return alternativeComparisons(condition, column, own);
   if (condition.type === "quantified") {
     const { left, array, call, isAll } = condition;
     const element = array.dataType.element;
@@ -99,9 +96,58 @@ function comparisonsOf(condition: Expression, column: IndexColumn, own: Readonly
     : isColumn(right)
       ? [flipped[known], left]
       : [undefined, right];
-  return operator !== undefined && isFixed(value) && sameInKeys(type, value.dataType)
-    ? [{ operator, values: [value], condition }]
-    : [];
+  if (operator === undefined || !isFixed(value)) return [];
+  if (sameInKeys(type, value.dataType)) return [{ operator, values: [value], condition }];
+  const bounds = timeBounds(value, type);
+  if (bounds === undefined) return [];
+  const from: Comparison = { operator: ">=", values: [bounds.earliest], condition, isLoose: true };
+  const to: Comparison = { operator: "<=", values: [bounds.latest], condition, isLoose: true };
+  return operator === "=" ? [from, to] : operator.startsWith("<") ? [to] : [from];
+}
+
+/**
+ * What each alternative of an OR says about the column holds for the whole:
+ *
+ *     (a = 1 AND b = 2) OR a = 3       a is 1 or 3
+ *     a < 5 OR (a = 5 AND b < 2)       a <= 5, which is how `(a, b) < (5, 2)` is bound
+ */
+function alternativeComparisons(
+  condition: Expression & { readonly args: readonly Expression[] },
+  column: IndexColumn,
+  own: ReadonlySet<number>,
+): readonly Comparison[] {
+  const alternatives: (readonly Comparison[])[] = [];
+  for (const arg of condition.args) {
+    const found = conjunctsOf(arg).flatMap((part) => comparisonsOf(part, column, own));
+    if (found.length === 0) return [];
+    alternatives.push(found);
+  }
+  const inEach = (...operators: readonly Comparison["operator"][]): readonly Comparison[] | undefined => {
+    const found = alternatives.flatMap(
+      (all) => all.find(({ operator, values }) => operators.includes(operator) && values.length > 0) ?? [],
+    );
+    return found.length === alternatives.length ? found : undefined;
+  };
+  const equal = inEach("=");
+  if (equal !== undefined) {
+    const isLoose = equal.some((one, i) => one.isLoose === true || one.condition !== condition.args[i]);
+    return [{ operator: "=", values: ofOneType(equal), condition, isLoose }];
+  }
+  const [lower, upper] = [inEach("=", ">", ">="), inEach("=", "<", "<=")];
+  const bounds = lower ?? upper;
+  // between two ranges may be most of the index
+  if (bounds === undefined || (lower !== undefined && upper !== undefined)) return [];
+  const args = ofOneType(bounds);
+  const { dataType } = args[0] as Expression; // each has a value
+  const value: Expression = { type: "extreme", isGreatest: lower === undefined, args, dataType, typmod: -1 };
+  return [{ operator: lower === undefined ? "<=" : ">=", values: [value], condition, isLoose: true }];
+}
+
+/** One type writes the keys of all values. Those of `id = 1 OR id = 5000000000` have two. */
+function ofOneType(comparisons: readonly Comparison[]): readonly Expression[] {
+  const all = comparisons.flatMap(({ values }) => values);
+  const widest = all.find(({ dataType }) => dataType.name === "int8")?.dataType;
+  return widest === undefined ? all : all.map((value) => widened(value, widest));
 }
 
 /** LIKE 'ab%': from 'ab' to the text after all that begin with it. Every row is still checked. */
@@ -135,7 +181,9 @@ export function spanOf(
       found.find(({ operator, values }) => operator === "=" && values.length === 1) ?? found.find(isEquality);
     if (same !== undefined) {
       equal.push(same);
-      if (endsInKeys(column.expression.dataType)) covered.add(same.condition);
+      if (same.isLoose !== true && endsInKeys(column.expression.dataType)) covered.add(same.condition);
+      // n pairs of values would be n² keys
+      if (same.isLoose === true) break;
       continue;
     }
     const lowers = found.filter(({ operator }) => operator === ">" || operator === ">=");

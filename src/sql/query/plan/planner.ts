@@ -8,10 +8,9 @@ import type { Catalog } from "../../catalog/catalog.ts";
 import type { StoredExpression, Table } from "../../catalog/relation.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
-import type { SqlValue } from "../../values/sql-value.ts";
 import { bindStored } from "../bind/stored-expressions.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunctsOf, isVolatile, keyOf, variableOf } from "../bound/expression.ts";
+import { conjunctsOf, isVolatile, variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import type { PlanContext } from "../query-plan.ts";
@@ -19,16 +18,17 @@ import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import { lockRows } from "../run/lock-rows.ts";
 import { batchRows, type Operator, positionsOf, type ShownOperator } from "../run/operator.ts";
 import { type Frame, Place, type Slots } from "../run/place.ts";
-import { fewValues, filter, limit, oneRow, project, projectSoon, values } from "../run/row-operators.ts";
+import { fewValues, filter, oneRow, project, projectSoon, values } from "../run/row-operators.ts";
 import { distinct, setOperation } from "../run/row-sets.ts";
-import type { Runtime } from "../run/runtime.ts";
 import { type CompiledSet, functionScan, projectSet } from "../run/set-functions.ts";
 import { recursiveUnion, sharedScan, withShared, workScan } from "../run/shared-rows.ts";
-import { type CompiledSortKey, sort } from "../run/sort.ts";
+import { sort } from "../run/sort.ts";
 import { shareOf } from "./estimate.ts";
 import { planAggregate, planWindow } from "./group-plans.ts";
 import { planJoin } from "./join-plans.ts";
-import { isOrderOf, type Planned, type Planning, type Wish, withColumns } from "./planning.ts";
+import { planFilteredScan } from "./or-plans.ts";
+import { compileKeys, planLimit, planSort } from "./order-plans.ts";
+import { type Planned, type Planning, type Wish, withColumns } from "./planning.ts";
 import { planScan } from "./scan-plans.ts";
 
 export class Planner implements Planning {
@@ -75,20 +75,17 @@ export class Planner implements Planning {
   };
 
   shareOf(condition: Expression): number {
-    return shareOf(condition, this.tableOf);
+    return shareOf(condition, this);
   }
 
-  compileKeys(keys: readonly SortKey[], place: Place): readonly CompiledSortKey[] {
-    return keys.map(({ expression, isDescending, nullsFirst }) => ({
-      compute: compile(expression, place),
-      type: expression.dataType,
-      isDescending,
-      nullsFirst,
-    }));
+  sorted(input: Operator, keys: readonly SortKey[], { frame, limit }: Wish): Operator {
+    const { rows } = input.shown;
+    const shown = this.shown("Sort", [input], rows, rows * Math.log2(rows + 1) * 0.02, [["Sort Key", keys]]);
+    return sort(input, compileKeys(keys, this.placeOver(input, frame)), limit, shown);
   }
 
   plan(node: QueryNode, wish: Wish): Planned {
-    const { needed, frame } = wish;
+    const { needed, frame, order, first } = wish;
     const plain = (operator: Operator): Planned => ({ operator, isOrdered: false });
     switch (node.type) {
       case "one-row":
@@ -96,11 +93,12 @@ export class Planner implements Planning {
       case "scan":
         return planScan(this, node, [], wish);
       case "filter": {
-        if (node.input.type === "scan") return planScan(this, node.input, conjunctsOf(node.condition), wish);
+        if (node.input.type === "scan") return planFilteredScan(this, node.input, conjunctsOf(node.condition), wish);
         const input = this.plan(node.input, {
           needed: withColumns(needed, [node.condition]),
           frame,
-          order: wish.order,
+          order,
+          first: first === undefined ? undefined : first / this.shareOf(node.condition),
         });
         return { operator: this.filtered(input.operator, node.condition, frame), isOrdered: input.isOrdered };
       }
@@ -157,14 +155,14 @@ export class Planner implements Planning {
       case "window":
         return plain(planWindow(this, node, wish));
       case "sort":
-        return this.#sort(node, wish);
+        return planSort(this, node, wish);
       case "distinct": {
         const on = node.on ?? variablesOf(node.input).map((variable) => variableOf(variable));
-        const input = this.plan(node.input, { needed: withColumns(needed, on), frame, order: wish.order });
+        const input = this.plan(node.input, { needed: withColumns(needed, on), frame, order, first });
         return { operator: this.unique(input.operator, on, frame), isOrdered: input.isOrdered };
       }
       case "limit":
-        return this.#limit(node, wish);
+        return planLimit(this, node, wish);
       case "set-operation": {
         const all = (side: "left" | "right"): ReadonlySet<number> =>
           new Set(node.columns.map((column) => column[side].id));
@@ -262,7 +260,9 @@ export class Planner implements Planning {
           input.operator.shown.rows,
           input.operator.shown.rows * 0.1,
         );
-        return { operator: lockRows(input.operator, node.locks, wish.limit, shown), isOrdered: input.isOrdered };
+        // a caller that sorts the rows may want any of them
+        const most = order === undefined || input.isOrdered ? wish.limit : undefined;
+        return { operator: lockRows(input.operator, node.locks, most, shown), isOrdered: input.isOrdered };
       }
     }
   }
@@ -316,7 +316,7 @@ export class Planner implements Planning {
       new Set(),
       outputs.map(({ expression }) => expression),
     );
-    const input = this.plan(node.input, { needed, frame: wish.frame, order, limit: wish.limit });
+    const input = this.plan(node.input, { needed, frame: wish.frame, order, limit: wish.limit, first: wish.first });
     const variables = outputs.map(({ variable }) => variable);
     const place = this.placeOver(input.operator, wish.frame);
     const { shown } = input.operator; // as in PostgreSQL's plans, a select list is no operator of its own
@@ -340,66 +340,6 @@ export class Planner implements Planning {
           shown,
         );
     return { operator, isOrdered: input.isOrdered };
-  }
-
-  #sort(node: QueryNode & { readonly type: "sort" }, wish: Wish): Planned {
-    const keys = node.keys.filter(({ expression }) => expression.type !== "constant");
-    const needed = withColumns(
-      wish.needed,
-      keys.map(({ expression }) => expression),
-    );
-    const input = this.plan(node.input, { needed, frame: wish.frame, order: keys, limit: wish.limit });
-    const isOrdered = isOrderOf(keys, wish.order, keyOf);
-    if (input.isOrdered || keys.length === 0) return { operator: input.operator, isOrdered };
-    const { rows } = input.operator.shown;
-    const shown = this.shown("Sort", [input.operator], rows, rows * Math.log2(rows + 1) * 0.02, [["Sort Key", keys]]);
-    const compiled = this.compileKeys(keys, this.placeOver(input.operator, wish.frame));
-    return { operator: sort(input.operator, compiled, wish.limit, shown), isOrdered };
-  }
-
-  #limit(node: QueryNode & { readonly type: "limit" }, wish: Wish): Planned {
-    const outside = this.placeOver({ variables: [] }, wish.frame);
-    const count = node.count && compileSoon(node.count, outside);
-    const offset = node.offset && compileSoon(node.offset, outside);
-    const isPlain = [node.count, node.offset].every((e) => e === undefined || (!mayWait(e) && !isVolatile(e)));
-    const most = (runtime: Runtime): number => {
-      const number = (value: SqlValue | Promise<SqlValue> | undefined, none: number): number =>
-        value === undefined || value === null || value instanceof Promise ? none : Math.max(0, Number(value));
-      return number(count?.([], runtime), Number.POSITIVE_INFINITY) + number(offset?.([], runtime), 0);
-    };
-    const keys = node.ties ?? [];
-    const input = this.plan(node.input, {
-      needed: withColumns(
-        wish.needed,
-        keys.map(({ expression }) => expression),
-      ),
-      frame: wish.frame,
-      limit: isPlain && count !== undefined && node.ties === undefined ? most : undefined,
-    });
-    const place = this.placeOver(input.operator, wish.frame);
-    const ties = this.compileKeys(keys, place);
-    const constant =
-      node.count?.type === "constant" && node.count.value !== null
-        ? Number(node.count.value)
-        : input.operator.shown.rows;
-    const rows = Math.min(constant, input.operator.shown.rows);
-    const operator = limit(
-      input.operator,
-      {
-        count,
-        offset,
-        isTie:
-          node.ties === undefined
-            ? undefined
-            : (a, b, runtime) =>
-                ties.every(({ compute, type }) => {
-                  const [left, right] = [compute(a, runtime), compute(b, runtime)];
-                  return left === null || right === null ? left === right : type.equals(left, right);
-                }),
-      },
-      this.shown("Limit", [input.operator], rows, 0),
-    );
-    return { operator, isOrdered: false };
   }
 }
 

@@ -17,6 +17,8 @@ export interface Wish {
   readonly order?: readonly SortKey[] | undefined;
   /** The caller takes no more rows than this; with an `order`, the first ones in it. */
   readonly limit?: ((runtime: Runtime) => number) | undefined;
+  /** The caller probably stops after so many rows, if they come in its order. For costs only: it may take more. */
+  readonly first?: number | undefined;
   /** Only for a scan, with or without a filter. */
   readonly grouping?: WishedGrouping | undefined;
 }
@@ -37,6 +39,8 @@ export interface Planning {
   filtered(input: Operator, condition: Expression, frame: Frame | undefined): Operator;
   /** The first row for each value of `on`. */
   unique(input: Operator, on: readonly Expression[], frame: Frame | undefined): Operator;
+  /** `wish`: its order and limit. */
+  sorted(input: Operator, keys: readonly SortKey[], wish: Wish): Operator;
   shown(
     title: string,
     inputs: readonly Operator[],
@@ -58,6 +62,18 @@ export function withColumns(
   const all = new Set(needed);
   for (const e of expressions) if (e !== undefined) variablesIn(e, all);
   return all;
+}
+
+/** Rows that a LIMIT without a constant is expected to take: a page of an application. */
+const FIRST_ROWS_UNKNOWN = 100;
+
+/** How many rows a LIMIT probably takes from its input. undefined: all. */
+export function firstRowsOf({ count, offset }: QueryNode & { readonly type: "limit" }): number | undefined {
+  const guess = (e: Expression): number =>
+    e.type === "constant" ? Math.max(0, Number(e.value ?? Number.POSITIVE_INFINITY)) : FIRST_ROWS_UNKNOWN;
+  const rows =
+    count === undefined ? Number.POSITIVE_INFINITY : guess(count) + (offset === undefined ? 0 : guess(offset));
+  return Number.isFinite(rows) ? Math.max(1, rows) : undefined;
 }
 
 /** Whether rows in the order of `keys` are in the order that somebody wishes for. */

@@ -27,13 +27,15 @@ import {
 import type { Planned, Planning, Wish } from "./planning.ts";
 import { refusesNulls } from "./push-down.ts";
 
-type Scan = QueryNode & { readonly type: "scan" };
+export type Scan = QueryNode & { readonly type: "scan" };
 
 /** Costs are milliseconds, roughly. */
 const rowCost = 0.002;
 /** A row that an index names is read by its key. */
 const namedRowCost = 0.01;
 const startCost = 0.05;
+
+export const sortingCost = (rows: number): number => rows * Math.log2(rows + 1) * rowCost;
 
 interface Path {
   readonly index: StoredIndex;
@@ -43,6 +45,8 @@ interface Path {
   readonly direction: "forward" | "reversed" | undefined;
   readonly rows: number;
   readonly cost: number;
+  /** Entries that it probably reads. */
+  readonly taken: number;
   /** With the sort that somebody else has to do then. */
   readonly total: number;
 }
@@ -137,6 +141,7 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
       isReversed: best.direction === "reversed",
       condition: compute,
       limit: above === undefined && (wish.order === undefined || best.direction !== undefined) ? wish.limit : undefined,
+      firstRows: best.taken < best.rows ? Math.ceil(best.taken) : undefined,
       program: program?.encode,
       shown,
     });
@@ -212,18 +217,20 @@ function pathOf(
   const narrowing = new Set(
     [...span.equal, span.lower, span.upper].flatMap((comparison) => comparison?.condition ?? []),
   );
-  const share = [...narrowing].reduce((product, condition) => product * planner.shareOf(condition), 1);
-  const rows = isOne ? 1 : Math.max(1, all * share);
+  const shareOf = (parts: readonly Expression[]): number => {
+    const whole = conjunction(parts);
+    return whole === undefined ? 1 : planner.shareOf(whole);
+  };
+  const rows = isOne ? 1 : Math.max(1, all * shareOf([...narrowing]));
   const hasNoTies = isUnique && (secondary === undefined || !mayRepeatNulls(node.table, secondary, span));
   const direction = directionOf(index, span, columns, wish.order, hasNoTies);
-  // with LIMIT and the right order a scan ends early: a tenth, until we know better
-  const taken =
-    wish.limit !== undefined && (direction !== undefined || wish.order === undefined)
-      ? Math.min(rows, Math.max(10, rows / 10))
-      : rows;
-  const sorting = wish.order === undefined || direction !== undefined ? 0 : rows * Math.log2(rows + 1) * rowCost;
+  const isAsWished = direction !== undefined || wish.order === undefined;
+  // with LIMIT and the right order a scan ends as soon as enough rows have passed the other conditions
+  const passing = shareOf(conditions.filter((condition) => !narrowing.has(condition)));
+  const taken = wish.first !== undefined && isAsWished ? Math.min(rows, wish.first / passing) : rows;
+  const sorting = isAsWished ? 0 : sortingCost(rows * passing);
   const cost = startCost + taken * (secondary === undefined ? rowCost : rowCost + namedRowCost);
-  return { index, secondary, span, direction, rows, cost, total: cost + sorting };
+  return { index, secondary, span, direction, rows, taken, cost, total: cost + sorting };
 }
 
 /** Null equals nothing, so even a unique index may have many entries with it. */

@@ -26,6 +26,9 @@ export interface JoinParts {
   readonly shown: ShownOperator;
 }
 
+/** Each left row may cost a request, and a LIMIT above may want only a few. */
+const FIRST_LATERAL_ROWS = 8;
+
 export const nulls = (count: number): readonly SqlValue[] => Array.from({ length: count }, () => null);
 
 /** Joined rows in batches of about the same size, with pauses between them. */
@@ -34,8 +37,13 @@ export class Output {
   readonly #runtime: Runtime;
   readonly #isNumbered: boolean;
   #number: SqlValue = null;
-  /** `isNumbered`: left rows have a number as their last column, and the joined rows get it too. */
-  constructor(runtime: Runtime, isNumbered = false) {
+  #fullRows: number;
+  /**
+   * `isNumbered`: left rows have a number as their last column, and the joined rows get it too. `firstRows`: of the first batch; each one has twice as
+   * many as the one before, up to the usual size.
+   */
+  constructor(runtime: Runtime, isNumbered = false, firstRows: number = batchRows) {
+    this.#fullRows = firstRows;
     this.#runtime = runtime;
     this.#isNumbered = isNumbered;
   }
@@ -49,11 +57,12 @@ export class Output {
     this.#rows.push(this.#isNumbered ? [...row, this.#number] : row);
   }
   get isFull(): boolean {
-    return this.#rows.length >= batchRows;
+    return this.#rows.length >= this.#fullRows;
   }
   take(): Batch {
     const rows = this.#rows;
     this.#rows = [];
+    this.#fullRows = Math.min(batchRows, 2 * this.#fullRows);
     return rows;
   }
   pause(rows: number): Promise<void> | undefined {
@@ -130,7 +139,7 @@ export function nestedLoop(parts: JoinParts, fill: ((row: SqlRow, runtime: Runti
   const { left, right, variables, shown } = parts;
 
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    const output = new Output(runtime);
+    const output = new Output(runtime, false, fill === undefined ? batchRows : FIRST_LATERAL_ROWS);
     if (fill !== undefined && right.keyed !== undefined) {
       for await (const batch of batchesOf(left, runtime)) {
         for (const [row, partners] of await keyedPartners(batch, right.keyed, fill, runtime)) {

@@ -174,6 +174,55 @@ export function values(
   return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
+/** The rows of the first input if `test` is true, else those of the second. Both have the same variables. */
+export function either(test: Compute, inputs: readonly [Operator, Operator], shown: ShownOperator): Operator {
+  return {
+    variables: inputs[0].variables,
+    shown,
+    open: (runtime) => open(inputs[test([], runtime) === true ? 0 : 1], runtime),
+  };
+}
+
+/** The rows of one input after those of the other. All have these variables. */
+export function append(inputs: readonly Operator[], variables: readonly Variable[], shown: ShownOperator): Operator {
+  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
+    for (const input of inputs) yield* batchesOf(input, runtime);
+  }
+  return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
+}
+
+export interface FirstGroupsParts {
+  /** Rows that it does not tell apart come one after the other, and are a group. */
+  readonly isTie: (a: SqlRow, b: SqlRow, runtime: Runtime) => boolean;
+  readonly count: (runtime: Runtime) => number;
+  readonly counts: "rows" | "groups";
+}
+
+/** Whole groups, until there are `count` rows or groups. */
+export function firstGroups(
+  input: Operator,
+  { isTie, count, counts }: FirstGroupsParts,
+  shown: ShownOperator,
+): Operator {
+  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
+    let left = count(runtime);
+    let last: SqlRow | undefined;
+    for await (const batch of batchesOf(input, runtime)) {
+      for (const [at, row] of batch.entries()) {
+        const isNew = last === undefined || !isTie(last, row, runtime);
+        if (isNew && left <= 0) {
+          yield batch.slice(0, at);
+          return;
+        }
+        if (isNew || counts === "rows") left--;
+        last = row;
+      }
+      yield batch;
+    }
+  }
+  return { variables: input.variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
+}
+
 export interface LimitParts {
   readonly count: ComputeSoon | undefined;
   readonly offset: ComputeSoon | undefined;

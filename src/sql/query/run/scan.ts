@@ -55,6 +55,8 @@ export interface ScanParts {
   readonly condition: Compute | undefined;
   /** How many rows the query takes at most, if it says so. */
   readonly limit: ((runtime: Runtime) => number) | undefined;
+  /** How many it probably reads, if the query ends early. */
+  readonly firstRows: number | undefined;
   /** What tablets do with the rows, if they are many. */
   readonly program: ((runtime: Runtime) => Uint8Array | undefined) | undefined;
   readonly shown: ShownOperator;
@@ -69,6 +71,7 @@ export function scan({
   isReversed,
   condition,
   limit,
+  firstRows,
   program,
   shown,
 }: ScanParts): Operator {
@@ -97,7 +100,7 @@ export function scan({
     const most = limit?.(runtime);
     // with a condition more rows may be needed than are wanted
     const limited = most === undefined || condition !== undefined ? {} : { limit: most };
-    const options = { isReversed, ...limited, program: program && (() => program(runtime)) };
+    const options = { isReversed, ...limited, firstRows, program: program && (() => program(runtime)) };
     for (const range of isReversed ? all.toReversed() : all) {
       if (all.length > 1) await runtime.spend(rangeWork); // also if it has no rows
       for await (const page of runtime.execution.reads.scan(range, options)) {

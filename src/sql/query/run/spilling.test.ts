@@ -86,7 +86,7 @@ const queries: readonly string[] = [
   `WITH m AS (SELECT * FROM ${many}) SELECT x.n, y.c FROM m x JOIN m y ON x.a = y.n AND y.g = 1`,
   `WITH RECURSIVE r (n, c) AS (SELECT n, c FROM ${many} UNION SELECT n / 2, c FROM r WHERE n > 700) SELECT * FROM r`,
   ...["JOIN", "FULL JOIN"].flatMap((kind) => [
-    `SELECT x.a, n FROM (SELECT a FROM t WHERE a < 4) x ${kind.replace("FULL", "RIGHT")} ${many} ON n < x.a * 400`,
+    `SELECT x.a, n FROM (SELECT a FROM t WHERE a < 4) x ${kind === "JOIN" ? "LEFT" : "RIGHT"} JOIN ${many} ON n < x.a * 400`,
     // Half of the rows have one key, and the others none.
     `SELECT x.a, y.c FROM t x ${kind} (SELECT nullif(g % 2, 0) AS k, c FROM ${many}) y ON x.a = y.k`,
   ]),

@@ -4,8 +4,8 @@ import { as } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
-import { planQuery } from "../plan-query.ts";
-import type { Execution, PlanContext, QueryPlan } from "../query-plan.ts";
+import { type OperatorPlan, planQuery } from "../plan-query.ts";
+import type { Execution, PlanContext } from "../query-plan.ts";
 import type { MemoryTables } from "./memory-tables.ts";
 
 export interface QueryResult {
@@ -28,7 +28,7 @@ export function contextOf(tables: MemoryTables, parameterTypes?: readonly number
   };
 }
 
-export function planText(tables: MemoryTables, text: string, parameterTypes?: readonly number[]): QueryPlan {
+export function planText(tables: MemoryTables, text: string, parameterTypes?: readonly number[]): OperatorPlan {
   const select = as(parseStatements(text)[0]?.node, "SelectStmt");
   if (select === undefined) throw new Error(`no query: ${text}`);
   return planQuery(select, text, contextOf(tables, parameterTypes));

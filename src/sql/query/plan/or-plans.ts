@@ -1,0 +1,120 @@
+/**
+ * Conditions with OR that no single range of an index covers.
+ *
+ *     id = $1 OR email = $2           the rows with that id, then those with that email and not that id
+ *     $1 IS NULL OR owner = $1        one of two plans, chosen when $1 is known
+ */
+import type { Expression } from "../bound/bound-tree.ts";
+import { conjunctsOf, isVolatile, some, variablesIn } from "../bound/expression.ts";
+import { compile, mayWait } from "../run/compile-expression.ts";
+import type { Operator } from "../run/operator.ts";
+import { append, either } from "../run/row-operators.ts";
+import { isKeyColumn } from "./estimate.ts";
+import { type Planned, type Planning, type Wish, withColumns } from "./planning.ts";
+import { planScan, type Scan, sortingCost } from "./scan-plans.ts";
+
+/** Each alternative checks that none before it holds, so the work grows with the square of this. */
+const ALTERNATIVES_MAX = 16;
+/** Each condition that may be absent doubles the number of plans. */
+const OPTIONAL_MAX = 4;
+/** Conditions that are tried as alternatives. */
+const TRIED_MAX = 2;
+/** No alternatives are tried below this cost. */
+const CHEAP_COST = 0.5;
+
+type Or = Expression & { readonly type: "or" };
+
+const isPlainOr = (e: Expression): e is Or =>
+  e.type === "or" && e.args.length <= ALTERNATIVES_MAX && !mayWait(e) && !isVolatile(e);
+
+export function planFilteredScan(
+  planner: Planning,
+  node: Scan,
+  conditions: readonly Expression[],
+  wish: Wish,
+  optionalLeft: number = OPTIONAL_MAX,
+): Planned {
+  let best = planScan(planner, node, conditions, wish);
+  const ors = conditions.filter(isPlainOr);
+  if (ors.length === 0 || best.operator.keyed !== undefined) return best;
+  // all plans give the same columns
+  const parts: Wish = { ...wish, needed: withColumns(wish.needed, conditions), grouping: undefined };
+  const own = new Set(node.columns.map(({ id }) => id));
+  const isFixed = (e: Expression): boolean => ![...variablesIn(e)].some((id) => own.has(id));
+  const isOwnKey = (e: Expression): boolean =>
+    e.type === "variable" && own.has(e.variable.id) && isKeyColumn(e.variable, planner);
+  for (const or of optionalLeft > 0 ? ors : []) {
+    const [test, wanted] = [
+      anyOf(or, or.args.filter(isFixed)),
+      anyOf(
+        or,
+        or.args.filter((e) => !isFixed(e)),
+      ),
+    ];
+    if (test === undefined || wanted === undefined || !some(wanted, isOwnKey)) continue;
+    const others = conditions.filter((e) => e !== or);
+    const given = [...others, ...conjunctsOf(wanted)];
+    const plan = (all: readonly Expression[]): Planned => planFilteredScan(planner, node, all, parts, optionalLeft - 1);
+    return planEither(planner, test, [plan(others), plan(given)], wish);
+  }
+  for (const or of costOf(best, wish) < CHEAP_COST ? [] : ors.slice(0, TRIED_MAX)) {
+    const others = conditions.filter((e) => e !== or);
+    const united = planAlternatives(planner, node, others, or, parts, costOf(best, wish));
+    if (united !== undefined && costOf(united, wish) < costOf(best, wish)) best = united;
+  }
+  return best;
+}
+
+/** With the sort that somebody else has to do then. */
+const costOf = ({ operator: { shown }, isOrdered }: Planned, { order }: Wish): number =>
+  shown.cost + (order === undefined || isOrdered ? 0 : sortingCost(shown.rows));
+
+const anyOf = (or: Or, args: readonly Expression[]): Expression | undefined =>
+  args.length < 2 ? args[0] : { ...or, args };
+
+/** Its rows and its cost are those with the condition: queries mostly have it, or a LIMIT. */
+function planEither(planner: Planning, test: Expression, [a, b]: readonly [Planned, Planned], wish: Wish): Planned {
+  const isOrdered = a.isOrdered || b.isOrdered;
+  const inOrder = (one: Planned): Operator =>
+    isOrdered && !one.isOrdered && wish.order !== undefined
+      ? planner.sorted(one.operator, wish.order, wish)
+      : one.operator;
+  const inputs = [inOrder(a), inOrder(b)] as const;
+  const { rows, cost } = b.operator.shown;
+  const shown = { ...planner.shown("Append", inputs, rows, 0, [["One-Time Filter", [test]]]), cost };
+  const compute = compile(test, planner.placeOver({ variables: [] }, wish.frame));
+  return { operator: either(compute, inputs, shown), isOrdered };
+}
+
+/** undefined: it would cost more than `costMax`. */
+function planAlternatives(
+  planner: Planning,
+  node: Scan,
+  others: readonly Expression[],
+  { args }: Or,
+  wish: Wish,
+  costMax: number,
+): Planned | undefined {
+  const each: Wish = wish.order === undefined ? wish : { needed: wish.needed, frame: wish.frame };
+  const inputs: Operator[] = [];
+  let [rows, cost] = [0, 0];
+  for (const [i, alternative] of args.entries()) {
+    const notBefore = args.slice(0, i).map(isNotTrue);
+    const { operator } = planScan(planner, node, [...others, ...conjunctsOf(alternative), ...notBefore], each);
+    inputs.push(operator);
+    rows += operator.shown.rows;
+    cost += operator.shown.cost;
+    if (cost >= costMax) return undefined;
+  }
+  const operator = append(inputs, inputs[0]?.variables ?? [], planner.shown("Append", inputs, rows, 0));
+  return { operator, isOrdered: false };
+}
+
+const isNotTrue = (argument: Expression): Expression => ({
+  type: "is",
+  argument,
+  value: true,
+  isNegated: true,
+  dataType: argument.dataType,
+  typmod: -1,
+});

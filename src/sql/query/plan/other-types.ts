@@ -1,0 +1,72 @@
+/** Comparisons of two types, such as `int = bigint` or `created_at > current_date`. Hash tables and indexes have keys of one type. */
+import { findCast } from "../../functions/casts.ts";
+import type { ResolvedCast } from "../../functions/resolved-call.ts";
+import {
+  isFiniteDate,
+  isTimestampInRange,
+  MICROS_PER_DAY,
+  TIMESTAMP_INFINITY,
+  TIMESTAMP_NEGATIVE_INFINITY,
+} from "../../values/date-time.ts";
+import type { SqlType } from "../../values/sql-type.ts";
+import type { Expression } from "../bound/bound-tree.ts";
+
+const castOf = (argument: Expression, cast: ResolvedCast): Expression => ({
+  type: "cast",
+  cast,
+  argument,
+  isExplicit: false,
+  dataType: cast.to,
+  typmod: -1,
+});
+
+/** Each type has all values of those before it, and they are equal in one as in the other. */
+const widerTypes = [
+  ["int2", "int4", "int8"],
+  ["float4", "float8"],
+];
+
+/** The same value in a wider type. Unchanged if `to` is none. */
+export function widened(e: Expression, to: SqlType): Expression {
+  const { name } = e.dataType;
+  const isWider = widerTypes.some((names) => names.includes(name) && names.indexOf(name) < names.indexOf(to.name));
+  const cast = isWider ? findCast(e.dataType, to, "implicit") : undefined;
+  return cast === undefined ? e : castOf(e, cast);
+}
+
+const times = new Set(["date", "timestamp", "timestamptz"]);
+const DAY = BigInt(MICROS_PER_DAY);
+
+/**
+ * Values of the type `to` around a date or time of another type: none below `earliest` is at or after it, and none above `latest` is at or before it.
+ * undefined: these are other types.
+ *
+ * Clocks go back from 03:00 to 02:00, and the value is the first 02:40. The timestamp 02:30 means the second 02:30, so it is after the value. That is why
+ * `earliest` is 01:40, the value's local time with the offset of the next day.
+ */
+export function timeBounds(
+  value: Expression,
+  to: SqlType,
+): { readonly earliest: Expression; readonly latest: Expression } | undefined {
+  const from = value.dataType;
+  const cast = times.has(from.name) && times.has(to.name) ? findCast(from, to, "assignment") : undefined;
+  if (cast === undefined) return undefined;
+  const bound = (sign: 1 | -1): Expression =>
+    castOf(value, from.name === "timestamptz" ? { ...cast, convert: localBound(cast, sign) } : cast);
+  return { earliest: bound(-1), latest: bound(1) };
+}
+
+function localBound({ convert, to }: ResolvedCast, sign: 1 | -1): ResolvedCast["convert"] {
+  return (environment, value) => {
+    const at = value as bigint; // a timestamptz
+    if (to.name === "date") {
+      const date = convert(environment, at, -1, false) as number;
+      return isFiniteDate(date) ? date + sign : date;
+    }
+    // infinite, or so near to an end that its local time may not exist
+    if (!isTimestampInRange(at - 9n * DAY) || !isTimestampInRange(at + 9n * DAY))
+      return sign < 0 ? TIMESTAMP_NEGATIVE_INFINITY : TIMESTAMP_INFINITY;
+    const locals = [-DAY, 0n, DAY].map((shift) => (convert(environment, at + shift, -1, false) as bigint) - shift);
+    return locals.reduce((a, b) => (a < b === sign < 0 ? a : b));
+  };
+}
