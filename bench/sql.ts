@@ -15,6 +15,7 @@ import { PostgresServer } from "../src/host/postgres/testing/postgres-server.ts"
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { freePorts } from "../test/e2e/lib/free-ports.ts";
 import { hardware } from "./lib/hardware.ts";
+import { applicationPage } from "./lib/sql-application.ts";
 import { badInputPage } from "./lib/sql-bad-input.ts";
 import {
   connectTo,
@@ -130,7 +131,16 @@ async function verify(system: System): Promise<void> {
   if (rows[0]?.agree !== true) throw new Error(`${system.name}: the sum of all balances is not the sum of the history`);
 }
 
-/** What needs no PostgreSQL, by its name for `--only`. Each has new nodes, and gives its part of the page. */
+async function besidePostgres(system: System, nodes: number): Promise<string> {
+  const peer = await postgres(nodes);
+  try {
+    return await applicationPage(system, peer);
+  } finally {
+    await peer.close();
+  }
+}
+
+/** What needs no pgbench, by its name for `--only`. Each has new nodes, and gives its part of the page. */
 function partsOf(
   nodes: number,
   folder: string,
@@ -145,6 +155,7 @@ function partsOf(
     }
   };
   return new Map([
+    ["application", withNodes((system) => besidePostgres(system, nodes))],
     ["start", () => Promise.resolve(startPage(folder))],
     ["bad-input", withNodes((system) => badInputPage(system, times))],
     ["large", withNodes(async (system) => largeTablePage([system], [await measureLargeTable(system, rows)]))],
@@ -208,7 +219,7 @@ export async function benchSql(args: readonly string[]): Promise<void> {
   }
   const command = ["npm run bench sql", ...(args.length > 0 ? ["--", ...args] : [])].join(" ");
   let page = pageOf(systems, found, load, { command, scale: values.scale }, folder) + largeTablePage(systems, large);
-  for (const name of ["start", "bad-input"]) page += (await parts.get(name)?.()) ?? "";
+  for (const name of ["application", "start", "bad-input"]) page += (await parts.get(name)?.()) ?? "";
   process.stdout.write(page);
   const out =
     values.out ??
