@@ -27,6 +27,10 @@ export interface TxnLimits
   readonly scanBytesMax: number;
   /** Keys without a value that one request passes: so a scan through many deleted rows does not hold up the leader. At least 1. */
   readonly scanSkipsMax: number;
+  /** Ranges of deleted keys that a leader remembers; how many keys begin one, and how old their deletions have to be (`tablet/deleted-ranges.ts`). */
+  readonly deletedRangesMax: number;
+  readonly deletedKeysMin: number;
+  readonly deletedAgeMicros: number;
   /**
    * Size up to which a tablet can be merged into its left neighbour, as `weigh` counts it. Each replica walks over all
    * rows in one step when the tablet is sealed, and adds them to the neighbour in another step: about 3 µs a row.
@@ -61,6 +65,9 @@ export const defaultTxnLimits: TxnLimits = {
   readSpansMax: 128,
   scanBytesMax: 4 * 1024 * 1024,
   scanSkipsMax: 2_000,
+  deletedRangesMax: 64,
+  deletedKeysMin: 16,
+  deletedAgeMicros: 100_000,
   mergeBytesMax: 4 * 1024 * 1024,
   mergePartBytes: 256 * 1024,
 };

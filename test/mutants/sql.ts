@@ -6,9 +6,66 @@ const advisory = "src/sql/session/advisory-locks.test.ts";
 const alterOnline = "src/sql/session/alter-table-online.test.ts";
 const notifications = "src/sql/session/notifications.test.ts";
 const connection = "src/protocols/pg/pg-connection.test.ts";
+const deleted = "src/txn/tablet/deleted-ranges.test.ts";
 const programs = "src/sql/query/programs/row-program.test.ts";
 
 export const sqlMutants: readonly Mutant[] = [
+  {
+    name: "deleted-range-survives-write",
+    engine: "unit",
+    invariant: "txn G8",
+    test: deleted,
+    edits: [
+      {
+        file: "src/txn/tablet/tablet-leader.ts",
+        find: "for (const { key } of writes) this.#deleted.willWrite(key);",
+        replace: "",
+      },
+    ],
+    why: "scans jump over a row that was written between deleted ones",
+  },
+  {
+    name: "deleted-range-ignores-writers",
+    engine: "unit",
+    invariant: "txn G8",
+    test: deleted,
+    edits: [
+      {
+        file: "src/txn/tablet/deleted-ranges.ts",
+        find: "undefined).length > 0) return;",
+        replace: "undefined).length < 0) return;",
+      },
+    ],
+    why: "scans jump over a row whose commit was under way",
+  },
+  {
+    name: "deleted-range-ignores-later-versions",
+    engine: "unit",
+    invariant: "txn G8",
+    test: deleted,
+    edits: [
+      {
+        file: "src/txn/tablet/deleted-ranges.ts",
+        find: "if (this.#state.changed(range, at, TIMESTAMP_MAX) !== undefined) return;",
+        replace: "",
+      },
+    ],
+    why: "scans jump over a row that an older snapshot did not have",
+  },
+  {
+    name: "deleted-range-for-old-snapshots",
+    engine: "unit",
+    invariant: "txn G8",
+    test: deleted,
+    edits: [
+      {
+        file: "src/txn/tablet/deleted-ranges.ts",
+        find: "if (since > at || ",
+        replace: "if (",
+      },
+    ],
+    why: "an old snapshot misses rows that were deleted after it",
+  },
   {
     name: "program-without-own-writes",
     engine: "unit",

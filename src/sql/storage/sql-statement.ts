@@ -120,6 +120,7 @@ export class SqlStatement implements StatementWrites {
     let makeProgram = reverse ? undefined : options.program;
     let ahead: ScanAhead | undefined;
     let isOver = false;
+    let isFirst = true;
     const computed = async (rest: KeyRange, bytes: Uint8Array): Promise<RowPage> => {
       const snapshot = await this.#snapshot;
       assert(snapshot !== undefined, "K5: the first page has brought the snapshot");
@@ -139,12 +140,16 @@ export class SqlStatement implements StatementWrites {
           if (rows.length > 0) yield rows;
           return;
         }
+        // The next page is asked for while the caller works on this one, unless it will probably need no other.
+        const mayBeEnough = isFirst && options.firstRows !== undefined && rows.length > 0;
+        if (mayBeEnough) yield rows;
+        isFirst &&= rows.length === 0;
         plainLeft -= rows.length + 1; // a page may have deleted rows only
         size = Math.min(size * 4, PAGE_ROWS_MAX, left);
         if (plainLeft <= 0 && makeProgram !== undefined) [program, makeProgram] = [makeProgram(), undefined];
         page = plainLeft <= 0 && program !== undefined ? computed(rest, program) : this.#page(rest, reverse, size);
         if (page instanceof Promise) page.catch(() => undefined); // the next turn of the loop sees the failure, unless the caller has left
-        if (rows.length > 0) yield rows;
+        if (rows.length > 0 && !mayBeEnough) yield rows;
       }
     } finally {
       isOver = true;

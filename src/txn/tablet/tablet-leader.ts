@@ -36,7 +36,7 @@
 import { AssertionError, assert } from "../../base/assert.ts";
 import type { Term } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
-import { containsKey, containsRange, type KeyRange } from "../../keyspace/key-range.ts";
+import { containsKey, containsRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
 import type {
@@ -53,6 +53,7 @@ import type {
   Write,
 } from "../tablet-protocol.ts";
 import type { TxnLimits } from "../txn-limits.ts";
+import { DeletedRanges } from "./deleted-ranges.ts";
 import { type InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
 import { KeyWatches } from "./key-watches.ts";
 import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
@@ -60,6 +61,7 @@ import type { WaitEdge } from "./lock-table.ts";
 import { type RightMerge, rightMergeOf } from "./merge-records.ts";
 import { faultOf } from "./request-check.ts";
 import { RowLocks } from "./row-locks.ts";
+import { scanPage } from "./scan-page.ts";
 import { strengthOfWrite, valueOf } from "./stored-value.ts";
 import { addsData, type MergeCommand, type TabletCommand, type TabletResult } from "./tablet-command.ts";
 import { encodeCommand } from "./tablet-command-codec.ts";
@@ -115,6 +117,7 @@ export class TabletLeader {
   readonly #timestampCache: TimestampCache;
   readonly #inFlight = new InFlightWrites();
   readonly #conflicts: WriteConflicts;
+  readonly #deleted: DeletedRanges;
   readonly #waiting = new TransactionWaitQueue<WaitingRequest>();
   readonly #watches = new KeyWatches();
   /** Proposals whose outcome is not known yet. */
@@ -132,6 +135,7 @@ export class TabletLeader {
     this.#limits = limits;
     this.#latin1 = latin1;
     this.#conflicts = new WriteConflicts(state, this.#inFlight, latin1);
+    this.#deleted = new DeletedRanges(state, this.#conflicts, limits);
     const { read } = factsOf(state);
     // `low` may have been taken before a merge. The neighbour that was merged in had answered reads up to `read`, so
     // the higher of the two counts.
@@ -313,32 +317,12 @@ export class TabletLeader {
     return { type: "values", values };
   }
 
-  #rowsOf({ at, range, limit, reverse, transaction }: Extract<TabletRequest, { readonly type: "scan" }>): Found {
+  #rowsOf(request: Extract<TabletRequest, { readonly type: "scan" }>): Found {
+    const { at, range, transaction } = request;
     const state = this.#state;
     if (!containsRange(state.range, range)) return this.#elsewhere();
     if (at < state.horizon) return FORBIDDEN;
-    const rows: (readonly [Uint8Array, VersionedValue])[] = [];
-    let bytes = 0;
-    let skips = 0;
-    let last: Uint8Array | undefined;
-    let next: Uint8Array | undefined;
-    const { scanBytesMax, scanSkipsMax } = this.#limits;
-    for (const [key, { timestamp, value }] of state.scan(range, { at, reverse, withDeleted: true })) {
-      const isFull = rows.length === limit || bytes > scanBytesMax;
-      if (skips === scanSkipsMax || (isFull && value !== undefined)) {
-        next = key;
-        break;
-      }
-      last = key;
-      if (value === undefined) skips++;
-      else {
-        rows.push([key, { timestamp, value: valueOf(value) }]);
-        bytes += key.length + value.length;
-      }
-    }
-    const more = next === undefined ? undefined : reverse ? last : next;
-    const covered: KeyRange =
-      more === undefined ? range : reverse ? { from: more, to: range.to } : { from: range.from, to: more };
+    const { rows, more, covered } = scanPage(this.#deleted, request, this.#limits);
     const blockers = this.#conflicts.within(covered, at, transaction);
     if (blockers.length > 0) return blockers;
     this.#timestampCache.raiseRange(covered, at); // G4
@@ -443,6 +427,7 @@ export class TabletLeader {
     const type = attempt === undefined ? "one-phase-commit" : "prepare";
     this.#inFlight.add({ sequence: this.#proposals + 1, transaction, type, at, writes });
     this.#locks.wrote(transaction, writes);
+    for (const { key } of writes) this.#deleted.willWrite(key);
     this.#propose(id, request, commandOf(request, this.#term));
   }
 
@@ -560,6 +545,7 @@ export class TabletLeader {
 
   /** After a command that belongs to a merge with a neighbour. */
   #afterMergeCommand({ type }: MergeCommand): void {
+    this.#deleted.forget();
     if (type === "grow") {
       const { read } = factsOf(this.#state); // until then the neighbour may have served its keys
       this.#timestampCache.raiseLow(read); // G1
@@ -585,6 +571,7 @@ export class TabletLeader {
     const end = this.#state.range.to;
     assert(end !== undefined, "after a split a tablet ends where the new one begins");
     const from = this.#latin1(end);
+    this.#deleted.forget();
     this.#locks.forget((name) => name >= from, this.#elsewhere());
     this.#endWatches(this.#elsewhere());
     for (const [id, request] of this.#waiting.takeAll()) this.#evaluate(id, request);

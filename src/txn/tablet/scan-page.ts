@@ -1,0 +1,42 @@
+/** One page of a scan: as many rows as the request and the tablet's limits allow, and the part of the range that they stand for. */
+import type { KeyRange } from "../../keyspace/key-range.ts";
+import type { TabletRequest, VersionedValue } from "../tablet-protocol.ts";
+import type { TxnLimits } from "../txn-limits.ts";
+import type { DeletedRanges } from "./deleted-ranges.ts";
+import { valueOf } from "./stored-value.ts";
+
+export interface ScanPage {
+  readonly rows: readonly (readonly [Uint8Array, VersionedValue])[];
+  /** Where the rest of the range begins, or in reverse where it ends. undefined: there is none. */
+  readonly more: Uint8Array | undefined;
+  readonly covered: KeyRange;
+}
+
+export function scanPage(
+  source: DeletedRanges,
+  { at, range, limit, reverse }: Extract<TabletRequest, { readonly type: "scan" }>,
+  { scanBytesMax, scanSkipsMax }: TxnLimits,
+): ScanPage {
+  const rows: (readonly [Uint8Array, VersionedValue])[] = [];
+  let bytes = 0;
+  let skips = 0;
+  let last: Uint8Array | undefined;
+  let next: Uint8Array | undefined;
+  for (const [key, { timestamp, value }] of source.scan(range, at, reverse)) {
+    const isFull = rows.length === limit || bytes > scanBytesMax;
+    if (skips === scanSkipsMax || (isFull && value !== undefined)) {
+      next = key;
+      break;
+    }
+    last = key;
+    if (value === undefined) skips++;
+    else {
+      rows.push([key, { timestamp, value: valueOf(value) }]);
+      bytes += key.length + value.length;
+    }
+  }
+  const more = next === undefined ? undefined : reverse ? last : next;
+  const covered: KeyRange =
+    more === undefined ? range : reverse ? { from: more, to: range.to } : { from: range.from, to: more };
+  return { rows, more, covered };
+}
