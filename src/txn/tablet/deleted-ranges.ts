@@ -2,7 +2,7 @@
  * Scans at a tablet's leader, and the ranges in which it has found only deleted rows. A queue is read where its rows have just been deleted, and these
  * stay until garbage collection: without this, taking a job would pass all jobs of the last minutes.
  * Owns    those ranges. They are lost with the leader, and the next scans find them again.
- * Source  PostgreSQL marks dead entries of an index for the same reason (src/backend/access/nbtree/README, "Simple deletion").
+ * Source  PostgreSQL marks dead entries of an index for the same reason: its documentation, section 67.4.2 (bottom-up index deletion, and simple deletion).
  *
  * G8. A read at or after `since` finds no value in such a range. When it was found it had no later version, no intent and no write in flight; and every
  *     write that the leader proposes afterwards cuts its key out first.

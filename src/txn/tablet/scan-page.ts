@@ -1,4 +1,7 @@
-/** One page of a scan: as many rows as the request and the tablet's limits allow, and the part of the range that they stand for. */
+/**
+ * One page of a scan: as many rows as the request and the tablet's limits allow, and the part of the range that they stand for.
+ * Source  reads of multiversion timestamp ordering: Bernstein & Goodman 1983, section 3.
+ */
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletRequest, VersionedValue } from "../tablet-protocol.ts";
 import type { TxnLimits } from "../txn-limits.ts";
