@@ -13,6 +13,8 @@ import type { Planning } from "./planning.ts";
 /** A table that was never analyzed, and how many of its rows have one value of a column that begins an index. */
 const rowsUnknown = 10_000;
 const rowsPerKeyUnknown = 10;
+/** Nothing analyzes a table again when it grows. So one that was empty or small counts as this large, and its values as unknown. */
+const rowsMin = 1_000;
 const equalityShare = 0.005;
 /** `x > $1`, and `x BETWEEN $1 AND $2`. */
 const openRangeShare = 0.1;
@@ -24,10 +26,12 @@ const leastShare = 1e-12;
 
 type Tables = Pick<Planning, "tableOf" | "environment">;
 
-export const rowsOf = (table: Table): number => Math.max(1, table.statistics?.rowCount ?? rowsUnknown);
+export const rowsOf = (table: Table): number => Math.max(rowsMin, table.statistics?.rowCount ?? rowsUnknown);
 
 const statisticsOf = (table: Table | undefined, column: number): ColumnStatistics | undefined =>
-  table?.statistics?.columns.find(({ number }) => number === column);
+  (table?.statistics?.rowCount ?? 0) < rowsMin
+    ? undefined
+    : table?.statistics?.columns.find(({ number }) => number === column);
 
 /** Whether it is a stored column, and an index has it. */
 export function isKeyColumn({ tableOid, columnNumber }: Variable, tables: Pick<Tables, "tableOf">): boolean {
