@@ -26,12 +26,12 @@ import type {
   TransactionOutcome,
   TransactionStep,
 } from "../transaction-service.ts";
-import type { ReadNow } from "./statement-now.ts";
+import type { AnswersNow } from "./statement-now.ts";
 import { Transaction, type TransactionEffect, type TransactionOptions } from "./transaction.ts";
 import type { Savepoint } from "./transaction-state.ts";
 
 /** What a transaction needs from its gateway. */
-export interface GatewayContext {
+export interface GatewayContext extends AnswersNow {
   readonly routing: Routing;
   nowMs(): number;
   /**
@@ -49,8 +49,6 @@ export interface GatewayContext {
   send(transaction: GatewayTransaction, effect: SendEffect): () => void;
   /** The answer to a read or a lock request, if nobody has to be asked or waited for. Otherwise it has to be sent. */
   answerNow(effect: SendEffect): TabletAnswer | undefined;
-  /** A few keys, in whatever tablets they are. */
-  readonly readNow: ReadNow;
   /** The gateway has had this timestamp from the oracle. */
   hasSeen(at: Timestamp): boolean;
 }
@@ -276,7 +274,7 @@ export class GatewayTransaction implements PlainTransaction {
   #runStatement(machine: Transaction, statement: Statement): void {
     const at = "at" in statement ? statement.at : undefined;
     if (at !== undefined && this.#gateway.hasSeen(at)) machine.hasRead(at); // perhaps with `readNow`, beside the transaction
-    const result = machine.runNow(statement, this.#gateway.readNow);
+    const result = machine.runNow(statement, this.#gateway);
     if (result !== undefined) return this.#statementDone(result, machine);
     const id = ++this.#statements;
     this.#runEffects(machine.step({ type: "statement", id, statement, nowMs: this.#gateway.nowMs() }));

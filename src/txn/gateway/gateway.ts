@@ -140,6 +140,7 @@ export class Gateway implements TransactionService {
           : undefined;
       },
       readNow: (read) => (read.type === "read" && read.keys.length <= KEYS_NOW_MAX ? this.readNow(read) : undefined),
+      lockNow: (request) => (this.#closing === undefined ? link.lockNow?.(request.shared, request) : undefined),
       hasSeen: (at) => at <= this.#newest,
     };
   }

@@ -1,29 +1,53 @@
 /**
  * Statements at READ COMMITTED that end in the step in which they begin: writes that are only buffered, and reads that this process can answer
- * (`read-now.ts`). They need neither requests nor a timeout.
+ * (`read-now.ts`, `locked-read.ts`). They need neither requests nor a timeout.
  * Leaves  all others to `statement-run.ts`, which would give the same results for these.
  * Source  PostgreSQL's documentation, section 13.2.1 (each statement has a new snapshot, and sees the writes of its own transaction).
  */
 import type { PlainRead, ReadAnswer, Statement, StatementResult } from "../transaction-service.ts";
+import type { LockedReadRequest, TabletAnswer } from "../tablet-protocol.ts";
+import { type LockedRead, lockedReadRequest, takeLockedValues } from "./locked-read.ts";
 import type { TransactionState } from "./transaction-state.ts";
 
-export type ReadNow = (read: PlainRead) => ReadAnswer | undefined;
+type ReadNow = (read: PlainRead) => ReadAnswer | undefined;
+
+export interface AnswersNow {
+  /** A few keys, in whatever tablets they are. */
+  readonly readNow: ReadNow;
+  /** undefined: the leader is on another node, or busy. */
+  readonly lockNow: (request: LockedReadRequest) => TabletAnswer | undefined;
+}
 
 const WRITTEN: StatementResult = { type: "written" };
 
-/** undefined: not in this way, and nothing was done. */
+/** undefined: not in this way, and nothing was done that the usual way would not do too. */
 export function statementNow(
   statement: Statement,
   state: TransactionState,
-  read: ReadNow,
+  { readNow: read, lockNow }: AnswersNow,
 ): StatementResult | undefined {
   if (state.options.level !== "read-committed") return undefined;
+  if (statement.type === "locked-read") return lockedNow(statement, state, lockNow);
   if (statement.type === "read")
     return statement.lock === undefined && !state.isUnproved ? valuesNow(statement, state, read) : undefined;
   if (statement.type !== "write") return undefined;
   for (const { locks, ifAbsent } of statement.writes) if (locks === true || ifAbsent === true) return undefined;
   state.write(statement.writes);
   return WRITTEN;
+}
+
+/** What has to wait for a lock or a proof asks again in `statement-run.ts`, with the locks that it has got here. */
+function lockedNow(
+  statement: LockedRead,
+  state: TransactionState,
+  lock: AnswersNow["lockNow"],
+): StatementResult | undefined {
+  if (statement.isShown && state.isUnproved) return undefined;
+  const request = lockedReadRequest(statement, state);
+  const answer = request && lock(request);
+  if (request === undefined || answer?.type !== "locked-values") return undefined;
+  const end = takeLockedValues(statement, request, answer, state);
+  return "busy" in end || (statement.isShown && state.isUnproved) ? undefined : { type: "values", values: end.values };
 }
 
 /** M1 of `transaction.ts`. */

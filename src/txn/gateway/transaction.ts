@@ -41,7 +41,7 @@ import {
   defaultCoordinatorOptions,
 } from "./coordinator.ts";
 import { statementFault } from "./statement-check.ts";
-import { type ReadNow, statementNow } from "./statement-now.ts";
+import { type AnswersNow, statementNow } from "./statement-now.ts";
 import { type StatementEffect, StatementRun } from "./statement-run.ts";
 import { type Savepoint, type StatementOptions, TransactionState } from "./transaction-state.ts";
 
@@ -146,11 +146,15 @@ export class Transaction {
     if (at > this.#state.newestSnapshot) this.#state.newestSnapshot = at;
   }
 
-  /** The result of a statement that needs no request. undefined: nothing was done, and `step` has to run it. */
-  runNow(statement: Statement, read: ReadNow): StatementResult | undefined {
-    if (this.#phase.type !== "open" || (statement.type !== "read" && statement.type !== "write")) return undefined;
+  /** The result of a statement that needs no request. undefined: `step` has to run it. */
+  runNow(statement: Statement, answers: AnswersNow): StatementResult | undefined {
+    if (
+      this.#phase.type !== "open" ||
+      (statement.type !== "read" && statement.type !== "write" && statement.type !== "locked-read")
+    )
+      return undefined;
     if (statementFault(statement, this.#state.buffer, this.#options.limits) !== undefined) return undefined;
-    const result = statementNow(statement, this.#state, read);
+    const result = statementNow(statement, this.#state, answers);
     if (result !== undefined) this.#answered++;
     return result;
   }

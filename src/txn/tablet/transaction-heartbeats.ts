@@ -8,6 +8,9 @@
  */
 import type { TransactionId } from "../tablet-protocol.ts";
 
+/** Each lock is a heartbeat, and a transaction takes several within a moment. */
+const PRECISION_MS = 5;
+
 export class TransactionHeartbeats {
   readonly #max: number;
   /** The longest silent transaction comes first. */
@@ -22,6 +25,7 @@ export class TransactionHeartbeats {
   }
 
   heard(transaction: TransactionId, nowMs: number): void {
+    if (nowMs - (this.#heardMs.get(transaction) ?? Number.NEGATIVE_INFINITY) < PRECISION_MS) return;
     this.#heardMs.delete(transaction);
     this.#heardMs.set(transaction, nowMs);
     if (this.#heardMs.size <= this.#max) return;
