@@ -49,12 +49,24 @@ export const INT_RANGES = {
   bigint: [-9_223_372_036_854_775_808n, 9_223_372_036_854_775_807n],
 } as const;
 
+/** Up to nine digits, perhaps after a minus: nearly all parameters. undefined: anything else. */
+function plainInteger(text: string): number | undefined {
+  const from = text.startsWith("-") ? 1 : 0;
+  if (text.length === from || text.length > from + 9) return undefined;
+  let value = 0;
+  for (let i = from; i < text.length; i++) {
+    const digit = text.charCodeAt(i) - 0x30;
+    if (digit < 0 || digit > 9) return undefined;
+    value = value * 10 + digit;
+  }
+  return from === 0 ? value : 0 - value;
+}
+
 export function parseInteger(text: string, typeName: "smallint" | "integer"): number {
-  const digits = integer.exec(text)?.[1];
-  if (digits === undefined) throw new SqlError("22P02", `invalid input syntax for type ${typeName}: "${text}"`);
-  const value = Number(digits);
-  const [least, most] = INT_RANGES[typeName];
-  if (value < least || value > most) {
+  const value = plainInteger(text) ?? Number(integer.exec(text)?.[1]);
+  if (Number.isNaN(value)) throw new SqlError("22P02", `invalid input syntax for type ${typeName}: "${text}"`);
+  const range = INT_RANGES[typeName];
+  if (value < range[0] || value > range[1]) {
     throw new SqlError("22003", `value "${text}" is out of range for type ${typeName}`);
   }
   return value + 0; // −0 becomes 0
