@@ -1,7 +1,7 @@
 /** Functions of bytea, encodings, digests, and uuid. */
 import { BytesError, concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { byteaType, escapeBytes, parseHex, textOfBytes, uuidOfHex } from "../values/text-types.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { fn, type FunctionDefinition, operator } from "./define-function.ts";
@@ -75,6 +75,8 @@ function checkIndex(bytes: Uint8Array, index: number): void {
 
 function checkUtf8(encoding: string): void {
   if (!/^(utf-?8|unicode)$/i.test(encoding)) {
+    if (/^(latin|win|iso|euc|koi|sql_ascii|sjis|big5|gb)/i.test(encoding))
+      throw notSupported(`the encoding ${encoding}`);
     throw new SqlError("22023", `invalid source encoding name "${encoding}"`);
   }
 }

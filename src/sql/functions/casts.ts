@@ -90,6 +90,13 @@ function entryOf(from: SqlType, to: SqlType): Entry | undefined {
 
 type Convert = ResolvedCast["convert"];
 
+/** Types whose text depends on no setting, and those that are read without one. An index may have such a cast: `(data ->> 'id')::int`. */
+const fixedTexts = /^(bool|int[248]|numeric|oid|uuid|jsonb?)$/;
+const fixedInputs = /^(bool|int[248]|numeric|oid|uuid|jsonb?|float[48]|bytea)$/;
+
+const volatilityOfText = ({ schema, name }: SqlType, fixed: RegExp): Volatility =>
+  schema === "pg_catalog" && fixed.test(name) ? "immutable" : "stable";
+
 const isString = (type: SqlType): boolean => type.category === "S";
 
 /**
@@ -134,8 +141,8 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
     const parsed = to.parse(from.textOf(value, environment), to.name === "interval" ? typmod : -1, environment);
     return typmod < 0 ? parsed : to.coerce(parsed, typmod, isExplicit);
   };
-  if (isString(to)) return cast("assignment", throughText, false, "stable");
-  if (isString(from)) return cast("explicit", throughText, false, "stable");
+  if (isString(to)) return cast("assignment", throughText, false, volatilityOfText(from, fixedTexts));
+  if (isString(from)) return cast("explicit", throughText, false, volatilityOfText(to, fixedInputs));
   return undefined;
 }
 

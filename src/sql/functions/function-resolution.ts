@@ -6,7 +6,7 @@
  *     resolveOperator("-", undefined, int4, types)                 with one argument
  */
 import { notSupported, SqlError } from "../sql-error.ts";
-import { laterFunctions } from "./later-names.ts";
+import { laterFunctions, laterOperators } from "./later-names.ts";
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { findCast } from "./casts.ts";
@@ -74,6 +74,7 @@ export function resolveOperator(
       hint: "Could not choose a best candidate operator. You might need to add explicit type casts.",
     });
   }
+  if (laterOperators.has(name)) throw notSupported(`operator ${text}`);
   const hint =
     left === undefined
       ? "No operator matches the given name and argument type. You might need to add an explicit type cast."

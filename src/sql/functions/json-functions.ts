@@ -78,6 +78,12 @@ const paths: readonly FunctionDefinition[] = [
 
 const plainOrNull = (text: string | null): string | null => (text === null ? null : plainOfJson(text));
 
+const exists = (_: SqlEnvironment, json: Jsonb, key: string): boolean => hasKey(json.root, key);
+const existsAny = (_: SqlEnvironment, json: Jsonb, keys: SqlArray): boolean =>
+  stepsOf(keys).some((key) => key !== null && hasKey(json.root, key));
+const existsAll = (_: SqlEnvironment, json: Jsonb, keys: SqlArray): boolean =>
+  stepsOf(keys).every((key) => key === null || hasKey(json.root, key));
+
 const changes: readonly FunctionDefinition[] = [
   operator("jsonb || jsonb jsonb", (_, a: Jsonb, b: Jsonb) => new Jsonb(concatenateNodes(a.root, b.root))),
   operator("jsonb - text jsonb", (_, json: Jsonb, key: string) => new Jsonb(deleteKeys(json.root, [key]))),
@@ -92,13 +98,13 @@ const changes: readonly FunctionDefinition[] = [
   ),
   operator("jsonb @> jsonb bool", (_, a: Jsonb, b: Jsonb) => containsNode(a.root, b.root)),
   operator("jsonb <@ jsonb bool", (_, a: Jsonb, b: Jsonb) => containsNode(b.root, a.root)),
-  operator("jsonb ? text bool", (_, json: Jsonb, key: string) => hasKey(json.root, key)),
-  operator("jsonb ?| text[] bool", (_, json: Jsonb, keys: SqlArray) =>
-    stepsOf(keys).some((key) => key !== null && hasKey(json.root, key)),
-  ),
-  operator("jsonb ?& text[] bool", (_, json: Jsonb, keys: SqlArray) =>
-    stepsOf(keys).every((key) => key === null || hasKey(json.root, key)),
-  ),
+  operator("jsonb ? text bool", exists),
+  operator("jsonb ?| text[] bool", existsAny),
+  operator("jsonb ?& text[] bool", existsAll),
+  // For Knex and others, where `?` stands for a parameter.
+  fn("jsonb_exists(jsonb, text) bool", exists),
+  fn("jsonb_exists_any(jsonb, text[]) bool", existsAny),
+  fn("jsonb_exists_all(jsonb, text[]) bool", existsAll),
   fn(
     "jsonb_set(jsonb, text[], jsonb, create_if_missing bool=) jsonb",
     (_, json: Jsonb, path: SqlArray, value: Jsonb, isCreated) =>

@@ -11,6 +11,8 @@ export const laterTypes: ReadonlySet<string> = namesOf(`
   tstzmultirange tstzrange tsvector txid_snapshot varbit xid8 xml
 `);
 
+export const laterOperators: ReadonlySet<string> = namesOf("@? @@ ~<~ ~<=~ ~>~ ~>=~");
+
 export const laterFunctions: ReadonlySet<string> = namesOf(`
   abbrev area array_to_tsvector broadcast center col_description convert current_query cursor_to_xml cursor_to_xmlschema database_to_xml
   database_to_xml_and_xmlschema database_to_xmlschema datemultirange diagonal diameter family get_bit get_current_ts_config getdatabaseencoding

@@ -9,7 +9,7 @@ import { utf8Length } from "../values/jsonb-order.ts";
 import { characterCount, isPlain, sliceCharacters } from "../values/text-order.ts";
 import { checkedInteger } from "./casts.ts";
 import { fn, type FunctionDefinition, generic, genericOperator, operator, setOf } from "./define-function.ts";
-import { hashBytes } from "./hash-text.ts";
+import { hashBytes, hashBytesExtended } from "./hash-text.ts";
 import { quoteIdentifier, quoteLiteral } from "./quote.ts";
 
 /** The longest text that a function makes, in characters. PostgreSQL's own limit is a gigabyte. */
@@ -249,6 +249,7 @@ export const textFunctions: readonly FunctionDefinition[] = [
         value === null ? "NULL" : quoteLiteral(castText(value, typeOf(0), env)),
     laxStable,
   ),
+  fn("hashtextextended(text, int8) int8", (_, text: string, seed: bigint) => hashBytesExtended(utf8(text), seed)),
   fn("hashtext(text) int4", (_, text: string) => hashBytes(utf8(text))),
   fn("md5(text) text", ({ kernels }, text: string) => {
     const digest = kernels.md5();

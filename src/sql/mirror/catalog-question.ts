@@ -11,7 +11,7 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 
 /** Functions that read the catalog. */
 const catalogFunctions =
-  /^(pg_get_(?!serial_sequence)\w+|format_type|obj_description|col_description|shobj_description|has_\w+_privilege|pg_\w+_is_visible|to_reg\w+|pg_(total_)?relation_size|pg_table_size|pg_indexes_size|pg_database_size|pg_size_pretty|pg_encoding_to_char|pg_tablespace_location|pg_show_all_settings|pg_options_to_table|_pg_\w+|pg_relation_is_publishable)$/;
+  /^(pg_get_(?!serial_sequence)\w+|format_type|obj_description|col_description|shobj_description|has_\w+_privilege|pg_\w+_is_visible|to_reg\w+|pg_(total_)?relation_size|pg_table_size|pg_indexes_size|pg_database_size|pg_encoding_to_char|pg_tablespace_location|pg_show_all_settings|pg_options_to_table|_pg_\w+|pg_relation_is_publishable)$/;
 
 /** The mirror would answer with its own sessions and locks, as if nobody else were there. */
 const liveViews: ReadonlySet<string> = new Set([
