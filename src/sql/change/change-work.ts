@@ -15,8 +15,9 @@
 import { keyName } from "../../txn/key-name.ts";
 import type { Constraint, ForeignKey, Index, Table } from "../catalog/relation.ts";
 import type { SqlRow } from "../session/sql-session.ts";
-import { SqlError } from "../sql-error.ts";
+import { SqlError, type SqlErrorFields } from "../sql-error.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { isSame, type TypedColumns } from "./same-value.ts";
 
@@ -65,6 +66,12 @@ export interface UniqueEntry {
 
 /** Foreign keys that point to a table, each with the table that has it. */
 export type ReferencesTo = (table: Table) => readonly { readonly child: Table; readonly reference: Reference }[];
+
+/** The fields of an error that name a table. */
+export const tableFields = (table: Table, types: SqlTypes): Pick<SqlErrorFields, "schema" | "table"> => ({
+  schema: types.byOid(table.rowType)?.schema,
+  table: table.name,
+});
 
 export const referencesOf = ({ constraints }: Table): readonly Reference[] =>
   constraints.filter((constraint): constraint is Reference => constraint.type === "foreign-key");
@@ -126,7 +133,7 @@ export class ChangeWork {
   duplicate({ table, index, values, writer }: UniqueEntry): SqlError {
     return new SqlError("23505", `duplicate key value violates unique constraint "${index.name}"`, {
       detail: `Key ${keyText(table, index, values, writer, this.#environment)} already exists.`,
-      table: table.name,
+      ...tableFields(table, this.#environment.types),
       constraint: index.name,
     });
   }
@@ -159,7 +166,8 @@ export class ChangeWork {
   }
 
   #needParent(table: Table, reference: Reference, values: readonly SqlValue[], _writer: TypedColumns): void {
-    if (isReferring(table, reference, values)) this.#checks.push({ type: "child", table, reference, values });
+    if (isReferring(table, reference, values, this.#environment.types))
+      this.#checks.push({ type: "child", table, reference, values });
   }
 }
 
@@ -172,7 +180,7 @@ export function couldNotCreate(index: Index, { fields }: SqlError): SqlError {
 }
 
 /** Whether a child with these values needs a parent. 23503 for a mixture of nulls and values that MATCH FULL forbids. */
-export function isReferring(table: Table, reference: Reference, values: readonly SqlValue[]): boolean {
+export function isReferring(table: Table, reference: Reference, values: readonly SqlValue[], types: SqlTypes): boolean {
   if (!values.includes(null)) return true;
   if (reference.match === "simple" || values.every((value) => value === null)) return false;
   throw new SqlError(
@@ -180,7 +188,7 @@ export function isReferring(table: Table, reference: Reference, values: readonly
     `insert or update on table "${table.name}" violates foreign key constraint "${reference.name}"`,
     {
       detail: "MATCH FULL does not allow mixing of null and nonnull key values.",
-      table: table.name,
+      ...tableFields(table, types),
       constraint: reference.name,
     },
   );

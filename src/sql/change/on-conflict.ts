@@ -2,21 +2,20 @@
  * ON CONFLICT: the keys of new rows are locked before anything is written, whether they exist or not, so nobody else can insert them meanwhile.
  * Source  PostgreSQL 15, infer_arbiter_indexes() in src/backend/optimizer/util/plancat.c, and its documentation of INSERT.
  */
-import type { OnConflictClause, RangeVar } from "@pgsql/types";
+import type { InferClause, OnConflictClause, RangeVar } from "@pgsql/types";
 import { keyName } from "../../txn/key-name.ts";
 import type { Index, Table } from "../catalog/relation.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { SqlError } from "../sql-error.ts";
-import { textOfNode } from "../syntax/deparse.ts";
-import { as } from "../syntax/node-tag.ts";
 import { rowOfEntry } from "../storage/table-entries.ts";
 import type { ChangeExecution } from "./change-execution.ts";
+import { tableFields } from "./change-work.ts";
 import { assignments } from "./plan-update.ts";
 import { isKey, type TableWriter } from "./table-writer.ts";
 
-/** Writes the rows, and returns those that were inserted or updated, as they are now. */
+/** Writes the rows, and returns those that were inserted or updated, as they are now. An updated one has its `xmax` behind its columns. */
 export type ConflictRun = (rows: readonly SqlRow[], execution: ChangeExecution) => Promise<readonly SqlRow[]>;
 
 export function planConflict(
@@ -27,7 +26,7 @@ export function planConflict(
   context: PlanContext,
 ): ConflictRun {
   const { table } = writer;
-  const arbiters = arbitersOf(clause, table);
+  const arbiters = arbitersOf(clause, table, (infer, indexes) => change.inferred(infer, relation, table, indexes));
   if (clause.action !== "ONCONFLICT_UPDATE") {
     return async (rows, execution) => {
       const written: SqlRow[] = [];
@@ -64,11 +63,15 @@ export function planConflict(
       const after = await assign(before, values, execution);
       await writer.update(key, before, after, execution);
       execution.work.touched.add(keyName(key));
-      written.push(after);
+      written.push([...after, transactionId(execution)]);
     }
     return written;
   };
 }
+
+/** The low 32 bits of `txid_current()`, and never 0. */
+const transactionId = ({ environment }: ChangeExecution): number =>
+  Math.max(1, Number(BigInt.asUintN(32, environment.transactionTimestamp)));
 
 /** The key of the row that is in the way. `own`: this statement has just inserted it. */
 async function existing(
@@ -81,7 +84,10 @@ async function existing(
   const deferrable = arbiters.find(({ isDeferrable }) => isDeferrable === true);
   if (deferrable !== undefined) {
     const message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
-    throw new SqlError("55000", message, { table: table.name, constraint: deferrable.name });
+    throw new SqlError("55000", message, {
+      ...tableFields(table, execution.environment.types),
+      constraint: deferrable.name,
+    });
   }
   const entries = await writer.everything(row, execution);
   const wanted = entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid));
@@ -98,7 +104,11 @@ async function existing(
   return undefined;
 }
 
-function arbitersOf({ infer, action }: OnConflictClause, table: Table): readonly Index[] {
+function arbitersOf(
+  { infer, action }: OnConflictClause,
+  table: Table,
+  inferred: (infer: InferClause, indexes: readonly Index[]) => readonly Index[],
+): readonly Index[] {
   const unique = table.indexes.filter((index) => isKey(index) && index.state !== "delete-only");
   if (infer === undefined) {
     if (action !== "ONCONFLICT_UPDATE") return unique;
@@ -114,20 +124,9 @@ function arbitersOf({ infer, action }: OnConflictClause, table: Table): readonly
     if (index !== undefined) return [index];
     throw new SqlError("42704", `constraint "${infer.conname}" for table "${table.name}" does not exist`);
   }
-  const parts = (infer.indexElems ?? []).map((node) => {
-    const element = as(node, "IndexElem");
-    if (element?.name === undefined) return element?.expr === undefined ? "" : textOfNode(element.expr);
-    const column = table.columns.find(({ name }) => name === element.name);
-    if (column === undefined) throw new SqlError("42703", `column "${element.name}" does not exist`);
-    return column.number;
-  });
-  const where = infer.whereClause === undefined ? undefined : textOfNode(infer.whereClause);
-  const found = unique.filter(
-    (index) =>
-      index.state === "public" &&
-      index.key.length === parts.length &&
-      index.key.every((part) => parts.includes(part.column ?? part.expression?.sql ?? "")) &&
-      (index.where === undefined || index.where.sql === where),
+  const found = inferred(
+    infer,
+    unique.filter(({ state }) => state === "public"),
   );
   if (found.length > 0) return found;
   throw new SqlError("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification");

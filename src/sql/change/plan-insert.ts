@@ -8,7 +8,7 @@ import type { ChangeBinding } from "../query/change-rows.ts";
 import { DEFAULT_VALUE, type PlanContext, type QueryRows, RowChanged } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { follow, type Soon } from "../soon.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
@@ -63,7 +63,10 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
           count += written.length;
           if (returning !== undefined && written.length > 0) {
             const results: SqlRow[] = [];
-            for (const row of written) results.push(await returning.evaluate(row, execution));
+            for (const row of written) {
+              const withXmax = row.length > table.columns.length ? row : [...row, 0];
+              results.push(await returning.evaluate(withXmax, execution));
+            }
             await give(results);
           }
           execution.check?.();
@@ -154,7 +157,8 @@ function onlyOnce(rows: readonly SqlRow[]): QueryRows {
 function listedColumns({ cols = [] }: InsertStmt, change: ChangeBinding, table: Table): readonly Column[] {
   const columns: Column[] = [];
   for (const node of cols) {
-    const { name = "", location } = as(node, "ResTarget") ?? {};
+    const { name = "", location, indirection } = as(node, "ResTarget") ?? {};
+    if (indirection !== undefined) throw notSupported("INSERT into a field or an item of a column");
     const column = table.columns.find((candidate) => candidate.name === name);
     if (column === undefined) {
       throw change.binding.error("42703", `column "${name}" of relation "${table.name}" does not exist`, location);

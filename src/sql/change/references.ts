@@ -11,7 +11,14 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeSession } from "./change-execution.ts";
-import { type ChildCheck, type ParentCheck, type Reference, type ReferenceCheck, referencesOf } from "./change-work.ts";
+import {
+  type ChildCheck,
+  type ParentCheck,
+  type Reference,
+  type ReferenceCheck,
+  referencesOf,
+  tableFields,
+} from "./change-work.ts";
 
 export interface ReferenceContext {
   readonly catalog: Catalog;
@@ -95,7 +102,7 @@ export async function checkChildren(
       `insert or update on table "${table.name}" violates foreign key constraint "${reference.name}"`,
       {
         detail: `Key (${names.join(", ")})=(${text}) is not present in table "${parent.name}".`,
-        table: table.name,
+        ...tableFields(table, context.catalog.types),
         constraint: reference.name,
       },
     );
@@ -235,7 +242,7 @@ async function refuseChildren(
     `update or delete on table "${table.name}" violates foreign key constraint "${reference.name}" on table "${child.name}"`,
     {
       detail: `Key (${parents.join(", ")})=(${text}) is still referenced from table "${child.name}".`,
-      table: child.name,
+      ...tableFields(child, context.catalog.types),
       constraint: reference.name,
     },
   );

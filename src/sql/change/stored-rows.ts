@@ -15,7 +15,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { BulkWriter } from "./bulk-writer.ts";
 import type { ChangeExecution } from "./change-execution.ts";
-import { columnValues, couldNotCreate, isReferring, type Reference } from "./change-work.ts";
+import { columnValues, couldNotCreate, isReferring, type Reference, tableFields } from "./change-work.ts";
 import { checkChildren } from "./references.ts";
 import { type Entry, TableWriter } from "./table-writer.ts";
 
@@ -133,18 +133,23 @@ export class StoredRows implements RowChanges {
           if ((row[place] ?? null) !== null) continue;
           const column = table.columns[place]?.name ?? "";
           const message = `column "${column}" of relation "${table.name}" contains null values`;
-          throw new SqlError("23502", message, { table: table.name, column });
+          throw new SqlError("23502", message, { ...tableFields(table, execution.environment.types), column });
         }
         for (const { name, expression } of expressions) {
           if ((await expression.evaluate(row, execution)) !== false) continue;
           const message = `check constraint "${name}" of relation "${table.name}" is violated by some row`;
-          throw new SqlError("23514", message, { table: table.name, constraint: name });
+          throw new SqlError("23514", message, {
+            ...tableFields(table, execution.environment.types),
+            constraint: name,
+          });
         }
       }
       const checks = references.flatMap((reference) =>
         rows.flatMap((row) => {
           const values = columnValues(table, reference.columns, row);
-          return isReferring(table, reference, values) ? { type: "child" as const, table, reference, values } : [];
+          return isReferring(table, reference, values, execution.environment.types)
+            ? { type: "child" as const, table, reference, values }
+            : [];
         }),
       );
       if (checks.length === 0) return;

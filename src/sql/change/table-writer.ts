@@ -20,6 +20,7 @@ import { decodeConstant, encodeRow, RowReader, type StoredColumn } from "../valu
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
+import { tableFields } from "./change-work.ts";
 import { isSame } from "./same-value.ts";
 
 interface IndexPartWriter {
@@ -146,8 +147,8 @@ export class TableWriter {
     }
   }
 
-  get #names(): { readonly table: string } {
-    return { table: this.table.name };
+  get #names(): ReturnType<typeof tableFields> {
+    return tableFields(this.table, this.#types);
   }
 
   #nullError(column: Column, values: SqlRow, execution: ChangeExecution): SqlError {

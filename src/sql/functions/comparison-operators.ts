@@ -129,5 +129,7 @@ export const comparisonOperators: readonly FunctionDefinition[] = [
   ),
   operator("xid = xid bool", native["="]),
   operator("xid <> xid bool", native["<>"]),
+  operator("xid = int4 bool", (_, a: number, b: number) => a === b >>> 0),
+  operator("xid <> int4 bool", (_, a: number, b: number) => a !== b >>> 0),
   ...["anyarray", "anyenum", "record"].flatMap(polymorphic),
 ];

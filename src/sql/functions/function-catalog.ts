@@ -9,6 +9,7 @@ import type { FunctionDefinition } from "./define-function.ts";
 import { formatFunctions } from "./format-functions.ts";
 import { integerFunctions } from "./integer-functions.ts";
 import { jsonFunctions } from "./json-functions.ts";
+import { jsonRecordFunctions } from "./json-records.ts";
 import { numberFunctions } from "./number-functions.ts";
 import { patternFunctions } from "./pattern-functions.ts";
 import { seriesFunctions } from "./series-functions.ts";
@@ -28,6 +29,7 @@ const all: readonly (readonly FunctionDefinition[])[] = [
   formatFunctions,
   arrayFunctions,
   jsonFunctions,
+  jsonRecordFunctions,
   seriesFunctions,
   aggregates,
   collectingAggregates,

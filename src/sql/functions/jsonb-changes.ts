@@ -96,6 +96,37 @@ export function changeAt(node: JsonNode, path: readonly (string | null)[], chang
   }
 }
 
+/** An array grows to the index that is assigned. */
+const ITEMS_MAX = 1_000_000;
+
+/** `SET j['a'][2] = …`. What is missing on the way is made: an array for a number, otherwise an object. */
+export function assignAt(
+  node: JsonNode | undefined,
+  path: readonly (string | number)[],
+  value: JsonNode,
+  position = 1,
+): JsonNode {
+  const [step, ...rest] = path;
+  if (step === undefined) return value;
+  const isIndex = typeof step === "number" || (position > 1 && /^-?\d+$/.test(step));
+  const own = node !== undefined ? node : isIndex ? [] : new Map<string, JsonNode>();
+  const below = (inner: JsonNode | undefined): JsonNode => assignAt(inner, rest, value, position + 1);
+  if (isObject(own)) return jsonObject([...own, [String(step), below(own.get(String(step)))]]);
+  if (!isList(own)) {
+    throw new SqlError("22023", "cannot replace existing key", {
+      detail: "The path assumes key is a composite object, but it is a scalar value.",
+    });
+  }
+  const wanted = indexOf(String(step), position);
+  const index = wanted < 0 ? own.length + wanted : wanted;
+  if (index < 0) throw new SqlError("22023", `path element at position ${position} is out of range: ${wanted}`);
+  if (index >= Math.max(own.length, ITEMS_MAX))
+    throw new SqlError("54000", `number of jsonb array elements exceeds the maximum allowed (${ITEMS_MAX})`);
+  return Array.from({ length: Math.max(own.length, index + 1) }, (_, i) =>
+    i === index ? below(own[i]) : (own[i] ?? null),
+  );
+}
+
 export function withoutNulls(node: JsonNode): JsonNode {
   if (isList(node)) return node.map(withoutNulls);
   if (!isObject(node)) return node;

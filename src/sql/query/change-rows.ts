@@ -4,6 +4,7 @@
  */
 import type {
   DeleteStmt,
+  InferClause,
   InsertStmt,
   Node,
   OnConflictClause,
@@ -12,21 +13,23 @@ import type {
   UpdateStmt,
   WithClause,
 } from "@pgsql/types";
-import type { Column, Table } from "../catalog/relation.ts";
+import type { Column, Index, StoredExpression, Table } from "../catalog/relation.ts";
 import { notSupported, type SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
-import { partOfRow, withItem } from "./bind/assignments.ts";
+import { partOfRow, withPart } from "./bind/assignments.ts";
 import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
-import { coerce, toBoolean } from "./bind/coercion.ts";
+import { coerce, toBoolean, toKnown } from "./bind/coercion.ts";
 import { expandRow } from "./bind/expressions.ts";
 import { bindFrom, bindTable, findRelation, join } from "./bind/from.ts";
 import { Scope, type ScopeTable } from "./bind/scope.ts";
 import { bindQuery } from "./bind/select.ts";
+import { bindStored } from "./bind/stored-expressions.ts";
 import { bindWith } from "./bind/with.ts";
 import type { Computed, Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
-import { constantOf, variableOf } from "./bound/expression.ts";
+import { conjunctsOf, constantOf, keyOf, some, variableOf } from "./bound/expression.ts";
 import { planNode } from "./plan-query.ts";
+import { implies } from "./plan/implies.ts";
 import {
   type Assigned,
   type ConflictUpdate,
@@ -161,7 +164,9 @@ export class ChangeBinding {
       }
       const old = before?.expression ?? storedColumn(scope, column);
       const e =
-        indirection === undefined || old === undefined ? value : withItem(binding, scope, old, indirection, value);
+        indirection === undefined || old === undefined
+          ? value
+          : withPart(binding, scope, old, indirection, { ...value, location });
       found.set(column.number, {
         assigned,
         expression: assign(binding, e, column),
@@ -268,10 +273,51 @@ export class ChangeBinding {
     };
   }
 
-  /** RETURNING of INSERT: the row has the table's columns. */
-  returning(list: readonly Node[], relation: RangeVar): ReturningRows {
+  /** The indexes that `ON CONFLICT (…) WHERE …` means: the same columns and expressions, and a condition that follows from the given one. */
+  inferred(
+    { indexElems = [], whereClause, location }: InferClause,
+    relation: RangeVar,
+    table: Table,
+    candidates: readonly Index[],
+  ): readonly Index[] {
+    const { binding } = this;
     const { scope, row } = this.#rowScope(relation, false);
-    return returningRows(this.binding, scope, list, row);
+    const bind = (node: Node): Expression => binding.binders.expression(binding, scope, node);
+    const stored = (expression: StoredExpression): Expression =>
+      bindStored(binding.context, expression, row, table.name);
+    scope.clause = "index expressions";
+    const wanted = new Set(
+      indexElems.map((node) => keyOf(toKnown(binding, bind(inferredPart(binding, node, location))))),
+    );
+    scope.clause = "index predicates";
+    const conditions = conjunctsOf(whereClause && toBoolean(binding, bind(whereClause), "WHERE"));
+    const fitting = candidates.filter(({ key }) => {
+      const parts = key.flatMap(({ column, expression }) =>
+        expression === undefined
+          ? row.filter(({ columnNumber }) => columnNumber === column).map((it) => variableOf(it))
+          : stored(expression),
+      );
+      const keys = new Set(parts.map(keyOf));
+      return keys.size === wanted.size && [...keys].every((it) => wanted.has(it));
+    });
+    const found = fitting.filter(({ where }) => where === undefined || implies(conditions, stored(where)));
+    const hasParameter = conditions.some((condition) => some(condition, ({ type }) => type === "parameter"));
+    if (found.length === 0 && fitting.length > 0 && hasParameter)
+      throw notSupported("a parameter in the condition that chooses the index of ON CONFLICT");
+    return found;
+  }
+
+  /**
+   * RETURNING of INSERT: the row has the table's columns and then `xmax`, which programs compare with 0 to tell new rows from those that ON CONFLICT
+   * has updated.
+   */
+  returning(list: readonly Node[], relation: RangeVar): ReturningRows {
+    const { binding } = this;
+    const { scope, row } = this.#rowScope(relation, false);
+    const xmax = binding.variable("xmax", binding.type("xid"));
+    const expression = variableOf(xmax);
+    scope.tables = scope.tables.map((table) => ({ ...table, systemColumns: [{ name: "xmax", expression }] }));
+    return returningRows(binding, scope, list, [...row, xmax]);
   }
 
   #rowScope(relation: RangeVar, hasExcluded: boolean): { readonly scope: Scope; readonly row: readonly Variable[] } {
@@ -288,6 +334,17 @@ export class ChangeBinding {
     scope.tables = tables;
     return { scope, row: columnsOf(tables) };
   }
+}
+
+function inferredPart(binding: Binding, node: Node, location: number | undefined): Node {
+  const { name = "", expr, ordering, nulls_ordering: nulls, collation, opclass } = as(node, "IndexElem") ?? {};
+  if (ordering === "SORTBY_ASC" || ordering === "SORTBY_DESC")
+    throw binding.error("42P10", "ASC/DESC is not allowed in ON CONFLICT clause", location);
+  if (nulls === "SORTBY_NULLS_FIRST" || nulls === "SORTBY_NULLS_LAST")
+    throw binding.error("42P10", "NULLS FIRST/LAST is not allowed in ON CONFLICT clause", location);
+  if (collation !== undefined || opclass !== undefined)
+    throw notSupported("a collation or an operator class in ON CONFLICT");
+  return expr ?? { ColumnRef: { fields: [{ String: { sval: name } }] } };
 }
 
 interface Assignment {

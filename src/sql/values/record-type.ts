@@ -108,6 +108,8 @@ export function recordTypeOf(types: SqlTypes): SqlType {
   });
 }
 
+export const isComposite = (type: SqlType): type is CompositeType => type.kind === "composite";
+
 /** The type of a table's rows, or one made by CREATE TYPE … AS (…). */
 export function compositeType({ fields, ...definition }: CompositeDefinition, types: SqlTypes): CompositeType {
   const oids = fields.map(({ type }) => type.oid);

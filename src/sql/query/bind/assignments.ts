@@ -1,16 +1,20 @@
 /**
- * What SET may contain beside plain expressions: `SET (a, b) = (SELECT …)` and `SET a[2] = 5`.
+ * What SET may contain beside plain expressions: `SET (a, b) = (SELECT …)`, `SET a[2] = 5`, `SET a.field = 5` and `SET j['key'] = '5'`.
  * Source  PostgreSQL 15, src/backend/parser/parse_target.c, and chapter 8.15.4 of its documentation.
  */
 import type { MultiAssignRef, Node } from "@pgsql/types";
+import { assignAt } from "../../functions/jsonb-changes.ts";
+import type { Evaluate } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
-import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
+import type { SqlType } from "../../values/sql-type.ts";
+import { Jsonb, SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, coerceTo } from "./coercion.ts";
 import type { Scope } from "./scope.ts";
+import { fieldOf, fieldsOf } from "./subscripts.ts";
 
 /** One of several columns that a row or a query gives. `SetToDefault` comes back as it is. */
 export function partOfRow(
@@ -44,8 +48,71 @@ export function partOfRow(
   return { type: "subquery", kind: "scalar", query, dataType: variable.type, typmod: variable.typmod };
 }
 
-/** The column's array with another item. */
-export function withItem(
+/** The value of a column with another field, member or item. */
+export function withPart(
+  binding: Binding,
+  scope: Scope,
+  old: Expression,
+  path: readonly Node[],
+  part: Expression,
+): Expression {
+  const type = old.dataType;
+  const name = as(path[0], "String")?.sval;
+  if (name === undefined) {
+    if (path.some((step) => !("A_Indices" in step))) throw notSupported("assigning to a field of an item");
+    return (type.name === "jsonb" ? withMember : withItem)(binding, scope, old, path, part);
+  }
+  const field = fieldOf(binding, old, name);
+  const given = path.length === 1 ? part : withPart(binding, scope, field, path.slice(1), part);
+  const value = coerce(binding, given, field.dataType, { typmod: field.typmod, context: "assignment" });
+  if (value === undefined) {
+    const message = `subfield "${name}" is of type ${field.dataType.sqlName} but expression is of type ${given.dataType.sqlName}`;
+    throw binding.error("42804", message, part.location, { hint: "You will need to rewrite or cast the expression." });
+  }
+  const fields = fieldsOf(binding, old);
+  const args = fields.map((it) => (it.name === name ? value : it.expression));
+  return { type: "row", args, names: fields.map((it) => it.name), dataType: type, typmod: -1 };
+}
+
+function withMember(
+  binding: Binding,
+  scope: Scope,
+  old: Expression,
+  subscripts: readonly Node[],
+  member: Expression,
+): Expression {
+  const steps = subscripts.map((node) => {
+    const { is_slice: isSlice, uidx } = as(node, "A_Indices") ?? {};
+    if (isSlice === true || uidx === undefined)
+      throw binding.error("42804", "jsonb subscript does not support slices", undefined);
+    const step = binding.binders.expression(binding, scope, uidx);
+    const known = coerce(binding, step, binding.type("text")) ?? coerce(binding, step, binding.type("int4"));
+    if (known !== undefined) return known;
+    throw binding.error("42804", `subscript type ${step.dataType.sqlName} is not supported`, step.location);
+  });
+  const args = [old, assignedPart(binding, member, old.dataType), ...steps];
+  return changeOf("jsonb_assign", old, args, (_environment, json: Jsonb | null, value: Jsonb | null, ...path) => {
+    if (path.includes(null)) throw new SqlError("22004", "jsonb subscript in assignment must not be null");
+    return new Jsonb(assignAt(json?.root, path as readonly (string | number)[], value?.root ?? null)); // text or int4
+  });
+}
+
+function assignedPart(binding: Binding, part: Expression, type: SqlType): Expression {
+  const value = coerce(binding, part, type, { context: "assignment" });
+  if (value !== undefined) return value;
+  const message = `subscripted assignment requires type ${type.sqlName} but expression is of type ${part.dataType.sqlName}`;
+  throw binding.error("42804", message, part.location, { hint: "You will need to rewrite or cast the expression." });
+}
+
+/** A call that returns a value of the type of `old`. */
+function changeOf(name: string, old: Expression, args: readonly Expression[], evaluate: Evaluate): Expression {
+  const { dataType } = old;
+  const argumentTypes = args.map((arg) => arg.dataType);
+  const call = { name, casts: [], argumentTypes, resultType: dataType, isStrict: false, evaluate };
+  return { type: "call", call: { ...call, volatility: "immutable" }, args, dataType, typmod: -1 };
+}
+
+function withItem(
   binding: Binding,
   scope: Scope,
   array: Expression,
@@ -53,34 +120,20 @@ export function withItem(
   item: Expression,
 ): Expression {
   const { element } = array.dataType;
-  if (element === undefined) throw notSupported("assigning to a field of a column");
+  if (element === undefined) {
+    const message = `cannot subscript type ${array.dataType.sqlName} because it does not support subscripting`;
+    throw binding.error("42804", message, array.location);
+  }
   const int4 = binding.type("int4");
   const indices = subscripts.map((node) => {
     const { is_slice: isSlice, uidx } = as(node, "A_Indices") ?? {};
     if (isSlice === true || uidx === undefined) throw notSupported("assigning to a slice of an array");
     return coerceTo(binding, binding.binders.expression(binding, scope, uidx), int4, "array subscript");
   });
-  const value = coerce(binding, item, element, { context: "assignment" });
-  if (value === undefined) {
-    const message = `subscripted assignment requires type ${element.sqlName} but expression is of type ${item.dataType.sqlName}`;
-    throw binding.error("42804", message, item.location, { hint: "You will need to rewrite or cast the expression." });
-  }
-  return {
-    type: "call",
-    call: {
-      name: "array_set",
-      casts: [],
-      argumentTypes: [array.dataType, element, ...indices.map(() => int4)],
-      resultType: array.dataType,
-      isStrict: false,
-      volatility: "immutable",
-      evaluate: (_environment, old, next, ...at) =>
-        replaced(old as SqlArray | null, next as SqlValue, at as readonly (number | null)[]),
-    },
-    args: [array, value, ...indices],
-    dataType: array.dataType,
-    typmod: array.typmod,
-  };
+  const args = [array, assignedPart(binding, item, element), ...indices];
+  return changeOf("array_set", array, args, (_environment, old: SqlArray | null, next: SqlValue, ...at) =>
+    replaced(old, next, at as readonly (number | null)[]),
+  );
 }
 
 function replaced(old: SqlArray | null, value: SqlValue, at: readonly (number | null)[]): SqlArray {

@@ -254,7 +254,8 @@ function bindWindowCall(
   args: readonly Expression[],
 ): Expression {
   const { location } = node;
-  if (node.agg_distinct === true) throw notSupported("DISTINCT for window functions");
+  if (node.agg_distinct === true)
+    throw binding.error("0A000", "DISTINCT is not implemented for window functions", location);
   if (node.agg_order !== undefined) {
     throw binding.error("0A000", "aggregate ORDER BY is not implemented for window functions", location);
   }
@@ -295,8 +296,11 @@ export function setFunction(
   asValue: boolean,
 ): SetFunction {
   const converted = convertArguments(binding, call, args, location);
+  // `(json_each(j)).key` finds its field in the type
+  const fields = call.columns.map((column) => ({ ...column, typmod: -1 }));
+  const resultType = fields.length > 1 ? { ...call.resultType, fields } : call.resultType;
   const variables = asValue
-    ? [binding.variable(call.name, call.resultType)]
+    ? [binding.variable(call.name, resultType)]
     : call.columns.map((column) => binding.variable(column.name, column.type));
   return { call, args: converted, variables, columns: call.columns };
 }

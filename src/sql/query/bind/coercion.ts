@@ -5,7 +5,8 @@
  * Literals in quotes and parameters have no type of their own (`unknown`): the first place that needs one gives it to them.
  */
 import type { CastContext } from "../../functions/resolved-call.ts";
-import type { SqlError } from "../../sql-error.ts";
+import { SqlError } from "../../sql-error.ts";
+import { type CompositeType, isComposite } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { mapChildren, startOf } from "../bound/expression.ts";
@@ -29,6 +30,7 @@ export function coerce(
   }
   if (e.dataType.oid === to.oid) return fit(e, typmod, isExplicit);
   if (to.name === "any" || to.name === "unknown") return e;
+  if (e.type === "row" && e.dataType.name === "record" && isComposite(to)) return asComposite(binding, e, to, context);
   const cast = findCast(binding, e.dataType, to, context);
   if (cast === undefined) return undefined;
   if (cast.isRelabel) {
@@ -44,6 +46,26 @@ export function coerce(
     typmod,
     location: e.location,
   });
+}
+
+/** `ROW(1, 'a')::pair`, field by field. */
+function asComposite(
+  binding: Binding,
+  row: Expression & { readonly type: "row" },
+  to: CompositeType,
+  context: CastContext,
+): Expression {
+  const refused = (detail: string): SqlError =>
+    new SqlError("42846", `cannot cast type record to ${to.sqlName}`, { detail });
+  if (row.args.length > to.fields.length) throw refused("Input has too many columns.");
+  const args = to.fields.map(({ type, typmod }, i) => {
+    const given = row.args[i];
+    if (given === undefined) throw refused("Input has too few columns.");
+    const done = coerce(binding, given, type, { typmod, context });
+    if (done !== undefined) return done;
+    throw refused(`Cannot cast type ${given.dataType.sqlName} to ${type.sqlName} in column ${i + 1}.`);
+  });
+  return { ...row, args, names: to.fields.map(({ name }) => name), dataType: to };
 }
 
 /** What depends on the moment or on settings, so that the value is not the same next time. */

@@ -146,7 +146,10 @@ function conditional<T>(scope: Scope, work: () => T): T {
 
 function bindColumn(binding: Binding, scope: Scope, { fields = [], location }: ColumnRef): Expression {
   if (fields.some((field) => "A_Star" in field)) {
-    throw binding.error("42601", 'row expansion via "*" is not supported here', location);
+    // Outside of a list of columns, `t.*` is the row as one value.
+    const [table] = fields.length > 1 ? tablesOfStar(binding, scope, { fields, location: location ?? -1 }) : [];
+    if (table === undefined) throw binding.error("42601", 'row expansion via "*" is not supported here', location);
+    return { ...wholeRow(binding, table), location };
   }
   const names = namesOf(fields);
   const [last = ""] = names.slice(-1);

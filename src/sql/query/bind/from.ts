@@ -15,7 +15,7 @@ import { setFunction } from "./calls.ts";
 import { toBoolean, toKnown, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
 import { operation } from "./operations.ts";
-import { bindRecords } from "./record-functions.ts";
+import { bindRecords, withFields } from "./record-functions.ts";
 import { findFunction } from "./resolution.ts";
 import { type Clause, Scope, type ScopeColumn, type ScopeTable } from "./scope.ts";
 
@@ -249,11 +249,19 @@ function bindFunctions(binding: Binding, scope: Scope, range: RangeFunction, lef
   const { functions = [], ordinality, alias, coldeflist, is_rowsfrom: isRowsFrom } = range;
   const inside = insideOf(scope, left, true);
   if (coldeflist !== undefined) {
+    if (ordinality === true)
+      throw binding.error("42601", "WITH ORDINALITY cannot be used with a column definition list", undefined);
+    if (functions.length > 1)
+      throw binding.error(
+        "42601",
+        "ROWS FROM() with multiple functions cannot have a column definition list",
+        undefined,
+      );
     const node = as(as(functions[0], "List")?.items?.[0], "FuncCall");
     const name = namesOf(node?.funcname).at(-1) ?? "";
     const args = (node?.args ?? []).map((arg) => binding.binders.expression(binding, inside, arg));
     const records = bindRecords(binding, name, args, coldeflist, node?.location);
-    return { node: records.node, tables: [tableOf(binding, alias, name, records.variables)] };
+    return { node: records, tables: [tableOf(binding, alias, name, variablesOf(records))] };
   }
   const sets: SetFunction[] = [];
   const scalars: { readonly variable: Variable; readonly expression: Expression }[] = [];
@@ -309,7 +317,10 @@ function bindFunctions(binding: Binding, scope: Scope, range: RangeFunction, lef
           outputs:
             count === undefined ? scalars : [...scalars, { variable: count, expression: constantOf(1n, count.type) }],
         };
-  const table = tableOf(binding, alias, name ?? scalarName, variablesOf(node));
+  const results = [...sets.flatMap(({ variables }) => variables), ...scalars.map(({ variable }) => variable)];
+  const expanded = withFields(binding, node, results);
+  const table = tableOf(binding, alias, name ?? scalarName, variablesOf(expanded));
+  if (expanded !== node) return withPresence(binding, expanded, [table]);
   // FROM generate_series(1, 3) g: the column is called g too
   const named =
     isScalar && alias?.aliasname !== undefined && alias.colnames === undefined

@@ -23,9 +23,9 @@ export function findColumn(
   return undefined;
 }
 
-function columnsNamed({ columns }: ScopeTable, name: string): ScopeTable["columns"] {
+function columnsNamed({ columns, systemColumns: more }: ScopeTable, name: string): ScopeTable["columns"] {
   spend(1 + (columns.length >> 3));
-  return columns.filter((column) => column.name === name);
+  return (more === undefined ? columns : [...columns, ...more]).filter((column) => column.name === name);
 }
 
 export function findTable(

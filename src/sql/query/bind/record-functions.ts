@@ -1,65 +1,76 @@
 /**
- * Functions in FROM whose columns the statement itself lists:
+ * Functions in FROM whose rows are records. The statement lists their columns, or a composite type has them:
  *
  *     FROM jsonb_to_recordset('[{"a": 1, "b": "x"}]') AS t(a int, b text)
- *
- * Each column is a member of the object, converted from its text as a literal would be.
+ *     FROM jsonb_populate_recordset(NULL::users, $1)
  */
-import type { ColumnDef, Node } from "@pgsql/types";
+import type { Node } from "@pgsql/types";
+import { recordOfJson, recordsOfJson } from "../../functions/json-records.ts";
+import type { ResolvedSetCall } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
+import { type CompositeField, isComposite } from "../../values/record-type.ts";
+import type { Jsonb } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
-import { constantOf, variableOf } from "../bound/expression.ts";
+import { variableOf } from "../bound/expression.ts";
+import { variablesOf } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
-import { setFunction } from "./calls.ts";
 import { coerce } from "./coercion.ts";
-import { operation } from "./operations.ts";
-import { findFunction } from "./resolution.ts";
 import { typeOf } from "./type-names.ts";
 
-/** The rows, and the variables that the list gives them. */
+/** The rows, with the columns of the list. */
 export function bindRecords(
   binding: Binding,
   name: string,
   args: readonly Expression[],
   definitions: readonly Node[],
   location: number | undefined,
-): { readonly node: QueryNode; readonly variables: readonly Variable[] } {
+): QueryNode {
   const [json] = args;
-  const match = /^jsonb?_to_record(set)?$/.exec(name);
-  if (match === null || json === undefined || args.length !== 1) {
+  const [, typeName, set] = /^(jsonb?)_to_record(set)?$/.exec(name) ?? [];
+  if (typeName === undefined || json === undefined || args.length !== 1) {
     throw notSupported(`a column definition list for the function ${name}`);
   }
-  const jsonb = binding.type("jsonb");
-  const value = coerce(binding, json, jsonb, { context: "explicit" });
+  const value = coerce(binding, json, binding.type(typeName));
   if (value === undefined)
     throw binding.error("42883", `function ${name}(${json.dataType.sqlName}) does not exist`, location);
-
-  let object = value;
-  let input: QueryNode = { type: "one-row" };
-  if (match[1] !== undefined) {
-    const found = findFunction(binding, ["jsonb_array_elements"], [value], { isVariadic: false });
-    if (found.type !== "set") throw new TypeError("jsonb_array_elements is a set");
-    const set = setFunction(binding, found, [value], location, true);
-    input = { type: "functions", functions: [set], ordinality: undefined, alias: name };
-    object = variableOf(set.variables[0] as Variable); // it has one column
-  }
-  const outputs = definitions.map((node): Computed => {
-    const { colname = "", typeName } = as(node, "ColumnDef") ?? ({} as ColumnDef);
-    const { type, typmod } = typeOf(binding, typeName);
-    if (type.element !== undefined || type.kind === "composite")
-      throw notSupported(`a column of type ${type.sqlName} from JSON`);
-    const isJson = type.name === "json" || type.name === "jsonb";
-    const member = operation(
-      binding,
-      isJson ? "->" : "->>",
-      object,
-      constantOf(colname, binding.type("text")),
-      location,
-    );
-    const expression = coerce(binding, member, type, { typmod, context: "explicit" });
-    if (expression === undefined) throw notSupported(`a column of type ${type.sqlName} from JSON`);
-    return { variable: binding.variable(colname, type, typmod), expression };
+  const fields = definitions.map((node): CompositeField => {
+    const definition = as(node, "ColumnDef");
+    return { name: definition?.colname ?? "", ...typeOf(binding, definition?.typeName) };
   });
-  return { node: { type: "project", input, outputs }, variables: outputs.map(({ variable }) => variable) };
+  const record = binding.variable(name, binding.type("record"));
+  const columns = [{ name, type: record.type }];
+  const call: ResolvedSetCall = {
+    name,
+    casts: [undefined],
+    argumentTypes: [value.dataType],
+    resultType: record.type,
+    isStrict: false,
+    volatility: "stable",
+    columns,
+    rows: (environment, given: string | Jsonb | null) => {
+      if (set === undefined) return [given === null ? null : recordOfJson(given, fields, environment)];
+      return given === null ? [] : recordsOfJson(name, given, fields, environment);
+    },
+  };
+  const functions = [{ call, args: [value], variables: [record], columns }];
+  const input: QueryNode = { type: "functions", functions, ordinality: undefined, alias: name };
+  return { type: "project", input, outputs: fieldColumns(binding, record, fields) };
 }
+
+/** The same rows, with the fields of each of these results as columns if it has a composite type. */
+export function withFields(binding: Binding, input: QueryNode, results: readonly Variable[]): QueryNode {
+  if (!results.some(({ type }) => isComposite(type))) return input;
+  const outputs = variablesOf(input).flatMap((variable) =>
+    results.includes(variable) && isComposite(variable.type)
+      ? fieldColumns(binding, variable, variable.type.fields)
+      : { variable, expression: variableOf(variable) },
+  );
+  return { type: "project", input, outputs };
+}
+
+const fieldColumns = (binding: Binding, record: Variable, fields: readonly CompositeField[]): readonly Computed[] =>
+  fields.map(({ name, type, typmod }, index) => ({
+    variable: binding.variable(name, type, typmod),
+    expression: { type: "field", argument: variableOf(record), index, dataType: type, typmod },
+  }));

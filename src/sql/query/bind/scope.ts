@@ -33,6 +33,8 @@ export interface ScopeTable {
   readonly name: string | undefined;
   readonly schema?: string | undefined;
   readonly columns: readonly ScopeColumn[];
+  /** Found by their names, and no part of `*`. */
+  readonly systemColumns?: readonly ScopeColumn[];
   /** Whether a column can be named without its table, and belongs to `*`. */
   readonly hasPlainColumns: boolean;
   /** Null where an outer join has found no row. */

@@ -6,7 +6,7 @@ import type { Index, StoredIndex, Table } from "../../catalog/relation.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunction, conjunctsOf, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
+import { conjunction, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { planProgram } from "../programs/plan-program.ts";
 import { statesColumn } from "../programs/row-program.ts";
@@ -14,6 +14,7 @@ import { compile, mayWait } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
 import { lookup, type RowParts, scan } from "../run/scan.ts";
 import { rowsOf } from "./estimate.ts";
+import { implies } from "./implies.ts";
 import {
   entriesOf,
   type IndexColumn,
@@ -25,7 +26,6 @@ import {
   spanOf,
 } from "./key-spans.ts";
 import type { Planned, Planning, Wish } from "./planning.ts";
-import { refusesNulls } from "./push-down.ts";
 
 export type Scan = QueryNode & { readonly type: "scan" };
 
@@ -168,31 +168,21 @@ function storedColumn({ types }: Planning, table: Table, variable: Variable): St
 /** Whether the index has all rows that the conditions allow: a partial one needs its own condition among them. */
 function isComplete(
   planner: Planning,
-  { columns, alias }: Scan,
+  { columns, table }: Scan,
   { where }: Index,
   conditions: readonly Expression[],
 ): boolean {
-  if (where === undefined) return true;
-  const given = new Set(conditions.map(keyOf));
-  // WHERE b = 5 says that b is not null
-  const refusesNull = (e: Expression): boolean => {
-    if (e.type !== "is-null" || !e.isNegated || e.argument.type !== "variable") return false;
-    const ids = new Set([e.argument.variable.id]);
-    return conditions.some((condition) => refusesNulls(condition, ids));
-  };
-  return conjunctsOf(planner.bindStored(where, columns, alias)).every(
-    (part) => given.has(keyOf(part)) || refusesNull(part),
-  );
+  return where === undefined || implies(conditions, planner.bindStored(where, columns, table.name));
 }
 
-function columnsOf(planner: Planning, { columns, alias }: Scan, index: StoredIndex): readonly IndexColumn[] {
+function columnsOf(planner: Planning, { columns, table }: Scan, index: StoredIndex): readonly IndexColumn[] {
   const found: IndexColumn[] = [];
   for (const part of index.key) {
     const variable = columns.find(({ columnNumber }) => columnNumber === part.column);
     const expression =
       variable !== undefined
         ? variableOf(variable)
-        : part.expression && planner.bindStored(part.expression, columns, alias);
+        : part.expression && planner.bindStored(part.expression, columns, table.name);
     if (expression === undefined) break;
     found.push({ expression, key: keyOf(expression) });
   }

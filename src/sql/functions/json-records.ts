@@ -1,0 +1,135 @@
+/**
+ * Rows from JSON objects: `json_populate_record`, `json_to_recordset` and their relatives.
+ * Source  PostgreSQL 15, populate_record_field() in src/backend/utils/adt/jsonfuncs.c; table 9.47 of its documentation.
+ *
+ * A member becomes the field of its name. null is NULL for every type. An array fills an array and an object a composite value; anything else is read from
+ * its text, as a literal would be.
+ */
+import { SqlError } from "../sql-error.ts";
+import { jsonbText } from "../values/jsonb-text.ts";
+import { type CompositeField, isComposite } from "../values/record-type.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import { type Jsonb, SqlArray, SqlRecord, type SqlValue } from "../values/sql-value.ts";
+import { type FunctionDefinition, generic, setOf } from "./define-function.ts";
+import { jsonSlices, kindOfJson, plainOfJson } from "./json-slices.ts";
+
+type Fields = readonly CompositeField[];
+
+const textOf = (json: string | Jsonb): string => (typeof json === "string" ? json : jsonbText(json.root));
+
+/** Fields without a member are those of `base`. */
+export function recordOfJson(
+  json: string | Jsonb,
+  fields: Fields,
+  environment: SqlEnvironment,
+  base: SqlValue = null,
+): SqlRecord {
+  const text = textOf(json);
+  const kind = kindOfJson(text);
+  if (kind !== "object")
+    throw new SqlError("22023", `cannot call populate_composite on ${kind === "array" ? "an array" : "a scalar"}`);
+  const members = new Map(Array.from(jsonSlices(text), (slice) => [slice.key, slice.text]));
+  const values = fields.map((field, i) => {
+    const member = members.get(field.name);
+    const before = base instanceof SqlRecord ? (base.fields[i] ?? null) : null;
+    return member === undefined ? before : valueOfJson(member, field, environment, before);
+  });
+  const oids = fields.map(({ type }) => type.oid);
+  return new SqlRecord(
+    values,
+    oids,
+    fields.map(({ name }) => name),
+  );
+}
+
+/** One row for each object of an array. `name` is that of the function, for errors. */
+export function* recordsOfJson(
+  name: string,
+  json: string | Jsonb,
+  fields: Fields,
+  environment: SqlEnvironment,
+  base: SqlValue = null,
+): Iterable<SqlRecord> {
+  const text = textOf(json);
+  const kind = kindOfJson(text);
+  if (kind !== "array") {
+    const what = typeof json !== "string" ? "a non-array" : kind === "object" ? "an object" : "a scalar";
+    throw new SqlError("22023", `cannot call ${name} on ${what}`);
+  }
+  for (const item of jsonSlices(text)) {
+    if (kindOfJson(item.text) !== "object")
+      throw new SqlError("22023", `argument of ${name} must be an array of objects`);
+    yield recordOfJson(item.text, fields, environment, base);
+  }
+}
+
+function valueOfJson(text: string, field: CompositeField, environment: SqlEnvironment, base: SqlValue): SqlValue {
+  const { type, typmod } = field;
+  const plain = plainOfJson(text);
+  if (plain === null) return null;
+  if (kindOfJson(text) !== "string") {
+    if (type.element !== undefined) return arrayOfJson(text, { ...field, type: type.element }, environment);
+    if (isComposite(type)) return recordOfJson(text, type.fields, environment, base);
+  }
+  const isJson = type.name === "json" || type.name === "jsonb";
+  const value = type.parse(isJson ? text : plain, type.name === "interval" ? typmod : -1, environment);
+  return typmod < 0 ? value : type.coerce(value, typmod, false);
+}
+
+/** The first item of each level says whether there is another dimension. */
+function arrayOfJson(text: string, item: CompositeField, environment: SqlEnvironment): SqlArray {
+  const lengths: number[] = [];
+  let level = [text];
+  do {
+    if (level.some((inner) => kindOfJson(inner) !== "array"))
+      throw new SqlError("22P02", "expected JSON array", { hint: `See the value of key "${item.name}".` });
+    const lists = level.map((inner) => Array.from(jsonSlices(inner), (slice) => slice.text));
+    const length = lists[0]?.length ?? 0;
+    if (lists.some((list) => list.length !== length)) {
+      throw new SqlError("22P02", "malformed JSON array", {
+        detail: "Multidimensional arrays must have sub-arrays with matching dimensions.",
+      });
+    }
+    if (lengths.push(length) > DIMENSIONS_MAX)
+      throw new SqlError("54000", `number of array dimensions (${lengths.length}) exceeds the maximum allowed (6)`);
+    level = lists.flat();
+  } while (kindOfJson(level[0] ?? "null") === "array");
+  const items = level.map((inner) => valueOfJson(inner, item, environment, null));
+  return new SqlArray(items, items.length === 0 ? [] : lengths);
+}
+
+const DIMENSIONS_MAX = 6;
+
+function fieldsOf(name: string, type: SqlType): Fields {
+  if (isComposite(type)) return type.fields;
+  if (type.name === "record") throw new SqlError("0A000", `could not determine row type for result of ${name}`);
+  throw new SqlError("42804", `first argument of ${name} must be a row type`);
+}
+
+const laxStable = { isStrict: false, volatility: "stable" } as const;
+
+/** PostgreSQL still accepts this argument, and does not read it. */
+const unused = { json: ", use_json_as_text bool=", jsonb: "" };
+
+export const jsonRecordFunctions: readonly FunctionDefinition[] = (["json", "jsonb"] as const).flatMap((type) => [
+  generic(
+    `${type}_populate_record(anyelement, ${type}${unused[type]}) anyelement`,
+    ({ resultType }) =>
+      (environment, base: SqlValue, json: string | Jsonb | null) => {
+        const fields = fieldsOf(`${type}_populate_record`, resultType);
+        return json === null ? base : recordOfJson(json, fields, environment, base);
+      },
+    laxStable,
+  ),
+  setOf(
+    `${type}_populate_recordset(anyelement, ${type}${unused[type]}) anyelement`,
+    ({ resultType }) =>
+      (environment, base: SqlValue, json: string | Jsonb | null) => {
+        const name = `${type}_populate_recordset`;
+        const fields = fieldsOf(name, resultType);
+        return json === null ? [] : recordsOfJson(name, json, fields, environment, base);
+      },
+    laxStable,
+  ),
+]);

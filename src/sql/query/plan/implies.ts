@@ -1,0 +1,26 @@
+/**
+ * Whether conditions prove the condition of a partial index: for scans, and for ON CONFLICT.
+ * Source  PostgreSQL 15, predicate_implied_by() in src/backend/optimizer/util/predtest.c, which also compares ranges. This does not.
+ */
+import type { Expression } from "../bound/bound-tree.ts";
+import { conjunctsOf, keyOf } from "../bound/expression.ts";
+import { refusesNulls } from "./push-down.ts";
+
+/** True only if `wanted` holds for each row for which all conditions do. */
+export function implies(conditions: readonly Expression[], wanted: Expression): boolean {
+  const given = new Set(conditions.map(keyOfCondition));
+  // WHERE b = 5 says that b is not null
+  const refusesNull = (e: Expression): boolean => {
+    if (e.type !== "is-null" || !e.isNegated || e.argument.type !== "variable") return false;
+    const ids = new Set([e.argument.variable.id]);
+    return conditions.some((condition) => refusesNulls(condition, ids));
+  };
+  return conjunctsOf(wanted).every((part) => given.has(keyOfCondition(part)) || refusesNull(part));
+}
+
+/** `a = true` is `a`, and `a = false` is `NOT a`. */
+function keyOfCondition(e: Expression): string {
+  const [argument, other] = e.type === "call" && e.call.name === "=" ? e.args : [];
+  if (argument === undefined || other?.type !== "constant" || typeof other.value !== "boolean") return keyOf(e);
+  return keyOf(other.value ? argument : { type: "not", argument, dataType: e.dataType, typmod: -1 });
+}
