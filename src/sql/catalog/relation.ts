@@ -41,7 +41,11 @@ export interface Relation {
   readonly name: string;
   readonly owner: string;
   readonly comment?: string;
+  readonly parameters?: StorageParameters;
 }
+
+/** `WITH (fillfactor = 70)`. Kept for the catalog and for dumps; nothing here is stored in another way because of them (`ddl/storage-options.ts`). */
+export type StorageParameters = Readonly<Record<string, string>>;
 
 export interface Table extends Relation {
   readonly kind: "table";
@@ -55,6 +59,8 @@ export interface Table extends Relation {
   readonly rows: StoredIndex;
   readonly indexes: readonly Index[];
   readonly constraints: readonly Constraint[];
+  /** Only for the catalog: its rows are replicated like all others. */
+  readonly isUnlogged?: boolean;
   /** Planned rows and pages come from here; undefined before the first ANALYZE. */
   readonly statistics?: TableStatistics;
   /** What writers keep already, and an ALTER TABLE is checking (`announced-checks.ts`): constraints that are not validated, and columns without nulls. */
@@ -81,6 +87,11 @@ export interface Column {
   /** The sequence that belongs to an identity or serial column. */
   readonly sequence?: Oid;
   readonly comment?: string;
+  /** One of the names of the only order that text has here. */
+  readonly collation?: string | undefined;
+  /** SET STORAGE and SET STATISTICS, only for the catalog. */
+  readonly storageMode?: string | undefined;
+  readonly statisticsTarget?: number;
 }
 
 export interface StoredExpression {
@@ -102,6 +113,9 @@ export interface IndexPart {
   readonly type: Oid;
   readonly isDescending: boolean;
   readonly nullsFirst: boolean;
+  /** Only for the catalog: all that are accepted have the same order. */
+  readonly collation?: string | undefined;
+  readonly operatorClass?: string | undefined;
 }
 
 export interface Index extends StoredIndex {
@@ -125,6 +139,9 @@ export interface Index extends StoredIndex {
   readonly state: "delete-only" | "write-only" | "public";
   /** Of an index that ADD UNIQUE is filling: the number whose lock that statement holds (`announced-checks.ts`). */
   readonly claim?: number;
+  /** USING hash. Its entries are ordered all the same. */
+  readonly isHash?: boolean;
+  readonly parameters?: StorageParameters;
   readonly comment?: string;
 }
 
@@ -160,7 +177,7 @@ export type ReferenceAction = "no-action" | "restrict" | "cascade" | "set-null" 
 export interface View extends Relation {
   readonly kind: "view";
   readonly query: StoredExpression;
-  readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod">[];
+  readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod" | "comment">[];
   /** Relations that it reads: they cannot be dropped before it. */
   readonly reads: readonly Oid[];
 }

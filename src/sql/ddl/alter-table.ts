@@ -11,13 +11,15 @@ import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as } from "../syntax/node-tag.ts";
 import { encodeConstant } from "../values/row-codec.ts";
-import { checkDefault, defineColumn } from "./column-definitions.ts";
+import { alterIndex, alterRelation } from "./alter-others.ts";
+import { checkDefault, checkGenerated, defineColumn } from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import { type DdlContext, nameOfRange } from "./ddl-context.ts";
 import { dropDependents, dropSequences, withoutReferences } from "./dependents.ts";
 import { type AnnouncedIndex, publishIndex } from "./indexes.ts";
 import { freeName } from "./object-names.ts";
 import { alteredSequence, columnSequence } from "./sequences.ts";
+import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { columnExpression } from "./stored-expression.ts";
 import { changeRows, dropColumn, noWork, readsColumn, type Work } from "./table-changes.ts";
 import { needsColumn } from "./view-columns.ts";
@@ -42,18 +44,18 @@ export async function alterTable(
       : statement.objtype === "OBJECT_INDEX"
         ? "ALTER INDEX"
         : "ALTER TABLE";
+  if (statement.objtype === "OBJECT_TYPE") throw notSupported("changing the attributes of a type");
   const found = ddl.find(statement.relation);
   if (found === undefined) {
+    if (alterIndex(ddl, statement)) return { tag };
     if (statement.missing_ok !== true) throw ddl.missing(statement.relation);
     ddl.notice("42P01", `relation "${nameOfRange(statement.relation)}" does not exist, skipping`);
     return { tag };
   }
   const commands = (statement.cmds ?? []).flatMap((node) => as(node, "AlterTableCmd") ?? []);
+  if (statement.objtype !== "OBJECT_TABLE") ddl.checkKind(found, statement.objtype);
   if (found.kind !== "table") {
-    for (const command of commands) {
-      if (command.subtype !== "AT_ChangeOwner") throw ddl.error("42809", `"${found.name}" is not a table`);
-      ddl.change.put({ ...found, owner: ddl.owner(command.newowner) });
-    }
+    alterRelation(ddl, found, statement);
     return { tag };
   }
   // Writers keep a constraint that is NOT VALID, so they may go on while it is validated.
@@ -192,21 +194,11 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
       return await changeIdentity(ddl, table, command);
     case "AT_ChangeOwner":
       return { ...table, owner: ddl.owner(command.newowner) };
-    // Hints for a storage that we do not have.
     case "AT_SetStatistics":
     case "AT_SetStorage":
-    case "AT_SetCompression":
-    case "AT_SetRelOptions":
-    case "AT_ResetRelOptions":
-    case "AT_SetOptions":
-    case "AT_ResetOptions":
-    case "AT_ClusterOn":
-    case "AT_DropCluster":
-    case "AT_SetLogged":
-    case "AT_SetUnLogged":
-      return table;
+      return withColumn(table, alterColumnStorage(ddl, columnOf(ddl, table, name), command));
     default:
-      throw notSupported(`ALTER TABLE (${(subtype ?? "").replace(/^AT_/, "")})`);
+      return alterTableStorage(ddl, table, command);
   }
 }
 
@@ -254,6 +246,7 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
   if (containsRow(ddl, column.type, table)) {
     throw ddl.error("42P16", `composite type ${table.name} cannot be made a member of itself`);
   }
+  checkGenerated(ddl, { ...table, columns: [...table.columns, column] }, column);
   if (sequence !== undefined) ddl.change.put(sequence); // its column's default names it
   const filled = await withInitialValue(ddl, table, column, work);
   let changed: Table = { ...table, columns: [...table.columns, filled], columnNumberNext: number + 1 };
@@ -304,7 +297,9 @@ function dropNamedColumn(ddl: DdlContext, table: Table, command: AlterTableCmd):
 }
 
 function changeType(ddl: DdlContext, table: Table, name: string, definition: ColumnDef | undefined, work: Work): Table {
-  const column = columnOf(ddl, table, name);
+  const { collname, location } = definition?.collClause ?? {};
+  const collation = collationOf(ddl, collname, ddl.type(definition?.typeName).type, location);
+  const column = { ...columnOf(ddl, table, name), collation, storageMode: undefined };
   if (column.generated !== undefined) throw notSupported("another type for a generated column");
   const usesIt = (expression: StoredExpression): boolean => readsColumn(ddl, table, expression, column.number);
   if (table.columns.some(({ generated }) => generated !== undefined && usesIt(generated))) {
@@ -316,7 +311,8 @@ function changeType(ddl: DdlContext, table: Table, name: string, definition: Col
     }
   }
   const { type, typmod } = ddl.type(definition?.typeName);
-  if (type.oid === column.type && typmod === column.typmod && definition?.raw_default === undefined) return table;
+  if (type.oid === column.type && typmod === column.typmod && definition?.raw_default === undefined)
+    return withColumn(table, column);
   const quoted = `"${name.replaceAll('"', '""')}"`;
   const using = definition?.raw_default;
   const expression = { sql: using === undefined ? quoted : textOfNode(using), searchPath: ddl.path };

@@ -4,14 +4,15 @@
  */
 import type { ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
 import type { Column, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
-import { planTableExpression } from "../query/table-expressions.ts";
+import { planStoredExpression, planTableExpression } from "../query/table-expressions.ts";
 import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { freeName } from "./object-names.ts";
 import { columnSequence } from "./sequences.ts";
-import { valueUse } from "./stored-expression.ts";
+import { collationOf } from "./storage-options.ts";
+import { columnExpression, valueUse } from "./stored-expression.ts";
 import { relationText } from "./stored-names.ts";
 
 export interface ColumnResult {
@@ -57,7 +58,10 @@ export async function defineColumn(
   const { type, typmod } =
     serial === undefined ? ddl.type(typeName) : { type: ddl.binding().type(serialNames.get(serial) ?? ""), typmod: -1 };
   if (type.kind === "pseudo") throw ddl.error("42P16", `column "${name}" has pseudo-type ${type.sqlName}`, location);
-  checkCollation(ddl, collClause?.collname);
+  const collation = collationOf(ddl, collClause?.collname, type, collClause?.location);
+  if (definition.compression !== undefined && definition.compression !== "default") throw notSupported("COMPRESSION");
+  if (definition.storage_name !== undefined) throw notSupported("STORAGE in the definition of a column");
+  if (definition.fdwoptions !== undefined) throw ddl.error("42809", `"${table.name}" is not a foreign table`);
   const draft = readConstraints(ddl, table.name, name, definition.constraints ?? []);
   if (serial !== undefined && draft.default !== undefined) {
     throw ddl.error(
@@ -66,10 +70,19 @@ export async function defineColumn(
       location,
     );
   }
+  if (draft.hasNull && (serial !== undefined || draft.identity !== undefined))
+    throw ddl.error("42601", `conflicting NULL/NOT NULL declarations for column "${name}" of table "${table.name}"`);
   if (draft.identity !== undefined && !serialNames.has(type.oid)) {
     throw ddl.error("22023", "identity column type must be smallint, integer, or bigint", location);
   }
-  const base = { number, name, type: type.oid, typmod, isNotNull: draft.isNotNull };
+  const base = {
+    number,
+    name,
+    type: type.oid,
+    typmod,
+    isNotNull: draft.isNotNull,
+    ...(collation === undefined ? {} : { collation }),
+  };
   if (serial === undefined && draft.identity === undefined) {
     const expression = (node: Node | undefined): StoredExpression | undefined =>
       node === undefined ? undefined : { sql: textOfNode(node), searchPath: ddl.path };
@@ -115,6 +128,7 @@ function readConstraints(ddl: DdlContext, table: string, name: string, nodes: re
       case "CONSTR_NULL":
       case "CONSTR_NOTNULL": {
         const isNotNull = contype === "CONSTR_NOTNULL";
+        if (constraint.is_no_inherit === true) throw notSupported("NO INHERIT");
         if (isNotNull ? draft.hasNull : draft.isNotNull) {
           const message = `conflicting NULL/NOT NULL declarations for column "${name}" of table "${table}"`;
           throw ddl.error("42601", message, location);
@@ -135,6 +149,12 @@ function readConstraints(ddl: DdlContext, table: string, name: string, nodes: re
         if (expression !== undefined) draft.generated = expression;
         break;
       case "CONSTR_IDENTITY":
+        if (draft.identity !== undefined)
+          throw ddl.error(
+            "42601",
+            `multiple identity specifications for column "${name}" of table "${table}"`,
+            location,
+          );
         draft.identity = constraint.generated_when === "a" ? "always" : "by-default";
         draft.identityOptions = constraint.options ?? [];
         draft.isNotNull = true;
@@ -154,7 +174,8 @@ function readConstraints(ddl: DdlContext, table: string, name: string, nodes: re
       case "CONSTR_ATTR_DEFERRED":
       case "CONSTR_ATTR_IMMEDIATE": {
         const last = draft.forTable.pop();
-        if (last === undefined) throw ddl.error("42601", "misplaced DEFERRABLE clause", location);
+        if (last === undefined || last.contype === "CONSTR_CHECK")
+          throw ddl.error("42601", "misplaced DEFERRABLE clause", location);
         draft.forTable.push(withAttribute(last, contype));
         break;
       }
@@ -197,11 +218,22 @@ export function checkDefault(
   planTableExpression(context, table, { node, text: ddl.text }, use);
 }
 
-/** Text compares by bytes, which PostgreSQL calls "C"; `default` is that too. */
-function checkCollation(ddl: DdlContext, names: readonly Node[] | undefined): void {
-  const name = namesOf(names).at(-1);
-  if (name === undefined || ["default", "C", "POSIX", "ucs_basic"].includes(name)) return;
-  throw ddl.error("42704", `collation "${name}" for encoding "UTF8" does not exist`);
+/** The expression of a generated column, when all columns of the table are known. */
+export function checkGenerated(ddl: DdlContext, table: Table, column: Column): void {
+  if (column.generated === undefined) return;
+  const context = { ...ddl.plan, catalog: ddl.change.catalog };
+  const bound = columnExpression(context, table, column.generated, column, "column generation expressions");
+  const other = table.columns.find(
+    ({ number, generated }) => generated !== undefined && bound.columns.includes(number),
+  );
+  if (other !== undefined) {
+    throw ddl.error("42P17", `cannot use generated column "${other.name}" in column generation expression`).with({
+      detail: "A generated column cannot reference another generated column.",
+    });
+  }
+  // The conversion to the column's type does not count.
+  if (!planStoredExpression(context, table, column.generated, { clause: "column generation expressions" }).isImmutable)
+    throw ddl.error("42P17", "generation expression is not immutable");
 }
 
 const isSystemColumn = (name: string): boolean => ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"].includes(name);

@@ -12,6 +12,7 @@ import { namesOf } from "../syntax/node-tag.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { columnNames, freeName } from "./object-names.ts";
+import { checkTablespace, withParameters } from "./storage-options.ts";
 import { conditionExpression } from "./stored-expression.ts";
 
 export interface ConstraintResult {
@@ -27,6 +28,11 @@ export async function addConstraint(ddl: DdlContext, table: Table, node: Constra
   if (given !== undefined && table.constraints.some(({ name }) => name === given)) {
     throw ddl.error("42710", `constraint "${given}" for relation "${table.name}" already exists`);
   }
+  if (node.is_no_inherit === true) throw notSupported("NO INHERIT");
+  if (node.without_overlaps === true || node.fk_with_period === true || node.pk_with_period === true)
+    throw notSupported("a key over a period");
+  if ((node.contype === "CONSTR_CHECK" || node.contype === "CONSTR_FOREIGN") && node.is_enforced !== true)
+    throw notSupported("NOT ENFORCED");
   switch (node.contype) {
     case "CONSTR_PRIMARY":
     case "CONSTR_UNIQUE":
@@ -97,9 +103,13 @@ async function addKey(ddl: DdlContext, table: Table, node: ConstraintNode): Prom
   const isTaken = (candidate: string): boolean => isNameTaken(ddl, table, candidate);
   const name =
     node.conname ??
-    (isPrimary ? freeName(table.name, "", "pkey", isTaken) : freeName(table.name, columnNames(names), "key", isTaken));
+    (isPrimary
+      ? freeName(table.name, "", "pkey", isTaken)
+      : freeName(table.name, columnNames([...names, ...namesOf(node.including)]), "key", isTaken));
   if (isTaken(name)) throw ddl.error("42P07", `relation "${name}" already exists`);
+  checkTablespace(node.indexspace);
   const index: Index = {
+    ...withParameters("btree", node.options),
     oid: ddl.change.newOid(),
     name,
     storage: await ddl.change.newStorage(),
@@ -141,6 +151,13 @@ async function adoptIndex(
   const columns = found.key.map((part) => table.columns.find(({ number }) => number === part.column));
   if (columns.includes(undefined))
     throw ddl.error("42809", `index "${found.name}" contains expressions`, node.location);
+  const special = found.key.findIndex(
+    (part) => part.isDescending || part.nullsFirst || (part.operatorClass ?? part.collation) !== undefined,
+  );
+  if (special >= 0) {
+    const message = `index "${found.name}" column number ${special + 1} does not have default sorting behavior`;
+    throw ddl.error("42809", message, node.location);
+  }
   const name = node.conname ?? found.name;
   const isFilledAgain = node.deferrable === true; // its entries have other keys then
   if (isFilledAgain && isReferenced(ddl, table, found))
@@ -192,6 +209,8 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
     parentName?.relname === table.name &&
     (parentName.schemaname ?? ddl.schemaName(table.schema)) === ddl.schemaName(table.schema);
   const parent = isOwn ? table : ddl.table(parentName === undefined ? undefined : { ...parentName, location: -1 });
+  if (parent.isUnlogged === true && table.isUnlogged !== true)
+    throw ddl.error("42P16", "constraints on permanent tables may reference only permanent tables");
   const names = namesOf(node.fk_attrs);
   const columns = names.map((name) =>
     columnOf(ddl, table, name, `column "${name}" referenced in foreign key constraint does not exist`),

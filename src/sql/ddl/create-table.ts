@@ -3,9 +3,10 @@ import type { Constraint as ConstraintNode, CreateStmt } from "@pgsql/types";
 import type { Index, Sequence, Table } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
-import { defineColumn } from "./column-definitions.ts";
+import { checkGenerated, defineColumn } from "./column-definitions.ts";
 import { addConstraint, isNameTaken } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { checkAccessMethod, checkTablespace, withParameters } from "./storage-options.ts";
 
 /** As in PostgreSQL. */
 const COLUMNS_MAX = 1_600;
@@ -16,6 +17,9 @@ export async function createTable(ddl: DdlContext, statement: CreateStmt): Promi
   if (statement.inhRelations !== undefined && statement.inhRelations.length > 0) throw notSupported("INHERITS");
   if (statement.partspec !== undefined || statement.partbound !== undefined) throw notSupported("PARTITION");
   if (statement.ofTypename !== undefined) throw notSupported("CREATE TABLE … OF");
+  if ((statement.oncommit ?? "ONCOMMIT_NOOP") !== "ONCOMMIT_NOOP")
+    throw ddl.error("42P16", "ON COMMIT can only be used on temporary tables");
+  ddl.checkDatabase(name);
   const schema = ddl.schemaFor(name?.schemaname, name?.location);
   const plain = name?.relname ?? "";
   if (ddl.isTaken(schema, plain)) {
@@ -23,9 +27,16 @@ export async function createTable(ddl: DdlContext, statement: CreateStmt): Promi
     ddl.notice("42P07", `relation "${plain}" already exists, skipping`);
     return "CREATE TABLE";
   }
+  ddl.checkNoType(schema, plain);
+  checkTablespace(statement.tablespacename);
+  checkAccessMethod(statement.accessMethod);
   const constraints: ConstraintNode[] = [];
   const sequences: Sequence[] = [];
-  let table = await emptyTable(ddl, schema.oid, plain);
+  let table: Table = {
+    ...(await emptyTable(ddl, schema.oid, plain)),
+    ...withParameters("table", statement.options),
+    ...(name?.relpersistence === "u" ? { isUnlogged: true } : {}),
+  };
   const isTaken = (candidate: string): boolean =>
     isNameTaken(ddl, table, candidate) || sequences.some((sequence) => sequence.name === candidate);
   for (const element of elements) {
@@ -45,15 +56,30 @@ export async function createTable(ddl: DdlContext, statement: CreateStmt): Promi
       if (more.sequence !== undefined) sequences.push(more.sequence);
     }
   }
-  // Keys come first, because a reference to the table itself needs them. Generated columns are checked when all columns are known.
-  for (const node of [...constraints.filter(isKey), ...constraints.filter((constraint) => !isKey(constraint))]) {
-    ({ table } = await addConstraint(ddl, table, node));
+  for (const column of table.columns) checkGenerated(ddl, table, column);
+  // Keys come first, because a reference to the table itself needs them. A table without rows keeps each constraint, also one that is NOT VALID.
+  for (const node of [...distinctKeys(constraints), ...constraints.filter((constraint) => !isKey(constraint))]) {
+    ({ table } = await addConstraint(ddl, table, { ...node, skip_validation: false }));
   }
   ddl.change.put(...sequences, withRows(table));
   return "CREATE TABLE";
 }
 
 const isKey = ({ contype }: ConstraintNode): boolean => contype === "CONSTR_PRIMARY" || contype === "CONSTR_UNIQUE";
+
+/** `id int PRIMARY KEY UNIQUE` makes one key. It takes the name of its twin if it has none. */
+function distinctKeys(constraints: readonly ConstraintNode[]): readonly ConstraintNode[] {
+  const isPrimary = ({ contype }: ConstraintNode): boolean => contype === "CONSTR_PRIMARY";
+  const shapeOf = (key: ConstraintNode): string =>
+    JSON.stringify([key.keys, key.including, key.nulls_not_distinct, key.deferrable, key.initdeferred]);
+  const keys = constraints.filter(isPrimary);
+  for (const key of constraints.filter(({ contype }) => contype === "CONSTR_UNIQUE")) {
+    const at = keys.findIndex((other) => shapeOf(other) === shapeOf(key));
+    if (at < 0) keys.push(key);
+    else if (key.conname !== undefined) keys[at] = { conname: key.conname, ...keys[at] };
+  }
+  return keys;
+}
 
 export async function emptyTable(ddl: DdlContext, schema: number, name: string): Promise<Table> {
   return {

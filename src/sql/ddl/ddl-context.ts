@@ -124,6 +124,7 @@ export class DdlContext {
   }
 
   find(name: RangeVar | undefined): Table | View | Sequence | undefined {
+    this.checkDatabase(name);
     const path = name?.schemaname === undefined ? this.path : [name.schemaname];
     return this.change.catalog.relation(name?.relname ?? "", path);
   }
@@ -134,6 +135,25 @@ export class DdlContext {
     if (relation === undefined) throw this.missing(name);
     if (relation.kind !== "table") throw this.error("42809", `"${relation.name}" is not a table`, name?.location);
     return relation;
+  }
+
+  /** `other.public.t` is in another database. */
+  checkDatabase(name: RangeVar | undefined): void {
+    if (name?.catalogname === undefined || name.catalogname === this.plan.database) return;
+    const message = `cross-database references are not implemented: "${name.catalogname}.${nameOfRange(name)}"`;
+    throw this.error("0A000", message, name.location);
+  }
+
+  /** 42809 unless the relation is what the statement calls it. */
+  checkKind({ kind, name }: Table | View | Sequence, objectType: string | undefined): void {
+    const noun = (objectType ?? "").replace("OBJECT_", "").toLowerCase().replace("_", " ");
+    if (noun !== kind) throw this.error("42809", `"${name}" is not ${noun === "index" ? "an" : "a"} ${noun}`);
+  }
+
+  /** A table or a view brings a type of its name. */
+  checkNoType(schema: Schema, name: string): void {
+    if (this.change.catalog.userType(name, [schema.name]) !== undefined)
+      throw this.error("42710", `type "${name}" already exists`);
   }
 
   missing(name: RangeVar | undefined): SqlError {

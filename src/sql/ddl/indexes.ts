@@ -4,13 +4,15 @@
  */
 import type { IndexElem, IndexStmt } from "@pgsql/types";
 import type { Index, IndexPart, Oid, Table } from "../catalog/relation.ts";
+import { columnName } from "../query/bind/column-names.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
-import { notSupported } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as } from "../syntax/node-tag.ts";
 import { checkIndexable, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { columnNames, freeName } from "./object-names.ts";
+import { checkTablespace, collationOf, operatorClassOf, withParameters } from "./storage-options.ts";
 import { conditionExpression } from "./stored-expression.ts";
 
 export async function createIndex(ddl: DdlContext, statement: IndexStmt): Promise<string> {
@@ -76,7 +78,11 @@ async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["sta
     if (element?.name === undefined) throw notSupported("an expression in INCLUDE");
     return columnOf(ddl, table, element.name, `column "${element.name}" does not exist`).number;
   });
-  const names = elements.map(({ name, expr }) => name ?? columnNameOf(expr));
+  const isHash = accessMethod === "hash";
+  if (isHash) checkHash(statement, elements);
+  checkTablespace(statement.tableSpace);
+  const others = (statement.indexIncludingParams ?? []).flatMap((node) => as(node, "IndexElem") ?? []);
+  const names = [...elements, ...others].map(({ name, expr }) => name ?? columnNameOf(expr));
   const isTaken = (candidate: string): boolean => isNameTaken(ddl, table, candidate);
   const index: Index = {
     oid: ddl.change.newOid(),
@@ -88,42 +94,56 @@ async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["sta
     nullsAreEqual: statement.nulls_not_distinct === true,
     included,
     ...whereOf(ddl, table, statement),
+    ...withParameters(accessMethod, statement.options),
+    ...(isHash ? { isHash } : {}),
     state,
   };
   return { table, index };
 }
 
 function partOf(ddl: DdlContext, table: Table, element: IndexElem): IndexPart {
-  if ((element.opclass ?? []).length > 0) checkOperatorClass(element);
+  const part = valueOfPart(ddl, table, element);
+  checkIndexable(ddl, part.type);
+  const type = ddl.change.catalog.types.byOid(part.type);
+  if (element.opclassopts !== undefined) throw notSupported("a parameter of an operator class");
   const isDescending = element.ordering === "SORTBY_DESC";
   const { nulls_ordering: nulls } = element;
   const nullsFirst = nulls === "SORTBY_NULLS_FIRST" || (isDescending && nulls !== "SORTBY_NULLS_LAST");
-  const order = { isDescending, nullsFirst };
-  if (element.name !== undefined) {
-    const column = columnOf(ddl, table, element.name, `column "${element.name}" does not exist`);
-    checkIndexable(ddl, column.type);
-    return { column: column.number, type: column.type, ...order };
+  const collation = type && collationOf(ddl, element.collation, type);
+  const operatorClass = type && operatorClassOf(element.opclass, type);
+  return { ...part, isDescending, nullsFirst, collation, operatorClass };
+}
+
+function valueOfPart(
+  ddl: DdlContext,
+  table: Table,
+  { name, expr }: IndexElem,
+): Pick<IndexPart, "column" | "expression" | "type"> {
+  if (name !== undefined) {
+    const column = columnOf(ddl, table, name, `column "${name}" does not exist`);
+    return { column: column.number, type: column.type };
   }
-  if (element.expr === undefined) throw notSupported("an empty index column");
-  const expression = { sql: textOfNode(element.expr), searchPath: ddl.path };
+  if (expr === undefined) throw notSupported("an empty index column");
+  const expression = { sql: textOfNode(expr), searchPath: ddl.path };
   const bound = planStoredExpression({ ...ddl.plan, catalog: ddl.change.catalog }, table, expression, {
     clause: "index expressions",
   });
   if (!bound.isImmutable) throw ddl.error("42P17", "functions in index expression must be marked IMMUTABLE");
-  checkIndexable(ddl, bound.type.oid);
-  return { expression, type: bound.type.oid, ...order };
+  return { expression, type: bound.type.oid };
 }
 
-/** `text_pattern_ops` and its like order by bytes, which is what ours always do. */
-function checkOperatorClass(element: IndexElem): void {
-  const name = as(element.opclass?.at(-1), "String")?.sval ?? "";
-  if (
-    !/^(text|varchar|bpchar|int[248]|float[48]|numeric|date|timestamp|timestamptz|uuid|bool|bytea|oid|name|time|interval|jsonb)(_pattern)?_ops$/.test(
-      name,
-    )
-  ) {
-    throw notSupported(`the operator class ${name}`);
-  }
+/** What PostgreSQL's hash indexes cannot do. */
+function checkHash({ unique, indexIncludingParams }: IndexStmt, elements: readonly IndexElem[]): void {
+  const [{ ordering = "SORTBY_DEFAULT", nulls_ordering: nulls = "SORTBY_NULLS_DEFAULT" } = {}] = elements;
+  const asked = {
+    "unique indexes": unique === true,
+    "included columns": indexIncludingParams !== undefined,
+    "multicolumn indexes": elements.length > 1,
+    "ASC/DESC options": ordering !== "SORTBY_DEFAULT",
+    "NULLS FIRST/LAST options": nulls !== "SORTBY_NULLS_DEFAULT",
+  };
+  const [what] = Object.entries(asked).find(([, isAsked]) => isAsked) ?? [];
+  if (what !== undefined) throw new SqlError("0A000", `access method "hash" does not support ${what}`);
 }
 
 function whereOf(ddl: DdlContext, table: Table, { whereClause }: IndexStmt): Pick<Index, "where"> {
@@ -134,10 +154,10 @@ function whereOf(ddl: DdlContext, table: Table, { whereClause }: IndexStmt): Pic
   return { where };
 }
 
-/** As PostgreSQL names the column of an expression: that of its function, or `expr`. */
+/** As in a select list, or `expr`. */
 function columnNameOf(node: IndexElem["expr"]): string {
-  const call = as(node, "FuncCall");
-  return as(call?.funcname?.at(-1), "String")?.sval ?? "expr";
+  const name = node === undefined ? "?column?" : columnName(node);
+  return name === "?column?" ? "expr" : name;
 }
 
 function distinctNames(names: readonly string[]): readonly string[] {

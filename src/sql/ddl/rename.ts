@@ -46,7 +46,9 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
         if (isOptional !== true) throw ddl.missing(range);
         return skip(`relation "${nameOfRange(range)}" does not exist`);
       }
+      if (renameType !== "OBJECT_TABLE") ddl.checkKind(found, renameType);
       checkFree(ddl, found.schema, name);
+      if (found.kind !== "sequence") ddl.checkNoType(ddl.schemaFor(ddl.schemaName(found.schema)), name);
       if (found.kind === "table") await change.lockTable(found.rows);
       change.put({ ...found, name });
       followRenames(ddl, before);
@@ -74,6 +76,9 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
         throw ddl.error("42704", `constraint "${subname}" for table "${table.name}" does not exist`);
       }
       const index = "index" in constraint ? constraint.index : 0;
+      if (index !== 0) checkFree(ddl, table.schema, name);
+      if (table.constraints.some((other) => other.name === name))
+        throw ddl.error("42710", `constraint "${name}" for relation "${table.name}" already exists`);
       change.put({
         ...table,
         constraints: table.constraints.map((it) => (it.oid === constraint.oid ? { ...it, name } : it)),
@@ -199,13 +204,22 @@ export function comment(ddl: DdlContext, { objtype, object, comment: text }: Com
     case "OBJECT_SEQUENCE": {
       const found = ddl.find(rangeOf(object));
       if (found === undefined) throw ddl.missing(rangeOf(object));
+      ddl.checkKind(found, objtype);
       change.put(noted(found));
       break;
     }
     case "OBJECT_COLUMN":
     case "OBJECT_TABCONSTRAINT": {
       const [name = "", relname = "", schemaname] = names.toReversed();
-      const table = ddl.table(schemaname === undefined ? { relname } : { relname, schemaname });
+      const range = schemaname === undefined ? { relname } : { relname, schemaname };
+      const view = ddl.find(range);
+      if (objtype === "OBJECT_COLUMN" && view?.kind === "view") {
+        if (!view.columns.some((it) => it.name === name))
+          throw ddl.error("42703", `column "${name}" of relation "${view.name}" does not exist`);
+        change.put({ ...view, columns: view.columns.map((it) => (it.name === name ? noted(it) : it)) });
+        break;
+      }
+      const table = ddl.table(range);
       if (objtype === "OBJECT_COLUMN") {
         const { number } = columnOf(ddl, table, name);
         change.put({ ...table, columns: table.columns.map((it) => (it.number === number ? noted(it) : it)) });

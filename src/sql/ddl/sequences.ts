@@ -4,6 +4,7 @@
  */
 import type { AlterSeqStmt, CreateSeqStmt, DefElem, Node } from "@pgsql/types";
 import type { Sequence, Table } from "../catalog/relation.ts";
+import { notSupported } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
@@ -80,6 +81,9 @@ export function sequenceNumbers(ddl: DdlContext, options: readonly Node[], befor
 
 export async function createSequence(ddl: DdlContext, statement: CreateSeqStmt): Promise<string> {
   const { sequence: name, options = [], if_not_exists: isOptional } = statement;
+  if (name?.relpersistence === "t") throw notSupported("a temporary sequence");
+  if (name?.relpersistence === "u") throw notSupported("an unlogged sequence");
+  ddl.checkDatabase(name);
   const schema = ddl.schemaFor(name?.schemaname, name?.location);
   const plain = name?.relname ?? "";
   if (ddl.isTaken(schema, plain)) {

@@ -88,6 +88,7 @@ export function createComposite(ddl: DdlContext, { typevar, coldeflist }: Compos
   const fields = (coldeflist ?? []).flatMap((node) => {
     const definition = as(node, "ColumnDef");
     if (definition === undefined) return [];
+    if (definition.collClause !== undefined) throw notSupported("COLLATE in a composite type");
     const { type, typmod } = ddl.type(definition.typeName);
     return [{ name: definition.colname ?? "", type: type.oid, typmod }];
   });

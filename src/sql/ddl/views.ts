@@ -10,6 +10,7 @@ import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { withParameters } from "./storage-options.ts";
 import { putWithViews } from "./view-columns.ts";
 
 export function createView(ddl: DdlContext, statement: ViewStmt): string {
@@ -19,6 +20,7 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
   if (statement.withCheckOption !== undefined && statement.withCheckOption !== "NO_CHECK_OPTION") {
     throw notSupported("WITH CHECK OPTION");
   }
+  ddl.checkDatabase(name);
   const schema = ddl.schemaFor(name?.schemaname, name?.location);
   const plain = name?.relname ?? "";
   const context = { ...ddl.plan, catalog: ddl.change.catalog };
@@ -50,18 +52,24 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
     if (before?.kind !== "view") throw ddl.error("42809", `"${plain}" is not a view`);
     checkColumns(ddl, before, columns);
   }
+  ddl.checkNoType(schema, plain);
+  const comments = before?.kind === "view" ? before.columns.map(({ comment }) => comment) : [];
   putWithViews(ddl, {
+    ...withParameters("view", statement.options),
+    ...commented(before?.comment),
     oid: before?.oid ?? ddl.change.newOid(),
     kind: "view",
     schema: schema.oid,
     name: plain,
     owner: before?.owner ?? ddl.user,
     query: { sql: textOfNode(withoutStars(query, stars)), searchPath: ddl.path },
-    columns,
+    columns: columns.map((column, i) => ({ ...column, ...commented(comments[i]) })),
     reads: plan.reads,
   });
   return "CREATE VIEW";
 }
+
+const commented = (comment: string | undefined): Pick<View, "comment"> => (comment === undefined ? {} : { comment });
 
 /** Columns that a table gets later do not become columns of the view. */
 function withoutStars<T>(node: T, stars: ReadonlyMap<object, readonly StarColumn[]>): T {

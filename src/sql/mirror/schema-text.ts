@@ -3,10 +3,24 @@
  * schemas, types, sequences, tables, keys and checks, indexes, references, views, comments, owners.
  */
 import type { Catalog } from "../catalog/catalog.ts";
-import type { CatalogObject, Column, Constraint, Index, Sequence, Table, UserType, View } from "../catalog/relation.ts";
+import type {
+  CatalogObject,
+  Column,
+  Constraint,
+  Index,
+  IndexPart,
+  Sequence,
+  StorageParameters,
+  Table,
+  UserType,
+  View,
+} from "../catalog/relation.ts";
 
 export const quotedName = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`;
+
+/** Of a table in PostgreSQL, those that were dropped included. */
+const COLUMNS_MAX = 1_600;
 
 export class SchemaText {
   readonly #catalog: Catalog;
@@ -25,7 +39,7 @@ export class SchemaText {
     return [
       ...of("schema").flatMap(({ name, comment }) => [
         ...(name === "public" ? [] : [`CREATE SCHEMA ${quotedName(name)}`]),
-        ...commentOn("SCHEMA", quotedName(name), name === "public" ? undefined : comment),
+        ...commentOn("SCHEMA", quotedName(name), comment),
       ]),
       ...objects.flatMap((object) => (object.kind === "enum" || object.kind === "composite" ? this.#type(object) : [])),
       ...of("sequence").flatMap((sequence) => this.#sequence(sequence, tables)),
@@ -108,12 +122,24 @@ export class SchemaText {
 
   #table(table: Table): readonly string[] {
     const name = this.#nameOf(table);
-    const columns = table.columns.map((column) => this.#column(column));
+    // Columns that were dropped keep their numbers, as in PostgreSQL.
+    const last = table.columns.at(-1)?.number ?? 0;
+    const byNumber = new Map(table.columns.map((column) => [column.number, this.#column(column)]));
+    const numbers = last > COLUMNS_MAX ? [...byNumber.keys()] : Array.from({ length: last }, (_, i) => i + 1);
+    const columns = numbers.map((number) => byNumber.get(number) ?? `"dropped column ${number}" int`);
+    const changes = [
+      ...numbers.flatMap((number) => (byNumber.has(number) ? [] : `DROP "dropped column ${number}"`)),
+      ...table.columns.flatMap(({ name: column, storageMode, statisticsTarget }) => [
+        ...(storageMode === undefined ? [] : [`ALTER ${quotedName(column)} SET STORAGE ${storageMode}`]),
+        ...(statisticsTarget === undefined ? [] : [`ALTER ${quotedName(column)} SET STATISTICS ${statisticsTarget}`]),
+      ]),
+    ];
     const constrained = new Set(
       table.constraints.flatMap((constraint) => ("index" in constraint ? constraint.index : [])),
     );
     return [
-      `CREATE TABLE ${name} (${columns.join(", ")})`,
+      `CREATE ${table.isUnlogged === true ? "UNLOGGED " : ""}TABLE ${name} (${columns.join(", ")})${parametersOf(table)}`,
+      ...(changes.length === 0 ? [] : [`ALTER TABLE ${name} ${changes.join(", ")}`]),
       ...table.constraints.flatMap((constraint) =>
         constraint.type === "foreign-key" ? [] : this.#constraint(table, constraint),
       ),
@@ -128,6 +154,7 @@ export class SchemaText {
 
   #column(column: Column): string {
     const parts = [quotedName(column.name), this.#typeName(column.type, column.typmod)];
+    if (column.collation !== undefined) parts.push(`COLLATE ${quotedName(column.collation)}`);
     if (column.identity !== undefined) {
       const sequence = this.#catalog.relationOf(column.sequence ?? 0);
       const options =
@@ -166,7 +193,8 @@ export class SchemaText {
           index === undefined || index.included.length === 0 ? "" : ` INCLUDE (${names(index.included, table)})`;
         const nulls = index?.nullsAreEqual === true ? " NULLS NOT DISTINCT" : "";
         return [
-          `${start} ${constraint.type === "unique" ? `UNIQUE${nulls}` : "PRIMARY KEY"} (${columns})${included}${end}`,
+          `${start} ${constraint.type === "unique" ? `UNIQUE${nulls}` : "PRIMARY KEY"} (${columns})${included}${parametersOf(index)}${end}`,
+          ...commentOn("INDEX", this.#nameOf({ schema: table.schema, name: constraint.name }), index?.comment),
           ...comment,
         ];
       }
@@ -186,18 +214,30 @@ export class SchemaText {
     const parts = index.key.map((part) => {
       const column = table.columns.find(({ number }) => number === part.column);
       const what = column === undefined ? `(${part.expression?.sql ?? ""})` : quotedName(column.name);
-      return `${what}${part.isDescending ? " DESC" : ""} NULLS ${part.nullsFirst ? "FIRST" : "LAST"}`;
+      const order = `${part.isDescending ? " DESC" : ""} NULLS ${part.nullsFirst ? "FIRST" : "LAST"}`;
+      return `${what}${this.#comparison(part)}${index.isHash === true ? "" : order}`;
     });
     const included = index.included.map((number) =>
       quotedName(table.columns.find((column) => column.number === number)?.name ?? ""),
     );
     const text =
-      `CREATE ${index.isUnique ? "UNIQUE " : ""}INDEX ${quotedName(index.name)} ON ${this.#nameOf(table)} (${parts.join(", ")})` +
+      `CREATE ${index.isUnique ? "UNIQUE " : ""}INDEX ${quotedName(index.name)} ON ${this.#nameOf(table)}` +
+      `${index.isHash === true ? " USING hash" : ""} (${parts.join(", ")})` +
       (included.length === 0 ? "" : ` INCLUDE (${included.join(", ")})`) +
       (index.nullsAreEqual ? " NULLS NOT DISTINCT" : "") +
+      parametersOf(index) +
       (index.where === undefined ? "" : ` WHERE ${index.where.sql}`);
     const schema = quotedName(this.#catalog.schemaOf(table.schema)?.name ?? "public");
     return [text, ...commentOn("INDEX", `${schema}.${quotedName(index.name)}`, index.comment)];
+  }
+
+  /** The column may have got another type, which has no use for them. */
+  #comparison({ type, collation, operatorClass }: IndexPart): string {
+    const name = this.#catalog.types.byOid(type)?.name ?? "";
+    const isText = name === "text" || name === "varchar";
+    const hasClass = operatorClass !== undefined && (isText || operatorClass.startsWith(name));
+    const hasCollation = collation !== undefined && /^_?(text|varchar|bpchar|name)$/.test(name);
+    return `${hasCollation ? ` COLLATE ${quotedName(collation)}` : ""}${hasClass ? ` ${operatorClass}` : ""}`;
   }
 
   #view(view: View): readonly string[] {
@@ -206,8 +246,9 @@ export class SchemaText {
     const path = literal(view.query.searchPath.map(quotedName).join(", ")); // it may be empty
     const name = this.#nameOf(view);
     return [
-      `SELECT set_config('search_path', ${path}, false); CREATE VIEW ${name}${columns} AS ${view.query.sql}`,
+      `SELECT set_config('search_path', ${path}, false); CREATE VIEW ${name}${columns}${parametersOf(view)} AS ${view.query.sql}`,
       ...commentOn("VIEW", name, view.comment),
+      ...view.columns.flatMap((column) => commentOn("COLUMN", `${name}.${quotedName(column.name)}`, column.comment)),
     ];
   }
 }
@@ -215,6 +256,11 @@ export class SchemaText {
 function identityOf(sequence: Sequence, tables: readonly Table[]): Column | undefined {
   const table = tables.find(({ oid }) => oid === sequence.ownedBy?.table);
   return table?.columns.find((column) => column.sequence === sequence.oid && column.identity !== undefined);
+}
+
+function parametersOf(object: { readonly parameters?: StorageParameters } | undefined): string {
+  const list = Object.entries(object?.parameters ?? {}).map(([name, value]) => `${name} = ${literal(value)}`);
+  return list.length === 0 ? "" : ` WITH (${list.join(", ")})`;
 }
 
 const commentOn = (kind: string, name: string, comment: string | undefined): readonly string[] =>

@@ -35,7 +35,10 @@ export async function createTableAs(
           is_local: true,
         },
       })),
-      oncommit: "ONCOMMIT_NOOP",
+      oncommit: into?.onCommit ?? "ONCOMMIT_NOOP",
+      options: into?.options ?? [],
+      tablespacename: into?.tableSpaceName ?? "pg_default",
+      accessMethod: into?.accessMethod ?? "heap",
       ...(isOptional === true ? { if_not_exists: true } : {}),
     },
   };

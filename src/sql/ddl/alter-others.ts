@@ -1,0 +1,41 @@
+/** ALTER VIEW and ALTER INDEX, and ALTER TABLE if it names something else than a table. */
+import type { AlterTableCmd, AlterTableStmt } from "@pgsql/types";
+import type { Sequence, View } from "../catalog/relation.ts";
+import { notSupported } from "../sql-error.ts";
+import { as } from "../syntax/node-tag.ts";
+import type { DdlContext } from "./ddl-context.ts";
+import { alterParameters, checkTablespace } from "./storage-options.ts";
+
+const commandsOf = ({ cmds = [] }: AlterTableStmt): readonly AlterTableCmd[] =>
+  cmds.flatMap((node) => as(node, "AlterTableCmd") ?? []);
+
+const isOfParameters = ({ subtype }: AlterTableCmd): boolean =>
+  subtype === "AT_SetRelOptions" || subtype === "AT_ResetRelOptions";
+
+export function alterRelation(ddl: DdlContext, found: View | Sequence, statement: AlterTableStmt): void {
+  let relation = found;
+  for (const command of commandsOf(statement)) {
+    const { subtype = "" } = command;
+    if (subtype === "AT_ChangeOwner") relation = { ...relation, owner: ddl.owner(command.newowner) };
+    else if (relation.kind === "view" && isOfParameters(command)) relation = alterParameters("view", relation, command);
+    else if (relation.kind === "view" && subtype === "AT_ColumnDefault") throw notSupported("a default in a view");
+    else if (relation.kind === "sequence" && subtype.endsWith("Logged")) throw notSupported("an unlogged sequence");
+    else throw ddl.error("42809", `"${found.name}" is not a table`);
+  }
+  ddl.change.put(relation);
+}
+
+/** False: the statement names no index. */
+export function alterIndex(ddl: DdlContext, statement: AlterTableStmt): boolean {
+  const { relname = "", schemaname } = statement.relation ?? {};
+  const found = ddl.change.catalog.index(relname, schemaname === undefined ? ddl.path : [schemaname]);
+  if (found === undefined) return false;
+  let { index } = found;
+  for (const command of commandsOf(statement)) {
+    if (isOfParameters(command)) index = alterParameters(index.isHash === true ? "hash" : "btree", index, command);
+    else if (command.subtype === "AT_SetTableSpace") checkTablespace(command.name);
+    else throw notSupported(`ALTER INDEX (${(command.subtype ?? "").replace(/^AT_/, "")})`);
+  }
+  ddl.change.put({ ...found.table, indexes: found.table.indexes.map((it) => (it.oid === index.oid ? index : it)) });
+  return true;
+}

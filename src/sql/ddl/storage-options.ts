@@ -1,0 +1,211 @@
+/**
+ * What a statement says about how PostgreSQL should store something: storage parameters, tablespaces, collations, operator classes.
+ * Source  PostgreSQL 15, src/backend/access/common/reloptions.c, for names, ranges and messages.
+ *
+ * None of them changes how rows are stored here. Each is checked and kept in the catalog, so `\d` and `pg_dump` show it again, or it is refused.
+ * The check matters: the schema mirror has to accept whatever is kept.
+ */
+import type { AlterTableCmd, Node } from "@pgsql/types";
+import type { Column, StorageParameters, Table } from "../catalog/relation.ts";
+import { referencesOf } from "../change/change-work.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as, namesOf } from "../syntax/node-tag.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import type { DdlContext } from "./ddl-context.ts";
+
+type Rule = "boolean" | { readonly min: number; readonly max: number; readonly isReal?: boolean };
+
+const count = { min: 0, max: 2_147_483_647 };
+const share = { min: 0, max: 100, isReal: true };
+const fillfactor = { min: 10, max: 100 };
+
+type Kind = "table" | "btree" | "hash" | "view";
+
+const rules: Readonly<Record<Kind, Readonly<Record<string, Rule>>>> = {
+  table: {
+    fillfactor,
+    autovacuum_enabled: "boolean",
+    autovacuum_vacuum_threshold: count,
+    autovacuum_vacuum_insert_threshold: { ...count, min: -1 },
+    autovacuum_analyze_threshold: count,
+    autovacuum_vacuum_scale_factor: share,
+    autovacuum_vacuum_insert_scale_factor: share,
+    autovacuum_analyze_scale_factor: share,
+    autovacuum_vacuum_cost_delay: share,
+    autovacuum_vacuum_cost_limit: { min: 1, max: 10_000 },
+    parallel_workers: { min: 0, max: 1_024 },
+    toast_tuple_target: { min: 128, max: 8_160 },
+    vacuum_truncate: "boolean",
+  },
+  btree: { fillfactor, deduplicate_items: "boolean" },
+  hash: { fillfactor },
+  view: { security_barrier: "boolean", security_invoker: "boolean" },
+};
+
+/** PostgreSQL has these too. */
+const laterParameters =
+  /^(toast\.|autovacuum_\w*freeze|log_autovacuum_|vacuum_index_cleanup$|user_catalog_table$|check_option$|oids$)/;
+
+/** `before` with the parameters of `WITH (…)` or `SET (…)`. Empty if there is none, for spreading into an object. */
+export function withParameters(
+  kind: Kind,
+  nodes: readonly Node[] | undefined,
+  before?: StorageParameters,
+): { readonly parameters?: StorageParameters } {
+  const known: ReadonlyMap<string, Rule> = new Map(Object.entries(rules[kind]));
+  const given = new Map<string, string>();
+  for (const node of nodes ?? []) {
+    const [name, value] = [parameterName(node), wordOf(as(node, "DefElem")?.arg) ?? "true"];
+    if (name === "oids" && /^(false|off|0)$/i.test(value)) continue;
+    const rule = known.get(name);
+    if (rule === undefined && laterParameters.test(name)) throw notSupported(`the storage parameter ${name}`);
+    if (rule === undefined) throw new SqlError("22023", `unrecognized parameter "${name}"`);
+    if (given.has(name)) throw new SqlError("22023", `parameter "${name}" specified more than once`);
+    checkValue(name, value, rule);
+    given.set(name, value);
+  }
+  const all = [...Object.entries(before ?? {}).filter(([name]) => !given.has(name)), ...given];
+  return all.length === 0 ? {} : { parameters: Object.fromEntries(all) };
+}
+
+function parameterName(node: Node): string {
+  const { defnamespace, defname = "" } = as(node, "DefElem") ?? {};
+  return defnamespace === undefined ? defname : `${defnamespace}.${defname}`;
+}
+
+/** The value of an option, however it is written. undefined: it has none. */
+export function wordOf(node: Node | undefined): string | undefined {
+  if (node === undefined) return undefined;
+  if ("Integer" in node) return String(node.Integer.ival ?? 0);
+  if ("Boolean" in node) return String(node.Boolean.boolval === true);
+  return as(node, "String")?.sval ?? as(node, "Float")?.fval ?? namesOf(as(node, "TypeName")?.names).join(".");
+}
+
+function checkValue(name: string, value: string, rule: Rule): void {
+  const invalid = (kind: string): SqlError =>
+    new SqlError("22023", `invalid value for ${kind} option "${name}": ${value}`);
+  if (rule === "boolean") {
+    if (!/^(t|true|f|false|on|off|y|yes|n|no|0|1)$/i.test(value)) throw invalid("boolean");
+    return;
+  }
+  const isReal = rule.isReal === true;
+  if (!(isReal ? /^-?(\d+\.?\d*|\.\d+)(e-?\d)?$/ : /^-?(0|[1-9]\d*)$/).test(value))
+    throw invalid(isReal ? "floating point" : "integer");
+  if (Number(value) >= rule.min && Number(value) <= rule.max) return;
+  throw new SqlError("22023", `value ${value} out of bounds for option "${name}"`, {
+    detail: `Valid values are between "${rule.min}" and "${rule.max}".`,
+  });
+}
+
+/** `SET (…)` and `RESET (…)` of ALTER TABLE, ALTER INDEX and ALTER VIEW. */
+export function alterParameters<T extends { readonly parameters?: StorageParameters }>(
+  kind: Kind,
+  object: T,
+  { subtype, def }: AlterTableCmd,
+): T {
+  const nodes = as(def, "List")?.items ?? [];
+  if (subtype === "AT_SetRelOptions") return { ...object, ...withParameters(kind, nodes, object.parameters) };
+  const names = nodes.map(parameterName);
+  const left = Object.entries(object.parameters ?? {}).filter(([name]) => !names.includes(name));
+  return { ...object, parameters: Object.fromEntries(left) };
+}
+
+/** There is one place for everything. */
+export function checkTablespace(name: string | undefined): void {
+  if (name === undefined || name === "pg_default") return;
+  throw new SqlError("42704", `tablespace "${name}" does not exist`);
+}
+
+export function checkAccessMethod(name: string | undefined): void {
+  if (name !== undefined && name !== "heap") throw new SqlError("42704", `access method "${name}" does not exist`);
+}
+
+/** Text compares by bytes, which PostgreSQL calls "C"; `default` is that too. */
+export function collationOf(
+  ddl: DdlContext,
+  names: readonly Node[] | undefined,
+  type: SqlType,
+  location?: number,
+): string | undefined {
+  const name = namesOf(names).at(-1);
+  if (name === undefined) return undefined;
+  if (!["default", "C", "POSIX", "ucs_basic"].includes(name))
+    throw ddl.error("42704", `collation "${name}" for encoding "UTF8" does not exist`, location);
+  if ((type.element ?? type).category !== "S")
+    throw ddl.error("42804", `collations are not supported by type ${type.sqlName}`, location);
+  return name === "default" ? undefined : name;
+}
+
+const operatorClasses =
+  /^(?:(text|varchar|bpchar)(?:_pattern)?|(int[248]|float[48]|numeric|date|timestamp|timestamptz|uuid|bool|bytea|oid|name|time|timetz|interval|jsonb|enum|array|record))_ops$/;
+
+/** `text_pattern_ops` and its like order by bytes, which is what ours always do. undefined: it is the default of its type. */
+export function operatorClassOf(names: readonly Node[] | undefined, type: SqlType): string | undefined {
+  const name = namesOf(names).at(-1);
+  if (name === undefined) return undefined;
+  const [, text, other] = operatorClasses.exec(name) ?? [];
+  if (text === undefined && other === undefined) throw notSupported(`the operator class ${name}`);
+  const isText = type.name === "text" || type.name === "varchar";
+  const own = type.element !== undefined ? "array" : { enum: "enum", composite: "record" }[type.kind as string];
+  if (text === undefined ? other === (own ?? type.name) : isText || text === type.name)
+    return name.endsWith("_pattern_ops") ? name : undefined;
+  throw new SqlError("42804", `operator class "${name}" does not accept data type ${type.sqlName}`);
+}
+
+/** SET STATISTICS and SET STORAGE. */
+export function alterColumnStorage(ddl: DdlContext, column: Column, { subtype, def }: AlterTableCmd): Column {
+  const word = wordOf(def)?.toLowerCase() ?? "-1";
+  if (subtype === "AT_SetStatistics") {
+    if (Number(word) < -1) throw new SqlError("22023", `statistics target ${word} is too low`);
+    return { ...column, statisticsTarget: Math.min(Number(word), 10_000) };
+  }
+  if (!["plain", "main", "external", "extended"].includes(word))
+    throw new SqlError("22023", `invalid storage type "${word}"`);
+  const type = ddl.change.catalog.types.byOid(column.type);
+  if (type === undefined || type.length < 0) return { ...column, storageMode: word };
+  if (word === "plain") return column;
+  throw new SqlError("0A000", `column data type ${type.sqlName} can only have storage PLAIN`);
+}
+
+/** The commands of ALTER TABLE that are about storage, or ask for what is so anyway. 0A000 for any other. */
+export function alterTableStorage(ddl: DdlContext, table: Table, command: AlterTableCmd): Table {
+  const { subtype, name } = command;
+  switch (subtype) {
+    case "AT_SetRelOptions":
+    case "AT_ResetRelOptions":
+      return alterParameters("table", table, command);
+    case "AT_SetLogged":
+    case "AT_SetUnLogged":
+      return withLogging(ddl, table, subtype === "AT_SetUnLogged");
+    case "AT_SetTableSpace":
+      checkTablespace(name);
+      return table;
+    case "AT_SetAccessMethod":
+      checkAccessMethod(name);
+      return table;
+    // drizzle-kit writes this one before each DROP TABLE.
+    case "AT_DisableRowSecurity":
+    case "AT_NoForceRowSecurity":
+    case "AT_EnableTrigAll":
+    case "AT_EnableTrigUser":
+    case "AT_DisableTrigUser":
+    case "AT_DropCluster":
+    case "AT_DropOids":
+      return table;
+    default:
+      throw notSupported(`ALTER TABLE (${(subtype ?? "").replace(/^AT_/, "")})`);
+  }
+}
+
+/** SET LOGGED and SET UNLOGGED. A logged table never refers to an unlogged one. */
+function withLogging(ddl: DdlContext, table: Table, isUnlogged: boolean): Table {
+  const refers = (child: Table, parent: Table): boolean => referencesOf(child).some((it) => it.parent === parent.oid);
+  for (const other of ddl.change.catalog.objects()) {
+    if (other.kind !== "table" || other.oid === table.oid || (other.isUnlogged === true) === isUnlogged) continue;
+    if (!(isUnlogged ? refers(other, table) : refers(table, other))) continue;
+    const [own, its] = isUnlogged ? ["unlogged", "logged"] : ["logged", "unlogged"];
+    const message = `could not change table "${table.name}" to ${own} because it references ${its} table "${other.name}"`;
+    throw new SqlError("42P16", message);
+  }
+  return { ...table, isUnlogged };
+}
