@@ -50,7 +50,7 @@ export function planConflict(
         written.push(row);
         continue;
       }
-      if (key === "own" || execution.work.touched.has(keyName(key))) {
+      if (key === "own" || execution.work.touched.has(keyName(key)) || execution.writes.hasReplaced(key)) {
         throw new SqlError("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time", {
           hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
         });
@@ -98,7 +98,7 @@ async function existing(
   );
   for (const [i, { key, index }] of wanted.entries()) {
     const value = found[i];
-    if (value === undefined) continue;
+    if (value === undefined || execution.writes.hasRemoved(key)) continue;
     return index.storage === table.rows.storage ? key : rowOfEntry(table.rows, value);
   }
   return undefined;

@@ -1,5 +1,5 @@
 /** Plans of INSERT, UPDATE and DELETE, for a statement of its own and for one in WITH. */
-import type { Node } from "@pgsql/types";
+import type { DeleteStmt, InsertStmt, Node, UpdateStmt } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { ChangeBinding } from "../query/change-rows.ts";
@@ -28,15 +28,7 @@ export const planChange = (statement: ParsedStatement, context: PlanContext): St
 
 function planWhole({ node, text, more }: ParsedStatement, context: PlanContext): StatementChange {
   const whole = { ...context, changes: changesInWith(text) };
-  const withClause =
-    "InsertStmt" in node
-      ? node.InsertStmt.withClause
-      : "UpdateStmt" in node
-        ? node.UpdateStmt.withClause
-        : "DeleteStmt" in node
-          ? node.DeleteStmt.withClause
-          : undefined;
-  const change = new ChangeBinding(whole, text, withClause);
+  const change = new ChangeBinding(whole, text, statementOf(node));
   const planned = planNode(node, change, whole);
   const verb = "InsertStmt" in node ? "INSERT 0" : "UpdateStmt" in node ? "UPDATE" : "DELETE";
   const run = more === undefined ? planned.run : withMoreRows(planned, more, { node, text, context: whole });
@@ -57,13 +49,21 @@ function withMoreRows(
     for (let part = 0; part < more.count; part++) {
       const valuesLists = [...more.lists(part)];
       const statement = { ...insert, selectStmt: { SelectStmt: { ...select, valuesLists } } };
-      count += await planInsert(statement, new ChangeBinding(context, text, undefined), context).run(execution, give);
+      count += await planInsert(statement, new ChangeBinding(context, text, statement), context).run(execution, give);
     }
     return count;
   };
 }
 
+const statementOf = (node: Node): InsertStmt | UpdateStmt | DeleteStmt =>
+  as(node, "InsertStmt") ?? as(node, "UpdateStmt") ?? as(node, "DeleteStmt") ?? {};
+
 function planNode(node: Node, change: ChangeBinding, context: PlanContext): PlannedChange {
+  const planned = planAlone(node, change, context);
+  return { ...planned, run: change.within(planned.run) };
+}
+
+function planAlone(node: Node, change: ChangeBinding, context: PlanContext): PlannedChange {
   if ("InsertStmt" in node) return planInsert(node.InsertStmt, change, context);
   if ("UpdateStmt" in node) return planUpdate(node.UpdateStmt, change, context);
   if ("DeleteStmt" in node) return planDelete(node.DeleteStmt, change, context);
@@ -76,7 +76,7 @@ export function changesInWith(text: string): ChangePlanner {
     plan: (statement, binding): ChangePlan => {
       const node = statement as Node; // the parser's, as the contract says
       const { binding: inner } = binding as { readonly binding: { readonly context: PlanContext } };
-      const change = new ChangeBinding(inner.context, text, undefined, binding);
+      const change = new ChangeBinding(inner.context, text, statementOf(node), binding);
       return planNode(node, change, inner.context);
     },
   };

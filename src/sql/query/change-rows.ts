@@ -11,7 +11,6 @@ import type {
   RangeVar,
   SelectStmt,
   UpdateStmt,
-  WithClause,
 } from "@pgsql/types";
 import type { Column, Index, StoredExpression, Table } from "../catalog/relation.ts";
 import { notSupported, type SqlError } from "../sql-error.ts";
@@ -25,13 +24,14 @@ import { bindFrom, bindTable, findRelation, join } from "./bind/from.ts";
 import { Scope, type ScopeTable } from "./bind/scope.ts";
 import { bindQuery } from "./bind/select.ts";
 import { bindStored } from "./bind/stored-expressions.ts";
-import { bindWith } from "./bind/with.ts";
+import { bindWith, mentions } from "./bind/with.ts";
 import type { Computed, Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
 import { conjunctsOf, constantOf, keyOf, some, variableOf } from "./bound/expression.ts";
 import { planNode } from "./plan-query.ts";
 import { implies } from "./plan/implies.ts";
 import {
   type Assigned,
+  type ChangePlan,
   type ConflictUpdate,
   DEFAULT_VALUE,
   type InsertRows,
@@ -40,7 +40,7 @@ import {
   type TargetRows,
 } from "./query-plan.ts";
 import { returningRows, rowExpression } from "./row-expressions.ts";
-import { allOf, start } from "./run/operator.ts";
+import { allOf, type Operator, start } from "./run/operator.ts";
 
 /** One statement that changes rows. All its parts share the types of parameters, so they are planned with one of these. */
 export class ChangeBinding {
@@ -49,15 +49,38 @@ export class ChangeBinding {
   /** The columns that INSERT lists. */
   #targets: readonly Node[] = [];
   readonly #finish: (node: QueryNode) => QueryNode;
+  /** WITH as a plan of its own, with one row, if it cannot stand around the rows that the statement reads. */
+  readonly #outside: Operator | undefined;
 
   /** `outer`: what `ChangePlanner.plan` got, for a statement in WITH. */
-  constructor(context: PlanContext, text: string, withClause: WithClause | undefined, outer?: unknown) {
+  constructor(context: PlanContext, text: string, statement: InsertStmt | UpdateStmt | DeleteStmt, outer?: unknown) {
     const given = outer as { readonly binding: Binding; readonly scope: Scope } | undefined;
     this.binding = given?.binding ?? new Binding(context, text, binders);
     this.binding.isWriting = true;
     this.scope = new Scope(undefined);
     if (given !== undefined) this.scope.ctes = given.scope.ctes;
-    this.#finish = withClause === undefined ? (node) => node : bindWith(this.binding, this.scope, withClause);
+    const { withClause, returningClause } = statement;
+    if (returningClause?.options !== undefined) throw notSupported("RETURNING WITH");
+    const isOutside = withClause !== undefined && outlivesSource(statement);
+    const around = withClause && bindWith(this.binding, this.scope, withClause, isOutside);
+    this.#finish = around === undefined || isOutside ? (node) => node : around;
+    this.#outside =
+      around !== undefined && isOutside ? planNode(this.binding, around({ type: "one-row" }), []) : undefined;
+  }
+
+  /** The run of the whole statement, during which the queries of its WITH can be read. */
+  within(run: ChangePlan["run"]): ChangePlan["run"] {
+    const outside = this.#outside;
+    if (outside === undefined) return run;
+    return async (execution, give) => {
+      const rows = start(outside, execution);
+      try {
+        await rows.next();
+        return await run(execution, give);
+      } finally {
+        await rows.close();
+      }
+    };
   }
 
   /** The table that a statement names. 42809 for views. */
@@ -334,6 +357,14 @@ export class ChangeBinding {
     scope.tables = tables;
     return { scope, row: columnsOf(tables) };
   }
+}
+
+/** RETURNING and ON CONFLICT may run after the last row was read, and DEFAULT VALUES reads none. */
+function outlivesSource(statement: InsertStmt & UpdateStmt & DeleteStmt): boolean {
+  const { withClause, returningClause, onConflictClause, override, selectStmt } = statement;
+  if (override !== undefined && selectStmt === undefined) return true; // only INSERT has `override`
+  const names = (withClause?.ctes ?? []).map((node) => as(node, "CommonTableExpr")?.ctename ?? "");
+  return names.some((name) => mentions([returningClause, onConflictClause], name));
 }
 
 function inferredPart(binding: Binding, node: Node, location: number | undefined): Node {

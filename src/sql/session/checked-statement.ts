@@ -152,6 +152,10 @@ export class CheckedStatement implements StatementWrites {
     return this.#inner.hasReplaced(key);
   }
 
+  hasRemoved(key: Uint8Array): boolean {
+    return this.#inner.hasRemoved(key);
+  }
+
   remove(key: Uint8Array, isUnique?: boolean): void {
     this.#inner.remove(key, isUnique);
   }

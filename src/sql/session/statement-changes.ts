@@ -8,7 +8,7 @@ import type { ChangeSession } from "../change/change-execution.ts";
 import { follow, type Soon } from "../soon.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
-import type { SharedParts } from "./session-context.ts";
+import type { SessionContext, SharedParts } from "./session-context.ts";
 import type { SqlRow } from "./sql-session.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
 
@@ -30,6 +30,7 @@ export interface InnerStatements {
 }
 
 export interface StatementPlace {
+  readonly session: Pick<SessionContext, "sequenceValues" | "lastSequence">;
   readonly block: TransactionBlock;
   readonly catalog: CatalogVersion;
   readonly checked: CheckedStatement;
@@ -53,7 +54,12 @@ export class StatementChanges implements ChangeSession {
   nextValue(oid: number): bigint | Promise<bigint> {
     const sequence = this.#place.catalog.relationOf(oid);
     assert(sequence?.kind === "sequence", "the sequence of a column exists", { oid });
-    return this.#parts.sequences.next(sequence);
+    const { session } = this.#place;
+    return follow(this.#parts.sequences.next(sequence), (value) => {
+      session.sequenceValues.set(oid, value); // for currval and lastval
+      session.lastSequence = oid;
+      return value;
+    });
   }
 
   lockForWrites(table: Table): Soon<void> {

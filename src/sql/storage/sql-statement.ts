@@ -297,6 +297,11 @@ export class SqlStatement implements StatementWrites {
     return this.#changes.get(keyName(key))?.isReplaced === true;
   }
 
+  hasRemoved(key: Uint8Array): boolean {
+    const change = this.#changes.get(keyName(key));
+    return change !== undefined && change.value === undefined;
+  }
+
   remove(key: Uint8Array, isUnique = false): void {
     this.#count(key, undefined);
     const change = this.#changes.get(keyName(key));

@@ -61,4 +61,6 @@ export interface StatementWrites extends StatementReads {
   remove(key: Uint8Array, isUnique?: boolean): void;
   /** Whether the statement has already written over or removed what is stored there: INSERT, UPDATE and DELETE in WITH may meet a row twice. */
   hasReplaced(key: Uint8Array): boolean;
+  /** The statement has removed the entry, and added none in its place. Its reads still find the old one. */
+  hasRemoved(key: Uint8Array): boolean;
 }

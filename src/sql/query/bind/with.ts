@@ -11,8 +11,13 @@ import type { Binding, BoundQuery } from "./binding.ts";
 import type { CteEntry, Scope } from "./scope.ts";
 import { expressionsOf, matchColumns } from "./set-operations.ts";
 
-/** Adds the queries to the scope. The result puts them around the query that follows. */
-export function bindWith(binding: Binding, scope: Scope, clause: WithClause): (node: QueryNode) => QueryNode {
+/** Adds the queries to the scope. The result puts them around the query that follows. `isOutside`: other plans than that query read them. */
+export function bindWith(
+  binding: Binding,
+  scope: Scope,
+  clause: WithClause,
+  isOutside = false,
+): (node: QueryNode) => QueryNode {
   const nodes = (clause.ctes ?? []).flatMap((node) => as(node, "CommonTableExpr") ?? []);
   const names = new Set<string>();
   for (const { ctename = "", location } of nodes) {
@@ -32,7 +37,7 @@ export function bindWith(binding: Binding, scope: Scope, clause: WithClause): (n
     if (entry.change === undefined) ctes.push(entry.cte);
     else changes.push(entry.change);
   }
-  return (input) => ({ type: "with", ctes, changes, input });
+  return (input) => ({ type: "with", isOfStatement: isOutside || changes.length > 0, ctes, changes, input });
 }
 
 function bindCte(binding: Binding, scope: Scope, node: CommonTableExpr, isRecursive: boolean): CteEntry {
@@ -123,7 +128,9 @@ function bindRecursive(binding: Binding, scope: Scope, node: CommonTableExpr, se
   scope.ctes = outside;
   if (entry.references > 1) throw wrong(`recursive reference to query "${name}" must not appear more than once`);
   const { lefts, rights, columns } = matchColumns(binding, "UNION", start, step, select.all !== true);
-  const changed = columns.findIndex((column, i) => column.type.oid !== start.columns[i]?.type.oid);
+  const changed = columns.findIndex(
+    (column, i) => column.type.oid !== start.columns[i]?.type.oid || column.typmod !== start.columns[i].typmod,
+  );
   const [first, overall] = [start.columns[changed], columns[changed]];
   if (first !== undefined && overall !== undefined) {
     const types = `type ${first.type.nameWith(first.typmod)} in non-recursive term but type ${overall.type.nameWith(overall.typmod)} overall`;
@@ -171,7 +178,7 @@ function byDependency(binding: Binding, nodes: readonly CommonTableExpr[]): read
 }
 
 /** Whether a table of this name stands somewhere in FROM. An inner WITH of the same name hides it. */
-const mentions = (node: unknown, name: string): boolean => mentioned(node).includes(name);
+export const mentions = (node: unknown, name: string): boolean => mentioned(node).includes(name);
 
 function mentioned(node: unknown): readonly unknown[] {
   if (typeof node !== "object" || node === null) return [];

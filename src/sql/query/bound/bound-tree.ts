@@ -281,6 +281,8 @@ export type QueryNode =
     }
   | {
       readonly type: "with";
+      /** Other plans of the statement read them too, so all stay, also those that this plan inlines. */
+      readonly isOfStatement: boolean;
       readonly ctes: readonly Cte[];
       readonly changes: readonly WithChange[];
       readonly input: QueryNode;

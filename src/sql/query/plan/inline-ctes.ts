@@ -25,7 +25,7 @@ function inline(node: QueryNode, counts: ReadonlyMap<Cte, number>): QueryNode {
     return mapped.type === "subquery" ? { ...mapped, query: inline(mapped.query, counts) } : mapped;
   };
   if (node.type === "with") {
-    const kept = node.ctes.filter((cte) => !isInlined(cte, counts));
+    const kept = node.ctes.filter((cte) => node.isOfStatement || !isInlined(cte, counts));
     for (const cte of kept) if (cte.query !== undefined) cte.query = inline(cte.query, counts);
     const input = inline(node.input, counts);
     return kept.length === 0 && node.changes.length === 0 ? input : { ...node, ctes: kept, input };

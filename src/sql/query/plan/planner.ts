@@ -216,7 +216,7 @@ export class Planner implements Planning {
           0,
           queries.map(({ cte }) => ["CTE", cte.name]),
         );
-        return { operator: withShared(input.operator, queries, node.changes, shown), isOrdered: input.isOrdered };
+        return { operator: withShared(input.operator, queries, node, shown), isOrdered: input.isOrdered };
       }
       case "cte-scan": {
         frame?.markShared();

@@ -1,6 +1,7 @@
 /** WITH: rows that several places read, and queries that read what they have found themselves. */
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { Cte, Variable, WithChange } from "../bound/bound-tree.ts";
+import type { Execution } from "../query-plan.ts";
 import { KeySet } from "./key-set.ts";
 import {
   type Batch,
@@ -59,20 +60,29 @@ export interface SharedQuery {
   readonly operator: Operator;
 }
 
+/** A change in WITH, and RETURNING, have plans and runs of their own. They find the rows of the statement's WITH here. */
+const statementRows = new WeakMap<Execution, Map<Cte, SharedRows>>();
+
 /** Puts the CTEs around a query. It may be opened again with other outer values, so they begin anew each time. */
 export function withShared(
   input: Operator,
   queries: readonly SharedQuery[],
-  changes: readonly WithChange[],
+  { changes, isOfStatement }: { readonly changes: readonly WithChange[]; readonly isOfStatement: boolean },
   shown: ShownOperator,
 ): Operator {
   const isSimple = changes.length === 0;
+  const keep = (runtime: Runtime, cte: Cte, rows: SharedRows): SharedRows => {
+    runtime.forget(cte);
+    const { execution } = runtime;
+    if (isOfStatement)
+      statementRows.set(execution, (statementRows.get(execution) ?? new Map<Cte, SharedRows>()).set(cte, rows));
+    return runtime.kept(cte, () => rows);
+  };
   const begin = (runtime: Runtime): (() => Promise<void>) => {
     runtime.epoch++;
     const shared = queries.map(({ cte, operator }) => {
-      runtime.forget(cte);
       const rows = new RowStore(runtime, () => rowFormat(operator, runtime));
-      return runtime.own(runtime.kept(cte, () => new SharedRows(rows, batchesOf(operator, runtime))));
+      return runtime.own(keep(runtime, cte, new SharedRows(rows, batchesOf(operator, runtime))));
     });
     return async () => {
       for (const rows of shared) await runtime.close(rows);
@@ -89,9 +99,7 @@ export function withShared(
         const rows = new SharedRows(store, undefined);
         changed.push(rows);
         await plan.run(runtime.execution, (batch) => store.add(batch));
-        if (cte === undefined) continue;
-        runtime.forget(cte);
-        runtime.kept(cte, () => rows);
+        if (cte !== undefined) keep(runtime, cte, rows);
       }
       yield* batchesOf(input, runtime);
     } finally {
@@ -120,6 +128,8 @@ export function withShared(
 export function sharedScan(cte: Cte, variables: readonly Variable[], shown: ShownOperator): Operator {
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     const shared = runtime.kept(cte, (): SharedRows => {
+      const rows = statementRows.get(runtime.execution)?.get(cte);
+      if (rows !== undefined) return rows;
       throw new TypeError(`nobody runs the query ${cte.name} of WITH`);
     });
     for (let at = 0; ; ) {
