@@ -7,7 +7,7 @@ const namesOf = (text: string): ReadonlySet<string> => new Set(text.trim().split
 
 export const laterTypes: ReadonlySet<string> = namesOf(`
   aclitem bit box cid cidr circle datemultirange daterange inet int4multirange int4range int8multirange int8range jsonpath line lseg macaddr
-  macaddr8 money nummultirange numrange path pg_lsn pg_snapshot point polygon regcollation regconfig regdictionary tid tsmultirange tsquery tsrange
+  macaddr8 money nummultirange numrange path pg_lsn pg_snapshot point polygon tid tsmultirange tsquery tsrange
   tstzmultirange tstzrange tsvector txid_snapshot varbit xid8 xml
 `);
 

@@ -55,7 +55,36 @@ function identifiersOf(text: string, isStrict: boolean): SqlArray {
   return new SqlArray(names);
 }
 
+/** `to_regclass` and its like: null where the cast fails because there is no such object, or more than one. */
+const lookUps = (
+  [
+    "regclass",
+    "regtype",
+    "regproc",
+    "regprocedure",
+    "regoper",
+    "regoperator",
+    "regnamespace",
+    "regrole",
+    "regcollation",
+  ] as const
+).map((kind) =>
+  fn(
+    `to_${kind}(text) ${kind}`,
+    ({ names }, text: string) => {
+      try {
+        return names.oidOf(kind, text) ?? null;
+      } catch (error) {
+        if (error instanceof SqlError && (error.sqlState === "3F000" || error.sqlState === "42725")) return null;
+        throw error;
+      }
+    },
+    { volatility: "stable" },
+  ),
+);
+
 export const typeFunctions: readonly FunctionDefinition[] = [
+  ...lookUps,
   generic(
     "pg_typeof(any) regtype",
     ({ typeOf }) =>

@@ -4,6 +4,7 @@
  */
 import type { Node, RangeVar, SelectStmt, TypeCast } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
+import { columnName } from "../query/bind/column-names.ts";
 import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
@@ -11,7 +12,10 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 
 /** Functions that read the catalog. */
 const catalogFunctions =
-  /^(pg_get_(?!serial_sequence)\w+|format_type|obj_description|col_description|shobj_description|has_\w+_privilege|pg_\w+_is_visible|to_reg\w+|pg_(total_)?relation_size|pg_table_size|pg_indexes_size|pg_database_size|pg_encoding_to_char|pg_tablespace_location|pg_show_all_settings|pg_options_to_table|_pg_\w+|pg_relation_is_publishable)$/;
+  /^(pg_get_(?!serial_sequence)\w+|obj_description|col_description|shobj_description|has_\w+_privilege|pg_\w+_is_visible|pg_(total_)?relation_size|pg_table_size|pg_indexes_size|pg_database_size|pg_encoding_to_char|pg_tablespace_location|pg_show_all_settings|pg_options_to_table|_pg_\w+|pg_relation_is_publishable)$/;
+
+/** We have these too. Without a table the mirror answers, because the numbers may be for the next query over the catalog. */
+const nameFunctions = /^(format_type|to_reg\w+)$/;
 
 /** The mirror would answer with its own sessions and locks, as if nobody else were there. */
 const liveViews: ReadonlySet<string> = new Set([
@@ -23,6 +27,8 @@ const liveViews: ReadonlySet<string> = new Set([
 
 export interface SessionFacts {
   readonly user: string;
+  /** undefined: the session has no such setting. */
+  setting(name: string): string | undefined;
 }
 
 /** undefined: the query is about tables, and ours to answer. */
@@ -35,8 +41,8 @@ export function catalogQuestion(
   }: { readonly catalog: Catalog; readonly path: readonly string[]; readonly facts: SessionFacts },
 ): string | undefined {
   if (!("SelectStmt" in node)) return undefined;
-  const { hasCatalogCall, ranges, ctes } = mentionsOf(node);
-  let isCatalog = hasCatalogCall || (ranges.length === 0 && asksForNumber(node.SelectStmt));
+  const { hasCatalogCall, hasNameCall, ranges, ctes } = mentionsOf(node);
+  let isCatalog = hasCatalogCall || (ranges.length === 0 && (hasNameCall || asksForNumber(node.SelectStmt)));
   let table: RangeVar | undefined;
   for (const range of ranges) {
     if (isCatalogTable(range, catalog, path)) isCatalog = true;
@@ -65,6 +71,7 @@ function asksForNumber({ targetList = [], fromClause, whereClause }: SelectStmt)
 
 interface Mentions {
   readonly hasCatalogCall: boolean;
+  readonly hasNameCall: boolean;
   readonly ranges: readonly RangeVar[];
   readonly ctes: ReadonlySet<string>;
 }
@@ -75,15 +82,19 @@ const knownMentions = new WeakMap<Node, Mentions>();
 function mentionsOf(statement: Node): Mentions {
   const known = knownMentions.get(statement);
   if (known !== undefined) return known;
-  let hasCatalogCall = false;
+  let [hasCatalogCall, hasNameCall] = [false, false];
   const ranges: RangeVar[] = [];
   const ctes = new Set<string>();
   visit(statement, (node) => {
     if ("RangeVar" in node) ranges.push(node.RangeVar);
     else if ("CommonTableExpr" in node) ctes.add(node.CommonTableExpr.ctename ?? "");
-    else if ("FuncCall" in node && catalogFunctions.test(nameOf(node.FuncCall.funcname?.at(-1)))) hasCatalogCall = true;
+    else if ("FuncCall" in node) {
+      const name = nameOf(node.FuncCall.funcname?.at(-1));
+      hasCatalogCall ||= catalogFunctions.test(name);
+      hasNameCall ||= nameFunctions.test(name);
+    }
   });
-  const mentions = { hasCatalogCall, ranges, ctes };
+  const mentions = { hasCatalogCall, hasNameCall, ranges, ctes };
   knownMentions.set(statement, mentions);
   return mentions;
 }
@@ -103,29 +114,40 @@ const laterNames: ReadonlyMap<string, string> = new Map([
 const sizeFunctions = /^pg_(relation|total_relation|table|indexes|database)_size$/;
 
 /** The mirror runs all queries as one user, and has no rows. */
-function putFacts(node: Node, { user }: SessionFacts): void {
+function putFacts(node: Node, facts: SessionFacts): void {
   const lastName = (of: Node | undefined): { sval?: string } | undefined =>
     as(as(of, "ColumnRef")?.fields?.at(-1), "String");
   const target = as(node, "ResTarget");
   const shown = lastName(target?.val)?.sval ?? "";
   if (target !== undefined && laterNames.has(shown)) target.name ??= shown;
+  if (target?.val !== undefined && factOf(target.val, facts) !== undefined) target.name ??= columnName(target.val);
   const column = lastName(node);
   if (column?.sval !== undefined) column.sval = laterNames.get(column.sval) ?? column.sval;
   const call = as(node, "FuncCall");
   const name = call?.funcname?.at(-1);
   if (call !== undefined && name !== undefined && sizeFunctions.test(nameOf(name)))
     call.funcname = [{ String: { sval: "pg_toast" } }, name];
-  const op = as(node, "SQLValueFunction")?.op;
-  if (op === "SVFOP_CURRENT_USER" || op === "SVFOP_SESSION_USER" || op === "SVFOP_USER" || op === "SVFOP_CURRENT_ROLE")
-    replace(node, user);
+  const fact = factOf(node, facts);
+  if (fact !== undefined) replace(node, fact, call === undefined ? "name" : "text");
 }
 
-function replace(node: Node, value: string): void {
+/** The value of `current_user`, `version()`, or `current_setting` with a literal. */
+function factOf(node: Node, facts: SessionFacts): string | undefined {
+  if (/^SVFOP_(CURRENT_USER|SESSION_USER|USER|CURRENT_ROLE)$/.test(as(node, "SQLValueFunction")?.op ?? ""))
+    return facts.user;
+  const { funcname, args = [] } = as(node, "FuncCall") ?? {};
+  const name = nameOf(funcname?.at(-1));
+  if (name === "version") return `PostgreSQL ${facts.setting("server_version") ?? ""} (Althing)`;
+  const setting = name === "current_setting" ? as(args[0], "A_Const")?.sval?.sval : undefined;
+  return setting === undefined ? undefined : facts.setting(setting);
+}
+
+function replace(node: Node, value: string, type: string): void {
   const fields = node as unknown as Record<string, unknown>; // a node has one field, its tag
   for (const tag of Object.keys(fields)) delete fields[tag];
   fields["TypeCast"] = {
     arg: { A_Const: { sval: { sval: value }, location: -1 } },
-    typeName: { names: [{ String: { sval: "pg_catalog" } }, { String: { sval: "name" } }], typemod: -1, location: -1 },
+    typeName: { names: [{ String: { sval: "pg_catalog" } }, { String: { sval: type } }], typemod: -1, location: -1 },
     location: -1,
   };
 }

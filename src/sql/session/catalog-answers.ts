@@ -16,6 +16,7 @@ import type { SessionContext } from "./session-context.ts";
 import type { ResultColumn, StatementDescription } from "./sql-session.ts";
 import type { StatementSetup } from "./statement-setup.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
+import { knownSetting } from "./transaction-settings.ts";
 
 /** Types that only catalogs have (`oidvector`, `aclitem[]`, …) are sent as the text that PostgreSQL has written. */
 function typeOf(oid: number, types: SqlTypes): SqlType {
@@ -62,9 +63,10 @@ export class CatalogAnswers {
   ): Promise<AskedCatalog | undefined> {
     const { parts, database, user, settings, processId } = this.#session;
     const { path } = settings;
-    if (catalogQuestion(node, { catalog: known, path, facts: { user } }) === undefined) return undefined;
+    const facts = { user, setting: (name: string) => knownSetting(this.#session, name) };
+    if (catalogQuestion(node, { catalog: known, path, facts }) === undefined) return undefined;
     const catalog = await this.#setup.current(block);
-    const text = catalogQuestion(node, { catalog, path, facts: { user } });
+    const text = catalogQuestion(node, { catalog, path, facts });
     if (text === undefined) return undefined;
     const answer = knownAnswer(text, catalog, path);
     if (answer !== undefined) return { answer, catalog };

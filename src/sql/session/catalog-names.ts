@@ -1,52 +1,171 @@
 /**
- * Names of objects as values: `'users'::regclass`, and its text.
+ * Names of objects as values: `'users'::regclass`, `'lower(text)'::regprocedure`, and their texts. The schema mirror is not needed for them.
  * Source  regclassin(), regclassout() and their like in src/backend/utils/adt/regproc.c of PostgreSQL 15.
  */
+import { utf8 } from "../../base/bytes.ts";
+import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogObject } from "../catalog/relation.ts";
+import { hashBytes } from "../functions/hash-text.ts";
+import { quoteIdentifier } from "../functions/quote.ts";
+import { SqlError } from "../sql-error.ts";
+import { as, namesOf } from "../syntax/node-tag.ts";
+import { parseStatements } from "../syntax/parse-statement.ts";
 import type { CatalogNames, NamedKind } from "../values/value-environment.ts";
 import { schemasOf } from "./settings.ts";
 
-const quoted = (name: string): string => (/^[a-z_][a-z0-9_$]*$/.test(name) ? name : `"${name.replaceAll('"', '""')}"`);
+const listOf: Readonly<Record<Exclude<NamedKind, "regrole">, BuiltinKind>> = {
+  regclass: "relations",
+  regtype: "types",
+  regnamespace: "schemas",
+  regproc: "functions",
+  regprocedure: "functions",
+  regoper: "operators",
+  regoperator: "operators",
+  regconfig: "configurations",
+  regdictionary: "dictionaries",
+  regcollation: "collations",
+};
 
-export function catalogNames(catalog: Catalog | undefined, path: readonly string[]): CatalogNames {
-  const nameIn = (object: Exclude<CatalogObject, { readonly kind: "schema" }>): string => {
-    const schema = catalog?.objectOf(object.schema)?.name ?? "";
-    const found =
-      object.kind === "enum" || object.kind === "composite"
-        ? catalog?.userType(object.name, path)
-        : catalog?.relation(object.name, path);
-    return found?.oid === object.oid ? quoted(object.name) : `${quoted(schema)}.${quoted(object.name)}`;
-  };
-  return {
-    textOf: (kind: NamedKind, oid: number) => {
-      const object = catalog?.objectOf(oid);
-      if (kind === "regnamespace") return object?.kind === "schema" ? quoted(object.name) : undefined;
-      if (kind === "regclass") {
-        if (object !== undefined && object.kind !== "schema" && object.kind !== "enum" && object.kind !== "composite")
-          return nameIn(object);
-        for (const table of catalog?.objects() ?? []) {
-          const index = table.kind === "table" ? table.indexes.find((candidate) => candidate.oid === oid) : undefined;
-          if (index !== undefined) return quoted(index.name);
-        }
-        return undefined;
-      }
-      if (kind !== "regtype") return undefined;
-      if (object?.kind === "enum" || object?.kind === "composite") return nameIn(object);
-      return catalog?.types.byOid(oid)?.sqlName;
-    },
-    oidOf: (kind: NamedKind, text: string) => {
-      const parts = (text.match(/(?:"[^"]*"|[^".])+/g) ?? []).flatMap((part) => schemasOf(part));
-      const [name = "", schema] = parts.toReversed();
-      const where = schema === undefined ? path : [schema];
-      if (kind === "regclass") return catalog?.relation(name, where)?.oid ?? catalog?.index(name, where)?.index.oid;
-      if (kind === "regnamespace") return catalog?.schema(name)?.oid;
-      if (kind !== "regtype") return undefined;
-      for (const each of ["pg_catalog", ...where]) {
-        const type = catalog?.types.byName(schema === undefined ? text : name, each);
-        if (type !== undefined) return type.oid;
-      }
-      return undefined;
-    },
-  };
+export class SessionNames implements CatalogNames {
+  readonly #catalog: Catalog | undefined;
+  readonly #path: readonly string[];
+  readonly #users: () => readonly string[];
+
+  constructor(catalog: Catalog | undefined, path: readonly string[], users: () => readonly string[]) {
+    this.#catalog = catalog;
+    this.#path = path;
+    this.#users = users;
+  }
+
+  textOf(kind: NamedKind, oid: number): string | undefined {
+    if (kind === "regrole") return quotedIfAny(this.#roles().find((name) => oidOfRole(name) === oid));
+    const own = this.#ownText(kind, oid);
+    if (own !== undefined) return own;
+    const { byOid, byName } = builtins(listOf[kind]);
+    const found = byOid.get(oid);
+    if (found === undefined) return undefined;
+    if (kind === "regtype") return found.detail;
+    const name = listOf[kind] === "operators" ? found.name : quoteIdentifier(found.name);
+    if (kind !== "regprocedure" && kind !== "regoperator")
+      return byName.get(found.name)?.length === 1 ? name : `pg_catalog.${name}`;
+    const types = (found.detail.match(/\d+/g) ?? []).map((type) => this.textOf("regtype", Number(type)) ?? "NONE");
+    return `${name}(${types.join(",")})`;
+  }
+
+  oidOf(kind: NamedKind, text: string): number | undefined {
+    if (kind === "regtype") return this.#typeOid(text);
+    if (kind === "regprocedure" || kind === "regoperator") return this.#signatureOid(listOf[kind], text);
+    const { name, schema } = qualified(text);
+    if (schema !== undefined && (kind === "regrole" || kind === "regnamespace")) throw invalidName();
+    if (kind === "regrole") return this.#roles().includes(name) ? oidOfRole(name) : undefined;
+    const own = kind === "regnamespace" ? this.#catalog?.schema(name)?.oid : undefined;
+    const relation = kind === "regclass" ? this.#relationOid(name, schema) : undefined;
+    if ((own ?? relation) !== undefined) return own ?? relation;
+    const [first, second] = this.#builtinsNamed(listOf[kind], name, schema);
+    if (second === undefined) return first?.oid;
+    throw new SqlError(
+      "42725",
+      `more than one ${kind === "regoper" ? `operator named ${text}` : `function named "${text}"`}`,
+    );
+  }
+
+  #roles(): readonly string[] {
+    const owners = Array.from(this.#catalog?.objects() ?? [], ({ owner }) => owner);
+    return [...fixedRoles.keys(), ...this.#users(), ...owners];
+  }
+
+  /** 3F000 for a schema that does not exist. */
+  #builtinsNamed(kind: BuiltinKind, name: string, schema: string | undefined): readonly Builtin[] {
+    if (schema === undefined || schema === "pg_catalog") return builtins(kind).byName.get(name) ?? [];
+    if (this.#catalog?.schema(schema) !== undefined || builtins("schemas").byName.has(schema)) return [];
+    throw new SqlError("3F000", `schema "${schema}" does not exist`);
+  }
+
+  #relationOid(name: string, schema: string | undefined): number | undefined {
+    const where = schema === undefined ? this.#path : [schema];
+    return this.#catalog?.relation(name, where)?.oid ?? this.#catalog?.index(name, where)?.index.oid;
+  }
+
+  /** The grammar reads the name, so `character varying(3)[]` is one too. */
+  #typeOid(text: string): number | undefined {
+    const [statement, other] = parseStatements(`PREPARE p (${text}) AS SELECT`);
+    const [first, second] = as(statement?.node, "PrepareStmt")?.argtypes ?? [];
+    const typeName = as(first, "TypeName");
+    if (typeName === undefined || second !== undefined || other !== undefined)
+      throw new SqlError("42601", `invalid type name "${text}"`);
+    const [name = "", schema] = namesOf(typeName.names).toReversed();
+    const isArray = typeName.arrayBounds !== undefined;
+    const [builtin] = this.#builtinsNamed("types", isArray ? `_${name}` : name, schema);
+    if (builtin !== undefined) return builtin.oid;
+    for (const each of schema === undefined ? this.#path : [schema]) {
+      const type = this.#catalog?.types.byName(name, each);
+      if (type !== undefined) return isArray ? type.arrayOid : type.oid;
+    }
+    return undefined;
+  }
+
+  /** `lower(text)`, `-(NONE, integer)`. */
+  #signatureOid(kind: BuiltinKind, text: string): number | undefined {
+    const open = text.indexOf("(");
+    if (open < 0) throw new SqlError("22P02", "expected a left parenthesis");
+    const rest = text.slice(open + 1).trim();
+    if (!rest.endsWith(")")) throw new SqlError("22P02", "expected a right parenthesis");
+    const types = (rest.slice(0, -1).match(/(?:"[^"]*"|\([^()]*\)|[^,"(])+/g) ?? []).map((part) => {
+      const oid = kind === "operators" && /^none$/i.test(part.trim()) ? 0 : this.#typeOid(part);
+      if (oid === undefined) throw new SqlError("42704", `type "${part.trim()}" does not exist`);
+      return oid;
+    });
+    const { name, schema } = qualified(text.slice(0, open));
+    return this.#builtinsNamed(kind, name, schema).find(({ detail }) => detail === types.join(" "))?.oid;
+  }
+
+  /** Of what users have made. */
+  #ownText(kind: NamedKind, oid: number): string | undefined {
+    const catalog = this.#catalog;
+    const object = catalog?.objectOf(oid);
+    if (kind === "regnamespace") return quotedIfAny(object?.kind === "schema" ? object.name : undefined);
+    if (kind === "regtype") {
+      const type = catalog?.types.byOid(oid);
+      if (type === undefined || type.schema === "pg_catalog") return type?.sqlName;
+      const { name, schema } = type.element ?? type;
+      const first = this.#path.find((each) => catalog?.types.byName(name, each) !== undefined);
+      const names = first === schema ? [name] : [schema, name];
+      return names.map(quoteIdentifier).join(".") + (type.element === undefined ? "" : "[]");
+    }
+    if (kind !== "regclass") return undefined;
+    if (object?.kind === "table" || object?.kind === "view" || object?.kind === "sequence")
+      return this.#withSchema(object, this.#relationOid(object.name, undefined) === oid);
+    for (const table of catalog?.objects() ?? []) {
+      if (table.kind !== "table") continue;
+      const name = table.indexes.find((index) => index.oid === oid)?.name;
+      if (name !== undefined) return this.#withSchema({ ...table, name }, this.#relationOid(name, undefined) === oid);
+    }
+    return undefined;
+  }
+
+  #withSchema({ schema, name }: Exclude<CatalogObject, { readonly kind: "schema" }>, isVisible: boolean): string {
+    const names = isVisible ? [name] : [this.#catalog?.objectOf(schema)?.name ?? "", name];
+    return names.map(quoteIdentifier).join(".");
+  }
 }
+
+const quotedIfAny = (name: string | undefined): string | undefined => name && quoteIdentifier(name);
+
+const invalidName = (): SqlError => new SqlError("42602", "invalid name syntax");
+
+function qualified(text: string): { readonly name: string; readonly schema: string | undefined } {
+  const parts = (text.match(/(?:"[^"]*"|[^".])+/g) ?? []).map((part) => schemasOf(part));
+  const [name, schema] = parts.flat().toReversed();
+  if (name === undefined || parts.some(({ length }) => length !== 1)) throw invalidName();
+  return { name, schema };
+}
+
+/** As in PostgreSQL, where the first user has the number 10. */
+const fixedRoles: ReadonlyMap<string, number> = new Map([
+  ["althing", 10],
+  ["pg_database_owner", 6_171],
+]);
+
+/** Users of the cluster have no numbers, so a hash of the name is one: from 2^30 on, the same on every node. */
+const oidOfRole = (name: string): number => fixedRoles.get(name) ?? 2 ** 30 + (hashBytes(utf8(name)) >>> 2);

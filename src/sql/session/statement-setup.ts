@@ -16,7 +16,7 @@ import type { StatementReads } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
-import { catalogNames } from "./catalog-names.ts";
+import { SessionNames } from "./catalog-names.ts";
 import { CatalogHeaderRow, CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { referencesTo } from "./child-references.ts";
 import type { SessionContext, SessionExecution } from "./session-context.ts";
@@ -97,7 +97,7 @@ export class StatementSetup {
         catalog: known,
         clock: () => this.now(),
         types: known?.types ?? builtinTypes,
-        names: catalogNames(known, this.path(known)),
+        names: new SessionNames(known, this.path(known), () => [this.#session.user, ...(parts.userNames?.() ?? [])]),
       };
     }
     const { clock, types, names } = this.#fixed;
@@ -212,7 +212,7 @@ export class StatementSetup {
       check: this.watch(),
       temporaryFiles: parts.temporaryFiles(),
       pause: parts.pause,
-      session: new StatementChanges(this.#inner, parts, { block, catalog, checked }),
+      session: new StatementChanges(this.#inner, parts, { session, block, catalog, checked }),
       work: new ChangeWork(environment, (table) => referencesTo(catalog, table)),
       owner: session,
       block,

@@ -1,5 +1,5 @@
 /** oid and the types that show a name instead of the number: regclass, regtype … The names come from the session's catalog. */
-import { notSupported, SqlError } from "../sql-error.ts";
+import { SqlError } from "../sql-error.ts";
 import { binaryView, defineType, fixedBytes } from "./define-type.ts";
 import type { NamedKind, ValueEnvironment } from "./value-environment.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -45,19 +45,29 @@ export const xidType: SqlType = defineType({
   parse: parseOid,
 });
 
-/** What PostgreSQL says if there is no object with a name. Functions, operators and roles have no numbers here. */
-const missing: Readonly<Partial<Record<NamedKind, (text: string) => SqlError>>> = {
+/** What PostgreSQL says if there is no object with a name. */
+const missing: Readonly<Record<NamedKind, (text: string) => SqlError>> = {
   regclass: (text) => new SqlError("42P01", `relation "${text}" does not exist`),
   regtype: (text) => new SqlError("42704", `type "${text}" does not exist`),
   regnamespace: (text) => new SqlError("3F000", `schema "${text}" does not exist`),
+  regproc: (text) => new SqlError("42883", `function "${text}" does not exist`),
+  regprocedure: (text) => new SqlError("42883", `function "${text}" does not exist`),
+  regoper: (text) => new SqlError("42883", `operator does not exist: ${text}`),
+  regoperator: (text) => new SqlError("42883", `operator does not exist: ${text}`),
+  regrole: (text) => new SqlError("42704", `role "${text}" does not exist`),
+  regconfig: (text) => new SqlError("42704", `text search configuration "${text}" does not exist`),
+  regdictionary: (text) => new SqlError("42704", `text search dictionary "${text}" does not exist`),
+  regcollation: (text) => new SqlError("42704", `collation "${text}" for encoding "UTF8" does not exist`),
 };
 
+/** The text of the number 0. For operators it cannot be `-`, which is one. */
+const noneOf = (kind: NamedKind): string => (kind.startsWith("regoper") ? "0" : "-");
+
 export function oidOfName(kind: NamedKind, text: string, environment: ValueEnvironment): number {
-  if (text === "-") return 0;
+  if (text === noneOf(kind)) return 0;
   if (/^\d+$/.test(text)) return parseOid(text);
   const oid = environment.names.oidOf(kind, text);
-  if (oid === undefined)
-    throw missing[kind]?.(text) ?? notSupported(`a name as ${kind} outside of a query over the catalog`);
+  if (oid === undefined) throw missing[kind](text);
   return oid;
 }
 
@@ -68,7 +78,7 @@ const named = (kind: NamedKind, oid: number, arrayOid: number): SqlType =>
     name: kind,
     category: "N",
     arrayOid,
-    textOf: (value: number, { names }) => (value === 0 ? "-" : (names.textOf(kind, value) ?? String(value))),
+    textOf: (value: number, { names }) => (value === 0 ? noneOf(kind) : (names.textOf(kind, value) ?? String(value))),
     parse: (text, _typmod, environment) => oidOfName(kind, text, environment),
   });
 
@@ -81,4 +91,7 @@ export const namedTypes: readonly SqlType[] = [
   named("regtype", 2206, 2211),
   named("regnamespace", 4089, 4090),
   named("regrole", 4096, 4097),
+  named("regconfig", 3734, 3735),
+  named("regdictionary", 3769, 3770),
+  named("regcollation", 4191, 4192),
 ];

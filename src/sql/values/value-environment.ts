@@ -38,12 +38,15 @@ export type NamedKind =
   | "regoper"
   | "regoperator"
   | "regnamespace"
-  | "regrole";
+  | "regrole"
+  | "regconfig"
+  | "regdictionary"
+  | "regcollation";
 
 /** Names of what a catalog contains, for `'users'::regclass` and its text. */
 export interface CatalogNames {
   /** As the search path allows: `users`, or `other.users` where that is needed. Undefined: there is no such object, and its number is its text. */
   textOf(kind: NamedKind, oid: number): string | undefined;
-  /** Undefined: there is none, and the caller fails with the error of its kind. */
+  /** Undefined: there is none, and the caller fails with the error of its kind. Fails if the text is no name, or that of several objects. */
   oidOf(kind: NamedKind, text: string): number | undefined;
 }

@@ -1,0 +1,43 @@
+/** Writes the names and numbers of PostgreSQL 15's own objects into `src/sql/catalog/builtin-list.ts`: `node scripts/record-builtin-names.ts`. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import pg from "pg";
+import { sharedPostgres } from "../src/host/postgres/testing/postgres-server.ts";
+
+/** Number, name, and what else a list has. Objects from 10,000 on get their numbers from `initdb`, so these may differ between builds. */
+const queries = {
+  functions: `select oid, proname, array_to_string(proargtypes, ' ') from pg_proc where pronamespace = 11`,
+  operators: "select oid, oprname, oprleft || ' ' || oprright from pg_operator",
+  types: "select oid, typname, format_type(oid, null) from pg_type where typnamespace = 11 and oid < 10000",
+  relations: "select oid, relname from pg_class where relnamespace = 11 and relkind in ('r', 'v')",
+  schemas: "select oid, nspname from pg_namespace where nspname in ('pg_catalog', 'pg_toast', 'information_schema')",
+  configurations: "select oid, cfgname from pg_ts_config",
+  dictionaries: "select oid, dictname from pg_ts_dict",
+  collations: "select oid, collname from pg_collation where collname in ('default', 'C', 'POSIX', 'ucs_basic')",
+};
+
+const LINE_CHARACTERS = 200;
+
+function linesOf(rows: readonly (readonly unknown[])[]): string {
+  const lines = [""];
+  for (const row of rows) {
+    if ((lines.at(-1) ?? "").length > LINE_CHARACTERS) lines.push("");
+    lines.push(`${lines.pop() ?? ""}${row.join(",")};`.replaceAll("`", "\\`"));
+  }
+  return lines.join("\n");
+}
+
+if (import.meta.main) {
+  const client = new pg.Client({ connectionString: (await sharedPostgres()).url });
+  await client.connect();
+  const lists: string[] = [];
+  for (const [name, query] of Object.entries(queries)) {
+    const { rows } = await client.query<unknown[]>({ text: `${query} order by 1`, rowMode: "array" });
+    lists.push(`export const ${name}: string = \`\n${linesOf(rows)}\`;\n`);
+  }
+  await client.end();
+  const header =
+    "/** Written by scripts/record-builtin-names.ts from the catalog of PostgreSQL 15. `builtin-names.ts` reads it. */\n";
+  writeFileSync(join(import.meta.dirname, "../src/sql/catalog/builtin-list.ts"), header + lists.join("\n"));
+  process.exit(0); // the server ends with this process
+}

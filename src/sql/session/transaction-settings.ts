@@ -1,0 +1,46 @@
+/** The settings that belong to the open transaction: its level, and whether it may write. */
+import { SqlError } from "../sql-error.ts";
+import type { SessionContext } from "./session-context.ts";
+import { isolationLevel } from "./settings.ts";
+
+/** As SHOW and `current_setting` give it. 42704 for a name that does not exist. */
+export function shownSetting({ block, settings }: SessionContext, name: string): string {
+  switch (name.toLowerCase()) {
+    case "transaction_isolation":
+      return block?.level.replace("-", " ") ?? settings.show("default_transaction_isolation");
+    case "transaction_read_only":
+      return block === undefined ? settings.show("default_transaction_read_only") : block.isReadOnly ? "on" : "off";
+    default:
+      return settings.show(name);
+  }
+}
+
+/** undefined for a name that does not exist. */
+export function knownSetting(session: SessionContext, name: string): string | undefined {
+  try {
+    return shownSetting(session, name);
+  } catch (error) {
+    if (error instanceof SqlError) return undefined;
+    throw error;
+  }
+}
+
+/** SET and `set_config`. Without a transaction nothing is left of a local setting, but its value is checked. */
+export function changeSetting(session: SessionContext, name: string, value: string, isLocal: boolean): void {
+  const key = name.toLowerCase();
+  const isOfTransaction = /^transaction_(isolation|read_only|deferrable)$/.test(key);
+  const settings = session.settings.set(name, value, isLocal || isOfTransaction);
+  const { block } = session;
+  if (block === undefined && (isLocal || isOfTransaction)) return;
+  if (block !== undefined && key === "transaction_isolation") {
+    const level = isolationLevel(settings.get(key));
+    if (block.level === level) return;
+    if (block.isUsed) throw new SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must be called before any query");
+    session.restartBlock(level);
+  } else if (block !== undefined && key === "transaction_read_only") {
+    const isReadOnly = settings.isOn(key);
+    if (block.isReadOnly && !isReadOnly && block.isUsed)
+      throw new SqlError("25001", "transaction read-write mode must be set before any query");
+    block.isReadOnly = isReadOnly;
+  } else session.settings = settings;
+}
