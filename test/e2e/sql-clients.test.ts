@@ -1,6 +1,6 @@
 /** What applications do every day, with the clients that they have, on one node: pg, postgres.js, Kysely, Drizzle, Knex, psql, and `node.sql`. */
 import { execFile } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -18,6 +18,7 @@ import postgres from "postgres";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type EmbeddedNode, start } from "../../src/althing.ts";
 import { whenInstalled } from "../../src/host/postgres/testing/when-installed.ts";
+import { playLogicTest } from "../../src/sql/query/testing/logic-test.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "althing-sql-"));
 let node: EmbeddedNode;
@@ -49,6 +50,23 @@ describe("node.sql", () => {
     expect([found.count, found[0]]).toEqual([1, { n: 1 }]);
     await expect(node.sql`select nothing`).rejects.toMatchObject({ sqlState: "42703", fields: { position: 8 } });
   });
+});
+
+test("the catalog shows the options of DDL as PostgreSQL 15 does", async () => {
+  await node.sql`create database options encoding 6`;
+  const types = { getTypeParser: () => (value: string) => value };
+  const client = new pg.Client({ connectionString: `postgres://althing@${node.address}/options`, types });
+  await client.connect();
+  const text = readFileSync(join(import.meta.dirname, "../sql/catalog/options.slt"), "utf8");
+  const differences = await playLogicTest("options.slt", text, (sql) =>
+    client.query<(string | null)[]>({ text: sql, rowMode: "array" }).then(
+      ({ rows }) => rows,
+      ({ code, message, position }: pg.DatabaseError) =>
+        `${code} ${message}${position === undefined ? "" : ` @${position}`}`,
+    ),
+  );
+  await client.end();
+  expect(differences).toBe("");
 });
 
 describe("clients", () => {

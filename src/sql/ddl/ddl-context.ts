@@ -7,7 +7,7 @@ import { binders } from "../query/bind/binders.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import type { Execution, PlanContext } from "../query/query-plan.ts";
 import type { SqlNotice } from "../session/sql-session.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { positionOf } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
 
@@ -112,6 +112,7 @@ export class DdlContext {
     }
     const schema = catalog.schema(name);
     if (schema === undefined) {
+      if (name === "pg_temp") throw notSupported("the temporary schema");
       if (isSystemSchema(name)) throw this.error("42501", `permission denied for schema ${name}`, location);
       throw this.error("3F000", `schema "${name}" does not exist`, location);
     }

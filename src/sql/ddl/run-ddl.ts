@@ -1,7 +1,7 @@
 /** Which statement of DDL is done where. */
 import type { Node } from "@pgsql/types";
 import { notSupported } from "../sql-error.ts";
-import { tagOf } from "../syntax/node-tag.ts";
+import { as, tagOf } from "../syntax/node-tag.ts";
 import { alterTable } from "./alter-table.ts";
 import { createTable } from "./create-table.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -17,24 +17,36 @@ export function isDdl(node: Node): boolean {
   return ddlTags.has(tagOf(node));
 }
 
-const ddlTags: ReadonlySet<string> = new Set([
-  "CreateStmt",
-  "IndexStmt",
-  "AlterTableStmt",
-  "CreateSeqStmt",
-  "AlterSeqStmt",
-  "ViewStmt",
-  "DropStmt",
-  "RenameStmt",
-  "CommentStmt",
-  "TruncateStmt",
-  "CreateSchemaStmt",
-  "CreateEnumStmt",
-  "AlterEnumStmt",
-  "CompositeTypeStmt",
-  "AlterObjectSchemaStmt",
-  "AlterOwnerStmt",
+/** With what errors call them. `%` is the kind of object that the statement names. */
+const ddlTags: ReadonlyMap<string, string> = new Map([
+  ["CreateStmt", "CREATE TABLE"],
+  ["IndexStmt", "CREATE INDEX"],
+  ["AlterTableStmt", "ALTER %"],
+  ["CreateSeqStmt", "CREATE SEQUENCE"],
+  ["AlterSeqStmt", "ALTER SEQUENCE"],
+  ["ViewStmt", "CREATE VIEW"],
+  ["DropStmt", "DROP %"],
+  ["RenameStmt", "ALTER %"],
+  ["CommentStmt", "COMMENT"],
+  ["TruncateStmt", "TRUNCATE TABLE"],
+  ["CreateSchemaStmt", "CREATE SCHEMA"],
+  ["CreateEnumStmt", "CREATE TYPE"],
+  ["AlterEnumStmt", "ALTER TYPE"],
+  ["CompositeTypeStmt", "CREATE TYPE"],
+  ["AlterObjectSchemaStmt", "ALTER %"],
+  ["AlterOwnerStmt", "ALTER %"],
 ]);
+
+/** `DROP VIEW`, for errors. */
+export function nameOfDdl(node: Node): string {
+  const kind =
+    as(node, "AlterTableStmt")?.objtype ??
+    as(node, "DropStmt")?.removeType ??
+    as(node, "RenameStmt")?.renameType ??
+    (as(node, "AlterObjectSchemaStmt") ?? as(node, "AlterOwnerStmt"))?.objectType;
+  const noun = (kind ?? "").replace("OBJECT_", "").replace(/^(COLUMN|TABCONSTRAINT)$/, "TABLE");
+  return (ddlTags.get(tagOf(node)) ?? "DDL").replace("%", noun);
+}
 
 /** Changes the catalog and what hangs on it. Returns the command tag. */
 export async function runDdl(ddl: DdlContext, node: Node): Promise<string> {

@@ -10,6 +10,7 @@ import type { Column, StorageParameters, Table } from "../catalog/relation.ts";
 import { referencesOf } from "../change/change-work.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
+import { optionText } from "../syntax/option-value.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
@@ -55,7 +56,7 @@ export function withParameters(
   const known: ReadonlyMap<string, Rule> = new Map(Object.entries(rules[kind]));
   const given = new Map<string, string>();
   for (const node of nodes ?? []) {
-    const [name, value] = [parameterName(node), wordOf(as(node, "DefElem")?.arg) ?? "true"];
+    const [name, value] = [parameterName(node), optionText(as(node, "DefElem")?.arg) ?? "true"];
     if (name === "oids" && /^(false|off|0)$/i.test(value)) continue;
     const rule = known.get(name);
     if (rule === undefined && laterParameters.test(name)) throw notSupported(`the storage parameter ${name}`);
@@ -71,14 +72,6 @@ export function withParameters(
 function parameterName(node: Node): string {
   const { defnamespace, defname = "" } = as(node, "DefElem") ?? {};
   return defnamespace === undefined ? defname : `${defnamespace}.${defname}`;
-}
-
-/** The value of an option, however it is written. undefined: it has none. */
-export function wordOf(node: Node | undefined): string | undefined {
-  if (node === undefined) return undefined;
-  if ("Integer" in node) return String(node.Integer.ival ?? 0);
-  if ("Boolean" in node) return String(node.Boolean.boolval === true);
-  return as(node, "String")?.sval ?? as(node, "Float")?.fval ?? namesOf(as(node, "TypeName")?.names).join(".");
 }
 
 function checkValue(name: string, value: string, rule: Rule): void {
@@ -154,7 +147,7 @@ export function operatorClassOf(names: readonly Node[] | undefined, type: SqlTyp
 
 /** SET STATISTICS and SET STORAGE. */
 export function alterColumnStorage(ddl: DdlContext, column: Column, { subtype, def }: AlterTableCmd): Column {
-  const word = wordOf(def)?.toLowerCase() ?? "-1";
+  const word = optionText(def)?.toLowerCase() ?? "-1";
   if (subtype === "AT_SetStatistics") {
     if (Number(word) < -1) throw new SqlError("22023", `statistics target ${word} is too low`);
     return { ...column, statisticsTarget: Math.min(Number(word), 10_000) };

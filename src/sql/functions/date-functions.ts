@@ -105,11 +105,17 @@ function instantOfSeconds(seconds: number): bigint {
 
 const int = (value: SqlValue | undefined): number => (value as number | undefined) ?? 0; // declared as a number
 
-/** Two spans of time, each from its earlier to its later end. They overlap also if one begins where the other does. */
-function overlap(firstStart: bigint, firstEnd: bigint, secondStart: bigint, secondEnd: bigint): boolean {
-  const [a, b] = firstStart <= firstEnd ? [firstStart, firstEnd] : [firstEnd, firstStart];
-  const [c, d] = secondStart <= secondEnd ? [secondStart, secondEnd] : [secondEnd, secondStart];
-  return a === c || (a < c ? c < b : a < d);
+type Period = readonly (bigint | null)[];
+
+/** The ends of a period come in any order. If only one is known it is the start, and the answer may be unknown. */
+function overlap(first: Period, second: Period): boolean | null {
+  const sorted = (period: Period): readonly bigint[] =>
+    period.filter((at) => at !== null).sort((a, b) => Number(a - b));
+  const [[start, end], [otherStart, otherEnd]] = [sorted(first), sorted(second)];
+  if (start === undefined || otherStart === undefined) return null;
+  if (start > otherStart) return overlap(second, first);
+  if (start < otherStart && end !== undefined && otherStart < end) return true;
+  return end === undefined || otherEnd === undefined ? null : start === otherStart;
 }
 
 type AddTo = (at: bigint, interval: Interval, environment: SqlEnvironment) => bigint;
@@ -119,11 +125,12 @@ const overlaps = (type: string, add: AddTo, volatility: "immutable" | "stable"):
       fn(
         `overlaps(${type}, ${first}, ${type}, ${second}) bool`,
         (environment, a, b, c, d) => {
-          const end = (start: SqlValue, other: SqlValue): bigint =>
-            other instanceof Interval ? add(BigInt(start as number), other, environment) : BigInt(other as number); // times are numbers or bigints
-          return overlap(BigInt(a as number), end(a, b), BigInt(c as number), end(c, d)); // as above
+          const at = (value: SqlValue): bigint | null => (value === null ? null : BigInt(value as number)); // times are numbers or bigints
+          const end = (start: bigint | null, other: SqlValue): bigint | null =>
+            other instanceof Interval ? (start === null ? null : add(start, other, environment)) : at(other);
+          return overlap([at(a), end(at(a), b)], [at(c), end(at(c), d)]);
         },
-        { volatility },
+        { volatility, isStrict: false },
       ),
     ),
   );

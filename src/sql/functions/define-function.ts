@@ -24,7 +24,7 @@ export interface Signature {
   /** The last argument comes any number of times. */
   readonly isVariadic: boolean;
   readonly result: string;
-  /** For sets with several columns. */
+  /** For sets whose columns have names. */
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   readonly isStrict: boolean;
   readonly volatility: Volatility;
@@ -77,7 +77,7 @@ function parseSignature(text: string, { isStrict = true, volatility = "immutable
     argumentNames: fields.map(([, argumentName]) => argumentName),
     optionalCount: fields.filter(([, , , optional]) => optional === "=").length,
     isVariadic,
-    result: columns.length > 0 ? "record" : result,
+    result: columns.length > 1 ? "record" : (columns[0]?.type ?? result),
     columns,
     isStrict,
     volatility,

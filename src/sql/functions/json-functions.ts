@@ -215,14 +215,14 @@ const sets: readonly FunctionDefinition[] = (["json", "jsonb"] as const).flatMap
         },
     ),
     setOf(
-      `${type}_array_elements(${type}) ${type}`,
+      `${type}_array_elements(${type}) value ${type}`,
       () =>
         function* (_, value) {
           for (const [inner] of itemsOf(`${type}_array_elements`, value as SqlValue)) yield inner;
         },
     ),
     setOf(
-      `${type}_array_elements_text(${type}) text`,
+      `${type}_array_elements_text(${type}) value text`,
       () =>
         function* (_, value) {
           for (const [, text] of itemsOf(`${type}_array_elements_text`, value as SqlValue)) yield text;

@@ -1,6 +1,8 @@
 /** Expressions that the catalog keeps: defaults, checks, generated columns, parts and conditions of indexes. */
 import type { Node } from "@pgsql/types";
 import type { StoredExpression, Table } from "../catalog/relation.ts";
+import { findCast } from "../functions/casts.ts";
+import type { ResolvedCast } from "../functions/resolved-call.ts";
 import { SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
@@ -37,14 +39,18 @@ function planOverTable(binding: Binding, table: Table, node: Node, use: TableExp
   const { expression, variables } = bindOverTable(binding, table, node, use);
   const read = variablesIn(expression);
   const columns = variables.filter(({ id }) => read.has(id)).map(({ columnNumber }) => columnNumber);
-  const isImmutable = !some(
-    expression,
-    (e) =>
-      e.type === "session-call" ||
-      (e.type === "call" && e.call.volatility !== "immutable") ||
-      (e.type === "cast" && e.cast.volatility !== "immutable"),
-  );
+  const isImmutable = !some(expression, mayVary);
   return { ...rowExpression(binding, expression, variables), columns, isImmutable, isVolatile: isVolatile(expression) };
+}
+
+/** The node itself, as PostgreSQL judges it. There the text of a floating-point number is immutable, and `'no. ' || id` is what its cast is. */
+function mayVary(e: Expression): boolean {
+  const isFloatText = (from: SqlType, to: SqlType): boolean => from.name.startsWith("float") && to.category === "S";
+  const varies = (cast: ResolvedCast | undefined): boolean =>
+    cast === undefined || (cast.volatility !== "immutable" && !isFloatText(cast.from, cast.to));
+  if (e.type === "cast") return varies(e.cast);
+  if (e.type !== "call" || e.call.volatility === "immutable") return e.type === "session-call";
+  return e.call.name !== "||" || e.args.some(({ dataType }) => varies(findCast(dataType, e.dataType, "explicit")));
 }
 
 export function planStoredExpression(
@@ -94,7 +100,6 @@ export function bindOverTable(
   const { name, type, typmod } = column;
   const expression = coerce(binding, bound, type, { typmod, context: "assignment" });
   if (expression !== undefined) return { expression, variables: columns };
-  const kind = isDefault ? "default expression" : "generation expression";
-  const message = `column "${name}" is of type ${type.sqlName} but ${kind} is of type ${bound.dataType.sqlName}`;
+  const message = `column "${name}" is of type ${type.sqlName} but default expression is of type ${bound.dataType.sqlName}`;
   throw binding.error("42804", message, undefined, { hint: "You will need to rewrite or cast the expression." });
 }

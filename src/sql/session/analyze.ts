@@ -7,9 +7,10 @@ import type { VacuumStmt } from "@pgsql/types";
 import type { ColumnStatistics, Table, TableStatistics } from "../catalog/relation.ts";
 import { tableRange } from "../change/stored-rows.ts";
 import { TableWriter } from "../change/table-writer.ts";
+import { findRelation } from "../query/bind/from.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
-import { as } from "../syntax/node-tag.ts";
+import { as, namesOf } from "../syntax/node-tag.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -24,14 +25,33 @@ const VALUE_LENGTH_MAX = 1_024;
 /** What the statistics add to the table's row in the catalog, which may have 1 MiB. */
 const STATISTICS_LENGTH_MAX = 400_000;
 
+const vacuumOptions =
+  /^(analyze|verbose|skip_locked|full|freeze|disable_page_skipping|index_cleanup|process_toast|truncate|parallel)$/;
+
 export async function analyzeTables(
   session: SessionContext,
   { rels = [], is_vacuumcmd: isVacuum, options = [] }: VacuumStmt,
+  text: string,
 ): Promise<string> {
   const isAnalyze = isVacuum !== true || options.some((node) => as(node, "DefElem")?.defname === "analyze");
   const tag = isVacuum === true ? "VACUUM" : "ANALYZE";
   if (isVacuum === true && session.block?.isExplicit === true)
     throw new SqlError("25001", "VACUUM cannot run inside a transaction block");
+  const binding = await session.runner.binding(text);
+  for (const node of options) {
+    const { defname = "", location } = as(node, "DefElem") ?? {};
+    if (!(isVacuum === true ? vacuumOptions : /^(verbose|skip_locked)$/).test(defname))
+      throw binding.error("42601", `unrecognized ${tag} option "${defname}"`, location);
+  }
+  for (const node of rels) {
+    const { relation, va_cols: names } = as(node, "VacuumRelation") ?? {};
+    const found = findRelation(binding, relation?.schemaname, relation?.relname ?? "", undefined);
+    const table = binding.catalog.relationOf(found.oid);
+    const known = table?.kind === "table" ? table.columns.map(({ name }) => name) : [];
+    const missing = namesOf(names).find((name) => !known.includes(name));
+    if (missing !== undefined)
+      throw new SqlError("42703", `column "${missing}" of relation "${found.name}" does not exist`);
+  }
   if (!isAnalyze) return tag;
   const ranges = rels.map((node) => as(node, "VacuumRelation")?.relation);
   await session.runner.analyze(ranges);

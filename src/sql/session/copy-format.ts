@@ -14,6 +14,8 @@ export interface CopyFormat {
   readonly quote: string;
   readonly escape: string;
   readonly hasHeader: boolean;
+  /** HEADER MATCH: it has to name the columns. */
+  readonly isHeaderMatched?: boolean;
   /** CSV: columns whose values are always quoted, and those where a quoted null text is still null. */
   readonly forceQuote: ReadonlySet<string> | "all";
   readonly forceNotNull: ReadonlySet<string>;
@@ -100,7 +102,7 @@ export class CopyParser {
       at = stop + 1;
       this.line++;
       if (line === "\\.") this.#isEnded = true;
-      else if (!this.#isHeaderRead) this.#isHeaderRead = true;
+      else if (!this.#isHeaderRead) this.#readHeader(line);
       else rows.push(this.#format.isCsv ? this.#csvFields(line) : this.#textFields(line));
       if (end < 0) break;
     }
@@ -109,6 +111,21 @@ export class CopyParser {
     if (this.#rest.length > LINE_MAX)
       throw new SqlError("54000", `a line of COPY is longer than ${LINE_MAX} characters`);
     return rows;
+  }
+
+  #readHeader(line: string): void {
+    this.#isHeaderRead = true;
+    if (this.#format.isHeaderMatched !== true) return;
+    const fields = this.#format.isCsv ? this.#csvFields(line) : this.#textFields(line);
+    const { length } = this.#names;
+    if (fields.length !== length)
+      throw new SqlError("22P04", `wrong number of fields in header line: got ${fields.length}, expected ${length}`);
+    for (const [i, name] of this.#names.entries()) {
+      const field = fields[i] ?? null;
+      if (field === name) continue;
+      const got = field === null ? `null value ("${this.#format.null}")` : `"${field}"`;
+      throw new SqlError("22P04", `column name mismatch in header line field ${i + 1}: got ${got}, expected "${name}"`);
+    }
   }
 
   /** The next line break that ends a line; −1: not there yet. What was looked at is not looked at again, so a forgotten quote costs nothing but memory. */

@@ -2,10 +2,12 @@
  * COPY … FROM STDIN and COPY … TO STDOUT.
  * Source  ProcessCopyOptions() in src/backend/commands/copy.c of PostgreSQL 15, for options and messages.
  */
-import type { CopyStmt, Node } from "@pgsql/types";
+import type { CopyStmt, Node, RangeVar } from "@pgsql/types";
 import { utf8 } from "../../base/bytes.ts";
+import { nameOfRange } from "../ddl/ddl-context.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
+import { booleanOption } from "../syntax/option-value.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import { type CopyFormat, CopyParser, formatLine } from "./copy-format.ts";
 import type { StatementRun } from "./portal.ts";
@@ -21,6 +23,7 @@ export async function copy(session: SessionContext, node: CopyStmt, statement: P
   if (node.filename !== undefined)
     throw notSupported("COPY with a file of the server; use STDIN and STDOUT, or \\copy in psql");
   const format = formatOf(node.options ?? []);
+  checkFormat(format, node);
   return node.is_from === true ? await copyIn(session, node, format) : await copyOut(session, node, format, statement);
 }
 
@@ -29,10 +32,9 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
   if (node.whereClause !== undefined) throw notSupported("COPY … WHERE");
   const loader = await session.runner.loader(node.relation, namesOf(node.attlist));
   const { columns, types } = loader;
-  const parser = new CopyParser(
-    format,
-    columns.map(({ name }) => name),
-  );
+  const names = columns.map(({ name }) => name);
+  checkForced(format, names);
+  const parser = new CopyParser(format, names);
   const pieces = new Utf8Pieces();
   const whereOf = (line: number): string => `COPY ${loader.table.name}, line ${line + 1}`;
   const add = async (text: string, isLast: boolean): Promise<void> => {
@@ -86,20 +88,21 @@ async function copyOut(
 ): Promise<CopyOutResult & { close(): Promise<void> }> {
   const { relation, query, attlist } = node;
   const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
-  const columnsText = namesOf(attlist).map(quoted).join(", ");
+  const listed = relation === undefined ? [] : await copiedColumns(session, relation, namesOf(attlist));
   const from =
     relation === undefined
       ? ""
       : [relation.schemaname, relation.relname].flatMap((part) => (part === undefined ? [] : quoted(part))).join(".");
-  const text = `SELECT ${columnsText === "" ? "*" : columnsText} FROM ${from}`;
+  const text = `SELECT ${listed.map(quoted).join(", ")} FROM ${from}`;
   const parsed = query === undefined ? parseStatements(text)[0] : innerStatement(query, whole);
   if (parsed === undefined) throw notSupported("an empty COPY");
   const run = await session.runner.run(parsed, { place: 0, parameters: [], parameterTypes: [], mayCommit: false });
   if (run.type !== "rows") throw new SqlError("0A000", "COPY query must have a RETURNING clause");
   const { columns, rows } = run;
   const names = columns.map(({ name }) => name);
+  checkForced(format, names);
   let count = 0;
-  let header = format.hasHeader ? formatLine(names, names, format) : "";
+  let header = format.hasHeader ? formatLine(names, names, { ...format, forceQuote: new Set() }) : "";
   return {
     type: "copy-out",
     isBinary: false,
@@ -130,6 +133,60 @@ async function copyOut(
   };
 }
 
+/** Without a list, all but the generated ones: COPY FROM does not take those. */
+async function copiedColumns(
+  session: SessionContext,
+  range: RangeVar,
+  names: readonly string[],
+): Promise<readonly string[]> {
+  const { relname = "", schemaname } = range;
+  const { catalog, searchPath } = await session.runner.binding("");
+  const table = catalog.relation(relname, schemaname === undefined ? searchPath : [schemaname]);
+  if (table === undefined) throw new SqlError("42P01", `relation "${nameOfRange(range)}" does not exist`);
+  if (table.kind !== "table") throw new SqlError("42809", `cannot copy from ${table.kind} "${table.name}"`);
+  if (names.length === 0) return table.columns.flatMap(({ name, generated }) => (generated === undefined ? name : []));
+  for (const name of names) {
+    const column = table.columns.find((it) => it.name === name);
+    if (column === undefined) throw new SqlError("42703", `column "${name}" of relation "${relname}" does not exist`);
+    if (column.generated !== undefined) throw new SqlError("42P10", `column "${name}" is a generated column`);
+  }
+  return names;
+}
+
+/** Options that do not go together. */
+function checkFormat(format: CopyFormat, { options = [], is_from: isFrom = false }: CopyStmt): void {
+  const { isCsv, delimiter, quote } = format;
+  for (const node of options) {
+    const { defname = "" } = as(node, "DefElem") ?? {};
+    const what = `COPY ${defname.replaceAll("_", " ")}`;
+    if (!isCsv && /^(quote|escape|force_)/.test(defname))
+      throw new SqlError("0A000", `${what} available only in CSV mode`);
+    if (defname.startsWith("force_") && isFrom === (defname === "force_quote"))
+      throw new SqlError("0A000", `${what} only available using COPY ${isFrom ? "TO" : "FROM"}`);
+  }
+  if (format.isHeaderMatched === true && !isFrom)
+    throw new SqlError("0A000", 'cannot use "match" with HEADER in COPY TO');
+  if (/[\r\n]/.test(delimiter)) throw new SqlError("22023", "COPY delimiter cannot be newline or carriage return");
+  if (/[\r\n]/.test(format.null))
+    throw new SqlError("22023", "COPY null representation cannot use newline or carriage return");
+  if (!isCsv && /[\\.a-z0-9]/.test(delimiter)) throw new SqlError("22023", `COPY delimiter cannot be "${delimiter}"`);
+  if (isCsv && delimiter === quote) throw new SqlError("22023", "COPY delimiter and quote must be different");
+  if (format.null.includes(delimiter))
+    throw new SqlError("0A000", "COPY delimiter must not appear in the NULL specification");
+}
+
+function checkForced({ forceQuote, forceNotNull, forceNull }: CopyFormat, names: readonly string[]): void {
+  const lists = {
+    FORCE_QUOTE: forceQuote === "all" ? [] : forceQuote,
+    FORCE_NOT_NULL: forceNotNull,
+    FORCE_NULL: forceNull,
+  };
+  for (const [option, list] of Object.entries(lists)) {
+    const missing = [...list].find((name) => !names.includes(name));
+    if (missing !== undefined) throw new SqlError("42P10", `${option} column "${missing}" not referenced by COPY`);
+  }
+}
+
 function formatOf(options: readonly Node[]): CopyFormat {
   const given = new Map<string, Node | undefined>();
   for (const node of options) {
@@ -139,14 +196,7 @@ function formatOf(options: readonly Node[]): CopyFormat {
   }
   const text = (name: string): string | undefined =>
     as(given.get(name), "String")?.sval ?? (given.has(name) ? "" : undefined);
-  const isOn = (name: string): boolean => {
-    if (!given.has(name)) return false;
-    const value = given.get(name);
-    const word = as(value, "String")?.sval?.toLowerCase();
-    return word === undefined
-      ? as(value, "Boolean")?.boolval !== false && as(value, "Integer")?.ival !== 0
-      : !["false", "off", "0"].includes(word);
-  };
+  const isMatched = text("header")?.toLowerCase() === "match";
   const kind = text("format") ?? "text";
   if (kind === "binary") throw notSupported("COPY in binary format");
   if (kind !== "text" && kind !== "csv") throw new SqlError("22023", `COPY format "${kind}" not recognized`);
@@ -181,7 +231,8 @@ function formatOf(options: readonly Node[]): CopyFormat {
     null: text("null") ?? (isCsv ? "" : "\\N"),
     quote,
     escape: single("escape", quote),
-    hasHeader: isOn("header"),
+    hasHeader: given.has("header") && (isMatched || booleanOption("header", given.get("header"))),
+    isHeaderMatched: isMatched,
     forceQuote: as(given.get("force_quote"), "A_Star") === undefined ? list("force_quote") : "all",
     forceNotNull: list("force_not_null"),
     forceNull: list("force_null"),

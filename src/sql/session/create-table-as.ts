@@ -1,28 +1,49 @@
 /** CREATE TABLE … AS, and SELECT … INTO. */
-import type { CreateTableAsStmt, Node, TypeName } from "@pgsql/types";
+import type { CreateTableAsStmt, Node, SelectStmt, TypeName } from "@pgsql/types";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import { intoOf } from "./planned-statement.ts";
+import { innerQuery } from "./prepared-statements.ts";
 import type { GivenParameters, SessionContext } from "./session-context.ts";
 import type { ResultColumn } from "./sql-session.ts";
+
+/** SELECT … INTO t is CREATE TABLE t AS SELECT … */
+export function tableAsOf(node: Node): CreateTableAsStmt | undefined {
+  if (!("SelectStmt" in node)) return as(node, "CreateTableAsStmt");
+  const into = intoOf(node.SelectStmt);
+  return into && { into, query: { SelectStmt: withoutInto(node.SelectStmt) }, is_select_into: true };
+}
+
+const withoutInto = ({ intoClause: _, ...select }: SelectStmt): SelectStmt =>
+  select.larg === undefined ? select : { ...select, larg: withoutInto(select.larg) };
 
 export async function createTableAs(
   session: SessionContext,
   node: CreateTableAsStmt,
   whole: ParsedStatement,
-  given: GivenParameters,
+  outer: GivenParameters,
 ): Promise<string> {
+  const insert = await makeTable(session, node, whole, outer);
+  if (insert === undefined) return "CREATE TABLE AS";
+  const result = await session.runner.run(insert.statement, { place: 0, ...insert.given, mayCommit: false });
+  return `SELECT ${result.type === "done" ? (result.tag.split(" ").at(-1) ?? "0") : "0"}`;
+}
+
+/** Returns the INSERT that fills the table. undefined: no row goes there. */
+export async function makeTable(
+  session: SessionContext,
+  node: CreateTableAsStmt,
+  whole: ParsedStatement,
+  outer: GivenParameters,
+): Promise<Awaited<ReturnType<typeof innerQuery>> | undefined> {
   const { into, query, objtype, if_not_exists: isOptional } = node;
   if (objtype === "OBJECT_MATVIEW") throw notSupported("a materialized view");
   const { rel } = into ?? {};
   if (rel === undefined || query === undefined) throw notSupported("CREATE TABLE AS without a query");
-  if (!("SelectStmt" in query)) throw notSupported("CREATE TABLE AS EXECUTE");
-  const run = async (statement: Node): Promise<string> => {
-    const parsed = innerStatement(statement, whole);
-    const result = await session.runner.run(parsed, { place: 0, ...given, mayCommit: false });
-    return result.type === "done" ? result.tag : "";
-  };
-  const { columns = [] } = await session.runner.describe(innerStatement(query, whole), given.parameterTypes);
+  const { statement: select, given } = await innerQuery(session, query, whole, outer);
+  if (!("SelectStmt" in select.node)) throw new SqlError("42809", "prepared statement is not a SELECT");
+  const { columns = [] } = await session.runner.describe(select, given.parameterTypes);
   const names = namesOf(into?.colNames);
   if (names.length > columns.length) throw new SqlError("42601", "too many column names were specified");
   const table: Node = {
@@ -44,10 +65,10 @@ export async function createTableAs(
   };
   // IF NOT EXISTS may have found a table that another node has made a moment ago: no row goes there.
   const wasThere = session.runner.hasMade(rel);
-  await run(table);
-  if (wasThere || !session.runner.hasMade(rel) || into?.skipData === true) return "CREATE TABLE AS";
-  const tag = await run({ InsertStmt: { relation: rel, selectStmt: query, override: "OVERRIDING_NOT_SET" } });
-  return `SELECT ${tag.split(" ").at(-1) ?? "0"}`;
+  await session.runner.run(innerStatement(table, whole), { place: 0, ...given, mayCommit: false });
+  if (wasThere || !session.runner.hasMade(rel) || into?.skipData === true) return undefined;
+  const insert: Node = { InsertStmt: { relation: rel, selectStmt: select.node, override: "OVERRIDING_NOT_SET" } };
+  return { statement: innerStatement(insert, select), given };
 }
 
 function typeNameOf({ type, typmod }: ResultColumn): TypeName {

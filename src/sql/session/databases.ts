@@ -15,7 +15,7 @@ const plainLocale = /^(c|posix|c\.utf-?8)$/i;
 /** The options that say what each new database is anyway. */
 const usualOptions: Readonly<Record<string, RegExp>> = {
   template: /^template[01]$/,
-  encoding: /^(utf-?8|unicode)$/i,
+  encoding: /^(utf-?8|unicode|6)$/i, // 6 is the number of UTF8
   locale: plainLocale,
   lc_collate: plainLocale,
   lc_ctype: plainLocale,

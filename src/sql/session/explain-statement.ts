@@ -5,8 +5,9 @@ import type { Oid } from "../catalog/relation.ts";
 import { isChange } from "../change/plan-change.ts";
 import { tableRange } from "../change/stored-rows.ts";
 import type { ExplainOptions, TablePlace } from "../query/explain.ts";
-import { notSupported } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
+import { booleanOption, optionText } from "../syntax/option-value.ts";
 import type { SqlServerOptions } from "./sql-server-options.ts";
 
 /** 0A000 for anything but queries, INSERT, UPDATE and DELETE. */
@@ -17,18 +18,21 @@ export function explained(node: Node): { readonly query: Node; readonly options:
   return { query, options: explainOptions(options) };
 }
 
-function explainOptions(nodes: readonly Node[]): ExplainOptions {
+/** The last five add nothing here: there are no buffers, no WAL of a statement, and no settings of the planner. */
+const knownOptions = ["analyze", "costs", "timing", "format", "verbose", "buffers", "wal", "settings", "summary"];
+
+export function explainOptions(nodes: readonly Node[]): ExplainOptions {
   const given = new Map(nodes.map((node) => [as(node, "DefElem")?.defname ?? "", as(node, "DefElem")?.arg]));
-  const isOn = (name: string, fallback: boolean): boolean => {
-    if (!given.has(name)) return fallback;
-    const value = given.get(name);
-    const word = as(value, "String")?.sval ?? "on";
-    return !["off", "false", "0"].includes(word.toLowerCase()) && as(value, "Boolean")?.boolval !== false;
-  };
-  const format = as(given.get("format"), "String")?.sval?.toLowerCase() ?? "text";
+  for (const name of given.keys())
+    if (!knownOptions.includes(name)) throw new SqlError("42601", `unrecognized EXPLAIN option "${name}"`);
+  const isOn = (name: string, fallback: boolean): boolean =>
+    given.has(name) ? booleanOption(name, given.get(name)) : fallback;
+  const format = optionText(given.get("format"))?.toLowerCase() ?? "text";
   if (format !== "text" && format !== "json") throw notSupported(`EXPLAIN in the format ${format}`);
   const isAnalyzed = isOn("analyze", false);
-  return { isAnalyzed, hasCosts: isOn("costs", true), hasTiming: isOn("timing", isAnalyzed), format };
+  const hasTiming = isOn("timing", isAnalyzed);
+  if (hasTiming && !isAnalyzed) throw new SqlError("22023", "EXPLAIN option TIMING requires ANALYZE");
+  return { isAnalyzed, hasCosts: isOn("costs", true), hasTiming, format };
 }
 
 /** Of the tables that a statement reads or writes. */

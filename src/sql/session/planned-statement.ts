@@ -1,5 +1,5 @@
 /** A statement of any kind, planned: what a session prepares, describes and runs. */
-import type { Node } from "@pgsql/types";
+import type { IntoClause, Node, SelectStmt } from "@pgsql/types";
 import { changesInWith, isChange, planChange, type StatementChange } from "../change/plan-change.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext, QueryPlan } from "../query/query-plan.ts";
@@ -24,7 +24,14 @@ export const shapeOf = (planned: PlannedStatement): PlanShape =>
   planned.type === "other" ? { parameterTypes: [], columns: undefined } : planned.plan;
 
 export const isPlannable = (node: Node): boolean =>
-  "SelectStmt" in node ? node.SelectStmt.intoClause === undefined : isChange(node);
+  "SelectStmt" in node ? intoOf(node.SelectStmt) === undefined : isChange(node);
+
+/** In a UNION it belongs to the first SELECT. */
+export function intoOf(select: SelectStmt): IntoClause | undefined {
+  let first = select;
+  while (first.larg !== undefined) first = first.larg;
+  return first.intoClause;
+}
 
 /** Plans are shared by all sessions, as long as the catalog and what names mean are the same. `place`: which statement of its text it is. */
 export function planStatement(

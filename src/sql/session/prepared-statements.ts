@@ -14,7 +14,7 @@ import { innerStatement, type ParsedStatement, parseStatements } from "../syntax
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { Prepared, StatementRun } from "./portal.ts";
-import type { SessionContext } from "./session-context.ts";
+import type { GivenParameters, SessionContext } from "./session-context.ts";
 import type { ResultColumn } from "./sql-session.ts";
 
 /** Of all prepared statements of a session together. Their trees take some fifty times as much. */
@@ -61,30 +61,56 @@ export function executedColumns(
 
 export async function execute(
   session: SessionContext,
-  { name = "", params = [] }: ExecuteStmt,
+  node: ExecuteStmt,
   whole: ParsedStatement,
   mayCommit: boolean,
 ): Promise<StatementRun> {
-  const { statement, parameterTypes, description } = session.preparedStatement(name);
+  const { statement, parameterTypes, description } = session.preparedStatement(node.name ?? "");
   if (statement === undefined) return { type: "done", tag: "EXECUTE" };
+  const parameters = await argumentsOf(session, node, whole);
+  return await session.runner.run(statement, {
+    place: 0,
+    parameters,
+    parameterTypes,
+    mayCommit,
+    described: description,
+  });
+}
+
+/** A statement inside of another one, with its parameters. For EXECUTE it is the one that was prepared. */
+export async function innerQuery(
+  session: SessionContext,
+  node: Node,
+  whole: ParsedStatement,
+  given: GivenParameters,
+): Promise<{ readonly statement: ParsedStatement; readonly given: GivenParameters }> {
+  if (!("ExecuteStmt" in node)) return { statement: innerStatement(node, whole), given };
+  const { statement, description } = session.preparedStatement(node.ExecuteStmt.name ?? "");
+  if (statement === undefined) throw new SqlError("42809", "prepared statement is not a SELECT");
+  const parameters = await argumentsOf(session, node.ExecuteStmt, whole);
+  return { statement, given: { parameters, parameterTypes: description.parameterTypes.map(({ oid }) => oid) } };
+}
+
+async function argumentsOf(
+  session: SessionContext,
+  { name = "", params = [] }: ExecuteStmt,
+  whole: ParsedStatement,
+): Promise<readonly SqlValue[]> {
+  const { description } = session.preparedStatement(name);
   const wanted = description.parameterTypes;
   if (params.length !== wanted.length) {
     throw new SqlError("42601", `wrong number of parameters for prepared statement "${name}"`, {
       detail: `Expected ${wanted.length} parameters but got ${params.length}.`,
     });
   }
-  let parameters: readonly SqlValue[] = [];
-  if (params.length > 0) {
-    const binding = await session.runner.binding(whole.text);
-    withinSteps(() => checkArguments(binding, params, wanted));
-    // Not by its name in SQL: `character` would mean a length of one.
-    const names = wanted.map(({ schema, name }) => `${quotedName(schema)}.${quotedName(name)}`);
-    const values = params.map((param, i) => `CAST(${textOfNode(param)} AS ${names[i] ?? "text"})`);
-    const [row] = await session.runner.select(`SELECT ${values.join(", ")}`);
-    parameters = row ?? [];
-  }
-  const options = { place: 0, parameters, parameterTypes, mayCommit, described: description };
-  return await session.runner.run(statement, options);
+  if (params.length === 0) return [];
+  const binding = await session.runner.binding(whole.text);
+  withinSteps(() => checkArguments(binding, params, wanted));
+  // Not by its name in SQL: `character` would mean a length of one.
+  const names = wanted.map(({ schema, name }) => `${quotedName(schema)}.${quotedName(name)}`);
+  const values = params.map((param, i) => `CAST(${textOfNode(param)} AS ${names[i] ?? "text"})`);
+  const [row] = await session.runner.select(`SELECT ${values.join(", ")}`);
+  return row ?? [];
 }
 
 /** Source  EvaluateParams() in src/backend/commands/prepare.c of PostgreSQL 15. There are as many types as arguments. */

@@ -4,6 +4,7 @@
  */
 import { sleep } from "../../ports/clock.ts";
 import type { Sequence } from "../catalog/relation.ts";
+import { quoteIdentifier } from "../functions/quote.ts";
 import type { Execution, SessionFunction } from "../query/query-plan.ts";
 import { follow } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
@@ -13,7 +14,8 @@ import { builtinTypes } from "../values/type-registry.ts";
 import type { SequenceValues } from "./sequence-values.ts";
 import { serverVersion } from "./settings.ts";
 import type { SessionExecution } from "./session-context.ts";
-import { noteNotification } from "./tell.ts";
+import { noteNotification, warn } from "./tell.ts";
+import { changeSetting, knownSetting, shownSetting } from "./transaction-settings.ts";
 
 /** The session has made every execution. */
 const own = (execution: Execution): SessionExecution => execution as SessionExecution;
@@ -47,7 +49,11 @@ function sequenceOf({ catalog }: SessionExecution, oid: SqlValue): Sequence {
   throw new SqlError("42809", `"${relation?.name ?? textOf(oid)}" is not a sequence`);
 }
 
+const readOnly = (name: string): SqlError =>
+  new SqlError("25006", `cannot execute ${name}() in a read-only transaction`);
+
 function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promise<SqlValue> {
+  if (execution.block.isReadOnly) throw readOnly("nextval");
   const sequence = sequenceOf(execution, oid);
   const { owner } = execution;
   const note = (value: bigint): bigint => {
@@ -66,6 +72,7 @@ async function setValue(
   value: SqlValue,
   isCalled: boolean,
 ): Promise<SqlValue> {
+  if (execution.block.isReadOnly) throw readOnly("setval");
   const sequence = sequenceOf(execution, oid);
   await execution.checked.check();
   await execution.owner.parts.sequences.set(sequence, value as bigint, isCalled);
@@ -93,20 +100,13 @@ function lastValue({ owner }: SessionExecution): SqlValue {
 }
 
 function setting({ owner }: SessionExecution, name: SqlValue, isOptional: boolean): SqlValue {
-  try {
-    return owner.settings.show(textOf(name));
-  } catch (error) {
-    if (isOptional && error instanceof SqlError) return null;
-    throw error;
-  }
+  return isOptional ? (knownSetting(owner, textOf(name)) ?? null) : shownSetting(owner, textOf(name));
 }
 
 function setSetting({ owner }: SessionExecution, name: SqlValue, value: SqlValue, isLocal: SqlValue): SqlValue {
-  owner.settings =
-    value === null
-      ? owner.settings.reset(textOf(name))
-      : owner.settings.set(textOf(name), textOf(value), isLocal === true);
-  return owner.settings.show(textOf(name));
+  if (value === null) owner.settings = owner.settings.reset(textOf(name), isLocal === true);
+  else changeSetting(owner, textOf(name), textOf(value), isLocal === true);
+  return shownSetting(owner, textOf(name));
 }
 
 /** Of the schemas of the search path those that exist. */
@@ -139,11 +139,7 @@ function advisoryFunctions(): readonly SessionFunction[] {
         define(`pg_advisory_unlock${end}(${list})`, "bool", ({ owner }, ...args) => {
           if (owner.advisoryLocks.give({ key: keyOf(args), isShared })) return true;
           const kind = isShared ? "ShareLock" : "ExclusiveLock";
-          owner.listener.notice({
-            severity: "WARNING",
-            sqlState: "01000",
-            message: `you don't own a lock of type ${kind}`,
-          });
+          warn(owner, "01000", `you don't own a lock of type ${kind}`);
           return false;
         }),
       );
@@ -188,6 +184,7 @@ const all: readonly SessionFunction[] = [
     "name[]",
     (execution, hasSystem) => new SqlArray(schemas(execution, hasSystem === true)),
   ),
+  ...["pg_client_encoding", "getdatabaseencoding"].map((name) => define(`${name}()`, "name", () => "UTF8")),
   define("pg_is_in_recovery()", "bool", () => false),
   define(
     "pg_notify(text,text)",
@@ -229,7 +226,7 @@ const all: readonly SessionFunction[] = [
       throw new SqlError("42703", `column "${textOf(columnName)}" of relation "${table.name}" does not exist`);
     const sequence = catalog.relationOf(column.sequence ?? 0);
     if (sequence === undefined) return null;
-    return `${catalog.objectOf(sequence.schema)?.name ?? "public"}.${sequence.name}`;
+    return [catalog.objectOf(sequence.schema)?.name ?? "public", sequence.name].map(quoteIdentifier).join(".");
   }),
   ...advisoryFunctions(),
   define("pg_advisory_unlock_all()", "void", ({ owner }) => {

@@ -168,9 +168,9 @@ export class Session implements SqlSession, SessionContext {
 
   /** SET TRANSACTION ISOLATION LEVEL before the first query. */
   restartBlock(level: IsolationLevel): void {
-    const before = this.begin(true);
+    const before = this.begin();
     before.transaction.rollBack(); // it has done nothing
-    this.#block = this.runner.setup.newBlock(before.state.settings, true, level);
+    this.#block = this.runner.setup.newBlock(before.state.settings, before.isExplicit, level);
     this.#block.isReadOnly = before.isReadOnly;
     this.#block.state = before.state; // NOTIFY is no query
   }

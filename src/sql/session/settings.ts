@@ -7,7 +7,7 @@
  */
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import type { ValueSettings } from "../values/value-environment.ts";
 
 type Kind =
@@ -191,6 +191,8 @@ const definitions: readonly Definition[] = [
     isFixed: true,
     description: "How passwords are kept.",
   },
+  { name: "role", kind: text, value: "none", description: "Always none." },
+  { name: "session_replication_role", kind: text, value: "origin", description: "Always origin." },
   { name: "row_security", kind: boolean, value: "on", description: "Has no effect." },
   {
     name: "search_path",
@@ -271,7 +273,29 @@ const definitions: readonly Definition[] = [
     description: "Memory for sorting and hashing in one query.",
   },
   { name: "xmloption", kind: choice("content", "document"), value: "content", description: "Has no effect." },
+  ...hints(boolean, "on", "enable_bitmapscan enable_hashagg enable_hashjoin enable_indexonlyscan enable_indexscan"),
+  ...hints(boolean, "on", "enable_material enable_mergejoin enable_nestloop enable_seqscan enable_sort"),
+  ...hints(choice("auto", "force_generic_plan", "force_custom_plan"), "auto", "plan_cache_mode"),
+  ...hints(integer(0, 1_024), "2", "max_parallel_workers_per_gather max_parallel_maintenance_workers"),
+  ...hints(integer(1_024, INT_MAX, "kB"), "65536", "maintenance_work_mem"),
 ];
+
+/** Settings that change how fast PostgreSQL is, and no result. */
+function hints(kind: Kind, value: string, names: string): readonly Definition[] {
+  return names.split(" ").map((name) => ({ name, kind, value, description: "Has no effect." }));
+}
+
+/** PostgreSQL has them, and Althing has not. */
+const laterSettings =
+  /^(array_nulls|backslash_quote|constraint_exclusion|deadlock_timeout|default_(statistics_target|text_search_config|toast_compression)|effective_\w+|log_\w+|quote_all_identifiers|\w+_cost|temp_\w+|timezone_abbreviations|transform_null_equals)$/;
+
+/** Settings that can only have their default. */
+const onlyValues: ReadonlyMap<string, readonly string[]> = new Map([
+  ["role", ["none"]],
+  ["session_replication_role", ["origin"]],
+  ["default_tablespace", ["", "pg_default"]],
+  ["default_table_access_method", ["heap"]],
+]);
 
 const byName: ReadonlyMap<string, Definition> = new Map(definitions.map((it) => [it.name.toLowerCase(), it]));
 
@@ -397,6 +421,7 @@ export class SessionSettings {
       new SqlError("22023", `invalid value for parameter "${name}": "${value}"`, { hint });
     switch (kind.type) {
       case "text":
+        if (onlyValues.get(name)?.includes(value) === false) throw notSupported(`SET ${name} = ${value}`);
         if (name === "client_encoding" && !/^(utf-?8|unicode|sql_ascii)$/i.test(value)) {
           throw new SqlError("0A000", `client_encoding ${value} is not supported`, { hint: "Use UTF8." });
         }
@@ -419,7 +444,7 @@ export class SessionSettings {
         if (number >= kind.min && number <= kind.max) return String(number);
         throw new SqlError(
           "22023",
-          `${number} is outside the valid range for parameter "${name}" (${kind.min} .. ${kind.max})`,
+          `${number}${kind.unit === undefined ? "" : ` ${kind.unit}`} is outside the valid range for parameter "${name}" (${kind.min} .. ${kind.max})`,
         );
       }
       case "zone": {
@@ -437,6 +462,7 @@ export class SessionSettings {
   #zoneOf(value: string): string | undefined {
     const hours = /^([+-]?)(\d{1,2}(?:\.\d+)?)$/.exec(value.trim());
     if (hours === null) {
+      if (/^<[+-]\d\d(:\d\d)?>[+-]\d\d(:\d\d)?$/.test(value)) return value; // as it is shown
       return /^(default|local)$/i.test(value) ? "UTC" : this.#state.zones.nameOf(value);
     }
     // `SET TIME ZONE 2` is two hours east of Greenwich; in the name of such a zone the sign is the other way round.
@@ -502,7 +528,9 @@ export function isolationLevel(text: string): IsolationLevel {
 const keyOf = (name: string): string => aliases[name.toLowerCase()] ?? name.toLowerCase();
 
 const unknownSetting = (name: string): SqlError =>
-  new SqlError("42704", `unrecognized configuration parameter "${name}"`);
+  laterSettings.test(keyOf(name))
+    ? notSupported(`the setting ${name}`)
+    : new SqlError("42704", `unrecognized configuration parameter "${name}"`);
 
 function raise(error: Error): never {
   throw error;

@@ -20,7 +20,7 @@ import { changesInWith, planChange } from "../change/plan-change.ts";
 import { StoredRows } from "../change/stored-rows.ts";
 import { TableLoader } from "../change/table-loader.ts";
 import { DdlContext, nameOfRange } from "../ddl/ddl-context.ts";
-import { isDdl, runDdl } from "../ddl/run-ddl.ts";
+import { isDdl, nameOfDdl, runDdl } from "../ddl/run-ddl.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { changeOperator, explain } from "../query/explain.ts";
@@ -28,7 +28,7 @@ import { planQuery } from "../query/plan-query.ts";
 import { type Execution, type PlanContext, type QueryRows, RowChanged } from "../query/query-plan.ts";
 import type { Operator } from "../query/run/operator.ts";
 import { follow, type Soon } from "../soon.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -60,6 +60,7 @@ import type {
 } from "./session-context.ts";
 import type { DirectAnswer, ParameterReader, SqlRow, StatementDescription } from "./sql-session.ts";
 import { ATTEMPTS_MAX, afterWrites, StatementSetup } from "./statement-setup.ts";
+import { tell } from "./tell.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
 
 /** A plan, and what it depends on: as long as all of it is the same, a statement is neither bound nor planned nor checked again. */
@@ -379,7 +380,8 @@ export class StatementRunner implements StatementServices {
     const SHARE_MODE = 5;
     await this.setup.withCurrent(block, async (catalog) => {
       const table = this.setup.relation(catalog, range);
-      if (table?.kind !== "table") throw missingRelation(range);
+      if (table === undefined) throw missingRelation(range);
+      if (table.kind !== "table") throw notSupported(`LOCK TABLE of a ${table.kind}`);
       const key = storagePrefix(table.rows.storage);
       const statement = block.transaction.statement();
       await statement.get([key]);
@@ -496,8 +498,8 @@ export class StatementRunner implements StatementServices {
     work: (ddl: DdlContext) => Promise<T>,
     announced?: number,
   ): Promise<T> {
-    const { parts, database, user, listener } = this.#session;
-    if (block.isReadOnly) throw readOnly("DDL");
+    const { parts, database, user } = this.#session;
+    if (block.isReadOnly) throw readOnly(nameOfDdl(statement.node));
     const plain = block.transaction.statement();
     const change = await CatalogChange.begin(database.oid, parts.store, plain, block.state.draft);
     if (block.state.draft === undefined) withdrawChecks(change, announced);
@@ -525,7 +527,7 @@ export class StatementRunner implements StatementServices {
       userNames: parts.userNames,
       rows,
       execution,
-      notice: (notice) => listener.notice(notice),
+      notice: (notice) => tell(this.#session, notice),
     });
     const result = await work(ddl);
     change.finish();

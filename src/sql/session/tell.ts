@@ -11,7 +11,13 @@ export function warn(
   message: string,
   severity: SqlNotice["severity"] = "WARNING",
 ): void {
-  session.listener.notice({ severity, sqlState, message });
+  tell(session, { severity, sqlState, message });
+}
+
+/** Unless `client_min_messages` says that the client does not want it. */
+export function tell({ listener, settings }: SessionContext, notice: SqlNotice): void {
+  const least = settings.get("client_min_messages");
+  if (least !== "error" && (least !== "warning" || notice.severity === "WARNING")) listener.notice(notice);
 }
 
 /** A column of a result that is no query. */

@@ -2,23 +2,25 @@
  * Statements that are neither queries nor changes nor DDL: transactions, settings, prepared statements, cursors, COPY, and what administrators send.
  * Source  standard_ProcessUtility() in src/backend/tcop/utility.c of PostgreSQL 15, for tags and messages.
  */
-import type { CreateTableAsStmt, Node, TransactionStmt, VariableSetStmt } from "@pgsql/types";
+import type { CreateExtensionStmt, Node, ReindexStmt, TransactionStmt, VariableSetStmt } from "@pgsql/types";
+import { nameOfRange } from "../ddl/ddl-context.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 
 import { as, tagOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
 import { analyzeTables } from "./analyze.ts";
 import { copy } from "./copy.ts";
-import { createTableAs } from "./create-table-as.ts";
+import { createTableAs, tableAsOf } from "./create-table-as.ts";
 import { closeCursor, declareCursor, fetchRows } from "./cursor-statements.ts";
 import { createDatabase, dropDatabase } from "./databases.ts";
+import { explainStatement } from "./explain-utility.ts";
 import { isPlannable } from "./planned-statement.ts";
 import { givenRows, type StatementRun } from "./portal.ts";
 import { deallocate, execute, executedColumns, prepare } from "./prepared-statements.ts";
 import type { RunOptions, SessionContext } from "./session-context.ts";
-import { isolationLevel } from "./settings.ts";
 import { noteNotification, textColumn, warn } from "./tell.ts";
 import type { ResultColumn, StatementDescription } from "./sql-session.ts";
+import { changeSetting, shownSetting } from "./transaction-settings.ts";
 
 const done = (tag: string): StatementRun => ({ type: "done", tag });
 
@@ -47,14 +49,9 @@ function columnsOf(session: SessionContext, node: Node): readonly ResultColumn[]
 }
 
 /** The query that may have parameters. */
-const queryIn = (node: Node): Node | undefined =>
-  (as(node, "ExplainStmt") ?? as(node, "DeclareCursorStmt") ?? tableAsOf(node))?.query;
-
-/** SELECT … INTO t is CREATE TABLE t AS SELECT … */
-function tableAsOf(node: Node): CreateTableAsStmt | undefined {
-  if (!("SelectStmt" in node)) return as(node, "CreateTableAsStmt");
-  const { intoClause: into, ...query } = node.SelectStmt;
-  return into && { into, query: { SelectStmt: query }, is_select_into: true };
+function queryIn(node: Node): Node | undefined {
+  const query = (as(node, "ExplainStmt") ?? as(node, "DeclareCursorStmt") ?? tableAsOf(node))?.query;
+  return query === undefined || isPlannable(query) ? query : queryIn(query);
 }
 
 export async function runUtility(
@@ -76,11 +73,11 @@ export async function runUtility(
   if ("ClosePortalStmt" in node) return done(await closeCursor(session, node.ClosePortalStmt.portalname));
   if ("CopyStmt" in node) return await copy(session, node.CopyStmt, statement);
   if ("ExplainStmt" in node) {
-    const lines = await session.runner.explain(statement, given);
+    const lines = await explainStatement(session, node.ExplainStmt, statement, given);
     const rows = givenRows(lines.map((line) => [line]));
     return { type: "rows", columns: [textColumn("QUERY PLAN")], rows, tag: "EXPLAIN", isWholeTag: true };
   }
-  if ("VacuumStmt" in node) return done(await analyzeTables(session, node.VacuumStmt));
+  if ("VacuumStmt" in node) return done(await analyzeTables(session, node.VacuumStmt, statement.text));
   const tableAs = tableAsOf(node);
   if (tableAs !== undefined) return done(await createTableAs(session, tableAs, statement, given));
   if ("CreatedbStmt" in node) return done(await createDatabase(session, node.CreatedbStmt));
@@ -101,9 +98,9 @@ export async function runUtility(
   }
   if ("ConstraintsSetStmt" in node) return done(await setConstraints(session, node.ConstraintsSetStmt));
   if ("LockStmt" in node) return done(await lockTables(session, node.LockStmt));
-  if ("CreateExtensionStmt" in node) return done(createExtension(session, node.CreateExtensionStmt.extname ?? ""));
+  if ("CreateExtensionStmt" in node) return done(createExtension(session, node.CreateExtensionStmt));
   if ("CheckPointStmt" in node) return done("CHECKPOINT");
-  if ("ReindexStmt" in node) return done("REINDEX"); // indexes here do not wear out
+  if ("ReindexStmt" in node) return done(await reindex(session, node.ReindexStmt));
   throw notSupported(tagOf(node).replace(/Stmt$/, ""));
 }
 
@@ -111,7 +108,7 @@ export async function runUtility(
 
 async function controlTransaction(session: SessionContext, statement: TransactionStmt): Promise<StatementRun> {
   const { kind, savepoint_name: name = "", chain } = statement;
-  if (chain === true) throw notSupported("AND CHAIN");
+  if (chain === true) return await endAndChain(session, kind === "TRANS_STMT_COMMIT");
   switch (kind) {
     case "TRANS_STMT_BEGIN":
     case "TRANS_STMT_START": {
@@ -154,29 +151,22 @@ function explicitBlock(session: SessionContext, what: string): NonNullable<Sessi
   throw new SqlError("25P01", `${what} can only be used in transaction blocks`);
 }
 
-/** ISOLATION LEVEL and READ ONLY, before the first query of the transaction. */
-function setModes(session: SessionContext, options: readonly Node[]): void {
+/** ISOLATION LEVEL, READ ONLY and DEFERRABLE. `prefix`: of the settings that they stand for. */
+function setModes(session: SessionContext, options: readonly Node[], prefix = ""): void {
   for (const option of options) {
-    const { defname, arg } = as(option, "DefElem") ?? {};
-    const constant = as(arg, "A_Const");
-    if (defname === "transaction_isolation") {
-      const level = isolationLevel(constant?.sval?.sval ?? "");
-      const { block } = session;
-      if (block !== undefined && block.level === level) continue;
-      if (block?.isUsed === true) {
-        throw new SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must be called before any query");
-      }
-      session.restartBlock(level);
-    } else if (defname === "transaction_read_only") {
-      const isReadOnly = (constant?.ival?.ival ?? 0) !== 0 || /^(on|true|yes)$/i.test(constant?.sval?.sval ?? "");
-      const { block } = session;
-      if (block === undefined) continue;
-      if (block.isReadOnly && !isReadOnly && block.isUsed) {
-        throw new SqlError("25001", "transaction read-write mode must be set before any query");
-      }
-      block.isReadOnly = isReadOnly;
-    }
+    const { defname = "", arg } = as(option, "DefElem") ?? {};
+    changeSetting(session, prefix + defname, arg === undefined ? "" : valueOf(arg), false);
   }
+}
+
+/** AND CHAIN: the next transaction begins at once, with the modes of this one. */
+async function endAndChain(session: SessionContext, isCommit: boolean): Promise<StatementRun> {
+  const { level, isReadOnly } = explicitBlock(session, `${isCommit ? "COMMIT" : "ROLLBACK"} AND CHAIN`);
+  const isCommitted = isCommit && (await session.commit()) === "committed";
+  session.rollBack();
+  session.begin(true).isReadOnly = isReadOnly;
+  if (session.block?.level !== level) session.restartBlock(level);
+  return done(isCommitted ? "COMMIT" : "ROLLBACK");
 }
 
 // Settings
@@ -193,37 +183,24 @@ function setVariable(
     case "VAR_SET_DEFAULT":
       session.settings = session.settings.reset(name, isLocal);
       return kind === "VAR_RESET" ? "RESET" : "SET";
+    case "VAR_SET_CURRENT":
+      changeSetting(session, name, shownSetting(session, name), isLocal);
+      return "SET";
     case "VAR_SET_MULTI":
-      if (name === "TRANSACTION") {
-        if (session.block?.isExplicit !== true)
-          warn(session, "25P01", "SET TRANSACTION can only be used in transaction blocks");
-        else setModes(session, args);
-        return "SET";
-      }
-      if (name !== "SESSION CHARACTERISTICS") throw notSupported(`SET ${name}`);
-      for (const node of args) {
-        const { defname = "", arg } = as(node, "DefElem") ?? {};
-        const value = as(arg, "A_Const");
-        const text = value?.sval?.sval ?? ((value?.ival?.ival ?? 0) === 0 ? "off" : "on");
-        session.settings = session.settings.set(`default_${defname}`, text, false);
-      }
+      if (name !== "TRANSACTION" && name !== "SESSION CHARACTERISTICS") throw notSupported(`SET ${name}`);
+      if (name === "TRANSACTION" && session.block === undefined)
+        warn(session, "25P01", "SET TRANSACTION can only be used in transaction blocks");
+      setModes(session, args, name === "TRANSACTION" ? "" : "default_");
       return "SET";
     default: {
-      if (name === "role") throw notSupported("SET ROLE");
-      if (isLocal && session.block?.isExplicit !== true) {
+      // Several statements in one query are a transaction too.
+      if (isLocal && session.block === undefined)
         warn(session, "25P01", "SET LOCAL can only be used in transaction blocks");
-        return "SET";
-      }
-      if (name.toLowerCase() === "transaction_isolation" || name.toLowerCase() === "transaction_read_only") {
-        if (session.block?.isExplicit !== true) return "SET"; // the transaction of this statement ends with it
-        setModes(session, [
-          { DefElem: { defname: name.toLowerCase(), ...(args[0] === undefined ? {} : { arg: args[0] }) } },
-        ]);
-        return "SET";
-      }
+      if (args.length > 1 && !/^(search_path|datestyle)$/i.test(name))
+        throw new SqlError("22023", `SET ${name} takes only one argument`);
       const isList = name.toLowerCase() === "search_path";
       const values = args.map((node) => valueOf(node)).map((value) => (isList ? quotedName(value) : value));
-      session.settings = session.settings.set(name, values.join(", "), isLocal);
+      changeSetting(session, name, values.join(", "), isLocal);
       return "SET";
     }
   }
@@ -236,7 +213,10 @@ function valueOf(node: Node): string {
   const constant = as(node, "A_Const");
   if (constant === undefined) {
     const inner = as(node, "TypeCast")?.arg;
-    return inner === undefined ? "" : valueOf(inner); // SET TIME ZONE INTERVAL '1' HOUR
+    // SET TIME ZONE INTERVAL '-05:30' HOUR TO MINUTE becomes a number of hours.
+    const text = inner === undefined ? "" : valueOf(inner);
+    const [, sign, hours, minutes] = /^([+-]?)(\d+):(\d\d)$/.exec(text) ?? [];
+    return sign === undefined ? text : `${sign}${Number(hours) + Number(minutes) / 60}`;
   }
   if (constant.sval !== undefined) return constant.sval.sval ?? "";
   if (constant.ival !== undefined) return String(constant.ival.ival ?? 0);
@@ -264,14 +244,7 @@ function show(session: SessionContext, name: string): StatementRun {
     const rows = session.settings.all().map((setting) => [setting.name, setting.value, setting.description]);
     return { type: "rows", columns, rows: givenRows(rows), tag: "SHOW", isWholeTag: true };
   }
-  const { block } = session;
-  const special: Readonly<Record<string, string | undefined>> = {
-    transaction_isolation: block?.level.replace("-", " "),
-    transaction_read_only: block === undefined ? undefined : block.isReadOnly ? "on" : "off",
-  };
-  const value =
-    special[name.toLowerCase()] ??
-    session.settings.show(name.toLowerCase().replace(/^transaction_(?=isolation|read_only)/, "default_transaction_"));
+  const value = shownSetting(session, name);
   return { type: "rows", columns, rows: givenRows([[value]]), tag: "SHOW", isWholeTag: true };
 }
 
@@ -310,7 +283,7 @@ async function setConstraints(
   { constraints, deferred }: { readonly constraints?: Node[]; readonly deferred?: boolean },
 ): Promise<string> {
   const { block } = session;
-  if (block?.isExplicit !== true) {
+  if (block === undefined) {
     warn(session, "25P01", "SET CONSTRAINTS can only be used in transaction blocks");
     return "SET CONSTRAINTS";
   }
@@ -324,7 +297,7 @@ async function lockTables(
   { relations = [], mode = 8, nowait }: { relations?: Node[]; mode?: number; nowait?: boolean },
 ): Promise<string> {
   const block = session.block;
-  if (block?.isExplicit !== true) throw new SqlError("25P01", "LOCK TABLE can only be used in transaction blocks");
+  if (block === undefined) throw new SqlError("25P01", "LOCK TABLE can only be used in transaction blocks");
   for (const node of relations) {
     const range = as(node, "RangeVar");
     await session.runner.lockTable(block, range, mode, nowait === true);
@@ -332,11 +305,32 @@ async function lockTables(
   return "LOCK TABLE";
 }
 
+/** Indexes here do not wear out, so only the name is checked. One that CREATE INDEX CONCURRENTLY has left unfinished is refused. */
+async function reindex(session: SessionContext, { relation, kind }: ReindexStmt): Promise<string> {
+  if (relation === undefined) return "REINDEX";
+  const { catalog, searchPath } = await session.runner.binding("");
+  const { relname = "", schemaname } = relation;
+  const path = schemaname === undefined ? searchPath : [schemaname];
+  const index = catalog.index(relname, path)?.index;
+  const found = catalog.relation(relname, path);
+  if ((index ?? found) === undefined) throw new SqlError("42P01", `relation "${nameOfRange(relation)}" does not exist`);
+  if (kind === "REINDEX_OBJECT_INDEX" && index === undefined)
+    throw new SqlError("42809", `"${relname}" is not an index`);
+  const indexes = found?.kind === "table" ? found.indexes : [index];
+  if (indexes.some((it) => it !== undefined && it.state !== "public"))
+    throw notSupported("REINDEX of an invalid index");
+  return "REINDEX";
+}
+
 /** Functions of these extensions are built in. */
 const builtInExtensions: ReadonlySet<string> = new Set(["plpgsql"]);
 
-function createExtension(session: SessionContext, name: string): string {
+function createExtension(
+  session: SessionContext,
+  { extname: name = "", if_not_exists: isOptional }: CreateExtensionStmt,
+): string {
   if (builtInExtensions.has(name)) {
+    if (isOptional !== true) throw new SqlError("42710", `extension "${name}" already exists`);
     warn(session, "42710", `extension "${name}" already exists, skipping`, "NOTICE");
     return "CREATE EXTENSION";
   }

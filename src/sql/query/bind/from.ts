@@ -303,7 +303,7 @@ function bindFunctions(binding: Binding, scope: Scope, range: RangeFunction, lef
   if (scalars.length > 0 && (sets.length > 0 || scalars.length > 1)) {
     throw notSupported("ROWS FROM with a function that returns one value");
   }
-  const isScalar = !isRowsFrom && sets.length + scalars.length === 1 && scalarName !== undefined;
+  const isScalar = !isRowsFrom && sets.flatMap(({ columns }) => columns).length + scalars.length === 1;
   const count = ordinality === true ? binding.variable("ordinality", binding.type("int8")) : undefined;
   const name =
     alias?.aliasname ??
@@ -321,9 +321,9 @@ function bindFunctions(binding: Binding, scope: Scope, range: RangeFunction, lef
   const expanded = withFields(binding, node, results);
   const table = tableOf(binding, alias, name ?? scalarName, variablesOf(expanded));
   if (expanded !== node) return withPresence(binding, expanded, [table]);
-  // FROM generate_series(1, 3) g: the column is called g too
+  // FROM generate_series(1, 3) g: the column is called g too, unless it has a name of its own
   const named =
-    isScalar && alias?.aliasname !== undefined && alias.colnames === undefined
+    isScalar && scalarName !== undefined && alias?.aliasname !== undefined && alias.colnames === undefined
       ? {
           ...table,
           columns: table.columns.map((column, i) =>

@@ -41,7 +41,13 @@ export function bindQuery(
 ): BoundQuery {
   return binding.nested(() => {
     const scope = new Scope(outer);
-    if (statement.intoClause !== undefined) throw notSupported("SELECT INTO here");
+    if (statement.intoClause !== undefined) {
+      const message =
+        options.keepUnknown === true
+          ? "INTO is only allowed on first SELECT of UNION/INTERSECT/EXCEPT"
+          : "SELECT ... INTO is not allowed here";
+      throw binding.error("42601", message, statement.intoClause.rel?.location);
+    }
     const finish = statement.withClause && bindWith(binding, scope, statement.withClause);
     const query =
       statement.op !== undefined && statement.op !== "SETOP_NONE"

@@ -155,6 +155,11 @@ function frameOf(
       const message = "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column";
       throw binding.error("42P20", message, location);
     }
+    const { category, sqlName } = key.expression.dataType;
+    if (!"NDT".includes(category)) {
+      const message = `RANGE with offset PRECEDING/FOLLOWING is not supported for column type ${category === "S" ? "text" : sqlName}`;
+      throw binding.error("0A000", message, e.location);
+    }
     current ??= binding.variable("current", key.expression.dataType);
     const isAhead = isFollowing !== key.isDescending;
     const moved = operation(binding, isAhead ? "+" : "-", variableOf(current), e, e.location);

@@ -1,0 +1,120 @@
+/** Options of statements that `test/sql/` cannot show: those that are refused here alone, notices, fields of errors, COPY, and queries of several statements. */
+import { describe, expect, it } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
+import { MemoryServer, type TestSession } from "./testing/memory-server.ts";
+
+async function connected(): Promise<{ readonly server: MemoryServer; readonly session: TestSession }> {
+  const server = new MemoryServer();
+  const session = await server.connect();
+  await session.run(`create schema s; create table s.parent (id int primary key); create type pair as (a int);
+    create table t (id int primary key, tags text[], twice int generated always as (id * 2) stored); create view v as table t`);
+  return { server, session };
+}
+
+describe("an option that Althing has not", () => {
+  it("is refused, and not dropped", async () => {
+    const { session } = await connected();
+    for (const sql of [
+      "create table x (a int) with (toast.autovacuum_enabled = off)",
+      "create table x (a text compression pglz)",
+      "create table x (a int check (a > 0) no inherit)",
+      "create table x (a int, check (a > 0) not enforced)",
+      "create table x (a int, b int, primary key (a, b without overlaps))",
+      "create table other.public.x (a int)",
+      "create temporary sequence x",
+      "create view x with (check_option = local) as table t",
+      "alter table t cluster on t_pkey",
+      "alter table t alter id set (n_distinct = 5)",
+      "alter table t disable trigger all",
+      "alter type pair add attribute b int",
+      "insert into t (id, tags[1]) values (1, '{a}')",
+      "insert into t values (1) on conflict (id int4_ops) do nothing",
+      "insert into t values (1) returning with (old as o) id",
+      "update t set id = 1 returning xmax",
+      "set session_replication_role = replica",
+      "set transform_null_equals = on",
+      "set role althing",
+    ]) {
+      expect((await session.run(sql)).join(), sql).toMatch(/^0A000 /);
+    }
+  });
+});
+
+describe("a session", () => {
+  it("keeps SET LOCAL and SET TRANSACTION until the end of a query of several statements", async () => {
+    const { session } = await connected();
+    const sql =
+      "set local app.a = 1; set transaction isolation level serializable; lock t; show app.a; show transaction_isolation";
+    expect(await session.run(sql)).toEqual(["SET", "SET", "LOCK TABLE", "1", "serializable"]);
+    expect([session.session.transaction, session.heard.notices]).toEqual(["none", []]);
+    expect(await session.run("show transaction_isolation")).toEqual(["read committed"]);
+  });
+
+  it("sends no notice below client_min_messages", async () => {
+    const { session } = await connected();
+    for (const least of ["notice", "warning", "error"]) {
+      for (const sql of [`set client_min_messages = ${least}`, "drop table if exists x", "commit"])
+        await session.run(sql);
+    }
+    expect(session.heard.notices.map(({ severity }) => severity)).toEqual(["NOTICE", "WARNING", "WARNING"]);
+  });
+
+  it("names the schema in errors about constraints", async () => {
+    const { server, session } = await connected();
+    await session.run(
+      "create table s.child (id int primary key check (id > 0), p int references s.parent); insert into s.child values (1)",
+    );
+    for (const values of ["1", "0", "null", "2, 2"]) {
+      const failing = session.session.query(`insert into s.child values (${values})`)[Symbol.asyncIterator]().next();
+      await expect(server.until(failing), values).rejects.toMatchObject({ fields: { schema: "s", table: "child" } });
+    }
+  });
+
+  it("makes the table of EXPLAIN ANALYZE CREATE TABLE AS", async () => {
+    const { session } = await connected();
+    expect((await session.run("explain analyze create table x as select generate_series(1, 3)")).join()).toContain(
+      "rows=3",
+    );
+    expect(await session.run("select count(*) from x")).toEqual(["3"]);
+  });
+});
+
+describe("COPY", () => {
+  /** What comes out, the tag, or the error. */
+  async function copy(
+    { server, session }: Awaited<ReturnType<typeof connected>>,
+    sql: string,
+    data = "",
+  ): Promise<string> {
+    const work = async (): Promise<string> => {
+      let out = "";
+      for await (const result of session.session.query(sql)) {
+        if (result.type === "copy-in") {
+          await result.write(utf8(data));
+          out = await result.finish();
+        } else if (result.type === "copy-out") {
+          for (let bytes = await result.next(); bytes !== undefined; bytes = await result.next())
+            out += new TextDecoder().decode(bytes);
+        }
+      }
+      return out;
+    };
+    return await server.until(work().catch((error: Error) => error.message));
+  }
+
+  it("writes what it can read again: no generated columns", async () => {
+    const both = await connected();
+    expect(await copy(both, "copy t from stdin (header 0)", "1\t{a}\n")).toBe("COPY 1");
+    expect(await copy(both, "copy t to stdout (format csv, header, force_quote *)")).toBe('id,tags\n"1","{a}"\n');
+  });
+
+  it("compares the header with the columns for HEADER MATCH", async () => {
+    const both = await connected();
+    const sql = "copy t from stdin (format csv, header match)";
+    expect(await copy(both, sql, "tags,id\n")).toBe(
+      'column name mismatch in header line field 1: got "tags", expected "id"',
+    );
+    expect(await copy(both, sql, "id\n")).toBe("wrong number of fields in header line: got 1, expected 2");
+    expect(await copy(both, sql, "id,tags\n1,\n")).toBe("COPY 1");
+  });
+});
