@@ -23,13 +23,22 @@ export function renderTable(
   rows: readonly (readonly Cell[])[],
   style: Pick<Style, "width" | "strong">,
 ): readonly string[] {
-  const natural = columns.map((column, i) =>
-    Math.max(textWidth(column.title), ...rows.map((row) => textWidth(plain(row[i] ?? "")))),
-  );
+  const natural = naturalWidths(columns, rows);
   const widths = style.width === undefined ? natural : fit(columns, natural, style.width);
   const header = columns.map((column): Cell => ({ text: column.title, paint: style.strong }));
   return [header, ...rows].map((row) => renderRow(columns, row, widths, style.width));
 }
+
+/** Whether `renderTable` would show every column, and cut only those marked `shrink`. */
+export function fitsWidth(columns: readonly Column[], rows: readonly (readonly Cell[])[], lineWidth: number): boolean {
+  const widths = fit(columns, naturalWidths(columns, rows), lineWidth);
+  return widths.reduce((sum, width) => sum + width + GAP, -GAP) <= lineWidth;
+}
+
+const naturalWidths = (columns: readonly Column[], rows: readonly (readonly Cell[])[]): readonly number[] =>
+  columns.map((column, i) =>
+    rows.reduce((widest, row) => Math.max(widest, textWidth(plain(row[i] ?? ""))), textWidth(column.title)),
+  );
 
 function renderRow(
   columns: readonly Column[],
@@ -66,8 +75,10 @@ function fit(columns: readonly Column[], natural: readonly number[], lineWidth: 
       if (column.shrink === true && width > SHRUNK_MIN && width > (widths[widest] ?? 0)) widest = i;
     }
     if (widest === -1) break;
-    widths[widest] = (widths[widest] ?? 0) - 1;
-    excess--;
+    // No column can stay wider than the line, so that much goes at once.
+    const cut = Math.max(1, Math.min(excess, (widths[widest] ?? 0) - lineWidth));
+    widths[widest] = (widths[widest] ?? 0) - cut;
+    excess -= cut;
   }
   return widths;
 }

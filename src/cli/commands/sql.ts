@@ -1,16 +1,18 @@
 /** `althing sql`: statements from the command line, from files, from a pipe, or typed one after the other. */
-import { readFile, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { createInterface, type Interface } from "node:readline/promises";
 import { PgClient, PgError, type PgFields, type PgResult } from "../../client/sql/pg-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import type { Output } from "../output.ts";
-import { splitStatements } from "../sql/statements.ts";
+import { oneLine, splitStatements } from "../sql/statements.ts";
+import { TypedLines } from "../sql/typed-lines.ts";
 import { readStdin } from "../stdin.ts";
+import { type Column, fitsWidth } from "../table.ts";
+import { printable, textWidth } from "../text-width.ts";
 
 export interface SqlOptions extends ClientOptions {
   readonly command?: readonly string[];
@@ -22,7 +24,6 @@ export interface SqlOptions extends ClientOptions {
 
 /** Loading SQL is part of a node's first answer. */
 const CONNECT_MS = 30_000;
-const HISTORY_LINES = 1_000;
 
 export async function sql(context: CommandContext, options: SqlOptions): Promise<ExitName> {
   const { output, signal } = context;
@@ -114,6 +115,8 @@ class SqlShell {
   readonly #output: Output;
   readonly #isCsv: boolean;
   isTimed = false;
+  /** Each value on a line of its own, and not cut. */
+  isExpanded = false;
 
   constructor(client: PgClient, output: Output, isCsv: boolean) {
     this.#client = client;
@@ -155,16 +158,27 @@ class SqlShell {
       for (const row of [names, ...rows]) output.line(row.map(csvField).join(","));
       return;
     }
-    const numbers = new Set([20, 21, 23, 26, 700, 701, 1700]);
-    output.table(
-      columns.map(({ name, typeOid }) => ({
-        title: name,
-        shrink: true,
-        align: numbers.has(typeOid) ? "right" : "left",
-      })),
-      rows.map((row) => row.map((value) => (value ?? "").replaceAll("\n", "⏎"))),
-    );
+    if (!output.json) this.#table({ columns, rows });
     output.note(`${rows.length} ${rows.length === 1 ? "row" : "rows"}`);
+  }
+
+  /** Numbers are never cut, and no column is left out: rows that do not fit then are shown expanded. */
+  #table({ columns, rows }: Pick<PgResult, "columns" | "rows">): void {
+    const output = this.#output;
+    const heads = columns.map(({ name, typeOid }): Column => {
+      const isNumber = [20, 21, 23, 26, 700, 701, 1700].includes(typeOid);
+      return { title: printable(name), shrink: !isNumber, align: isNumber ? "right" : "left" };
+    });
+    const cells = rows.map((row) => row.map((value) => printable((value ?? "").replaceAll("\n", "⏎"))));
+    const { width } = output.style;
+    const fits = width === undefined || rows.length === 0 || fitsWidth(heads, cells, width);
+    if (fits && !this.isExpanded) return output.table(heads, cells);
+    const widest = Math.max(...heads.map(({ title }) => textWidth(title)));
+    for (const [number, row] of cells.entries()) {
+      output.line(output.style.strong(`row ${number + 1}`));
+      for (const [i, { title }] of heads.entries())
+        output.line(`${title}${" ".repeat(widest - textWidth(title))}  ${row[i] ?? ""}`.trimEnd());
+    }
   }
 }
 
@@ -196,54 +210,44 @@ const HELP = `Statements end with a semicolon.
   \\d         tables          \\d NAME    columns of a table
   \\dn        schemas         \\l         databases
   \\timing    show how long statements take
+  \\x         show each value on a line of its own, and whole
   \\i FILE    run a file      \\q         quit (also Ctrl-D)`;
 
 async function typed(shell: SqlShell, client: PgClient, { output, signal }: CommandContext): Promise<void> {
-  const historyPath = join(homedir(), ".althing_sql_history");
-  const history = (await readFile(historyPath, "utf8").catch(() => "")).split("\n").filter((line) => line !== "");
-  const lines = createInterface({
-    input: process.stdin,
-    output: process.stderr,
-    history,
-    historySize: HISTORY_LINES,
-    removeHistoryDuplicates: true,
-  });
+  const lines = await TypedLines.open(join(homedir(), ".althing_sql_history"), () => client.cancel(), signal);
   output.note("\\? for help, \\q to quit");
-  lines.on("SIGINT", () => client.cancel());
-  let pending = "";
+  /** The beginning of a statement, and all that was typed since the last whole one. */
+  let [pending, entry] = ["", ""];
   try {
     for (;;) {
-      const line = await nextLine(
-        lines,
-        `althing${client.transaction === "I" ? "" : client.transaction === "T" ? "*" : "!"}${pending === "" ? "=" : "-"}> `,
-        signal,
-      );
-      if (line === undefined || (pending === "" && line.trim() === "\\q")) return;
-      if (line.trim() !== "") history.unshift(line);
-      const command = pending === "" && isCommand(line) ? line.trim() : undefined;
-      const { statements, rest } =
-        command === undefined ? splitStatements(`${pending}${line}\n`) : { statements: [], rest: "" };
-      pending = rest.trim() === "" ? "" : rest;
+      const state = client.transaction === "I" ? "" : client.transaction === "T" ? "*" : "!";
+      const line = await lines.next(`althing${state}${pending === "" ? "=" : "-"}> `);
+      if (line.type !== "line") {
+        if (line.type === "end") return;
+        [pending, entry] = ["", ""];
+        continue;
+      }
+      const command = pending === "" && isCommand(line.text) ? line.text.trim() : undefined;
+      if (command === "\\q") return;
+      const { statements, rest } = splitStatements(command === undefined ? `${pending}${line.text}\n` : "");
+      pending = oneLine(rest) === "" ? "" : rest;
+      entry += `${line.text}\n`;
+      if (pending === "") {
+        const whole = command ?? oneLine(entry) ?? "";
+        if (whole !== "") lines.remember(whole);
+        entry = "";
+      }
       try {
         if (command !== undefined) await runCommand(shell, command, output);
         for (const statement of statements) await shell.run(statement);
       } catch (error) {
         if (!(error instanceof CliFailure)) throw error;
-        output.note(`ERROR:  ${error.message}`);
+        output.note(`ERROR:  ${error.message}${error.next === undefined ? "" : `\nHINT:  ${error.next}`}`);
       }
     }
   } finally {
-    lines.close();
-    await writeFile(historyPath, `${history.slice(0, HISTORY_LINES).join("\n")}\n`, { mode: 0o600 }).catch(
-      () => undefined,
-    );
+    await lines.close();
   }
-}
-
-/** undefined: the input has ended. */
-async function nextLine(lines: Interface, prompt: string, signal: AbortSignal): Promise<string | undefined> {
-  const ended = new Promise<undefined>((resolve) => lines.once("close", () => resolve(undefined)));
-  return await Promise.race([lines.question(prompt, { signal }).catch(() => undefined), ended]);
 }
 
 async function runCommand(shell: SqlShell, command: string, output: Output): Promise<void> {
@@ -253,9 +257,16 @@ async function runCommand(shell: SqlShell, command: string, output: Output): Pro
     shell.isTimed = !shell.isTimed;
     return output.note(`Timing is ${shell.isTimed ? "on" : "off"}.`);
   }
+  if (word === "\\x") {
+    shell.isExpanded = !shell.isExpanded;
+    return output.note(`Expanded display is ${shell.isExpanded ? "on" : "off"}.`);
+  }
   if (word === "\\i" && argument !== undefined) return await shell.runAll(await textOfFile(argument));
   if (word === "\\d" && argument !== undefined) {
-    const [name = "", schema] = argument.split(".").reverse();
+    const [name = "", schema] = argument
+      .split(".")
+      .map((part) => part.replace(/^"(.*)"$/, "$1"))
+      .reverse();
     const quoted = (text: string): string => `'${text.replaceAll("'", "''")}'`;
     const inSchema = schema === undefined ? "" : ` AND table_schema = ${quoted(schema)}`;
     return await shell.run(

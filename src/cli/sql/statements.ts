@@ -24,6 +24,21 @@ export function splitStatements(text: string): { readonly statements: readonly s
   return { statements, rest: text.slice(start) };
 }
 
+/** The same statements on one line, without comments. undefined: a quote is open, or has a line break in it. */
+export function oneLine(text: string): string | undefined {
+  let line = "";
+  for (let at = 0; at < text.length; ) {
+    const end = skipQuoted(text, at);
+    if (end === undefined) return undefined;
+    const part = text.slice(at, Math.max(end, at + 1));
+    at += part.length;
+    if (/^(\s|--|\/\*)/.test(part)) line += line.endsWith(" ") ? "" : " ";
+    else if (part.includes("\n")) return undefined;
+    else line += part;
+  }
+  return line.trim();
+}
+
 /** Where the quoted text or comment that begins here ends; undefined: it does not. The same place: nothing begins here. */
 function skipQuoted(text: string, at: number): number | undefined {
   const after = (found: number, length: number): number | undefined => (found < 0 ? undefined : found + length);

@@ -1,0 +1,92 @@
+/**
+ * What is typed into the shell, line by line, and its history.
+ * Lines that come while a statement runs wait for their turn, so a pasted script runs as a whole. The history has whole statements, each on one line.
+ */
+import { readFile, writeFile } from "node:fs/promises";
+import { createInterface, type Interface } from "node:readline";
+
+const HISTORY_LINES = 1_000;
+
+export type Typed = { readonly type: "line"; readonly text: string } | { readonly type: "interrupt" | "end" };
+
+export class TypedLines {
+  readonly #lines: Interface;
+  readonly #historyPath: string;
+  /** The newest first. */
+  #history: readonly string[];
+  /** The copy that readline walks through. It adds each line there, and we take that back. */
+  #shown: string[];
+  #waiting: Typed[] = [];
+  #wake: (() => void) | undefined;
+  #isEnded = false;
+
+  /** `cancel` is called for Ctrl-C while nobody waits for a line. */
+  static async open(historyPath: string, cancel: () => void, signal: AbortSignal): Promise<TypedLines> {
+    const text = await readFile(historyPath, "utf8").catch(() => "");
+    return new TypedLines(
+      historyPath,
+      text.split("\n").filter((line) => line !== ""),
+      cancel,
+      signal,
+    );
+  }
+
+  private constructor(historyPath: string, history: readonly string[], cancel: () => void, signal: AbortSignal) {
+    this.#historyPath = historyPath;
+    this.#history = history;
+    this.#shown = [...history];
+    const streams = { input: process.stdin, output: process.stderr };
+    this.#lines = createInterface({ ...streams, history: this.#shown, historySize: HISTORY_LINES, signal });
+    this.#lines.on("history", (shown) => {
+      this.#shown = shown;
+      this.#show();
+    });
+    this.#lines.on("line", (text) => this.#add({ type: "line", text }));
+    this.#lines.on("close", () => {
+      this.#isEnded = true;
+      if (signal.aborted) this.#waiting = [];
+      this.#add({ type: "end" });
+    });
+    this.#lines.on("SIGINT", () => {
+      if (this.#wake === undefined) cancel();
+      else {
+        this.#lines.write(null, { ctrl: true, name: "e" });
+        this.#lines.write(null, { ctrl: true, name: "u" });
+      }
+      this.#waiting = [];
+      this.#add({ type: "interrupt" });
+    });
+  }
+
+  #add(typed: Typed): void {
+    this.#waiting.push(typed);
+    this.#wake?.();
+    this.#wake = undefined;
+  }
+
+  /** Shows the prompt if nothing has been typed ahead. */
+  async next(prompt: string): Promise<Typed> {
+    while (this.#waiting.length === 0 && !this.#isEnded) {
+      this.#lines.setPrompt(prompt);
+      this.#lines.prompt(true);
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
+    return this.#waiting.shift() ?? { type: "end" };
+  }
+
+  remember(line: string): void {
+    this.#history = [line, ...this.#history.filter((other) => other !== line)].slice(0, HISTORY_LINES);
+    this.#show();
+  }
+
+  #show(): void {
+    this.#shown.splice(0, this.#shown.length, ...this.#history);
+  }
+
+  /** Writes the history, unless the home folder does not allow it. */
+  async close(): Promise<void> {
+    this.#lines.close();
+    const text = this.#history.map((line) => `${line}\n`).join("");
+    await writeFile(this.#historyPath, text, { mode: 0o600 }).catch(() => undefined);
+  }
+}
