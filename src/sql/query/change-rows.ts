@@ -132,7 +132,10 @@ export class ChangeBinding {
     const condition = where && toBoolean(binding, binding.binders.expression(binding, scope, where), "WHERE");
     let node: QueryNode = others === undefined ? scan : join("inner", scan, others, undefined);
     if (condition !== undefined) node = { type: "filter", input: node, condition };
-    const beside = columnsOf(otherTables);
+    const presences = otherTables.flatMap(({ isNullable, presence }) =>
+      isNullable === true && returning !== undefined ? (presence ?? []) : [],
+    );
+    const beside = [...columnsOf(otherTables), ...new Set(presences)];
     const row = [identity.key, identity.stored, ...scan.columns, ...beside];
     const outputs: Computed[] = [
       ...row.map((variable) => ({ variable, expression: variableOf(variable) })),
@@ -352,7 +355,7 @@ export class ChangeBinding {
     const tables = [...target.tables];
     if (hasExcluded) {
       const excluded = bindTable(binding, new Scope(undefined), { ...relation, alias: { aliasname: "excluded" } });
-      tables.push(...excluded.tables.map((other) => ({ ...other, hasPlainColumns: false })));
+      tables.push(...excluded.tables);
     }
     scope.tables = tables;
     return { scope, row: columnsOf(tables) };

@@ -67,7 +67,10 @@ export async function makeTable(
   const wasThere = session.runner.hasMade(rel);
   await session.runner.run(innerStatement(table, whole), { place: 0, ...given, mayCommit: false });
   if (wasThere || !session.runner.hasMade(rel) || into?.skipData === true) return undefined;
-  const insert: Node = { InsertStmt: { relation: rel, selectStmt: select.node, override: "OVERRIDING_NOT_SET" } };
+  // Changes in WITH have to be at the top of the statement.
+  const { withClause, ...rest } = select.node.SelectStmt;
+  const source = { selectStmt: { SelectStmt: rest }, ...(withClause === undefined ? {} : { withClause }) };
+  const insert: Node = { InsertStmt: { relation: rel, ...source, override: "OVERRIDING_NOT_SET" } };
   return { statement: innerStatement(insert, select), given };
 }
 

@@ -19,7 +19,12 @@ const depthMax = 500;
 /** Expressions contain queries, and queries expressions. So each part gets the others from here. */
 export interface Binders {
   expression(binding: Binding, scope: Scope, node: Node): Expression;
-  query(binding: Binding, scope: Scope, statement: SelectStmt): BoundQuery;
+  query(
+    binding: Binding,
+    scope: Scope,
+    statement: SelectStmt,
+    options?: { readonly keepUnknown?: boolean },
+  ): BoundQuery;
 }
 
 export interface BoundQuery {

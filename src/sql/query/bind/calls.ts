@@ -10,7 +10,7 @@ import type { AggregateCall, Expression, SetFunction, SortKey } from "../bound/b
 import { isVolatile, keyOf, locationOfVariable, variableOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
-import { coerce, toBoolean, toKnown } from "./coercion.ts";
+import { coerce, recordOf, toBoolean, toKnown } from "./coercion.ts";
 import { callOf, convertArguments } from "./operations.ts";
 import { findFunction, type FoundRoutine } from "./resolution.ts";
 import type { Clause, Scope } from "./scope.ts";
@@ -296,9 +296,8 @@ export function setFunction(
   asValue: boolean,
 ): SetFunction {
   const converted = convertArguments(binding, call, args, location);
-  // `(json_each(j)).key` finds its field in the type
   const fields = call.columns.map((column) => ({ ...column, typmod: -1 }));
-  const resultType = fields.length > 1 ? { ...call.resultType, fields } : call.resultType;
+  const resultType = fields.length > 1 ? recordOf(binding, fields) : call.resultType;
   const variables = asValue
     ? [binding.variable(call.name, resultType)]
     : call.columns.map((column) => binding.variable(column.name, column.type));
@@ -314,6 +313,10 @@ function bindSet(binding: Binding, scope: Scope, set: SetFunction, location: num
   if (!["SELECT", "ORDER BY", "GROUP BY", "DISTINCT ON"].includes(scope.clause)) {
     throw binding.error("0A000", `set-returning functions are not allowed in ${scope.clause}`, location);
   }
-  scope.sets.push(set);
-  return variableOf(set.variables[0] as SetFunction["variables"][number], location);
+  // Equal calls give equal rows side by side. As one they are also the same for GROUP BY.
+  const keyOfSet = ({ call, args }: SetFunction): string => `${call.name}(${args.map(keyOf).join()})`;
+  const key = set.args.some(isVolatile) ? undefined : keyOfSet(set);
+  const known = scope.sets.find((other) => keyOfSet(other) === key);
+  if (known === undefined) scope.sets.push(set);
+  return variableOf((known ?? set).variables[0] as SetFunction["variables"][number], location);
 }

@@ -6,7 +6,7 @@
  */
 import type { CastContext } from "../../functions/resolved-call.ts";
 import { SqlError } from "../../sql-error.ts";
-import { type CompositeType, isComposite } from "../../values/record-type.ts";
+import { type CompositeField, type CompositeType, isComposite } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { mapChildren, startOf } from "../bound/expression.ts";
@@ -46,6 +46,12 @@ export function coerce(
     typmod,
     location: e.location,
   });
+}
+
+/** The type `record` with known fields, so that `(r).name` finds one also outside of the query that has made the row. */
+export function recordOf(binding: Binding, fields: readonly CompositeField[]): SqlType {
+  const type: CompositeType = { ...binding.type("record"), fields };
+  return type;
 }
 
 /** `ROW(1, 'a')::pair`, field by field. */
@@ -150,7 +156,7 @@ export function commonType(binding: Binding, expressions: readonly Expression[],
     const toNext = findCast(binding, type, next, "implicit") !== undefined;
     if (!type.isPreferred && toNext && findCast(binding, next, type, "implicit") === undefined) type = next;
   }
-  return type;
+  return type.name === "record" ? binding.type("record") : type; // without fields: the others may have different ones
 }
 
 /** All of them as their common type. */
@@ -158,7 +164,7 @@ export function unify(binding: Binding, expressions: readonly Expression[], plac
   const type = commonType(binding, expressions, place);
   return expressions.map((e) => {
     const done = coerce(binding, e, type);
-    if (done !== undefined) return done;
+    if (done !== undefined) return type.name === "record" ? { ...done, dataType: type } : done;
     throw binding.error(
       "42846",
       `${place} could not convert type ${e.dataType.sqlName} to ${type.sqlName}`,

@@ -9,7 +9,7 @@ import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tr
 import { constantOf, some, startOf, variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { bindCall, namedCall } from "./calls.ts";
-import { coerce, commonTypmod, coerceTo, toBoolean, toKnown, unify } from "./coercion.ts";
+import { coerce, commonTypmod, coerceTo, recordOf, toBoolean, toKnown, unify } from "./coercion.ts";
 import { findColumn, findQualified, findTable, missingColumn, missingTable } from "./names.ts";
 import { bindOperation, compareRows, operation } from "./operations.ts";
 import type { Scope, ScopeTable } from "./scope.ts";
@@ -178,18 +178,17 @@ export function wholeRow(binding: Binding, table: ScopeTable): Expression {
   const [only] = table.columns;
   if (table.isScalar === true && only !== undefined) return only.expression;
   // the row of a table has a type of its own, whose fields have names
-  const oid = only?.expression.type === "variable" ? only.expression.variable.tableOid : 0;
-  const relation = oid === 0 ? undefined : binding.catalog.relationOf(oid);
-  const isWhole =
-    relation?.kind === "table" &&
-    relation.columns.length === table.columns.length &&
-    table.columns.every(({ expression }) => expression.type === "variable" && expression.variable.tableOid === oid);
-  const rowType = isWhole ? binding.catalog.types.byOid(relation.rowType) : undefined;
-  const dataType = rowType ?? binding.type("record");
+  const { relation } = table;
+  const fields = table.columns.map(({ name, expression }) => ({
+    name,
+    type: expression.dataType,
+    typmod: expression.typmod,
+  }));
+  const dataType = (relation && binding.catalog.types.byOid(relation.rowType)) ?? recordOf(binding, fields);
   const row: Expression = {
     type: "row",
     args: table.columns.map(({ expression }) => expression),
-    names: (isWhole ? relation.columns : table.columns).map(({ name }) => name),
+    names: (relation ?? table).columns.map(({ name }) => name),
     dataType,
     typmod: -1,
   };

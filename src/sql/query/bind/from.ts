@@ -110,7 +110,7 @@ export function bindTable(binding: Binding, scope: Scope, range: RangeVar): From
   if (relation.kind === "view") return bindView(binding, relation as View, alias, schema);
   if (relation.kind === "sequence") return bindView(binding, sequenceView(relation.oid, relname), alias, schema);
   const node = scanOf(binding, relation as Table, alias?.aliasname ?? relname);
-  const table = tableOf(binding, alias, relname, node.columns);
+  const table = { ...tableOf(binding, alias, relname, node.columns), relation: node.table };
   const presence = node.identity?.key;
   return { node, tables: [alias === undefined ? { ...table, schema, presence } : { ...table, presence }] };
 }

@@ -21,6 +21,8 @@ import { checkSortable } from "./sort-keys.ts";
 const groupingSetsMax = 4096;
 
 export interface Grouping {
+  /** What GROUP BY names. */
+  readonly expressions: readonly Expression[];
   /** An expression over rows becomes one over groups. Throws 42803 for a column that is not the same in the whole group. */
   readonly map: (e: Expression) => Expression;
   /** The aggregation. It shares its list of keys with `map`, which may still add some. */
@@ -135,6 +137,7 @@ function setsOf(node: Node, add: (node: Node) => number): readonly (readonly num
 }
 
 class GroupedScope implements Grouping {
+  readonly expressions: readonly Expression[];
   readonly #binding: Binding;
   readonly #scope: Scope;
   readonly #keys: Computed[];
@@ -150,6 +153,7 @@ class GroupedScope implements Grouping {
     numbers: ReadonlyMap<string, number>,
     sets: readonly (readonly number[])[],
   ) {
+    this.expressions = expressions;
     this.#binding = binding;
     this.#scope = scope;
     this.#numbers = numbers;

@@ -5,6 +5,7 @@
  * Every query has a scope; a sub-query looks into those around it, from the inside to the outside. The first scope that has the name decides, and two
  * columns of that name in one scope are an error.
  */
+import type { Table } from "../../catalog/relation.ts";
 import type { SqlError } from "../../sql-error.ts";
 import type { Node } from "@pgsql/types";
 import type {
@@ -35,6 +36,8 @@ export interface ScopeTable {
   readonly columns: readonly ScopeColumn[];
   /** Found by their names, and no part of `*`. */
   readonly systemColumns?: readonly ScopeColumn[];
+  /** Of a stored table. A sub-query has none, also if it has all the columns of one. */
+  readonly relation?: Table;
   /** Whether a column can be named without its table, and belongs to `*`. */
   readonly hasPlainColumns: boolean;
   /** Null where an outer join has found no row. */

@@ -88,8 +88,10 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
   const { from, locks } = lockedRows(binding, scope, statement, sources, grouping !== undefined);
 
   let node: QueryNode = condition === undefined ? from : { type: "filter", input: from, condition };
-  if (grouping !== undefined) node = grouping.over(node);
-  const grouped: Grouping["map"] = grouping === undefined ? (e) => e : grouping.map;
+  const early = setsIn(grouping?.expressions ?? [], scope.sets);
+  if (grouping !== undefined) node = grouping.over(withSets(node, early));
+  const grouped: Grouping["map"] =
+    grouping === undefined ? (e) => e : (e) => withoutSets(binding, grouping.map(e), early);
   if (having !== undefined) node = { type: "filter", input: node, condition: grouped(having) };
   const mapKey = (key: SortKey): SortKey => ({ ...key, expression: grouped(key.expression) });
   for (const { partition, order: windowOrder, frame, calls } of scope.windows) {
@@ -108,7 +110,7 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
   }
   node = withSets(
     node,
-    scope.sets.map((set) => ({ ...set, args: set.args.map(grouped) })),
+    scope.sets.filter((set) => !early.includes(set)).map((set) => ({ ...set, args: set.args.map(grouped) })),
   );
 
   // the select list, and beside it what ORDER BY and DISTINCT ON need
@@ -245,6 +247,28 @@ function distinctOf(
     throw binding.error("42P10", message, startOfNode(expressions[0]));
   }
   return { isDistinct: true, on };
+}
+
+/** The sets that these expressions need. Those of GROUP BY are computed before the groups: `SELECT unnest(tags), count(*) … GROUP BY 1`. */
+function setsIn(expressions: readonly Expression[], sets: readonly SetFunction[]): readonly SetFunction[] {
+  if (sets.length === 0) return sets;
+  const ids = new Set(expressions.flatMap((e) => [...variablesIn(e)]));
+  // A set comes after those in its arguments.
+  return sets
+    .toReversed()
+    .filter(({ variables, args }) => {
+      if (!variables.some(({ id }) => ids.has(id))) return false;
+      for (const arg of args) variablesIn(arg, ids);
+      return true;
+    })
+    .reverse();
+}
+
+/** A group has no single row of a set that was computed before it. */
+function withoutSets(binding: Binding, e: Expression, early: readonly SetFunction[]): Expression {
+  const [set] = setsIn([e], early);
+  if (set === undefined) return e;
+  throw binding.error("42803", `${set.call.name}() must appear in the GROUP BY clause as it is used here`, e.location);
 }
 
 /** Sets whose arguments come from other sets are computed after those. */

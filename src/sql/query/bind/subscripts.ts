@@ -73,9 +73,14 @@ interface Fields {
   readonly fields?: readonly { readonly name: string; readonly type: SqlType; readonly typmod: number }[];
 }
 
+/** The row of a table that an outer join may not have found: its columns are null then. Its test has no place in the text, unlike a CASE of the user. */
+function isOptionalRow({ branches: [first], otherwise }: Expression & { readonly type: "case" }): boolean {
+  const tested = first?.when.type === "is-null" ? first.when.argument : undefined;
+  return otherwise.type === "row" && tested?.type === "variable" && tested.location === undefined;
+}
+
 export function fieldOf(binding: Binding, e: Expression, name: string): Expression {
-  // the row of a table that an outer join may not have found: its columns are null then
-  if (e.type === "case" && e.otherwise.type === "row") return fieldOf(binding, e.otherwise, name);
+  if (e.type === "case" && isOptionalRow(e)) return fieldOf(binding, e.otherwise, name);
   if (e.type === "row") {
     const index = e.names?.indexOf(name) ?? (/^f\d+$/.test(name) ? Number(name.slice(1)) - 1 : -1);
     const found = e.args[index];
@@ -107,7 +112,7 @@ export function fieldsOf(
   binding: Binding,
   e: Expression,
 ): readonly { readonly name: string; readonly expression: Expression }[] {
-  if (e.type === "case" && e.otherwise.type === "row") return fieldsOf(binding, e.otherwise);
+  if (e.type === "case" && isOptionalRow(e)) return fieldsOf(binding, e.otherwise);
   if (e.type === "row")
     return e.args.map((arg, i) => ({ name: e.names?.[i] ?? `f${i + 1}`, expression: binding.named(arg) }));
   const { fields } = e.dataType as Fields; // a CompositeType

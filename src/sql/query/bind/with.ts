@@ -124,7 +124,7 @@ function bindRecursive(binding: Binding, scope: Scope, node: CommonTableExpr, se
   const entry: CteEntry = { ...entryOf(work, names), isWorkTable: true };
   const outside = scope.ctes;
   scope.ctes = new Map([...outside, [name, entry]]);
-  const step = binding.binders.query(binding, scope, select.rarg);
+  const step = binding.binders.query(binding, scope, select.rarg, { keepUnknown: true });
   scope.ctes = outside;
   if (entry.references > 1) throw wrong(`recursive reference to query "${name}" must not appear more than once`);
   const { lefts, rights, columns } = matchColumns(binding, "UNION", start, step, select.all !== true);
