@@ -168,7 +168,7 @@ function bindAggregate(
   const isDistinct = node.agg_distinct === true;
   if (isDistinct) {
     for (const value of values) checkSortable(binding, value, "equality");
-    if (order.some(({ expression }) => !values.some((value) => keyOf(value) === keyOf(expression)))) {
+    if (order.some(({ expression }) => ![...values, ...args].some((value) => keyOf(value) === keyOf(expression)))) {
       const message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
       throw binding.error("42P10", message, location);
     }

@@ -41,7 +41,7 @@ export function windowOf(binding: Binding, scope: Scope, over: WindowDef, locati
   const bind = (node: Node | undefined, place: Clause): Expression => {
     scope.clause = place;
     const raw = binding.binders.expression(binding, scope, node as Node);
-    const e = place === "window RANGE" ? raw : toKnown(binding, raw);
+    const e = /^window (RANGE|ROWS|GROUPS)$/.test(place) ? raw : toKnown(binding, raw);
     scope.clause = clause;
     const ids = variablesIn(e);
     spend(scope.windows.reduce((count, { calls }) => count + 1 + (calls.length >> 2), 0));

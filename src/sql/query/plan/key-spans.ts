@@ -167,6 +167,13 @@ function prefixComparisons(condition: Expression, pattern: Expression): readonly
 const endsInKeys = ({ representation }: SqlType): boolean =>
   !["bytes", "array", "record", "jsonb"].includes(representation);
 
+/** Keys that begin with that of `\x01` include `\x0100`. So a range has all of them, and each row is checked. */
+const loosened = (bound: Comparison): Comparison => ({
+  ...bound,
+  operator: bound.operator.startsWith("<") ? "<=" : ">=",
+  isLoose: true,
+});
+
 /** What the conditions say about an index: perhaps nothing. */
 export function spanOf(
   columns: readonly IndexColumn[],
@@ -187,8 +194,10 @@ export function spanOf(
       continue;
     }
     const lowers = found.filter(({ operator }) => operator === ">" || operator === ">=");
-    const lower = lowers.find(({ values }) => values.length > 0) ?? lowers[0];
-    const upper = found.find(({ operator }) => operator === "<" || operator === "<=");
+    const usable = (bound: Comparison | undefined): Comparison | undefined =>
+      bound === undefined || endsInKeys(column.expression.dataType) ? bound : loosened(bound);
+    const lower = usable(lowers.find(({ values }) => values.length > 0) ?? lowers[0]);
+    const upper = usable(found.find(({ operator }) => operator === "<" || operator === "<="));
     for (const bound of [lower, upper]) if (bound !== undefined && bound.isLoose !== true) covered.add(bound.condition);
     return { equal, lower, upper, covered };
   }
@@ -254,8 +263,8 @@ export function prefixesOf(
 
 /** The value's own type writes it: int4 and int8 have the same keys, but not the same values in memory. */
 function typedAs(column: KeyColumn, value: Expression | undefined): KeyColumn {
-  const type = value === undefined ? undefined : (value.dataType.element ?? value.dataType);
-  return type === undefined ? column : { ...column, type };
+  if (value === undefined || column.type.element !== undefined) return column;
+  return { ...column, type: value.dataType.element ?? value.dataType }; // `= ANY` has an array of them
 }
 
 /** In the order of the index, each once. Many keys are made over several turns (R3 of `run/runtime.ts`). */
@@ -282,6 +291,17 @@ function sortedKeys<T>(
 const withoutRepeats = (ordered: readonly Uint8Array[]): readonly Uint8Array[] =>
   ordered.filter((key, i) => i === 0 || compareBytes(ordered[i - 1] as Uint8Array, key) !== 0);
 
+/** Of sorted prefixes those that do not begin with another one, whose range has theirs already. */
+function outermost(ordered: readonly Uint8Array[]): readonly Uint8Array[] {
+  let last: Uint8Array | undefined;
+  return ordered.filter((prefix) => {
+    if (last !== undefined && prefix.length > last.length && compareBytes(prefix.subarray(0, last.length), last) === 0)
+      return false;
+    last = prefix;
+    return true;
+  });
+}
+
 /** All entries of an index. Its prefix alone is the key that protects the table's shape (`catalog/`), and no entry. */
 export function entriesOf(prefix: Uint8Array): KeyRange {
   return { from: successor(prefix), to: prefixRange(prefix).to };
@@ -297,7 +317,8 @@ export function rangesOf(
   const prefixes = prefixesOf(index, equal, place, types);
   const column = keyColumnsOf(index, types)[equal.length];
   if (column === undefined || (lower === undefined && upper === undefined)) {
-    const whole = (found: readonly Uint8Array[]): readonly KeyRange[] => found.map(prefixRange);
+    const whole = (found: readonly Uint8Array[]): readonly KeyRange[] =>
+      (found.length > 1 ? outermost(found) : found).map(prefixRange);
     return (runtime) => {
       const found = prefixes(runtime);
       return found instanceof Promise ? found.then(whole) : whole(found);
