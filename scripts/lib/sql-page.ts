@@ -1,5 +1,7 @@
 /** The reference page of SQL's features, generated from `test/sql/features.ts`, whose statements a test runs. */
-import { type SqlFeature, sqlFeatures } from "../../test/sql/features.ts";
+import { allFunctions } from "../../src/sql/functions/function-catalog.ts";
+import { sessionFunctions } from "../../src/sql/session/session-functions.ts";
+import { type SqlFeature, sqlFeatures, testedFeatures } from "../../test/sql/features.ts";
 
 export const sqlPagePath = "docs/reference/sql.md";
 
@@ -23,7 +25,35 @@ export function sqlPage(): string {
       ...features.map(row),
     );
   }
-  return `${lines.join("\n")}\n`;
+  lines.push("", "## Clients and the protocol", "", "| | Test |", "|---|---|");
+  lines.push(...testedFeatures.map(({ name, file, title }) => `| ${name} | [${title}](../../${file}) |`));
+  return `${[...lines, ...functionLines()].join("\n")}\n`;
+}
+
+/** From the tables that the binder reads. */
+function functionLines(): readonly string[] {
+  const named = (...types: readonly string[]): readonly string[] =>
+    allFunctions.flatMap(({ name, type }) => (types.includes(type) && /^\w/.test(name) ? name : []));
+  const groups = {
+    Values: named("scalar"),
+    Sets: named("set"),
+    Aggregates: named("aggregate"),
+    Windows: named("window"),
+    "Of the session": [...sessionFunctions().keys()].filter((name) => !name.startsWith("althing_")),
+  };
+  return [
+    "",
+    "## Functions",
+    "",
+    "Other functions of PostgreSQL 15 are refused by their name. In a query over the catalog all of them work.",
+    ...Object.entries(groups).flatMap(([group, names]) => [
+      "",
+      `**${group}:** ${[...new Set(names)]
+        .sort()
+        .map((name) => `\`${name}\``)
+        .join(", ")}`,
+    ]),
+  ];
 }
 
 const marks = { yes: "✓", partly: "partly", no: "no" } as const;

@@ -97,7 +97,7 @@ whenInstalled(existsSync("/usr/bin/script"), "the shell on a terminal (script, D
     const cut = await result("select 12345678901234567890 as n, repeat('漢', 99) as t");
     expect(cut.at(-1)).toMatch(/^12345678901234567890 {2}漢+…$/);
     expect(Math.max(...cut.map(textWidth))).toBeLessThanOrEqual(COLUMNS);
-    const wide = await result(`select ${[..."abcdefgh"].map((name, i) => `100000 + ${i} as ${name}`).join(", ")}`);
+    const wide = await result(`select ${Array.from("abcdefgh", (name, i) => `100000 + ${i} as ${name}`).join(", ")}`);
     expect(wide.slice(-2)).toEqual(["g  100006", "h  100007"]);
     expect((await result("select chr(27) || '[2Jx' || chr(9) || chr(10) as t")).at(-1)).toBe("\\x1b[2Jx\\t⏎");
     await terminal.type("\\x\r", /=> $/);

@@ -52,6 +52,16 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "arrays", sql: "select array[1,2,3] || 4, (array['a','b'])[2], 2 = any (array[1,2])", cockroachdb: partly },
     { name: "enums", sql: "create type mood as enum ('sad', 'ok'); select 'ok'::mood > 'sad'", cockroachdb: yes },
     { name: "composite types", sql: "create type point2 as (x int, y int); select ('(1,2)'::point2).y" },
+    {
+      name: "oid, regclass, regtype, regproc and the other reg types",
+      sql: "select 'people'::regclass::oid, 'int[]'::regtype, 'lower(text)'::regprocedure, current_user::regrole",
+    },
+    {
+      name: "rows from JSON",
+      sql: `select * from jsonb_populate_recordset(null::people, '[{"id":4}]'), json_to_record('{"a":[1]}') as x (a int[])`,
+    },
+    { name: "whole rows as values", sql: "select to_json(p.*), p::text from people p" },
+    { name: "jsonpath", sql: "select jsonb_path_query('[1]', '$[0]')", ...later },
     { name: "bit strings", sql: "select b'101'::bit(3)", cockroachdb: yes, ...later },
     { name: "network addresses", sql: "select '10.0.0.1'::inet", cockroachdb: yes, ...later },
     { name: "ranges", sql: "select '[1,5)'::int4range", cockroachdb: no, ...later },
@@ -121,6 +131,12 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       cockroachdb: yes,
     },
     { name: "cursors", sql: "declare c cursor for select * from people; fetch 2 from c", cockroachdb: partly },
+    {
+      name: "SEARCH and CYCLE in WITH",
+      sql: "with recursive n (i) as (select 1 union all select i from n) cycle i set again using path select i from n",
+      ...later,
+    },
+    { name: "system columns", sql: "select ctid, xmin from people", ...later },
     { name: "TABLESAMPLE", sql: "select * from people tablesample bernoulli (50)", ...later },
   ],
   Changes: [
@@ -138,6 +154,20 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       sql: "update people p set age = 1 from orders o where o.person = p.id; delete from orders o using people p where o.person = p.id",
     },
     { name: "RETURNING", sql: "update people set age = 5 returning id, age", cockroachdb: yes },
+    {
+      name: "telling inserted rows from updated ones",
+      sql: "insert into people values (1, 'Eve') on conflict (id) do update set age = 1 returning xmax = 0",
+    },
+    {
+      name: "assigning to an item, a field or a member",
+      sql: "create table a (l int[], p people, j jsonb); update a set l[1] = 1, p.age = 2, j['k'] = '3'",
+    },
+    { name: "changing rows through a view", sql: "create view v as table orders; delete from v", ...later },
+    {
+      name: "WHERE CURRENT OF",
+      sql: "declare o cursor for table orders; fetch o; delete from orders where current of o",
+      ...later,
+    },
     { name: "TRUNCATE", sql: "truncate orders" },
     {
       name: "MERGE",
@@ -201,6 +231,13 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       cockroachdb: yes,
     },
     { name: "CREATE TABLE … AS", sql: "create table copy as select * from people" },
+    { name: "SELECT … INTO", sql: "select id into ids from people union select id from orders" },
+    {
+      name: "storage parameters and UNLOGGED: kept in the catalog, without effect",
+      sql: "create unlogged table a (id int primary key with (fillfactor = 70)) with (autovacuum_enabled = off)",
+    },
+    { name: "CREATE TABLE … LIKE", sql: "create table a (like people)", ...later },
+    { name: "inheritance", sql: "create table a () inherits (people)", ...later },
     {
       name: "GIN indexes",
       sql: "create index on people using gin (to_tsvector('simple', name))",
@@ -254,5 +291,65 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     },
     { name: "PREPARE and EXECUTE", sql: "prepare p (int) as select * from people where id = $1; execute p (1)" },
     { name: "ANALYZE", sql: "analyze people" },
+    { name: "SET, SHOW and RESET", sql: "set local time zone 'Europe/Berlin'; show timezone; reset timezone" },
+    { name: "COPY in binary format", sql: "copy people to stdout (format binary)", ...later },
   ],
 };
+
+/** What one statement in a transaction cannot show. `features.test.ts` checks that the file has a test of this title. */
+export interface TestedFeature {
+  readonly name: string;
+  readonly file: string;
+  readonly title: string;
+}
+
+const clients = "test/e2e/sql-clients.test.ts";
+const connection = "src/protocols/pg/pg-connection.test.ts";
+
+export const testedFeatures: readonly TestedFeature[] = [
+  {
+    name: "pg, pg-pool, pg-cursor, pg-query-stream",
+    file: clients,
+    title: "pg: a pool, named statements, transactions, cursors, streams and errors",
+  },
+  { name: "postgres.js", file: clients, title: "postgres.js: helpers, nested transactions, notifications" },
+  { name: "Kysely", file: clients, title: "Kysely: its schema builder, queries, migrator and introspection" },
+  { name: "Drizzle", file: clients, title: "Drizzle: migrations, relational queries and transactions" },
+  { name: "Knex", file: clients, title: "Knex: migrations, forth and back" },
+  {
+    name: "COPY in and out, as text and CSV",
+    file: clients,
+    title: "psql: COPY in and out, and an error with its position",
+  },
+  {
+    name: "CREATE DATABASE, pg_catalog and information_schema, `\\d`, pg_dump",
+    file: clients,
+    title: "psql describes a database, and what pg_dump writes of it makes the same one again",
+  },
+  {
+    name: "pgbench, while nodes die",
+    file: "test/e2e/sql-failover.test.ts",
+    title: "lists and pgbench lose nothing while leaders are killed",
+  },
+  { name: "pipelining, and recovery at Sync", file: connection, title: "takes back what came since the last Sync" },
+  {
+    name: "passwords (SCRAM-SHA-256)",
+    file: connection,
+    title: "needs the password as soon as somebody has one, also if this node has not heard of it yet",
+  },
+  {
+    name: "cancel requests",
+    file: connection,
+    title: "a cancel request ends the statement that runs, and nothing else",
+  },
+  {
+    name: "`node.sql` inside a program",
+    file: clients,
+    title: "takes parameters, gives typed rows, and rolls back what throws",
+  },
+  {
+    name: "`althing sql`",
+    file: "test/e2e/sql-shell.test.ts",
+    title: "keeps whole statements in its history, also for the next time",
+  },
+];

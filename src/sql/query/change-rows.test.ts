@@ -39,7 +39,7 @@ async function all(rows: QueryRows): Promise<readonly SqlRow[]> {
 }
 
 function bindingOf(text: string, context: Partial<PlanContext> = {}): ChangeBinding {
-  return new ChangeBinding({ ...contextOf(database.memory, []), ...context }, text, undefined);
+  return new ChangeBinding({ ...contextOf(database.memory, []), ...context }, text, {});
 }
 
 const nodeOf = (text: string) => parseStatements(text)[0]?.node;
@@ -121,7 +121,7 @@ describe("ChangeBinding", () => {
     await other.run("INSERT INTO r VALUES (1, 1, 'x', '{1,2}')");
     const set = async (sql: string): Promise<unknown> => {
       const text = `UPDATE r SET ${sql}`;
-      const change = new ChangeBinding(contextOf(other.memory), text, undefined);
+      const change = new ChangeBinding(contextOf(other.memory), text, {});
       const update = change.update(as(nodeOf(text), "UpdateStmt") ?? {});
       const [row = []] = await all(update.run(execution({ reads: other.memory })));
       return row

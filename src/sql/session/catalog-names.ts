@@ -150,7 +150,8 @@ export class SessionNames implements CatalogNames {
   }
 }
 
-const quotedIfAny = (name: string | undefined): string | undefined => name && quoteIdentifier(name);
+const quotedIfAny = (name: string | undefined): string | undefined =>
+  name === undefined ? undefined : quoteIdentifier(name);
 
 const invalidName = (): SqlError => new SqlError("42602", "invalid name syntax");
 

@@ -21,7 +21,7 @@ export async function declareCursor(
 ): Promise<string> {
   const { portalname: name = "", options = 0, query } = node;
   const isHeld = (options & HOLD) !== 0;
-  if (session.block?.isExplicit !== true && !isHeld) {
+  if (session.block === undefined && !isHeld) {
     throw new SqlError("25P01", "DECLARE CURSOR can only be used in transaction blocks");
   }
   if (session.cursors.has(name)) throw new SqlError("42P03", `cursor "${name}" already exists`);

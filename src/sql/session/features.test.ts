@@ -1,7 +1,9 @@
 /** The page about SQL (`docs/reference/sql.md`) says what is true of Althing, and its examples are those of PostgreSQL. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import pg from "pg";
 import { expect, test } from "vitest";
-import { featureTables, sqlFeatures } from "../../../test/sql/features.ts";
+import { featureTables, sqlFeatures, testedFeatures } from "../../../test/sql/features.ts";
 import { postgresFolder, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import { MemoryServer } from "./testing/memory-server.ts";
@@ -20,6 +22,10 @@ test("each feature works, or is refused by its name", async () => {
     await session.run("rollback");
   }
   expect(wrong).toEqual([]);
+});
+
+test.each(testedFeatures)("$name has the test that the page names", ({ file, title }) => {
+  expect(readFileSync(join(import.meta.dirname, "../../..", file), "utf8")).toContain(`test("${title}"`);
 });
 
 whenInstalled(postgresFolder !== undefined, "examples of SQL (PostgreSQL, Debian: postgresql)", () => {

@@ -34,6 +34,10 @@ describe("an option that Althing has not", () => {
       "set session_replication_role = replica",
       "set transform_null_equals = on",
       "set role althing",
+      "select row_to_json(t, true) from t",
+      "select textcat('a', 'b')",
+      "select rank(1) within group (order by id) from t",
+      "select '{}'::jsonb @? '$.a'",
     ]) {
       expect((await session.run(sql)).join(), sql).toMatch(/^0A000 /);
     }

@@ -372,5 +372,5 @@ test("EXPLAIN shows changes and where the rows are, and with ANALYZE makes them"
   expect(JSON.parse(json)).toMatchObject([
     { Plan: { "Node Type": "Insert on t" }, Tables: [{ Name: "t", Tablets: [7, 9], Nodes: [1, 2, 3] }] },
   ]);
-  expect(await a.run("explain create table u as select 1")).toEqual([expect.stringMatching(/^0A000/)]);
+  expect(await a.run("explain (format yaml) select 1")).toEqual([expect.stringMatching(/^0A000/)]);
 });

@@ -101,7 +101,32 @@ export async function runUtility(
   if ("CreateExtensionStmt" in node) return done(createExtension(session, node.CreateExtensionStmt));
   if ("CheckPointStmt" in node) return done("CHECKPOINT");
   if ("ReindexStmt" in node) return done(await reindex(session, node.ReindexStmt));
-  throw notSupported(tagOf(node).replace(/Stmt$/, ""));
+  throw notSupported(nameOfStatement(node));
+}
+
+/** Those whose node is not called as the statement is. */
+const statementNames: Readonly<Record<string, string>> = {
+  CreateTrigStmt: "CREATE TRIGGER",
+  CreateEventTrigStmt: "CREATE EVENT TRIGGER",
+  CreateStatsStmt: "CREATE STATISTICS",
+  CreateRangeStmt: "CREATE TYPE … AS RANGE",
+  DefineStmt: "CREATE AGGREGATE, COLLATION, OPERATOR or a base type",
+  GrantStmt: "GRANT or REVOKE",
+  GrantRoleStmt: "GRANT or REVOKE",
+  RefreshMatViewStmt: "REFRESH MATERIALIZED VIEW",
+  RuleStmt: "CREATE RULE",
+};
+
+/** `CreateFunctionStmt` is CREATE FUNCTION. */
+function nameOfStatement(node: Node): string {
+  const tag = tagOf(node);
+  return (
+    statementNames[tag] ??
+    tag
+      .replace(/Stmt$/, "")
+      .replace(/\B[A-Z]/g, " $&")
+      .toUpperCase()
+  );
 }
 
 // Transactions

@@ -27,6 +27,8 @@ export function bindCall(binding: Binding, scope: Scope, node: FuncCall): Expres
     node.agg_distinct === true ||
     node.agg_filter !== undefined ||
     node.agg_order !== undefined;
+  if (node.agg_within_group === true && /^((dense_|percent_)?rank|cume_dist)$/.test(name))
+    throw notSupported(`${name} as a hypothetical-set aggregate`);
   const before = scope.inside;
   const args = (node.args ?? []).map((arg) =>
     binding.binders.expression(binding, scope, as(arg, "NamedArgExpr")?.arg ?? arg),

@@ -1,8 +1,9 @@
 /** The binder's questions to `functions/`, and the functions of the session. */
+import { builtins } from "../../catalog/builtin-names.ts";
 import { findCast as castOf } from "../../functions/casts.ts";
 import { resolveFunction, resolveOperator, type ResolvedFunction } from "../../functions/function-resolution.ts";
 import type { CastContext, ResolvedCall, ResolvedCast } from "../../functions/resolved-call.ts";
-import { SqlError } from "../../sql-error.ts";
+import { notSupported, SqlError } from "../../sql-error.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -63,8 +64,28 @@ export function findFunction(
   try {
     return resolveFunction(name, types, binding.catalog.types, shape);
   } catch (error) {
-    if (error instanceof SqlError && (error.sqlState === "42883" || error.sqlState === "0A000"))
-      return { type: "missing", error };
-    throw error;
+    if (!(error instanceof SqlError) || (error.sqlState !== "42883" && error.sqlState !== "0A000")) throw error;
+    if (!isOnlyInPostgres(binding, name, types)) return { type: "missing", error };
+    return {
+      type: "missing",
+      error: notSupported(`function ${name}(${types.map(({ sqlName }) => sqlName).join(", ")})`),
+    };
   }
+}
+
+/** PostgreSQL 15 has a function that takes these arguments. Names of types are left out: `date(x)` is a cast. */
+function isOnlyInPostgres({ catalog }: Binding, name: string, given: readonly SqlType[]): boolean {
+  if (catalog.types.byName(name) !== undefined) return false;
+  return (builtins("functions").byName.get(name) ?? []).some(({ detail }) => {
+    const wanted = (detail.match(/\d+/g) ?? []).map((oid) => catalog.types.byOid(Number(oid)));
+    const fits = (from: SqlType, i: number): boolean => {
+      const to = wanted[i];
+      if (to === undefined) return false;
+      if (to.name === "record") return from.representation === "record";
+      return to.name === "anyarray"
+        ? from.element !== undefined
+        : to.kind !== "pseudo" && castOf(from, to, "implicit") !== undefined;
+    };
+    return wanted.length === given.length && given.every(fits);
+  });
 }
