@@ -61,7 +61,8 @@ async function play(client: TextClient, name: string): Promise<void> {
   expect(await playLogicTest(name, readFileSync(join(folder, name), "utf8"), run)).toBe("");
 }
 
-test.each(files)("%s", async (name) => {
+// Those in `catalog/` need the schema mirror, which this port has not: `test/e2e/sql-clients.test.ts` plays them.
+test.each(files.filter((name) => !name.startsWith("catalog")))("%s", async (name) => {
   await using port = new TestPort();
   await using client = await connect(port);
   await play(client, name);
@@ -133,7 +134,11 @@ test("what would be ignored or denied wrongly is refused", async () => {
   await client.query(
     "create database a owner althing template template0 encoding 'UTF8' locale 'C' connection limit -1",
   );
-  for (const text of ["create database b template a", "create database b encoding 'LATIN1'", "select 'now'::regproc"])
+  for (const text of [
+    "create database b template a",
+    "create database b encoding 'LATIN1'",
+    "create database b oid 20000",
+  ])
     await expect(client.query(text), text).rejects.toMatchObject({ code: "0A000" });
 });
 
