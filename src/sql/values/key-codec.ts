@@ -2,6 +2,7 @@
  * Values as keys of tables and indexes: the bytes sort as the values do.
  *
  * K1. compare(a, b) and the order of the bytes agree, ascending and descending, for every type, NULLs included, also where other columns follow.
+ *     Except for a descending bytea at the very end of a key: there a value comes before those that only add zero bytes to it. Plans know that.
  * K2. Equal values have equal bytes: 1.0 and 1.00, '1 month' and '30 days', −0 and 0. So a unique index sees them as one.
  *
  * Because of K2 a key does not tell how a number was written. A row stores all its columns (`row-codec.ts`), those of the key too.

@@ -59,6 +59,8 @@ export interface IndexColumn {
   readonly expression: Expression;
   /** As `keyOf` gives it. */
   readonly key: string;
+  /** Descending, and keys may end with it. Then `\x01` comes before `\x0100`, because its key is the beginning of the other one. */
+  readonly isUnordered: boolean;
 }
 
 const isEquality = ({ operator }: Comparison): boolean => operator === "=" || operator === "any" || operator === "null";
@@ -164,7 +166,7 @@ function prefixComparisons(condition: Expression, pattern: Expression): readonly
 }
 
 /** Whether no key of a type is the beginning of another one. A zero byte in bytea looks like its end. */
-const endsInKeys = ({ representation }: SqlType): boolean =>
+export const endsInKeys = ({ representation }: SqlType): boolean =>
   !["bytes", "array", "record", "jsonb"].includes(representation);
 
 /** Keys that begin with that of `\x01` include `\x0100`. So a range has all of them, and each row is checked. */
@@ -193,6 +195,7 @@ export function spanOf(
       if (same.isLoose === true) break;
       continue;
     }
+    if (column.isUnordered) break;
     const lowers = found.filter(({ operator }) => operator === ">" || operator === ">=");
     const usable = (bound: Comparison | undefined): Comparison | undefined =>
       bound === undefined || endsInKeys(column.expression.dataType) ? bound : loosened(bound);

@@ -16,6 +16,7 @@ import { lookup, type RowParts, scan } from "../run/scan.ts";
 import { rowsOf } from "./estimate.ts";
 import { implies } from "./implies.ts";
 import {
+  endsInKeys,
   entriesOf,
   type IndexColumn,
   isNarrow,
@@ -184,7 +185,8 @@ function columnsOf(planner: Planning, { columns, table }: Scan, index: StoredInd
         ? variableOf(variable)
         : part.expression && planner.bindStored(part.expression, columns, table.name);
     if (expression === undefined) break;
-    found.push({ expression, key: keyOf(expression) });
+    const isUnordered = part.isDescending && part === index.key.at(-1) && !endsInKeys(expression.dataType);
+    found.push({ expression, key: keyOf(expression), isUnordered });
   }
   return found;
 }
@@ -253,7 +255,7 @@ function directionOf(
     const part = index.key[at];
     // all columns of a unique index: no two rows are left to sort
     if (part === undefined) return hasNoTies && index.key.length > 0 ? (direction ?? "forward") : undefined;
-    if (columns[at]?.key !== key) return undefined;
+    if (columns[at]?.key !== key || columns[at]?.isUnordered === true) return undefined;
     const isSame = part.isDescending === isDescending && part.nullsFirst === nullsFirst;
     const isTurned = part.isDescending !== isDescending && part.nullsFirst !== nullsFirst;
     const next = isSame ? "forward" : isTurned ? "reversed" : undefined;
