@@ -75,6 +75,8 @@ function fill(value: SqlValue, lengths: SqlArray | null, bounds?: SqlArray | nul
   if (lengths === null || bounds === null) {
     throw new SqlError("22004", "dimension array or low bound array cannot be null");
   }
+  if (lengths.items.includes(null) || bounds?.items.includes(null) === true)
+    throw new SqlError("22004", "dimension values cannot be null");
   const sizes = lengths.items.map(Number);
   checkDimensions(sizes.length);
   if (bounds !== undefined && bounds.items.length !== sizes.length)
@@ -186,7 +188,9 @@ export const arrayFunctions: readonly FunctionDefinition[] = [
       return (_, array, item) => {
         if (array === null) return null;
         checkFlat(array as SqlArray, "removing elements from");
-        return new SqlArray((array as SqlArray).items.filter((other) => !isSame(other, item, element)));
+        const { items, lowerBounds } = array as SqlArray;
+        const kept = items.filter((other) => !isSame(other, item, element));
+        return new SqlArray(kept, undefined, kept.length === 0 ? undefined : lowerBounds);
       };
     },
     lax,

@@ -128,7 +128,7 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
       entry.context,
       (environment, value, typmod, isExplicit) => {
         const converted = convert(environment, value);
-        return typmod < 0 ? converted : to.coerce(converted, typmod, isExplicit);
+        return typmod < 0 || converted === null ? converted : to.coerce(converted, typmod, isExplicit);
       },
       false,
       volatility,
@@ -244,7 +244,8 @@ function conversion(from: SqlType, to: SqlType): Step {
       break;
   }
   if (from.name === "jsonb") return jsonbConversion(to);
-  if (to.name === "name") return (_, value) => nameOfText(withoutPadding(value as string));
+  if (to.name === "name")
+    return (_, value) => nameOfText(from.name === "bpchar" ? withoutPadding(value as string) : (value as string));
   return (environment, value) => {
     const text = from.name === "bpchar" ? withoutPadding(value as string) : from.textOf(value, environment);
     return to.parse(from.name === "bool" ? (value === true ? "true" : "false") : text, -1, environment);
@@ -262,7 +263,8 @@ const timeOf = (at: bigint): number | null => (isFiniteTimestamp(at) ? splitTime
 function numberConversion(from: SqlType, to: SqlType): Step {
   const range = to.name === "int2" ? "smallint" : "integer";
   const toOid = (value: bigint | number): number => {
-    if (value < -2_147_483_648 || value > 4_294_967_295) throw new SqlError("22003", "OID out of range");
+    if (value < (from.name === "int8" ? 0 : -2_147_483_648) || value > 4_294_967_295)
+      throw new SqlError("22003", "OID out of range");
     return Number(value) >>> 0;
   };
   switch (to.representation) {

@@ -28,6 +28,20 @@ const typeOf = (name: string): SqlType => {
 /** In the grammar, or different on purpose: see the folder's README. */
 const notInPgProc = /^(current_timestamp|localtimestamp|current_date|localtime|similar_to_escape)$/;
 
+// The server of the other tests has the locale C. These are PostgreSQL's results in C.UTF-8.
+it.each([
+  ["upper('straße é ǆ')", "STRAßE É Ǆ"],
+  ["lower('ΟΔΟΣ İ É')", "οδοσ i é"],
+  ["initcap('ßa éb')", "ßa Éb"],
+  ["'ΟΔΟΣ' ilike 'οδοσ'", "true"],
+  ["regexp_replace('café au lait_1', '\\W+', '-', 'g')", "café-au-lait_1"],
+  ["regexp_replace('Émile é', '[^\\w]|[[:upper:]]', '-', 'g')", "-mile-é"],
+  ["regexp_match('1 éß2', '[[:alpha:]]+')", "{éß}"],
+])("letters beyond ASCII: %s", async (expression, wanted) => {
+  await loadParser();
+  expect(outcomeOf(() => evaluateExpression(expression, testEnvironment()))).toBe(wanted);
+});
+
 whenInstalled(postgresFolder !== undefined, "functions (PostgreSQL, Debian: postgresql)", () => {
   describe("functions", () => {
     let oracle: Oracle;

@@ -93,6 +93,7 @@ export function scaleInterval({ months, days, micros }: Interval, factor: number
 
 export function divideInterval(interval: Interval, by: number): Interval {
   if (by === 0) throw divisionByZero();
+  if (Number.isNaN(by)) throw intervalOutOfRange();
   const { months, days, micros } = interval;
   const wholeMonths = Math.trunc(months / by);
   const wholeDays = Math.trunc(days / by);
@@ -104,6 +105,7 @@ export function divideInterval(interval: Interval, by: number): Interval {
     seconds -= Math.trunc(seconds / 86_400) * 86_400;
   }
   const time = roundEven(Number(micros) / by + seconds * 1_000_000);
+  if (!Number.isFinite(time)) throw intervalOutOfRange();
   return checkedInterval(wholeMonths, total + Math.trunc(moreDays), BigInt(time));
 }
 

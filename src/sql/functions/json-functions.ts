@@ -7,7 +7,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import { Jsonb, type JsonNode, type SqlArray, SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { type CallTypes, fn, type FunctionDefinition, generic, operator, setOf } from "./define-function.ts";
 import {
-  changeAt,
+  changeRoot,
   concatenateNodes,
   containsNode,
   deleteItem,
@@ -33,9 +33,16 @@ const kindOfNode = (node: JsonNode): string => {
 };
 
 const member = ({ root }: Jsonb, key: string): JsonNode | undefined => (isObject(root) ? root.get(key) : undefined);
-const item = ({ root }: Jsonb, index: number): JsonNode | undefined => (isList(root) ? root.at(index) : undefined);
+/** A single value is stored as an array of one, and `->` shows that. */
+const item = ({ root }: Jsonb, index: number): JsonNode | undefined =>
+  isObject(root) ? undefined : (isList(root) ? root : [root]).at(index);
 /** A path is an array of text. */
 const stepsOf = ({ items }: SqlArray): readonly (string | null)[] => items as readonly (string | null)[];
+
+function flat(path: SqlArray): readonly (string | null)[] {
+  if (path.lengths.length > 1) throw new SqlError("2202E", "wrong number of array subscripts");
+  return stepsOf(path);
+}
 
 function textAt(text: string, path: readonly (string | null)[]): string | null {
   let found: string | null = text;
@@ -57,9 +64,7 @@ const paths: readonly FunctionDefinition[] = [
   operator("jsonb -> text jsonb", (_, json: Jsonb, key: string) => wrap(member(json, key))),
   operator("jsonb -> int4 jsonb", (_, json: Jsonb, index: number) => wrap(item(json, index))),
   operator("jsonb ->> text text", (_, json: Jsonb, key: string) => plain(member(json, key))),
-  operator("jsonb ->> int4 text", (_, json: Jsonb, index: number) =>
-    plain(index === 0 && !isList(json.root) && !isObject(json.root) ? json.root : item(json, index)),
-  ),
+  operator("jsonb ->> int4 text", (_, json: Jsonb, index: number) => plain(item(json, index))),
   operator("jsonb #> text[] jsonb", (_, json: Jsonb, path: SqlArray) => wrap(nodeAt(json.root, stepsOf(path)))),
   operator("jsonb #>> text[] text", (_, json: Jsonb, path: SqlArray) => plain(nodeAt(json.root, stepsOf(path)))),
   fn("json_extract_path(json, variadic text) json", (_, text: string, ...path) =>
@@ -89,12 +94,12 @@ const changes: readonly FunctionDefinition[] = [
   operator("jsonb - text jsonb", (_, json: Jsonb, key: string) => new Jsonb(deleteKeys(json.root, [key]))),
   operator(
     "jsonb - text[] jsonb",
-    (_, json: Jsonb, keys: SqlArray) => new Jsonb(deleteKeys(json.root, keys.items as string[])),
+    (_, json: Jsonb, keys: SqlArray) => new Jsonb(deleteKeys(json.root, flat(keys) as string[])),
   ), // declared as text
   operator("jsonb - int4 jsonb", (_, json: Jsonb, index: number) => new Jsonb(deleteItem(json.root, index))),
   operator(
     "jsonb #- text[] jsonb",
-    (_, json: Jsonb, path: SqlArray) => new Jsonb(changeAt(json.root, stepsOf(path), { type: "delete" })),
+    (_, json: Jsonb, path: SqlArray) => new Jsonb(changeRoot(json.root, flat(path), { type: "delete" })),
   ),
   operator("jsonb @> jsonb bool", (_, a: Jsonb, b: Jsonb) => containsNode(a.root, b.root)),
   operator("jsonb <@ jsonb bool", (_, a: Jsonb, b: Jsonb) => containsNode(b.root, a.root)),
@@ -108,12 +113,12 @@ const changes: readonly FunctionDefinition[] = [
   fn(
     "jsonb_set(jsonb, text[], jsonb, create_if_missing bool=) jsonb",
     (_, json: Jsonb, path: SqlArray, value: Jsonb, isCreated) =>
-      new Jsonb(changeAt(json.root, stepsOf(path), { type: "set", value: value.root, isCreated: isCreated !== false })),
+      new Jsonb(changeRoot(json.root, flat(path), { type: "set", value: value.root, isCreated: isCreated !== false })),
   ),
   fn(
     "jsonb_insert(jsonb, text[], jsonb, insert_after bool=) jsonb",
     (_, json: Jsonb, path: SqlArray, value: Jsonb, isAfter) =>
-      new Jsonb(changeAt(json.root, stepsOf(path), { type: "insert", value: value.root, isAfter: isAfter === true })),
+      new Jsonb(changeRoot(json.root, flat(path), { type: "insert", value: value.root, isAfter: isAfter === true })),
   ),
   fn("jsonb_strip_nulls(jsonb) jsonb", (_, json: Jsonb) => new Jsonb(withoutNulls(json.root))),
   fn("json_strip_nulls(json) json", (_, text: string) => stripText(text)),

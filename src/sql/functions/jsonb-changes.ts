@@ -58,8 +58,16 @@ function indexOf(step: string, position: number): number {
   return index;
 }
 
+/** `jsonb_set`, `jsonb_insert` and `#-`. Fails with 22023 for a single value. */
+export function changeRoot(root: JsonNode, path: readonly (string | null)[], change: Change): JsonNode {
+  if (isScalar(root))
+    throw new SqlError("22023", `cannot ${change.type === "delete" ? "delete" : "set"} path in scalar`);
+  const addsNothing = change.type === "delete" || (change.type === "set" && !change.isCreated);
+  return addsNothing && isList(root) && root.length === 0 ? root : changeAt(root, path, change);
+}
+
 /** Walks down the path and changes what is at its end. A path that leads nowhere changes nothing. */
-export function changeAt(node: JsonNode, path: readonly (string | null)[], change: Change, position = 1): JsonNode {
+function changeAt(node: JsonNode, path: readonly (string | null)[], change: Change, position = 1): JsonNode {
   const [step, ...rest] = path;
   if (step === undefined) return node;
   if (step === null) throw new SqlError("22004", `path element at position ${position} is null`);

@@ -81,7 +81,7 @@ const floatOperators = Object.entries({ "+": add, "-": subtract, "*": multiply, 
 
 function power(base: number, exponent: number): number {
   if (base === 0 && exponent < 0) throw new SqlError("2201F", "zero raised to a negative power is undefined");
-  if (base < 0 && Number.isFinite(exponent) && !Number.isInteger(exponent) && Number.isFinite(base)) {
+  if (base < 0 && Number.isFinite(exponent) && !Number.isInteger(exponent)) {
     throw new SqlError("2201F", "a negative number raised to a non-integer power yields a complex result");
   }
   if (base === 1) return 1; // also to the power of NaN, as in C
@@ -143,12 +143,14 @@ function sineOfDegrees(degrees: number): number {
   };
   return exact[turn] ?? Math.sin(turn * RADIANS);
 }
+const cosineOfDegrees = (degrees: number): number => sineOfDegrees((degrees % 360) + 90);
+const arcSineInDegrees = (value: number): number => (Math.abs(value) === 0.5 ? 60 * value : Math.asin(value) / RADIANS);
 const tangentOfDegrees = (degrees: number): number =>
   ((degrees % 180) + 180) % 180 === 45
     ? 1
     : ((degrees % 180) + 180) % 180 === 135
       ? -1
-      : sineOfDegrees(degrees) / sineOfDegrees(degrees + 90);
+      : sineOfDegrees(degrees) / cosineOfDegrees(degrees);
 
 const oneArgument: Readonly<Record<string, (value: number) => number>> = {
   sin: finite(Math.sin),
@@ -168,14 +170,14 @@ const oneArgument: Readonly<Record<string, (value: number) => number>> = {
   },
   atanh: inUnit(Math.atanh),
   sind: finite(sineOfDegrees),
-  cosd: finite((value) => sineOfDegrees(value + 90)),
+  cosd: finite((value) => cosineOfDegrees(value)),
   tand: finite(tangentOfDegrees),
   cotd: finite((value) => 1 / tangentOfDegrees(value)),
-  asind: inUnit((value) => Math.asin(value) / RADIANS),
-  acosd: inUnit((value) => Math.acos(value) / RADIANS),
+  asind: inUnit(arcSineInDegrees),
+  acosd: inUnit((value) => (Math.abs(value) === 0.5 ? 90 - 60 * value : Math.acos(value) / RADIANS)),
   atand: (value) => Math.atan(value) / RADIANS,
-  degrees: (value) => multiply(value, 180 / Math.PI),
-  radians: (value) => value * RADIANS,
+  degrees: (value) => divide(value, RADIANS),
+  radians: (value) => multiply(value, RADIANS),
   exp: exponential,
   ln: (value) => logarithm(value, Math.log),
   log: (value) => logarithm(value, Math.log10),
@@ -187,7 +189,7 @@ const oneArgument: Readonly<Record<string, (value: number) => number>> = {
   floor: Math.floor,
   round: roundEven,
   trunc: Math.trunc,
-  sign: Math.sign,
+  sign: (value) => (value > 0 ? 1 : value < 0 ? -1 : 0),
 };
 
 function bucketOf(value: Numeric, low: Numeric, high: Numeric, count: number): number {
@@ -261,7 +263,8 @@ export const numberFunctions: readonly FunctionDefinition[] = [
   generic("width_bucket(anycompatible, anycompatiblearray) int4", ({ typeOf }) => {
     const type = typeOf(0);
     return (_, value, thresholds: SqlArray) => {
-      const above = thresholds.items.findIndex((threshold) => threshold !== null && type.compare(value, threshold) < 0);
+      if (thresholds.items.includes(null)) throw new SqlError("22004", "thresholds array must not contain NULLs");
+      const above = thresholds.items.findIndex((threshold) => type.compare(value, threshold) < 0);
       return above === -1 ? thresholds.items.length : above;
     };
   }),

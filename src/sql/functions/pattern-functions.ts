@@ -4,11 +4,12 @@ import { withoutPadding } from "../values/comparison.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { characterCount, sliceCharacters } from "../values/text-order.ts";
 import { fn, type FunctionDefinition, operator, setOf } from "./define-function.ts";
+import { lowerCase } from "./letter-case.ts";
 import { likeEscape, likeTest, similarToRegular } from "./like-pattern.ts";
 import { compilePattern, type FoundMatch, type Pattern } from "./regular-expression.ts";
 
 const isLike = (text: string, pattern: string): boolean => likeTest(pattern)(text);
-const isLikeAnyCase = (text: string, pattern: string): boolean => likeTest(pattern.toLowerCase())(text.toLowerCase());
+const isLikeAnyCase = (text: string, pattern: string): boolean => likeTest(lowerCase(pattern))(lowerCase(text));
 const matches = (text: string, pattern: string): boolean => compilePattern(pattern).test(text);
 const matchesAnyCase = (text: string, pattern: string): boolean => compilePattern(pattern, "i").test(text);
 
@@ -100,8 +101,8 @@ function split(text: string, source: string, flags: string, name: string): strin
   let at = 0;
   for (const { start, end } of pattern.matches(text)) {
     const isEmpty = start === end;
-    // An empty match cuts between characters, but not at the ends.
-    if (isEmpty && (start === at || start === text.length) && (start === 0 || start === text.length)) continue;
+    // An empty match cuts between characters, but not at the ends, and not right behind another match.
+    if (isEmpty && (start === at || start === text.length)) continue;
     parts.push(text.slice(at, start));
     at = end;
   }
@@ -122,11 +123,13 @@ function nthMatch(
   flags: string,
   name: string,
 ): FoundMatch | undefined {
+  positive(start, "start");
+  positive(nth, "n");
   const pattern = compilePattern(source, splitFlags(flags, name, false).rest);
   if (start - 1 > characterCount(text)) return undefined;
   let count = 0;
-  for (const found of pattern.matches(text, unitsBefore(text, positive(start, "start") - 1))) {
-    if (++count === positive(nth, "n")) return found;
+  for (const found of pattern.matches(text, unitsBefore(text, start - 1))) {
+    if (++count === nth) return found;
   }
   return undefined;
 }

@@ -104,9 +104,20 @@ const escapes: Readonly<Record<string, string>> = {
   m: "\\b",
   M: "\\b",
   Z: "\\z",
+  b: "\\x08",
   B: "\\\\",
   e: "\\x1b",
 };
+
+/** In a UTF-8 locale `é` is a letter too. Each stands in a set. */
+const classes: Readonly<Record<string, string>> = {
+  "[:alpha:]": "\\pL",
+  "[:alnum:]": "\\pL\\d",
+  "[:word:]": "\\pL\\d_",
+  "[:upper:]": "\\p{Lu}",
+  "[:lower:]": "\\p{Ll}",
+};
+const WORD = classes["[:word:]"] ?? "";
 
 function translate(expression: string, isExpanded: boolean): string {
   if (!/[\\([]|#|\s/.test(expression)) return expression;
@@ -118,15 +129,18 @@ function translate(expression: string, isExpanded: boolean): string {
       const next = expression.charAt(++i);
       if (next === "") throw new SqlError("2201B", "invalid regular expression: invalid escape \\ sequence");
       if (/[1-9]/.test(next) && !isInSet) throw notSupported("a back reference in a regular expression");
+      if (!isInSet) checkBoundary(next, expression.slice(0, i - 1), expression.slice(i + 1));
       const code = next === "u" ? /^[\da-f]{4}/i.exec(expression.slice(i + 1))?.[0] : undefined;
       if (code !== undefined) {
         out += `\\x{${code}}`;
         i += code.length;
-      } else out += escapes[next] ?? `\\${next}`;
+      } else if (next === "w") out += isInSet ? WORD : `[${WORD}]`;
+      else if (next === "W" && !isInSet) out += `[^${WORD}]`;
+      else out += escapes[next] ?? `\\${next}`;
     } else if (isInSet) {
       const named = /^\[(:\w+:|=.=|\..\.)\]/.exec(expression.slice(i));
       if (named !== null) {
-        out += named[0].startsWith("[:") ? named[0] : RE2JS.quote(named[0].charAt(2));
+        out += named[0].startsWith("[:") ? (classes[named[0]] ?? named[0]) : RE2JS.quote(named[0].charAt(2));
         i += named[0].length - 1;
         continue;
       }
@@ -146,6 +160,12 @@ function translate(expression: string, isExpanded: boolean): string {
     } else out += character;
   }
   return out;
+}
+
+/** The library has one boundary for both ends of a word. It means the same as `\m` before a word, and as `\M` behind one. */
+function checkBoundary(letter: string, before: string, after: string): void {
+  if (letter === "m" && !/^(?:[\w([]|\\[wd])/.test(after)) throw notSupported("\\m before anything but a word");
+  if (letter === "M" && !/[\w)\]+}]$/.test(before.slice(-1))) throw notSupported("\\M behind anything but a word");
 }
 
 function invalid(expression: string, cause: unknown): SqlError {

@@ -82,13 +82,18 @@ function addPoint(state: Moments, y: number, x: number): Moments {
   const count = state.count + 1;
   const sums = { count, x: state.x + x, y: state.y + y };
   if (count === 1) {
-    const isOdd = !Number.isFinite(x) || !Number.isFinite(y);
-    return isOdd ? { ...sums, xx: Number.NaN, yy: Number.NaN, xy: Number.NaN } : { ...sums, xx: 0, yy: 0, xy: 0 };
+    const [xx, yy] = [Number.isFinite(x) ? 0 : Number.NaN, Number.isFinite(y) ? 0 : Number.NaN];
+    return { ...sums, xx, yy, xy: xx + yy };
   }
   const [dx, dy] = [x * count - sums.x, y * count - sums.y];
   const scale = 1 / (count * state.count);
-  return { ...sums, xx: state.xx + dx * dx * scale, yy: state.yy + dy * dy * scale, xy: state.xy + dx * dy * scale };
+  const [xx, yy, xy] = [state.xx + dx * dx * scale, state.yy + dy * dy * scale, state.xy + dx * dy * scale];
+  if ((isInfinite(xx) && Number.isFinite(x)) || (isInfinite(yy) && Number.isFinite(y)))
+    throw new SqlError("22003", "value out of range: overflow");
+  return { ...sums, xx, yy, xy };
 }
+
+const isInfinite = (value: number): boolean => Math.abs(value) === Number.POSITIVE_INFINITY;
 
 function mergeMoments(left: unknown, right: unknown): Moments {
   const [a, b] = [left as Moments, right as Moments];

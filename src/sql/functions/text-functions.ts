@@ -9,6 +9,7 @@ import { utf8Length } from "../values/jsonb-order.ts";
 import { characterCount, isPlain, sliceCharacters } from "../values/text-order.ts";
 import { checkedInteger } from "./casts.ts";
 import { fn, type FunctionDefinition, generic, genericOperator, operator, setOf } from "./define-function.ts";
+import { lowerCase, upperCase } from "./letter-case.ts";
 import { hashBytes, hashBytesExtended } from "./hash-text.ts";
 import { quoteIdentifier, quoteLiteral } from "./quote.ts";
 
@@ -79,13 +80,19 @@ function characterOf(code: number): string {
 
 function overlay(text: string, by: string, start: number, length = characterCount(by)): string {
   if (start <= 0) throw new SqlError("22011", "negative substring length not allowed");
+  if (start + length > 2_147_483_647) throw new SqlError("22003", "integer out of range");
   return sliceCharacters(text, 0, start - 1) + by + sliceCharacters(text, Math.max(start - 1 + length, 0));
 }
 
+function normalized(text: string, form: string): string {
+  if (!/^NFK?[CD]$/i.test(form)) throw new SqlError("22023", `invalid normalization form: ${form}`);
+  return text.normalize(form.toUpperCase());
+}
+
 const capitalize = (text: string): string =>
-  text.toLowerCase().replace(/[\p{L}\p{N}]+/gu, (word) => {
+  lowerCase(text).replace(/[\p{L}\p{N}]+/gu, (word) => {
     const [first = ""] = word;
-    return first.toUpperCase() + word.slice(first.length);
+    return upperCase(first) + word.slice(first.length);
   });
 
 function repeat(text: string, count: number): string {
@@ -185,8 +192,8 @@ export const textFunctions: readonly FunctionDefinition[] = [
   fn("octet_length(text) int4", (_, text: string) => utf8Length(text)),
   fn("octet_length(bpchar) int4", (_, text: string) => utf8Length(text)),
   fn("bit_length(text) int4", (_, text: string) => checkedInteger(utf8Length(text) * 8, "integer")),
-  fn("lower(text) text", (_, text: string) => text.toLowerCase()),
-  fn("upper(text) text", (_, text: string) => text.toUpperCase()),
+  fn("lower(text) text", (_, text: string) => lowerCase(text)),
+  fn("upper(text) text", (_, text: string) => upperCase(text)),
   fn("initcap(text) text", (_, text: string) => capitalize(text)),
   ...["substr", "substring"].map((name) =>
     fn(`${name}(text, int4, int4=) text`, (_, text: string, start: number, length) =>
@@ -227,10 +234,10 @@ export const textFunctions: readonly FunctionDefinition[] = [
   ),
   fn("ascii(text) int4", (_, text: string) => text.codePointAt(0) ?? 0),
   fn("chr(int4) text", (_, code: number) => characterOf(code)),
-  fn("normalize(text, text=) text", (_, text: string, form) => text.normalize(optionalText(form, "NFC").toUpperCase())),
+  fn("normalize(text, text=) text", (_, text: string, form) => normalized(text, optionalText(form, "NFC"))),
   fn(
     "is_normalized(text, text=) bool",
-    (_, text: string, form) => text === text.normalize(optionalText(form, "NFC").toUpperCase()),
+    (_, text: string, form) => text === normalized(text, optionalText(form, "NFC")),
   ),
   fn("quote_ident(text) text", (_, text: string) => quoteIdentifier(text)),
   fn("quote_literal(text) text", (_, text: string) => quoteLiteral(text)),

@@ -29,10 +29,13 @@ const escapes: Readonly<Record<string, string>> = {
 
 class JsonParser {
   readonly #text: string;
+  readonly #keepsEscapes: boolean;
   #at = 0;
   #depth = 0;
 
-  constructor(text: string) {
+  /** `keepsEscapes`: only the form of `\u` escapes is checked. */
+  constructor(text: string, keepsEscapes = false) {
+    this.#keepsEscapes = keepsEscapes;
     this.#text = text;
   }
 
@@ -182,6 +185,7 @@ class JsonParser {
 
   #unicode(at: number): readonly [string, number] {
     const unit = this.#hex(at);
+    if (this.#keepsEscapes) return ["", at + 6];
     if (unit === 0) {
       throw new SqlError("22P05", "unsupported Unicode escape sequence", {
         detail: "\\u0000 cannot be converted to text.",
@@ -258,13 +262,7 @@ export function checkJson(text: string): void {
   try {
     JSON.parse(text);
   } catch {
-    try {
-      new JsonParser(text).parse();
-    } catch (error) {
-      // json keeps escapes that jsonb cannot turn into characters.
-      if (error instanceof SqlError && error.sqlState === "22P05") return;
-      throw error;
-    }
-    throw stackDepth();
+    // json may have escapes that are no characters, so what is wrong is something else
+    new JsonParser(text, true).parse();
   }
 }
