@@ -8,6 +8,9 @@
  *
  * O3. The index of an ADD UNIQUE is withdrawn if its statement ends without publishing it. It is filled in many transactions, which cannot hold the lock of the
  *     catalog. So the statement holds a lock of its own, its claim, from before the announcement. If that is free, the statement has ended.
+ *
+ * O4. A change log (ADR 49) is withdrawn if no statement uses it. One that does holds the lock of the catalog, as in O1. This needs the lock of the table, or
+ *     a writer could add an entry after the storage was cleaned.
  */
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
@@ -32,6 +35,15 @@ export function withdrawChecks(change: CatalogChange, own?: number): void {
     if (announced === undefined || announced.id === own) continue;
     change.put({ ...table, constraints: table.constraints.filter(({ oid }) => !announced.constraints.includes(oid)) });
   }
+}
+
+const loggedTables = (catalog: CatalogVersion): readonly Table[] =>
+  [...catalog.objects()].filter((it): it is Table => it.kind === "table" && it.changeLog !== undefined);
+
+/** O4. The table without its change log. The statement holds the lock of the table before it commits. */
+export function withoutLog(change: CatalogChange, { changeLog, ...table }: Table): Table {
+  if (changeLog !== undefined) change.discardStorage(changeLog);
+  return table;
 }
 
 /** O3: the indexes that have a claim. */
@@ -77,18 +89,22 @@ export async function withdrawIndex(change: CatalogChange, of: { table: Oid; ind
   change.put({ ...table, indexes: table.indexes.filter((one) => one !== index) });
 }
 
-/** O1 and O3, in a transaction of its own. Does nothing if the catalog is busy or cannot be reached: `withdrawAbandoned` comes again. */
+/** O1, O3 and O4, in a transaction of its own. Does nothing if the catalog is busy or cannot be reached: `withdrawAbandoned` comes again. */
 export async function tryWithdrawing(service: TransactionService, store: CatalogStore, database: Oid): Promise<void> {
   const transaction = impatientTransaction(service);
   try {
     const catalog = await store.current(database);
     const free = new Set<number>();
     for (const { claim } of claimedIndexes(catalog)) if (await isFree(service, claim)) free.add(claim);
-    if (announcedTables(catalog).length + free.size === 0) return;
+    if (announcedTables(catalog).length + loggedTables(catalog).length + free.size === 0) return;
     const statement = transaction.statement();
     const change = await CatalogChange.begin(database, store, statement, undefined);
     withdrawChecks(change);
     for (const it of claimedIndexes(change.catalog)) if (free.has(it.claim)) await withdrawIndex(change, it);
+    for (const table of loggedTables(change.catalog)) {
+      await change.lockTable(table.rows);
+      change.put(withoutLog(change, table));
+    }
     change.finish();
     await statement.finish();
     await transaction.commit();
@@ -99,7 +115,7 @@ export async function tryWithdrawing(service: TransactionService, store: Catalog
   }
 }
 
-/** O1 and O3, for statements whose node has died. Only in databases that this node has used. */
+/** O1, O3 and O4, for statements whose node has died. Only in databases that this node has used. */
 export async function withdrawAbandoned(
   service: TransactionService,
   store: CatalogStore,
@@ -112,12 +128,14 @@ export async function withdrawAbandoned(
     if (signal.aborted) return;
     if (pauses % PAUSES_TO_LOOK === 0) await refresh(store);
     for (const [database, catalog] of [...store.allNewest()]) {
-      if (clean.has(catalog) || announcedTables(catalog).length + claimedIndexes(catalog).length === 0)
-        clean.add(catalog);
+      if (clean.has(catalog) || hasNoAnnouncement(catalog)) clean.add(catalog);
       else await tryWithdrawing(service, store, database);
     }
   }
 }
+
+const hasNoAnnouncement = (catalog: CatalogVersion): boolean =>
+  announcedTables(catalog).length + loggedTables(catalog).length + claimedIndexes(catalog).length === 0;
 
 /** Otherwise the first writer would meet the announcement, however long ago its node has died. */
 async function refresh(store: CatalogStore): Promise<void> {

@@ -11,6 +11,7 @@ import { assert } from "../../base/assert.ts";
 import { SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
+import type { StatementReads } from "../storage/statement-reads.ts";
 import {
   type CatalogHeader,
   type CatalogStore,
@@ -95,6 +96,13 @@ export class CatalogChange {
     };
   }
 
+  /** 40001 if this snapshot has a newer catalog: the lock of L4 was lost. The commit would fail too. For the first statement of a transaction. */
+  async checkNoOtherChange(reads: StatementReads): Promise<void> {
+    const [bytes] = await reads.get([headerKey(this.database)]);
+    if (bytes !== undefined && decodeHeader(bytes).version === this.#committedVersion - 1) return;
+    throw new SqlError("40001", "could not serialize access due to concurrent update");
+  }
+
   newOid(): Oid {
     return this.#nextOid++;
   }
@@ -142,6 +150,11 @@ export class CatalogChange {
    */
   async lockTable({ storage }: { readonly storage: number }): Promise<void> {
     this.checkNotRefused({ storage });
+    await this.keepWritersOut({ storage });
+  }
+
+  /** The same for a table that stays as it is, so its own checks may be open. */
+  async keepWritersOut({ storage }: { readonly storage: number }): Promise<void> {
     const key = storagePrefix(storage);
     await this.statement.getLocked([key], "update");
     this.statement.remove(key); // nothing is there; what counts is the version

@@ -252,9 +252,10 @@ async function databasesIn(pages: Pages): Promise<readonly SqlDatabase[]> {
 /** Where an object keeps rows or values. */
 export function storagesOf(object: CatalogObject): ReadonlySet<number> {
   if (object.kind === "sequence") return new Set([object.storage]);
-  return object.kind === "table"
-    ? new Set([object.rows.storage, ...object.indexes.map(({ storage }) => storage)])
-    : new Set();
+  if (object.kind !== "table") return new Set();
+  const { rows, indexes, changeLog } = object;
+  const storages = new Set([rows.storage, ...indexes.map(({ storage }) => storage)]);
+  return changeLog === undefined ? storages : storages.add(changeLog);
 }
 
 /** Nothing has happened, and a client that connects has no transaction that it could repeat. */

@@ -69,6 +69,8 @@ export interface Table extends Relation {
     readonly constraints: readonly Oid[];
     readonly notNull: readonly number[];
   };
+  /** The storage in which writers note the keys of rows that they change, while DDL reads the table beside them (`change/change-log.ts`). */
+  readonly changeLog?: number;
 }
 
 export interface Column {

@@ -115,7 +115,8 @@ export class BulkWriter<E extends BulkEntry> {
   }
 
   #commit(part: readonly E[]): void {
-    const pending = this.#write(part.map(({ key, value }) => ({ key, value, strength: "update" as const }))).then(
+    const writes = part.map(({ key, value }) => ({ key, value, strength: "update" as const }));
+    const pending = write(this.#service, writes).then(
       () => void this.#pending.delete(pending),
       (error: unknown) => {
         this.#failure ??= { error };
@@ -123,15 +124,6 @@ export class BulkWriter<E extends BulkEntry> {
       },
     );
     this.#pending.add(pending);
-  }
-
-  /** B2 */
-  async #write(writes: readonly PlainWrite[]): Promise<void> {
-    for (let attempt = 1; ; attempt++) {
-      const outcome = await this.#service.begin({ level: "read-committed" }).commit(writes);
-      if (outcome.type === "committed") return;
-      if (attempt === ATTEMPTS_MAX) throw outcomeError(outcome);
-    }
   }
 
   /** Returns an entry whose key exists. */
@@ -147,6 +139,25 @@ export class BulkWriter<E extends BulkEntry> {
     const outcome = await transaction.commit([]);
     if (outcome.type !== "committed") throw outcomeError(outcome);
     return undefined;
+  }
+}
+
+/** B2 */
+async function write(service: TransactionService, writes: readonly PlainWrite[]): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    const outcome = await service.begin({ level: "read-committed" }).commit(writes);
+    if (outcome.type === "committed") return;
+    if (attempt === ATTEMPTS_MAX) throw outcomeError(outcome);
+  }
+}
+
+/** Removes entries of such storages. They need not exist. */
+export async function removeInParts(service: TransactionService, keys: readonly Uint8Array[]): Promise<void> {
+  for (let at = 0; at < keys.length; at += PART_ENTRIES) {
+    await write(
+      service,
+      keys.slice(at, at + PART_ENTRIES).map((key) => ({ key, value: undefined })),
+    );
   }
 }
 

@@ -1,10 +1,8 @@
 /** What a run of INSERT, UPDATE or DELETE works with, beside what every query has. */
-import type { LockStrength } from "../../txn/tablet-protocol.ts";
-import type { RowLockState, TransactionService } from "../../txn/transaction-service.ts";
+import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { Table } from "../catalog/relation.ts";
-import type { Execution } from "../query/query-plan.ts";
+import type { Execution, TableLocks } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
-import type { Soon } from "../soon.ts";
 import type { StatementWrites } from "../storage/statement-reads.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeWork } from "./change-work.ts";
@@ -16,18 +14,16 @@ export interface ChangeExecution extends Execution {
 }
 
 /** What the write side needs from the session. */
-export interface ChangeSession {
+export interface ChangeSession extends TableLocks {
   /** For rows without a primary key: never twice in a table. */
   rowNumber(): bigint;
+  /** For the next entry of this transaction in a change log (`change-log.ts`). */
+  logKey(log: number): Uint8Array;
   nextValue(sequence: number): bigint | Promise<bigint>;
-  /** Before the first row of a table is written. */
-  lockForWrites(table: Table): Soon<void>;
   /** The statement has changed a batch of rows. A promise, if the rest of the node should have a turn now. */
   spend(rows: number): Promise<void> | undefined;
   /** For many new rows of a table that only this transaction can see (`private-load.ts`). undefined: others see it, or a savepoint could take them back. */
   loadsInto(table: Table): TransactionService | undefined;
-  /** Locks rows that the statement has read and is about to change, and the table with the first of them. */
-  lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]>;
   /** Another statement of the same transaction, which sees what this one has done. For the actions of foreign keys. */
   run(sql: string, parameters: readonly SqlValue[], types: readonly number[]): Promise<readonly SqlRow[]>;
   /**

@@ -1,7 +1,8 @@
 /** What DDL has done with rows that exist: filling a new index, checking, copying into another shape. */
+import { equalBytes } from "../../base/bytes.ts";
 import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
-import { storagesOf } from "../catalog/catalog-store.ts";
+import { encodeCatalogValue, garbageKey, storagesOf } from "../catalog/catalog-store.ts";
 import { claimStorages } from "../catalog/dropped-storages.ts";
 import type { Index, Table } from "../catalog/relation.ts";
 import type { RowChanges, RowChecks } from "../ddl/ddl-context.ts";
@@ -10,13 +11,14 @@ import { planStoredExpression } from "../query/table-expressions.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
-import type { StatementReads } from "../storage/statement-reads.ts";
-import type { SqlType } from "../values/sql-type.ts";
-import type { SqlValue } from "../values/sql-value.ts";
-import { BulkWriter } from "./bulk-writer.ts";
+import type { StatementReads, StoredRow, StoredValues } from "../storage/statement-reads.ts";
+import { valuesOfEntry } from "../storage/table-entries.ts";
+import { BulkWriter, removeInParts } from "./bulk-writer.ts";
+import type { Follower } from "./catch-up.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { columnValues, couldNotCreate, isReferring, type Reference, tableFields } from "./change-work.ts";
 import { checkChildren } from "./references.ts";
+import { keepsKeys, TableCopy } from "./table-copy.ts";
 import { type Entry, TableWriter } from "./table-writer.ts";
 
 /** All rows of a table. The prefix alone is the key that protects its shape (L5 of `catalog/catalog-change.ts`). */
@@ -24,6 +26,11 @@ export function tableRange(storage: number): KeyRange {
   const prefix = storagePrefix(storage);
   return { from: successor(prefix), to: prefixRange(prefix).to };
 }
+
+/** About a millisecond of work. A writer needs several turns of the node for one statement, and would wait for a whole page in each. */
+const ROWS_AT_ONCE = 128;
+/** Writers commit behind these parts, often in the same tablet. */
+const PART_ENTRIES_BESIDE = 256;
 
 interface EntrySink {
   /** An entry whose key exists already. A promise only now and then. */
@@ -40,7 +47,21 @@ export interface StoredRowsOptions {
   readonly service: TransactionService;
   /** Entries that others commit at once are visible to the transaction's next statements: READ COMMITTED. */
   readonly isBulk: boolean;
+  /** Writers go on. `newReads` has one snapshot then, and what is made of it follows their changes. */
+  readonly following?: Following;
 }
+
+export interface Following {
+  follow(follower: Follower): void;
+  /** A new snapshot. */
+  latest(): StatementReads;
+  /** Checks the deferrable keys that were noted so far. */
+  checkDeferrable(): Promise<void>;
+  /** A number that no table will name. */
+  scratchStorage(): Promise<number>;
+}
+
+const keysOf = (rows: readonly StoredRow[]): readonly Uint8Array[] => rows.map(([key]) => key);
 
 export class StoredRows implements RowChanges {
   readonly #options: StoredRowsOptions;
@@ -66,9 +87,11 @@ export class StoredRows implements RowChanges {
   ): AsyncGenerator<readonly (readonly [Uint8Array, Uint8Array])[]> {
     const { execution } = this.#options;
     for await (const page of reads.scan(tableRange(table.rows.storage), limit === undefined ? {} : { limit })) {
-      yield page;
-      await execution.pause?.();
-      execution.check?.();
+      for (let at = 0; at < page.length; at += ROWS_AT_ONCE) {
+        yield page.slice(at, at + ROWS_AT_ONCE);
+        await execution.pause?.();
+        execution.check?.();
+      }
     }
   }
 
@@ -92,16 +115,50 @@ export class StoredRows implements RowChanges {
     }
     refuse(await sink.finish());
     execution.work.noteDeferrable(table, index, { values: undefined, isNew: true });
+    this.#followWithIndex(index, writer);
+  }
+
+  /** An entry follows from its row alone. So the row at the snapshot before tells which one has to go. */
+  #followWithIndex(index: Index, writer: TableWriter): void {
+    const { execution, service, following } = this.#options;
+    const reader = writer.reader();
+    const entriesOf = async (keys: readonly Uint8Array[], values: StoredValues): Promise<readonly Entry[]> => {
+      const entries: Entry[] = [];
+      for (const [i, key] of keys.entries()) {
+        const stored = values[i];
+        const entry = stored && (await writer.entryFor(index, reader.open(stored).values(), key, execution));
+        if (entry !== undefined) entries.push(entry);
+      }
+      return entries;
+    };
+    following?.follow({
+      remove: async (keys, { before }) => {
+        const entries = await entriesOf(keys, await before.get(keys));
+        await removeInParts(
+          service,
+          entries.map(({ key }) => key),
+        );
+      },
+      add: async (rows) => {
+        const entries = await entriesOf(
+          keysOf(rows),
+          rows.map(([, value]) => value),
+        );
+        const found = await following.latest().get(entries.map(({ key }) => key));
+        const missing = entries.filter(({ value }, i) => found[i] === undefined || !equalBytes(found[i], value));
+        await this.#addLater(missing, writer);
+      },
+    });
   }
 
   async checkRows(table: Table, checks: RowChecks): Promise<void> {
     const reads = this.#options.newReads(table);
     const check = this.#checksOf(table, checks, checks.isAtOneMoment === true ? reads : undefined);
     const reader = new TableWriter(this.#options.context(), table).reader();
-    for await (const page of this.#pages(table, reads)) {
-      const rows = page.map(([, stored]) => reader.open(stored).values());
-      await check(rows);
-    }
+    const add = (page: readonly StoredRow[]): Promise<void> =>
+      check(page.map(([, stored]) => reader.open(stored).values()));
+    for await (const page of this.#pages(table, reads)) await add(page);
+    this.#options.following?.follow({ remove: () => Promise.resolve(), add });
   }
 
   /** For the first row that does not fit: 23502, 23514 or 23503. */
@@ -159,64 +216,59 @@ export class StoredRows implements RowChanges {
   }
 
   async copyRows(from: Table, to: Table, values: ReadonlyMap<number, string>, checks: RowChecks): Promise<void> {
-    const { execution } = this.#options;
-    const context = this.#options.context();
-    const reader = new TableWriter(context, from).reader();
-    const writer = new TableWriter({ ...context }, to);
+    const { execution, following, service } = this.#options;
+    const shape = { from, to, values };
+    const map = keepsKeys(shape) ? undefined : await following?.scratchStorage();
+    const copy = new TableCopy(this.#options.context(), shape, execution, map);
     const check = this.#checksOf(to, checks);
-    const sources = to.columns.map((column, i) => {
-      const sql = values.get(column.number);
-      const place = from.columns.findIndex(({ number }) => number === column.number);
-      const isGenerated = column.generated !== undefined;
-      if (sql === undefined) return { place, isGenerated, expression: undefined };
-      const target = { name: column.name, type: writer.columnTypes[i] as SqlType, typmod: column.typmod };
-      const stored = { sql, searchPath: context.searchPath };
-      const use = { clause: "UPDATE", column: target } as const;
-      return { place, isGenerated, expression: planStoredExpression(context, isGenerated ? to : from, stored, use) };
-    });
-    const sink = await this.#sink([...storagesOf(to)], writer);
-    const refuse = this.#refuser(writer);
-    // Rows with the same columns are copied as they are: only their keys are new.
-    const isSame = values.size === 0 && to.columns.every((column, i) => column.number === from.columns[i]?.number);
-    for await (const page of this.#pages(from)) {
-      const rows: SqlRow[] = [];
-      for (const [, stored] of page) {
-        const before = reader.open(stored).values();
-        if (isSame) {
-          rows.push(before);
-          continue;
-        }
-        const row: SqlValue[] = [];
-        for (const { place, expression, isGenerated } of sources) {
-          const isOld = expression === undefined || isGenerated;
-          const value = isOld ? (before[place] ?? null) : expression.evaluate(before, execution);
-          row.push(value instanceof Promise ? await value : value);
-        }
-        // They read the new values of the others.
-        for (const [i, { expression, isGenerated }] of sources.entries()) {
-          if (isGenerated && expression !== undefined) row[i] = await expression.evaluate(row, execution);
-        }
-        rows.push(row);
-      }
+    const entriesOf = async (...[page, earlier]: Parameters<TableCopy["convert"]>): Promise<readonly Entry[]> => {
+      const rows = await copy.convert(page, earlier);
       await check(rows);
-      for (let i = 0; i < rows.length; i++) {
-        const made = writer.everything(rows[i] as SqlRow, execution, isSame ? page[i]?.[1] : undefined); // by the bound
-        for (const entry of made instanceof Promise ? await made : made) {
-          const added = sink.add(entry);
-          refuse(added instanceof Promise ? await added : added);
-        }
+      return await copy.entries(page, rows);
+    };
+    const sink = await this.#sink([...storagesOf(to), ...(map === undefined ? [] : [map])], copy.writer);
+    if (map !== undefined) execution.writes.update(garbageKey(map), encodeCatalogValue({})); // also after a commit
+    const refuse = this.#refuser(copy.writer);
+    for await (const page of this.#pages(from)) {
+      for (const entry of await entriesOf(page)) {
+        const added = sink.add(entry);
+        refuse(added instanceof Promise ? await added : added);
       }
     }
     refuse(await sink.finish());
     for (const index of to.indexes) execution.work.noteDeferrable(to, index, { values: undefined, isNew: true });
+    following?.follow({
+      remove: async (keys, { now }) => await removeInParts(service, await copy.writtenFor(keys, now)),
+      add: async (rows, { now }) => {
+        const done = await copy.copiesOf(keysOf(rows), following.latest());
+        const page = rows.filter((_, i) => done[i] === undefined);
+        await this.#addLater(await entriesOf(page, await copy.copiesOf(keysOf(page), now)), copy.writer);
+      },
+    });
+  }
+
+  /** Entries of rows that writers have changed. */
+  async #addLater(entries: readonly Entry[], writer: TableWriter): Promise<void> {
+    const { execution, service, following } = this.#options;
+    const sink = new BulkWriter<Entry>(service);
+    const refuse = this.#refuser(writer);
+    for (const entry of entries) {
+      const added = sink.add(entry);
+      refuse(added instanceof Promise ? await added : added);
+      const { index, key, value, values } = entry;
+      if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
+        execution.work.noteDeferrable(writer.table, index, { values: valuesOfEntry(key, value), isNew: true });
+    }
+    refuse(await sink.finish());
+    await following?.checkDeferrable();
   }
 
   /** New storages are written at once and in parts; a transaction with a fixed snapshot would not see that, so it writes them itself. */
   async #sink(storages: readonly number[], writer: TableWriter): Promise<EntrySink> {
-    const { execution, service, isBulk } = this.#options;
+    const { execution, service, isBulk, following } = this.#options;
     if (isBulk) {
       await claimStorages(service, execution.writes, storages);
-      return new BulkWriter<Entry>(service);
+      return new BulkWriter<Entry>(service, following === undefined ? {} : { partEntries: PART_ENTRIES_BESIDE });
     }
     return {
       add: (entry) => {

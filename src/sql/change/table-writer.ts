@@ -191,6 +191,7 @@ export class TableWriter {
       this.#noteUnique(key, this.#primary, values, execution);
       if (!writes.insert(key, bytes)) throw work.duplicateOf(key);
     }
+    this.#log(key, execution);
     const insertAll = (entries: readonly Entry[]): Uint8Array => {
       for (const entry of entries) if (entry.index.state !== "delete-only") this.#insertEntry(entry, execution);
       work.noteInserted(this.table, values, this);
@@ -213,6 +214,8 @@ export class TableWriter {
     } else if (!writes.update(key, bytes, this.#changesKeys(before, after) ? "update" : "no-key-update")) {
       throw work.duplicateOf(key);
     }
+    this.#log(key, execution);
+    if (isMoved) this.#log(newKey, execution);
     if (this.#indexes.length === 0) return work.noteUpdated(this.table, before, after, this);
     return this.#updateEntries({ key, newKey }, before, after, execution);
   }
@@ -247,8 +250,20 @@ export class TableWriter {
 
   async remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution): Promise<void> {
     execution.writes.remove(key);
+    this.#log(key, execution);
     await this.#removeEntries(await this.#entries(values, key, execution), execution);
     execution.work.noteRemoved(this.table, values, this);
+  }
+
+  /** G1 of `change-log.ts`. */
+  #log(key: Uint8Array, execution: ChangeExecution): void {
+    const { changeLog } = this.table;
+    if (changeLog !== undefined) execution.writes.add(execution.session.logKey(changeLog), key);
+  }
+
+  /** The entries that a stored row has in the other indexes. */
+  entriesOf(values: SqlRow, key: Uint8Array, execution: ChangeExecution): Soon<readonly Entry[]> {
+    return this.#entries(values, key, execution);
   }
 
   /** Entries of a new index alone, for rows that exist. */

@@ -14,7 +14,7 @@ import { encodeConstant } from "../values/row-codec.ts";
 import { alterIndex, alterRelation } from "./alter-others.ts";
 import { checkDefault, checkGenerated, defineColumn } from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
-import { type DdlContext, nameOfRange } from "./ddl-context.ts";
+import { type Beside, type DdlContext, nameOfRange } from "./ddl-context.ts";
 import { dropDependents, dropSequences, withoutReferences } from "./dependents.ts";
 import { type AnnouncedIndex, publishIndex } from "./indexes.ts";
 import { freeName } from "./object-names.ts";
@@ -37,6 +37,7 @@ export async function alterTable(
   ddl: DdlContext,
   statement: AlterTableStmt,
   online?: Online,
+  beside?: Beside,
 ): Promise<{ readonly tag: string; readonly announced?: number; readonly index?: AnnouncedIndex }> {
   const tag =
     statement.objtype === "OBJECT_VIEW"
@@ -60,7 +61,8 @@ export async function alterTable(
   }
   // Writers keep a constraint that is NOT VALID, so they may go on while it is validated.
   const onlyValidates = ddl.rows.seesCopies && commands.every(({ subtype }) => subtype === "AT_ValidateConstraint");
-  if (onlyValidates) ddl.change.checkNotRefused(found.rows);
+  const locksLater = !onlyValidates && beside !== undefined && found.changeLog !== undefined; // in `changeRows`
+  if (onlyValidates || locksLater) ddl.change.checkNotRefused(found.rows);
   else await ddl.change.lockTable(found.rows);
   const work = noWork();
   let table = found;
@@ -70,7 +72,7 @@ export async function alterTable(
   if (work.newTypes.size > 0) table = withNewTypes(ddl, table, work);
   const hasChecks = work.newConstraints.length + work.newNotNull.length + work.newIndexes.length > 0;
   if (online === undefined || !hasChecks || !(await ddl.rows.hasMoreRows(found, online.fewRows))) {
-    await changeRows(ddl, found, table, work);
+    await changeRows(ddl, found, table, work, onlyValidates ? undefined : beside);
     return { tag };
   }
   const [index] = work.newIndexes;

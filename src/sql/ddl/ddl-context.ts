@@ -28,6 +28,17 @@ export interface RowChanges {
   copyRows(from: Table, to: Table, values: ReadonlyMap<number, string>, checks: RowChecks): Promise<void>;
 }
 
+/** The rows of a table whose writers go on (ADR 49). */
+export interface RowsInUse {
+  /** Works at one snapshot, without the lock of the table. It checks no references. */
+  readonly rows: RowChanges;
+  /** Does the same for what writers have changed since. It ends with the locks of the table and of `others`. */
+  finish(others: readonly Table[]): Promise<void>;
+}
+
+/** For a statement that is alone in its transaction. undefined: the table is small, so its writers wait. */
+export type Beside = (table: Table) => Promise<RowsInUse | undefined>;
+
 export interface RowChecks {
   /** Numbers of columns that must have values. */
   readonly notNull: readonly number[];
@@ -57,7 +68,7 @@ export class DdlContext {
   readonly user: string;
   readonly rows: RowChanges;
   readonly execution: Execution;
-  readonly #notice: DdlOptions["notice"];
+  #notice: DdlOptions["notice"];
   readonly #userNames: UserNames;
 
   constructor({ change, plan, text, user, userNames, rows, execution, notice }: DdlOptions) {
@@ -85,6 +96,11 @@ export class DdlContext {
 
   notice(sqlState: string, message: string): void {
     this.#notice({ severity: "NOTICE", sqlState, message });
+  }
+
+  /** For a statement that runs again, and has given its notices before. */
+  mute(): void {
+    this.#notice = () => undefined;
   }
 
   error(sqlState: string, message: string, location?: number): SqlError {

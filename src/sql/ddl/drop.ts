@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, reportDependentObjects() in src/backend/catalog/dependency.c, for the messages.
  */
 import type { DropStmt, Node, RangeVar } from "@pgsql/types";
+import { storagesOf } from "../catalog/catalog-store.ts";
 import type { CatalogObject, Column, Constraint, Oid, Table } from "../catalog/relation.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
@@ -176,7 +177,7 @@ async function dropObjects(ddl: DdlContext, objects: readonly CatalogObject[], i
   for (const object of gone.values()) {
     if (object.kind === "table") {
       await ddl.change.lockTable(object.rows);
-      ddl.change.discardStorage(...new Set([object.rows.storage, ...object.indexes.map(({ storage }) => storage)]));
+      ddl.change.discardStorage(...storagesOf(object));
     } else if (object.kind === "sequence") ddl.change.discardStorage(object.storage);
   }
   // What names something goes before it, so that each version of the catalog is whole.

@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, DefineIndex() and ComputeIndexAttrs() in src/backend/commands/indexcmds.c.
  */
 import type { IndexElem, IndexStmt } from "@pgsql/types";
+import { withoutLog } from "../catalog/announced-checks.ts";
 import type { Index, IndexPart, Oid, Table } from "../catalog/relation.ts";
 import { columnName } from "../query/bind/column-names.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
@@ -10,18 +11,23 @@ import { notSupported, SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as } from "../syntax/node-tag.ts";
 import { checkIndexable, columnOf, isNameTaken } from "./constraints.ts";
-import type { DdlContext } from "./ddl-context.ts";
+import type { Beside, DdlContext } from "./ddl-context.ts";
 import { columnNames, freeName } from "./object-names.ts";
 import { checkTablespace, collationOf, operatorClassOf, withParameters } from "./storage-options.ts";
 import { conditionExpression } from "./stored-expression.ts";
 
-export async function createIndex(ddl: DdlContext, statement: IndexStmt): Promise<string> {
+export async function createIndex(ddl: DdlContext, statement: IndexStmt, beside?: Beside): Promise<string> {
   const made = await newIndex(ddl, statement, "public");
   if (made === undefined) return "CREATE INDEX";
   const { table, index } = made;
-  await ddl.change.lockTable(table.rows);
-  await ddl.rows.fillIndex(table, index);
-  ddl.change.put({ ...table, indexes: [...table.indexes, index] });
+  if (beside === undefined || table.changeLog === undefined) await ddl.change.lockTable(table.rows);
+  const inUse = await beside?.(table);
+  await (inUse?.rows ?? ddl.rows).fillIndex(table, index);
+  if (inUse !== undefined) {
+    await inUse.finish([]);
+    await ddl.change.lockTable(table.rows);
+  }
+  ddl.change.put({ ...withoutLog(ddl.change, table), indexes: [...table.indexes, index] });
   return "CREATE INDEX";
 }
 

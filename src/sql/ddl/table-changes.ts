@@ -2,11 +2,13 @@
  * What happens to the rows of a table after its description has changed, and the description without a column. For ALTER TABLE, and for DROP with what
  * it takes along.
  */
+import { withoutLog } from "../catalog/announced-checks.ts";
 import type { Column, Constraint, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import { referencesOf } from "../change/change-work.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported } from "../sql-error.ts";
 import { keyOfRows, withRows } from "./create-table.ts";
-import type { DdlContext } from "./ddl-context.ts";
+import type { Beside, DdlContext } from "./ddl-context.ts";
 import { dropDependents, dropSequences } from "./dependents.ts";
 import { putWithViews } from "./view-columns.ts";
 
@@ -83,8 +85,17 @@ export function dropColumn(ddl: DdlContext, start: Table, column: Column, isCasc
   );
 }
 
-/** Stores the new description. Rows are copied if their keys or values change; otherwise only what is new is filled and checked. */
-export async function changeRows(ddl: DdlContext, before: Table, after: Table, work: Work): Promise<void> {
+/**
+ * Stores the new description. Rows are copied if their keys or values change; otherwise only what is new is filled and checked. With `beside`, the statement need
+ * not have locked the table yet.
+ */
+export async function changeRows(
+  ddl: DdlContext,
+  before: Table,
+  after: Table,
+  work: Work,
+  beside?: Beside,
+): Promise<void> {
   let table = withRows(after);
   const hasNewValues = work.values.size > 0;
   const hadPrimary = keyOfRows(before) !== undefined;
@@ -96,24 +107,55 @@ export async function changeRows(ddl: DdlContext, before: Table, after: Table, w
     : [...new Set(work.newNotNull)];
   const references = work.newConstraints.filter(({ type }) => type === "foreign-key");
   const checks = { notNull, constraints: work.newConstraints.filter(({ type }) => type !== "foreign-key") };
+  const readsRows = isCopied || work.newIndexes.length + checks.notNull.length + checks.constraints.length > 0;
+  // A reference depends on two tables, and a change log is about one.
+  const isNew = ({ oid }: Constraint): boolean => !before.constraints.some((old) => old.oid === oid);
+  const hasReferences = references.length + work.fromChildren.length > 0 || referencesOf(table).some(isNew);
+  const inUse = readsRows && !hasReferences ? await beside?.(before) : undefined;
+  const children = isCopied ? childrenOf(ddl, table) : [];
+  const lock = async (): Promise<void> => {
+    if (beside !== undefined) await ddl.change.lockTable(before.rows);
+    for (const child of children) await ddl.change.keepWritersOut(child.rows);
+  };
+  if (inUse === undefined) await lock();
+  if (beside !== undefined) table = withoutLog(ddl.change, table);
+  const rows = inUse?.rows ?? ddl.rows;
   if (isCopied) {
     table = await withNewStorage(ddl, table);
     // The old rows have the constants of new columns too.
     const added = table.columns.filter(
       ({ number, missing }) => number >= before.columnNumberNext && missing !== undefined,
     );
-    await ddl.rows.copyRows({ ...before, columns: [...before.columns, ...added] }, table, work.values, checks);
+    await rows.copyRows({ ...before, columns: [...before.columns, ...added] }, table, work.values, checks);
     ddl.change.discardStorage(...new Set([before.rows.storage, ...before.indexes.map(({ storage }) => storage)]));
   } else {
     for (const index of work.newIndexes) {
-      if (kept.has(index.storage)) await ddl.rows.fillIndex(table, index);
+      if (kept.has(index.storage)) await rows.fillIndex(table, index);
     }
     const gone = before.indexes.map(({ storage }) => storage).filter((storage) => !kept.has(storage));
     ddl.change.discardStorage(...gone);
-    if (checks.notNull.length + checks.constraints.length > 0) await ddl.rows.checkRows(table, checks);
+    if (checks.notNull.length + checks.constraints.length > 0) await rows.checkRows(table, checks);
   }
   putWithViews(ddl, table);
+  if (inUse !== undefined) {
+    await inUse.finish(children);
+    await lock();
+  }
   // References come last: the parent may be this table, and its key an index that was just made.
+  await checkReferences(ddl, table, work, isCopied);
+}
+
+/**
+ * Other tables that refer to this one. Whoever writes a child locks the key of its parent, and not the parent's table. In a copy the parent has another key,
+ * where that lock would protect nothing. So these writers have to end first (F1 of `change/change-work.ts`).
+ */
+const childrenOf = (ddl: DdlContext, { oid }: Table): readonly Table[] =>
+  [...ddl.change.catalog.objects()].filter(
+    (it): it is Table => it.kind === "table" && it.oid !== oid && referencesOf(it).some(({ parent }) => parent === oid),
+  );
+
+async function checkReferences(ddl: DdlContext, table: Table, work: Work, isCopied: boolean): Promise<void> {
+  const references = work.newConstraints.filter(({ type }) => type === "foreign-key");
   if (references.length + work.fromChildren.length === 0) return;
   if (!ddl.rows.seesCopies && (isCopied || work.newIndexes.length > 0)) {
     throw notSupported("a foreign key for rows that the same statement writes, above READ COMMITTED,");
@@ -133,5 +175,5 @@ export async function withNewStorage(ddl: DdlContext, table: Table): Promise<Tab
   const indexes: Index[] = [];
   for (const index of table.indexes) indexes.push({ ...index, storage: await ddl.change.newStorage() });
   const rows = { ...table.rows, key: [], storage: await ddl.change.newStorage() };
-  return withRows({ ...table, indexes, rows });
+  return withRows({ ...withoutLog(ddl.change, table), indexes, rows });
 }

@@ -4,9 +4,12 @@
  *
  * A plan never changes and keeps nothing of a session, so all sessions share it. It is valid for one version of the catalog.
  */
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
 import type { ResultColumn, SqlRow } from "../session/sql-session.ts";
+import type { Soon } from "../soon.ts";
 import type { StatementReads, StatementWrites } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -64,6 +67,8 @@ export interface Execution {
   readonly reads: StatementReads;
   /** For FOR UPDATE and its like. Without it they answer 25006. */
   readonly writes?: StatementWrites;
+  /** Absent: nobody changes the shape of tables. */
+  readonly session?: TableLocks;
   /** Sorting, hash tables and materialized results together. */
   readonly memoryBytesMax: number;
   /** For what does not fit. Without them, and where an operator cannot use them, the statement fails with 53200. */
@@ -74,6 +79,13 @@ export interface Execution {
   readonly measures?: Map<object, Measure>;
   /** Throws when the statement was cancelled or has run for too long. Called between batches. */
   readonly check?: () => void;
+}
+
+export interface TableLocks {
+  /** Before the first row of a table is written. */
+  lockForWrites(table: Table): Soon<void>;
+  /** Locks rows that the statement has read, and the table with the first of them. */
+  lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]>;
 }
 
 export interface Measure {

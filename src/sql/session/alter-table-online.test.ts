@@ -1,6 +1,9 @@
 /** Which forms of ALTER TABLE keep writers waiting, and what is left of checks that were announced. */
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { CatalogStore } from "../catalog/catalog-store.ts";
+import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { rowKey } from "../storage/table-entries.ts";
 import { MemoryServer } from "./testing/memory-server.ts";
 
 const FEW_ROWS = 2;
@@ -28,6 +31,18 @@ async function setUp(isStill = false) {
     return { hasStopped: gate.pages >= stopsAt, goOn };
   };
   return { server, a, b, starts, gateway: still.transactions };
+}
+
+/** Locks the row 3 of `t` and not the table, as no statement can. So an announcement passes, and a portion waits. */
+async function lockRow({ cluster }: MemoryServer): Promise<SqlTransaction> {
+  const store = new CatalogStore(cluster.gateway);
+  const [database] = await cluster.until(store.databases());
+  const catalog = await cluster.until(store.current(database?.oid ?? 0));
+  const table = catalog.relation("t", ["public"]);
+  if (table?.kind !== "table") return expect.unreachable("the table was made");
+  const holder = new SqlTransaction(cluster.gateway, { level: "read-committed", lockTimeoutMs: 0 });
+  await cluster.until(holder.statement().getLocked([rowKey(table.rows, [3], catalog.types)], "update"));
+  return holder;
 }
 
 const checks = [
@@ -91,16 +106,15 @@ describe("ADD UNIQUE", () => {
   const text = "alter table t add constraint k unique (s)";
   const breaks = "insert into t values (8, 8, 'same'), (9, 9, 'same')";
 
-  /** The first portion has its entries, and the second one waits for the row 3, which `c` has locked. */
+  /** The first portion has its entries, and the second one waits for the row 3, which is locked. */
   async function halfWay(isStill = false) {
     const { server, a, b, gateway } = await setUp(isStill);
-    const c = await server.connect();
     await b.run("update t set s = id");
-    await c.run("begin; select from t where id = 3 for update");
+    const holder = await lockRow(server);
     const result = a.start(text);
     await server.cluster.pass(200);
     const ends = async (): Promise<string | undefined> => {
-      await c.run("commit");
+      holder.rollBack();
       return (await server.until(result))[0];
     };
     return { server, a, b, ends, gateway };
@@ -130,14 +144,14 @@ describe("ADD UNIQUE", () => {
 
   test("W3: has an entry for a row that has moved to where it has been already", async () => {
     const { server, a, b } = await setUp();
-    const c = await server.connect();
     await b.run("update t set s = id; insert into t values (4, 4, '4'), (5, 5, '5'), (6, 6, '1')");
-    await c.run("begin; select from t where id = 3 for update");
+    const holder = await lockRow(server);
     const result = a.start(text);
     await server.cluster.pass(200);
     expect(await b.run("update t set id = -5 where id = 5")).toEqual(["UPDATE 1"]);
     expect(await b.run("update t set id = -6 where id = 6")).toEqual([expect.stringMatching(/^23505 .*"k"/)]);
-    await c.run("delete from t where id = 6; commit");
+    await b.run("delete from t where id = 6");
+    holder.rollBack();
     expect(await server.until(result)).toEqual(["ALTER TABLE"]);
     expect(await b.run("select id from t where s = '5'")).toEqual(["-5"]);
     expect(await b.run("insert into t values (7, 7, '5')")).toEqual([expect.stringMatching(/^23505 .*"k"/)]);
@@ -185,12 +199,12 @@ describe("ADD UNIQUE", () => {
 
 test("USING INDEX takes an index that was made CONCURRENTLY, but none whose filling was cancelled", async () => {
   const { server, a, b, starts } = await setUp();
-  await b.run("begin; select from t where id = 3 for update");
+  const holder = await lockRow(server);
   const making = a.start("create unique index concurrently half on t (n)");
   await server.cluster.pass(100);
   a.session.cancel();
   expect((await server.until(making))[0]).toMatch(/^57014/);
-  await b.run("commit");
+  holder.rollBack();
   expect(await b.run("alter table t add unique using index half")).toEqual(['55000 index "half" is not valid']);
   await a.run("create unique index concurrently whole on t (n, id)");
   const { hasStopped, goOn } = await starts("alter table t add constraint k unique using index whole", 1);
@@ -252,13 +266,10 @@ test.each([
 });
 
 test.each([
-  "add m serial",
-  "add m uuid default gen_random_uuid()",
-  "add m int generated always as (n + 1) stored",
-  "alter n type text",
-  "add unique (id, n) deferrable",
+  "add m serial; select 1",
+  "alter n type text; select 1",
+  "add m int default random() * 0 + 1 references p",
   "add unique (id, n); select 1",
-  "drop constraint t_pkey",
   "add foreign key (n) references p on delete cascade",
   "add check (n < 9); select 1",
 ])("%s keeps writers waiting, and no readers", async (command) => {

@@ -5,7 +5,9 @@ import type { RangeVar } from "@pgsql/types";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
+import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { ChangeExecution } from "../change/change-execution.ts";
+import type { LogLanes } from "../change/change-log.ts";
 import type { TableLoader } from "../change/table-loader.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import type { Binding } from "../query/bind/binding.ts";
@@ -35,6 +37,7 @@ export interface SharedParts extends SqlServerOptions {
   readonly plans: PlanCache;
   readonly sequences: SequenceValues;
   readonly rowNumbers: RowNumbers;
+  readonly logLanes: LogLanes;
   readonly notifications: Notifications;
   temporaryFiles(): TemporaryFiles | undefined;
   sessions(): Iterable<SessionContext>;
@@ -124,6 +127,12 @@ export interface StatementServices {
   defineApart<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T>;
   analyze(ranges: readonly (RangeVar | undefined)[]): Promise<void>;
   lockTable(block: TransactionBlock, range: RangeVar | undefined, mode: number, isNoWait: boolean): Promise<void>;
+  readonly setup: {
+    /** For planning by this catalog. */
+    context(block: TransactionBlock, catalog: CatalogVersion, parameterTypes: readonly number[]): PlanContext;
+    /** One beside that of the session, with its timeouts. */
+    transaction(level: IsolationLevel): SqlTransaction;
+  };
   readonly constraints: {
     /** SET CONSTRAINTS. `names` undefined: ALL. */
     setMode(

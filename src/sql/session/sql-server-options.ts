@@ -35,7 +35,7 @@ export interface SqlServerOptions {
   readonly userNames?: () => readonly string[];
   /** Parses large texts beside this thread. Absent: all are parsed here. */
   readonly parser?: StatementParser;
-  /** CREATE INDEX CONCURRENTLY fills an index for so many rows at once. Writers of these rows wait meanwhile. ALTER TABLE checks so many in one step. Default 500. */
+  /** CREATE INDEX CONCURRENTLY fills an index for so many rows at once. Writers of these rows wait meanwhile. ALTER TABLE and CREATE INDEX do so many in one step, and catch up with so many changes at once. Default 500. */
   readonly indexPortionRows?: number;
   /** A scan reads so many rows as they are, before it asks tablets to filter and aggregate. At least 1. Default 640. */
   readonly plainRows?: number;

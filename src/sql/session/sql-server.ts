@@ -8,6 +8,7 @@ import { newSnapshot } from "../../database/held-snapshot.ts";
 import { withdrawAbandoned } from "../catalog/announced-checks.ts";
 import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { StorageCleaner } from "../catalog/dropped-storages.ts";
+import { LogLanes } from "../change/change-log.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
 import { SqlError } from "../sql-error.ts";
 import { storageError } from "../storage/storage-errors.ts";
@@ -47,6 +48,7 @@ export class LocalSqlServer implements SqlServer {
       plans: new PlanCache(),
       sequences: new SequenceValues(transactions),
       rowNumbers: new RowNumbers(clock, options.random),
+      logLanes: new LogLanes(options.node, random),
       temporaryFiles: () => this.#temporaryFiles,
       notifications: new Notifications({ transactions, clock, random, sessions }),
       sessions,

@@ -51,6 +51,10 @@ export class StatementChanges implements ChangeSession {
     return this.#parts.rowNumbers.next();
   }
 
+  logKey(log: number): Uint8Array {
+    return this.#parts.logLanes.nextKey(log, this.#place.block.transaction);
+  }
+
   nextValue(oid: number): bigint | Promise<bigint> {
     const sequence = this.#place.catalog.relationOf(oid);
     assert(sequence?.kind === "sequence", "the sequence of a column exists", { oid });

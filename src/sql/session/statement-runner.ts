@@ -35,6 +35,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { alterTableOnline, type Definition, mayBeOnline } from "./alter-table-online.ts";
 import { statisticsOf } from "./analyze.ts";
 import { CatalogAnswers } from "./catalog-answers.ts";
+import { changeBesideWriters } from "./change-beside-writers.ts";
 import { CatalogOutdated } from "./checked-statement.ts";
 import { ConstraintChecks } from "./constraint-checks.ts";
 import { createIndexOnline } from "./create-index-online.ts";
@@ -124,15 +125,12 @@ export class StatementRunner implements StatementServices {
       }
       return createIndexOnline(session, statement, node.IndexStmt).then((tag) => ({ type: "done", tag }));
     }
-    if (
-      isAlone &&
-      "AlterTableStmt" in node &&
-      session.begin().level === "read-committed" &&
-      mayBeOnline(node.AlterTableStmt)
-    ) {
+    if (isAlone && ("AlterTableStmt" in node || "IndexStmt" in node) && session.begin().level === "read-committed") {
       const define = (definition: Definition): Promise<StatementRun> =>
         this.#runAgain(statement, options, true, definition);
-      return alterTableOnline(session, statement, node.AlterTableStmt, define);
+      return "AlterTableStmt" in node && mayBeOnline(node.AlterTableStmt)
+        ? alterTableOnline(session, statement, node.AlterTableStmt, define)
+        : changeBesideWriters(session, statement, define);
     }
     return this.#runAgain(statement, options, isAlone);
   }
@@ -425,7 +423,10 @@ export class StatementRunner implements StatementServices {
         const operator = changeOperator(plan.shown.title, plan.shown.source as Operator | undefined); // the planner's
         const run = async (measured: Execution): Promise<void> => {
           const from = this.setup.now();
-          const { rows } = await this.#change({ type: "change", plan }, { ...execution, ...measured });
+          const { rows } = await this.#change(
+            { type: "change", plan },
+            { ...execution, ...measured, session: execution.session },
+          );
           const milliseconds = Number(this.setup.now() - from) / 1_000;
           measured.measures?.set(operator.shown, { rows: rows.length, loops: 1, milliseconds });
         };

@@ -185,7 +185,8 @@ export class StatementSetup {
   newReads(table: Table, block: TransactionBlock): StatementReads {
     if (block.level === "read-committed") return block.transaction.statement();
     const { storage } = table.rows;
-    if (block.state.lockedTables.has(storage) || block.state.draft?.storages.has(storage) === true) {
+    const mayHaveWritten = block.state.lockedTables.has(storage) && block.transaction.hasWritten;
+    if (mayHaveWritten || block.state.draft?.storages.has(storage) === true) {
       throw notSupported(`changing the table "${table.name}" after its rows in a transaction above READ COMMITTED`);
     }
     return this.transaction("read-committed").statement();

@@ -205,12 +205,17 @@ export class SqlStatement implements StatementWrites {
     return states;
   }
 
-  async getLocked(keys: readonly Uint8Array[], lock: LockStrength): Promise<readonly (Uint8Array | undefined)[]> {
+  /** `waitMs`: in place of `lock_timeout`. */
+  async getLocked(
+    keys: readonly Uint8Array[],
+    lock: LockStrength,
+    waitMs: number = this.#context.lockMs,
+  ): Promise<StoredValues> {
     if (keys.length === 0) return [];
     // Without `at`: at READ COMMITTED this reads what is newest once the lock is there.
     const values: (Uint8Array | undefined)[] = [];
     for (const part of partsOf(keys)) {
-      const { lockMs: waitMs, isLatest } = this.#context;
+      const { isLatest } = this.#context;
       values.push(...valuesOf(await this.#context.run({ type: "read", keys: part, lock, waitMs, isLatest })));
     }
     return values;

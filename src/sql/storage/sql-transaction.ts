@@ -69,6 +69,8 @@ export class SqlTransaction {
   /** Begins with the first call that needs it: many transactions only read beside it (K3). */
   #begun: PlainTransaction | undefined;
   #isOver = false;
+  /** Its commit was sent, and the outcome is not known. */
+  #isInDoubt = false;
   readonly #level: IsolationLevel;
   readonly #lockTimeoutMs: SqlTransactionOptions["lockTimeoutMs"];
   readonly #check: (() => void) | undefined;
@@ -126,6 +128,11 @@ export class SqlTransaction {
     return this.#hasWritten;
   }
 
+  /** It has committed, or never will. */
+  get hasEnded(): boolean {
+    return this.#isOver && !this.#isInDoubt;
+  }
+
   /** For `SessionWaits`. undefined: it has no locks. */
   get holder(): PlainTransaction | undefined {
     return this.#isOver ? undefined : this.#begun;
@@ -181,7 +188,9 @@ export class SqlTransaction {
     const plain = this.#begun === undefined && writes.length === 0 ? undefined : this.#plain;
     this.#isOver = true;
     if (plain === undefined) return;
+    this.#isInDoubt = true;
     const outcome = await plain.commit(writes).catch(throwAsSql);
+    this.#isInDoubt = outcome.type === "unknown";
     if (outcome.type !== "committed") throw outcomeError(outcome, this.#level === "serializable");
   }
 

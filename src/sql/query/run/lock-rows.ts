@@ -1,4 +1,7 @@
-/** FOR UPDATE and its like: rows are locked as they are taken, so LIMIT 1 locks one row. */
+/**
+ * FOR UPDATE and its like: rows are locked as they are taken, so LIMIT 1 locks one row. Their table is locked as by a writer (L5 of `catalog/catalog-change.ts`):
+ * a rewrite gives rows other keys, where their locks would keep nobody out.
+ */
 import type { RowLockState } from "../../../txn/transaction-service.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
@@ -18,7 +21,7 @@ export function lockRows(
 ): Operator {
   const positions = locks.map(({ key }) => input.variables.findIndex(({ id }) => id === key.id));
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    const { writes } = runtime.execution;
+    const { writes, session } = runtime.execution;
     if (writes === undefined)
       throw new SqlError("25006", "cannot execute SELECT FOR UPDATE in a read-only transaction");
     let left = limit?.(runtime) ?? Number.POSITIVE_INFINITY;
@@ -30,8 +33,10 @@ export function lockRows(
           const position = positions[i] as number; // one for each lock
           const keys = rows.map((row) => row[position] as Uint8Array);
           let states: readonly RowLockState[];
+          if (wait !== "wait") await session?.lockForWrites(table); // as in PostgreSQL, only rows are not waited for
           try {
-            states = await writes.lock(keys, strength, wait);
+            const withTable = wait === "wait" ? session?.lockRows(table, keys, strength) : undefined;
+            states = await (withTable ?? writes.lock(keys, strength, wait));
           } catch (error) {
             throw error instanceof SqlError && error.sqlState === "55P03" && wait === "nowait"
               ? new SqlError("55P03", `could not obtain lock on row in relation "${table.name}"`, error.fields)

@@ -1,0 +1,150 @@
+/**
+ * The change log of a table: while DDL reads the table beside its writers, each of them also writes down the keys of the rows that it changes (ADR 49).
+ *
+ *     60 · storage of the log · lane · number   →   the key of the row
+ *
+ * G1. A transaction that changes a row of a table with a log commits an entry with its key. A row that moves has two.
+ * G2. Entries of one lane become visible in the order of their numbers: one transaction at a time has the lane, and hands it on only when its outcome is known.
+ *
+ * So a reader remembers one place in each lane, and never reads an entry twice. Nothing is deleted, and writers do not meet each other here.
+ *
+ * Why G2: T1 writes entry 5 and stays open. If T2 could write entry 6 of the same lane and commit, the reader would go on behind 6, and miss 5.
+ */
+import { assert } from "../../base/assert.ts";
+import { compareBytes, concatBytes } from "../../base/bytes.ts";
+import { type KeyRange, successor } from "../../keyspace/key-range.ts";
+import type { Random } from "../../ports/random.ts";
+import { keyName } from "../../txn/key-name.ts";
+import { PREFIX_BYTES, storagePrefix, storageRange } from "../storage/row-keys.ts";
+import type { StatementReads } from "../storage/statement-reads.ts";
+
+/** The number of the node, and random bytes: it may have run before. */
+const LANE_BYTES = 12;
+/** Lanes whose transaction has an unknown outcome never become free. Forgetting a lane does no harm. */
+const LANES_MAX = 4_096;
+
+export interface LogWriter {
+  /** It has committed, or never will. */
+  readonly hasEnded: boolean;
+}
+
+interface Lane {
+  readonly id: Uint8Array;
+  count: number;
+  writer: LogWriter;
+}
+
+/** The lanes of one node, for all logs. It has as many as it had writers at the same time. */
+export class LogLanes {
+  readonly #node: number;
+  readonly #random: Random;
+  readonly #lanes: Lane[] = [];
+  readonly #taken = new WeakMap<LogWriter, Lane>();
+
+  constructor(node: number, random: Random) {
+    this.#node = node;
+    this.#random = random;
+  }
+
+  /** The key of the next entry that a transaction writes into a log. */
+  nextKey(log: number, writer: LogWriter): Uint8Array {
+    const lane = this.#taken.get(writer) ?? this.#take(writer);
+    const number = new Uint8Array(8);
+    new DataView(number.buffer).setBigUint64(0, BigInt(++lane.count));
+    return concatBytes([storagePrefix(log), lane.id, number]);
+  }
+
+  #take(writer: LogWriter): Lane {
+    let lane = this.#lanes.find((one) => one.writer.hasEnded); // G2
+    if (lane === undefined) {
+      const id = concatBytes([new Uint8Array(4), this.#random.bytes(LANE_BYTES - 4)]);
+      new DataView(id.buffer, id.byteOffset).setUint32(0, this.#node);
+      lane = { id, count: 0, writer };
+      if (this.#lanes.push(lane) > LANES_MAX) this.#lanes.shift();
+    }
+    lane.writer = writer;
+    this.#taken.set(writer, lane);
+    return lane;
+  }
+}
+
+/** The entries between two looks at a log. */
+export interface LoggedChanges {
+  readonly count: number;
+  /** Keys of rows, a portion at a time and each once in it. Another portion may have the same key again. May be called several times. */
+  portions(reads: StatementReads): AsyncIterable<readonly Uint8Array[]>;
+}
+
+/** Follows a log. The cost of a look grows with the new entries and the lanes, and not with the entries before. */
+export class LogReader {
+  readonly #range: KeyRange;
+  readonly #portionRows: number;
+  /** The last entry that was seen in each lane. */
+  readonly #lasts = new Map<string, Uint8Array>();
+  /** What was seen and not taken: where it is in each lane, how much it is, and the keys of its rows if they are few. */
+  #spans = new Map<string, KeyRange>();
+  #count = 0;
+  #keys: Uint8Array[] = [];
+
+  constructor(log: number, portionRows: number) {
+    this.#range = storageRange(log);
+    this.#portionRows = portionRows;
+  }
+
+  /** Entries that were seen and not taken. */
+  get backlog(): number {
+    return this.#count;
+  }
+
+  /** Finds the entries that are new at the snapshot of `reads`, and returns their number. `pause` comes after each page. */
+  async look(reads: StatementReads, pause: () => Promise<void>): Promise<number> {
+    const before = this.#count;
+    for (const range of this.#unseen()) {
+      for await (const page of reads.scan(range)) {
+        for (const [entry, row] of page) this.#see(entry, row);
+        if (this.#count - before > this.#portionRows) await pause();
+      }
+    }
+    return this.#count - before;
+  }
+
+  /** From the last entry of each known lane to the start of the next one. New lanes are in between. */
+  #unseen(): readonly KeyRange[] {
+    const lasts = [...this.#lasts.values()].sort(compareBytes);
+    return [this.#range.from, ...lasts.map(successor)].map((from, i) => {
+      const next = lasts[i];
+      return { from, to: next === undefined ? this.#range.to : laneOf(next) };
+    });
+  }
+
+  #see(entry: Uint8Array, row: Uint8Array): void {
+    const lane = keyName(laneOf(entry));
+    const last = this.#lasts.get(lane);
+    assert(last === undefined || compareBytes(last, entry) < 0, "G2: a lane is read in its order");
+    this.#lasts.set(lane, entry);
+    this.#spans.set(lane, { from: this.#spans.get(lane)?.from ?? entry, to: successor(entry) });
+    if (++this.#count <= this.#portionRows) this.#keys.push(row);
+  }
+
+  /** All that was seen since the last call. */
+  take(): LoggedChanges {
+    const [spans, count, keys, portionRows] = [[...this.#spans.values()], this.#count, this.#keys, this.#portionRows];
+    [this.#spans, this.#count, this.#keys] = [new Map<string, KeyRange>(), 0, []];
+    async function* portions(reads: StatementReads): AsyncGenerator<readonly Uint8Array[]> {
+      const portion = count === keys.length ? [...keys] : [];
+      for (const span of count === keys.length ? [] : spans) {
+        for await (const page of reads.scan(span)) {
+          for (const [, row] of page) if (portion.push(row) === portionRows) yield distinct(portion.splice(0));
+        }
+      }
+      if (portion.length > 0) yield distinct(portion);
+    }
+    return { count, portions };
+  }
+}
+
+const laneOf = (entry: Uint8Array): Uint8Array => entry.subarray(0, PREFIX_BYTES + LANE_BYTES);
+
+const distinct = (keys: readonly Uint8Array[]): readonly Uint8Array[] => [
+  ...new Map(keys.map((key) => [keyName(key), key])).values(),
+];
