@@ -4,6 +4,7 @@ import type { Mutant } from "./mutant.ts";
 const concurrency = "src/sql/session/concurrency.test.ts";
 const advisory = "src/sql/session/advisory-locks.test.ts";
 const alterOnline = "src/sql/session/alter-table-online.test.ts";
+const besideWriters = "src/sql/session/change-beside-writers.test.ts";
 const notifications = "src/sql/session/notifications.test.ts";
 const connection = "src/protocols/pg/pg-connection.test.ts";
 const deleted = "src/txn/tablet/deleted-ranges.test.ts";
@@ -418,6 +419,66 @@ export const sqlMutants: readonly Mutant[] = [
       },
     ],
     why: "a key whose statement has died refuses rows for ever",
+  },
+  {
+    name: "moved-row-logged-once",
+    engine: "unit",
+    invariant: "sql G1",
+    test: besideWriters,
+    edits: [
+      { file: "src/sql/change/table-writer.ts", find: "if (isMoved) this.#log(newKey, execution);", replace: "" },
+    ],
+    why: "a row whose key changes during a rewrite is lost",
+  },
+  {
+    name: "lane-of-an-open-transaction",
+    engine: "unit",
+    invariant: "sql G2",
+    test: besideWriters,
+    edits: [{ file: "src/sql/change/change-log.ts", find: "(one) => one.writer.hasEnded", replace: "() => true" }],
+    why: "a rewrite misses the change of a writer that commits after a later one",
+  },
+  {
+    name: "portion-replaced-at-once",
+    engine: "unit",
+    invariant: "sql G3",
+    test: besideWriters,
+    edits: [
+      {
+        file: "src/sql/change/catch-up.ts",
+        find: "for (const step of [remove, add]) await",
+        replace: "for (const step of [(keys: readonly Uint8Array[]) => remove(keys).then(() => add(keys))]) await",
+      },
+    ],
+    why: "rows that swap unique values fail a rewrite with a duplicate that never was",
+  },
+  {
+    name: "duplicate-without-proof",
+    engine: "unit",
+    invariant: "sql O4",
+    test: besideWriters,
+    edits: [
+      {
+        file: "src/sql/session/change-beside-writers.ts",
+        find: 'if (hasState(error, "23505")) await proveLocks(session);',
+        replace: "",
+      },
+    ],
+    why: "a rewrite that has lost its locks takes what the cleaner has left for a duplicate",
+  },
+  {
+    name: "children-not-waited-for",
+    engine: "unit",
+    invariant: "sql F1",
+    test: besideWriters,
+    edits: [
+      {
+        file: "src/sql/ddl/table-changes.ts",
+        find: "isCopied ? childrenOf(ddl, table) : []",
+        replace: "childrenOf(ddl, table).slice(0, 0)",
+      },
+    ],
+    why: "a parent is deleted after a rewrite, while its new child is not yet committed",
   },
   {
     name: "deparsed-text-not-compared",

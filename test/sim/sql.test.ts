@@ -5,9 +5,11 @@
 import { beforeAll, expect, test, vi } from "vitest";
 import { storeWorks } from "../../src/coordination/reader/reader-works.ts";
 import type { Ports } from "../../src/ports/ports.ts";
+import { defaultLink } from "../../src/sim/network/topology.ts";
 import { withReaders } from "../../src/sim/sim-reader.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
+import { LogReader } from "../../src/sql/change/change-log.ts";
 import { openRowProgram } from "../../src/sql/query/programs/row-program.ts";
 import { ScanAhead } from "../../src/sql/storage/scan-ahead.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
@@ -17,6 +19,7 @@ import { rowProgramWorks } from "../../src/txn/tablet/row-programs.ts";
 import { advisoryLoad } from "./lib/advisory-load.ts";
 import { deposedLeader, writesWithoutBlocks } from "./lib/deposed-leader.ts";
 import { type KeyspaceRunOptions, keyspaceScenario, shapeOf, type Tally } from "./lib/keyspace-scenario.ts";
+import { rewriteLoad } from "./lib/rewrite-load.ts";
 import { scanLoad } from "./lib/scan-load.ts";
 import { sqlLoad } from "./lib/sql-load.ts";
 
@@ -98,4 +101,20 @@ test("scans that read ahead, in pages of one to three rows", async () => {
   const pages = taken.mock.settledResults.filter(({ type, value }) => type === "fulfilled" && value !== undefined);
   taken.mockRestore();
   if (firstSeed === 1) expect(pages.length).toBeGreaterThan(0);
+});
+
+test("rewrites beside writers, in portions of one row", async () => {
+  const rounds = vi.spyOn(LogReader.prototype, "take");
+  let definitions = 0;
+  for (const seed of allSeeds) {
+    const { tuning, ...shape } = shapeOf(seed);
+    const load = rewriteLoad();
+    // In such small portions a rewrite would outlast the short history of other runs, and on a slow link its client.
+    const options = { tuning: { ...tuning, controller: {} }, durationMs: 2 * DURATION_MS, commitsMin: 4 * COMMITS_MIN };
+    await run(seed, { ...shape, ...options, network: { link: defaultLink }, loads: [load], clients: 4 });
+    definitions += load.tally.definitions;
+  }
+  const caughtUp = rounds.mock.results.filter((result) => result.type === "return" && result.value.count > 1);
+  rounds.mockRestore();
+  if (firstSeed === 1) expect(Math.min(definitions, caughtUp.length)).toBeGreaterThan(0);
 });
