@@ -15,6 +15,7 @@ import { PostgresServer } from "../src/host/postgres/testing/postgres-server.ts"
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { freePorts } from "../test/e2e/lib/free-ports.ts";
 import { hardware } from "./lib/hardware.ts";
+import { alterPage } from "./lib/sql-alter.ts";
 import { applicationPage } from "./lib/sql-application.ts";
 import { badInputPage } from "./lib/sql-bad-input.ts";
 import {
@@ -131,10 +132,10 @@ async function verify(system: System): Promise<void> {
   if (rows[0]?.agree !== true) throw new Error(`${system.name}: the sum of all balances is not the sum of the history`);
 }
 
-async function besidePostgres(system: System, nodes: number): Promise<string> {
+async function besidePostgres(nodes: number, measure: (peer: System) => Promise<string>): Promise<string> {
   const peer = await postgres(nodes);
   try {
-    return await applicationPage(system, peer);
+    return await measure(peer);
   } finally {
     await peer.close();
   }
@@ -155,7 +156,8 @@ function partsOf(
     }
   };
   return new Map([
-    ["application", withNodes((system) => besidePostgres(system, nodes))],
+    ["application", withNodes((system) => besidePostgres(nodes, (peer) => applicationPage(system, peer)))],
+    ["alter", withNodes((system) => besidePostgres(nodes, (peer) => alterPage([system, peer], rows)))],
     ["start", () => Promise.resolve(startPage(folder))],
     ["bad-input", withNodes((system) => badInputPage(system, times))],
     ["large", withNodes(async (system) => largeTablePage([system], [await measureLargeTable(system, rows)]))],

@@ -53,7 +53,7 @@ function* linesOf(rows: number): Generator<string> {
 }
 
 /** The table is made in the same transaction, as a restore or `pgbench -i` does it. */
-async function copy({ name, port, database }: System, rows: number): Promise<void> {
+export async function copyLarge({ name, port, database }: System, rows: number): Promise<void> {
   const commands = ["CREATE TABLE large (id int PRIMARY KEY, n int, name text)", "COPY large FROM STDIN"];
   const where = ["-h", "127.0.0.1", "-p", String(port), "-U", "althing", "-d", database];
   const args = [...where, "-qX1", "-v", "ON_ERROR_STOP=1", ...commands.flatMap((command) => ["-c", command])];
@@ -78,7 +78,7 @@ async function termsOf({ name, metricsPorts = [] }: System): Promise<ReadonlyMap
 
 export async function measureLargeTable(system: System, rows: number): Promise<LargeTable> {
   const beganMs = performance.now();
-  await copy(system, rows);
+  await copyLarge(system, rows);
   const copiedPerSecond = (rows * 1_000) / (performance.now() - beganMs);
   await using client = await connectTo(system);
   await using other = await connectTo(system);
