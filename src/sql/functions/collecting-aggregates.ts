@@ -52,6 +52,35 @@ function joinText(pieces: readonly Piece<string>[]): string {
   return parts.join("");
 }
 
+/** So many texts are joined as soon as they are there. A million at the end would stop the thread for a fifth of a second. */
+const joinedAtOnce = 1000;
+
+interface JoinedText {
+  readonly joined: Piece<string>[];
+  fresh: Piece<string>[];
+}
+
+/** Its states are what `start` makes, so the casts hold. */
+function joiningText(): AggregateBody {
+  const piecesOf = (state: unknown): Piece<string>[] => [...(state as JoinedText).joined, ...(state as JoinedText).fresh];
+  return {
+    start: (): JoinedText => ({ joined: [], fresh: [] }),
+    add(state, _, ...args) {
+      const own = state as JoinedText;
+      const piece = pieceOf<string>(args);
+      if (piece === undefined || own.fresh.push(piece) < joinedAtOnce) return state;
+      own.joined.push({ separator: own.fresh[0]?.separator ?? null, text: joinText(own.fresh) });
+      own.fresh = [];
+      return state;
+    },
+    merge: (left, right): JoinedText => ({ joined: [...piecesOf(left), ...piecesOf(right)], fresh: [] }),
+    finish(state) {
+      const pieces = piecesOf(state);
+      return pieces.length === 0 ? null : joinText(pieces);
+    },
+  };
+}
+
 const joinBytes = (pieces: readonly Piece<Uint8Array>[]): Uint8Array =>
   concatBytes(pieces.flatMap(({ text, separator }, i) => (i === 0 || separator === null ? [text] : [separator, text])));
 
@@ -89,7 +118,7 @@ function jsonbMembers({ typeOf }: CallTypes): AggregateBody {
 }
 
 export const collectingAggregates: readonly FunctionDefinition[] = [
-  aggregate("string_agg(text, text) text", () => collecting((_, args) => pieceOf<string>(args), joinText), lax),
+  aggregate("string_agg(text, text) text", joiningText, lax),
   aggregate("string_agg(bytea, bytea) bytea", () => collecting((_, args) => pieceOf<Uint8Array>(args), joinBytes), lax),
   aggregate(
     "array_agg(anynonarray) anyarray",

@@ -11,7 +11,7 @@ import type { Compute } from "./compute.ts";
 import { nulls } from "./join.ts";
 import { KeptArguments } from "./kept-arguments.ts";
 import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
-import { keyMaker, type RowKey } from "./row-map.ts";
+import { keyMaker, RowMap } from "./row-map.ts";
 import { canDivide, Partitions, rowFormat } from "./row-file.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 import type { CompiledSortKey } from "./sort.ts";
@@ -37,7 +37,9 @@ interface Group {
 /** The groups of one grouping set. */
 interface GroupTable {
   readonly set: number;
-  readonly groups: Map<RowKey, Group>;
+  /** By their numbers. */
+  readonly groups: Group[];
+  readonly byKey: RowMap<Group>;
   /** One for each aggregate. */
   readonly kept: readonly (KeptArguments | undefined)[];
   /** Rows of the groups for which there was no room. */
@@ -74,7 +76,8 @@ export function aggregate(parts: AggregateParts): Operator {
 
   const newTable = (set: number, runtime: Runtime): GroupTable => ({
     set,
-    groups: new Map(),
+    groups: [],
+    byKey: new RowMap(),
     kept: aggregates.map(({ call, order }) =>
       order.length > 0 || call.isDistinct ? new KeptArguments(call, order, runtime) : undefined,
     ),
@@ -128,10 +131,10 @@ export function aggregate(parts: AggregateParts): Operator {
   async function* results(table: GroupTable, runtime: Runtime): AsyncGenerator<Batch, void> {
     const set = sets[table.set] as readonly number[];
     // SELECT count(*) FROM nothing is a row
-    if (table.groups.size === 0 && set.length === 0)
-      table.groups.set("", newGroup(0, [], nulls(input.variables.length)));
+    if (table.groups.length === 0 && set.length === 0)
+      table.groups.push(newGroup(0, [], nulls(input.variables.length)));
     let out: SqlRow[] = [];
-    for (const one of table.groups.values()) {
+    for (const one of table.groups) {
       const row: SqlValue[] = keys.map(() => null);
       for (const [i, number] of set.entries()) row[number] = one.keys[i] as SqlValue;
       row.push(...(await finish(table, one, runtime)));
@@ -144,7 +147,8 @@ export function aggregate(parts: AggregateParts): Operator {
       out = [];
     }
     yield out;
-    table.groups.clear();
+    table.groups.length = 0;
+    table.byKey.clear();
     for (const kept of table.kept) await kept?.close();
   }
 
@@ -173,16 +177,17 @@ export function aggregate(parts: AggregateParts): Operator {
           for (const table of tables) {
             const own = isWhole[table.set] === true ? values : pickValues(values, table.set);
             const key = (makers[table.set] as (typeof makers)[number])(own);
-            let found = table.groups.get(key);
+            let found = table.byKey.get(key);
             if (found === undefined) {
               if (isFull) {
-                table.files ??= await Partitions.create(runtime.files, rowFormat(input, runtime), level);
+                table.files ??= await Partitions.create(runtime, rowFormat(input, runtime), level);
                 const written = table.files.add(key, row);
                 if (written !== undefined) await written;
                 continue;
               }
-              found = newGroup(table.groups.size, [...own], row);
-              table.groups.set(key, found);
+              found = newGroup(table.groups.length, [...own], row);
+              table.groups.push(found);
+              table.byKey.set(key, found);
               bytes += 200 + bytesOf(own) + bytesOf(row) + 64 * aggregates.length;
             }
             bytes += add(table, found, row, runtime);

@@ -11,7 +11,7 @@ import type { Compute } from "./compute.ts";
 import { allPairs, type JoinParts, nulls, Output } from "./join.ts";
 import { type Batch, batchesOf, batchRows, fromGenerator, type Operator } from "./operator.ts";
 import { canDivide, Partitions, type RowFile, rowFormat } from "./row-file.ts";
-import { isSameKey, keyMaker, type RowKey } from "./row-map.ts";
+import { isSameKey, keyMaker, type RowKey, RowMap } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 import { byNumbers, numberType } from "./sort.ts";
 
@@ -24,6 +24,8 @@ export interface HashKeys {
 }
 
 type Source = AsyncIterable<Batch>;
+
+const noRow = -1;
 
 export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
   const { kind, left, right, variables, condition, shown } = parts;
@@ -63,7 +65,7 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
             held += bytes;
             continue;
           }
-          files = await Partitions.create(runtime.files, rowFormat(right, runtime), level);
+          files = await Partitions.create(runtime, rowFormat(right, runtime), level);
         }
         await files.addAll(rows, (row) => {
           const key = rightKey(row);
@@ -96,7 +98,7 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
   ): AsyncGenerator<Batch, void> {
     const more = keys.isOrderNeeded ? [numberType(runtime)] : [];
     const addsNumbers = keys.isOrderNeeded && level === 0;
-    const others = await Partitions.create(runtime.files, rowFormat(left, runtime, more), level);
+    const others = await Partitions.create(runtime, rowFormat(left, runtime, more), level);
     try {
       let count = 0;
       for await (const batch of lefts) {
@@ -122,41 +124,44 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
     output: Output,
     runtime: Runtime,
   ): AsyncGenerator<Batch, void> {
-    const table = new Map<RowKey, SqlRow[]>();
-    for (const [i, row] of rows.entries()) {
-      const key = keyOf(keys.right, row, runtime);
-      const bucket = key === undefined ? undefined : table.get(key);
-      if (bucket !== undefined) bucket.push(row);
-      else if (key !== undefined) table.set(key, [row]);
+    // The rows of one key are a chain of positions: `table` has the first one, and `next` the one behind each.
+    const table = new RowMap<number>();
+    const next = new Int32Array(rows.length);
+    for (let i = rows.length - 1; i >= 0; i--) {
+      const key = keyOf(keys.right, rows[i] as SqlRow, runtime);
+      if (key !== undefined) {
+        next[i] = table.get(key) ?? noRow;
+        table.set(key, i);
+      }
       if (i % 1000 === 999) {
         const pause = runtime.spend(1000);
         if (pause !== undefined) await pause;
       }
     }
     if (table.size === 0 && (kind === "inner" || kind === "semi")) return;
-    const matched = keepsRight ? new Set<SqlRow>() : undefined;
+    const matched = keepsRight ? new Uint8Array(rows.length) : undefined;
     for await (const batch of lefts) {
       const pause = output.pause(batch.length);
       if (pause !== undefined) await pause;
       for (const given of batch) {
         const row = output.begin(given);
         const key = keyOf(keys.left, row, runtime);
-        const bucket = key === undefined ? undefined : table.get(key);
+        const first = key === undefined ? undefined : table.get(key);
         let hasMatch = false;
-        if (bucket !== undefined) {
-          for (const other of bucket) {
+        if (first !== undefined) {
+          for (let at = first; at !== noRow; at = next[at] as number) {
             if ((kind === "semi" || kind === "anti") && condition === undefined) {
               hasMatch = true;
               break;
             }
-            const joined = [...row, ...other];
+            const joined = [...row, ...(rows[at] as SqlRow)];
             if (condition !== undefined) {
               const value = condition(joined, runtime);
               if ((value instanceof Promise ? await value : value) !== true) continue;
             }
             hasMatch = true;
             if (kind === "semi" || kind === "anti") break;
-            matched?.add(other);
+            if (matched !== undefined) matched[at] = 1;
             output.push(joined);
             if (!output.isFull) continue;
             yield output.take();
@@ -170,8 +175,10 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
       if (output.isFull) yield output.take();
     }
     if (matched !== undefined) {
-      for (const row of rows) {
-        if (!matched.has(row)) output.push([...emptyLeft, ...row]);
+      for (const [at, row] of rows.entries()) {
+        const pause = runtime.spend(1);
+        if (pause !== undefined) await pause;
+        if (matched[at] === 0) output.push([...emptyLeft, ...row]);
         if (output.isFull) yield output.take();
       }
     }

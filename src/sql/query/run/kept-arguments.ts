@@ -7,7 +7,7 @@ import type { SqlValue } from "../../values/sql-value.ts";
 import type { AggregateCall } from "../bound/bound-tree.ts";
 import type { Batch } from "./operator.ts";
 import { RowFile, RowFormat } from "./row-file.ts";
-import { isSameKey, keyMaker, type RowKey } from "./row-map.ts";
+import { isSameKey, keyMaker, type RowKey, RowMap } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 import {
   ascending,
@@ -23,7 +23,7 @@ import {
 interface OfGroup {
   readonly rows: Sortable<readonly SqlValue[]>[];
   /** Of the rows in memory. */
-  readonly seen: Set<RowKey> | undefined;
+  readonly seen: RowMap<true> | undefined;
 }
 
 export class KeptArguments {
@@ -33,7 +33,7 @@ export class KeptArguments {
   readonly #keys: readonly Omit<CompiledSortKey, "compute">[];
   readonly #keyOf: ((values: readonly SqlValue[]) => RowKey) | undefined;
   readonly #runtime: Runtime;
-  readonly #groups = new Map<number, OfGroup>();
+  readonly #groups = new RowMap<OfGroup>();
   #bytes = 0;
   /** Its rows: the number of the group, the values of the keys, the arguments. */
   #file: RowFile | undefined;
@@ -55,10 +55,10 @@ export class KeptArguments {
     const key = this.#keyOf?.(args);
     let own = this.#groups.get(group);
     if (own === undefined)
-      this.#groups.set(group, (own = { rows: [], seen: key === undefined ? undefined : new Set() }));
+      this.#groups.set(group, (own = { rows: [], seen: key === undefined ? undefined : new RowMap() }));
     if (key !== undefined) {
       if (own.seen?.has(key) === true) return 0;
-      own.seen?.add(key);
+      own.seen?.set(key, true);
     }
     const values = this.#order.map(({ compute }) => compute(row, this.#runtime));
     const bytes = 32 + bytesOf(args) + bytesOf(values);
@@ -73,7 +73,7 @@ export class KeptArguments {
   /** Moves what is in memory to the file. Returns how many bytes that has freed. */
   async write(): Promise<number> {
     if (this.#groups.size === 0) return 0;
-    this.#file ??= new RowFile(await this.#runtime.files.create(), this.#format());
+    this.#file ??= await RowFile.create(this.#format(), this.#runtime);
     for (const [group, { rows }] of this.#groups) {
       for (const { item, values } of rows) {
         const written = this.#file.add([group, ...values, ...item]);
@@ -98,7 +98,11 @@ export class KeptArguments {
     let state = start;
     if (this.#file === undefined) {
       const rows = await sortItems(this.#groups.get(group)?.rows ?? [], compareKeys(this.#keys), runtime);
-      for (const { item } of rows) state = aggregate.add(state, runtime.environment, ...item);
+      for (const { item } of rows) {
+        state = aggregate.add(state, runtime.environment, ...item);
+        const pause = runtime.spend(1);
+        if (pause !== undefined) await pause;
+      }
       return state;
     }
     if (this.#sorted === undefined) {

@@ -8,7 +8,7 @@
 import { concatBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { Soon } from "../../soon.ts";
 import { hashOf } from "../../values/comparison.ts";
-import type { RowKey } from "./row-map.ts";
+import { type RowKey, RowMap } from "./row-map.ts";
 import type { Runtime } from "./runtime.ts";
 import type { TemporaryFile } from "./temporary-files.ts";
 
@@ -24,7 +24,7 @@ interface Run {
 export class KeySet {
   readonly #runtime: Runtime;
   readonly #mayWrite: boolean;
-  readonly #keys = new Set<RowKey>();
+  readonly #keys = new RowMap<true>();
   readonly #runs: Run[] = [];
   #file: TemporaryFile | undefined;
   #held = 0;
@@ -59,7 +59,7 @@ export class KeySet {
   /** Wait for the result if there is one. */
   add(key: RowKey): Promise<void> | undefined {
     if (this.#keys.has(key)) return undefined;
-    this.#keys.add(key);
+    this.#keys.set(key, true);
     const bytes = 48 + (typeof key === "string" ? key.length : 0);
     if (!this.#mayWrite) this.#runtime.hold(bytes);
     else if (!this.#runtime.holdIfRoom(bytes, this.#held)) return this.#write();
@@ -72,7 +72,7 @@ export class KeySet {
     const file = (this.#file ??= await runtime.files.create());
     const filter = new Uint8Array(this.#keys.size);
     const buckets = Array.from({ length: Math.ceil(this.#keys.size / bucketKeys) }, (): string[] => []);
-    for (const key of this.#keys) {
+    for (const [key] of this.#keys) {
       const text = textOf(key);
       const hash = hashOf(text);
       buckets[hash % buckets.length]?.push(text);
@@ -85,6 +85,7 @@ export class KeySet {
       const parts = buckets.slice(at, at + 64).map((bucket) => utf8(JSON.stringify(bucket)));
       for (const part of parts) starts.push((starts.at(-1) ?? 0) + part.length);
       await file.append(concatBytes(parts));
+      await runtime.spend(parts.length * bucketKeys);
     }
     this.#runs.push({ starts, filter });
     this.#keys.clear();

@@ -9,10 +9,10 @@ import { hashOf } from "../../values/comparison.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { type StoredReader, storedReader, writeStored } from "../../values/stored-value.ts";
-import type { Batch, Operator } from "./operator.ts";
+import { type Batch, batchRows, type Operator } from "./operator.ts";
 import type { RowKey } from "./row-map.ts";
 import type { Runtime } from "./runtime.ts";
-import type { TemporaryFile, TemporaryFiles } from "./temporary-files.ts";
+import type { TemporaryFile } from "./temporary-files.ts";
 
 /** Written and read at once. */
 const pieceBytes = 128 * 1024;
@@ -47,12 +47,12 @@ export class RowFormat {
     out.patchU32(start, out.length - start - 4);
   }
 
-  /** The rows that are complete in these bytes, and what is left. */
-  readAll(bytes: Uint8Array): { readonly rows: Batch; readonly rest: Uint8Array } {
+  /** The rows that are complete in these bytes, `most` at most, and what is left. */
+  readSome(bytes: Uint8Array, most: number): { readonly rows: Batch; readonly rest: Uint8Array } {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     const rows: SqlRow[] = [];
     let position = 0;
-    while (position + 4 <= bytes.length) {
+    while (position + 4 <= bytes.length && rows.length < most) {
       const end = position + 4 + view.getUint32(position, true);
       if (end > bytes.length) break;
       rows.push(this.#read(bytes.subarray(position + 4, end)));
@@ -81,22 +81,29 @@ export function rowFormat(
   return new RowFormat([...variables.map(({ type }) => type), ...more], environment.types);
 }
 
+/** A small write goes to the page cache at once, without a turn of the event loop. So the file itself gives way (R3 of `runtime.ts`). */
 export class RowFile {
   readonly #file: TemporaryFile;
   readonly #format: RowFormat;
+  readonly #runtime: Runtime;
   #out = new ByteWriter(pieceBytes);
   count = 0;
 
-  constructor(file: TemporaryFile, format: RowFormat) {
+  private constructor(file: TemporaryFile, format: RowFormat, runtime: Runtime) {
     this.#file = file;
     this.#format = format;
+    this.#runtime = runtime;
+  }
+
+  static async create(format: RowFormat, runtime: Runtime): Promise<RowFile> {
+    return new RowFile(await runtime.files.create(), format, runtime);
   }
 
   /** Wait for the result if there is one. */
   add(row: SqlRow): Promise<void> | undefined {
     this.#format.write(this.#out, row);
     this.count++;
-    return this.#out.length < pieceBytes ? undefined : this.#flush();
+    return this.#out.length < pieceBytes ? this.#runtime.spend(1) : this.#flush();
   }
 
   async #flush(): Promise<void> {
@@ -113,9 +120,14 @@ export class RowFile {
     for (let at = 0; ; ) {
       const piece = await this.#file.read(at, pieceBytes);
       at += piece.length;
-      const found = this.#format.readAll(concatBytes([rest, piece]));
-      ({ rest } = found);
-      if (found.rows.length > 0) yield found.rows;
+      rest = concatBytes([rest, piece]);
+      for (;;) {
+        const found = this.#format.readSome(rest, batchRows);
+        if (found.rows.length === 0) break;
+        ({ rest } = found);
+        await this.#runtime.spend(found.rows.length);
+        yield found.rows;
+      }
       if (piece.length === 0) return;
     }
   }
@@ -141,9 +153,9 @@ export class Partitions {
     this.#level = level;
   }
 
-  static async create(files: TemporaryFiles, format: RowFormat, level: number): Promise<Partitions> {
+  static async create(runtime: Runtime, format: RowFormat, level: number): Promise<Partitions> {
     const made: RowFile[] = [];
-    for (let i = 0; i < 1 << partitionBits; i++) made.push(new RowFile(await files.create(), format));
+    for (let i = 0; i < 1 << partitionBits; i++) made.push(await RowFile.create(format, runtime));
     return new Partitions(made, level);
   }
 

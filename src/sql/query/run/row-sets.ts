@@ -12,7 +12,7 @@ import type { Variable } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
 import { type Batch, batchesOf, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
 import { canDivide, Partitions, RowFormat } from "./row-file.ts";
-import { keyMaker, type RowKey } from "./row-map.ts";
+import { keyMaker, type RowKey, RowMap } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 import { byNumbers, numberType } from "./sort.ts";
 
@@ -44,8 +44,8 @@ class Overflow {
   }
 
   async newFiles(): Promise<Partitions> {
-    const { files, environment } = this.#runtime;
-    return await Partitions.create(files, new RowFormat(this.#columns, environment.types), this.#level);
+    const { types } = this.#runtime.environment;
+    return await Partitions.create(this.#runtime, new RowFormat(this.#columns, types), this.#level);
   }
 
   release(): void {
@@ -73,7 +73,7 @@ async function* firstRows(
   const { types } = runtime.environment;
   const columns = keepsOrder ? [...keyed.columns, numberType(runtime)] : keyed.columns;
   const overflow = new Overflow(runtime, columns, level);
-  const seen = new Set<RowKey>();
+  const seen = new RowMap<true>();
   let count = 0;
   try {
     for await (const batch of source) {
@@ -86,7 +86,7 @@ async function* firstRows(
         const key = keyed.keyOf(values);
         if (seen.has(key)) continue;
         if (overflow.files === undefined) {
-          seen.add(key);
+          seen.set(key, true);
           bytes += bytesOf(values);
           rows.push(row);
           continue;
@@ -168,7 +168,7 @@ export function setOperation(parts: SetOperationParts): Operator {
 
   /** Counts the rows of the right side, then goes through the left one. With ALL a right row is used up by one left row. */
   async function* compare(lefts: Source, rights: Source, level: number, runtime: Runtime): AsyncGenerator<Batch, void> {
-    const counts = new Map<RowKey, number>();
+    const counts = new RowMap<number>();
     const overflow = new Overflow(runtime, columns, level);
     let leftFiles: Partitions | undefined;
     try {

@@ -157,7 +157,7 @@ class PagedRows {
 
   async #load(page: Page, position: number): Promise<Batch> {
     const bytes = await (this.#file as TemporaryFile).read(page.at, page.length); // a page is in it
-    const { rows } = this.#format.readAll(bytes);
+    const { rows } = this.#format.readSome(bytes, Number.POSITIVE_INFINITY);
     for (const oldest of this.#loaded.keys()) {
       if (this.#loaded.size < loadedPagesMax) break;
       this.#loaded.delete(oldest);

@@ -11,7 +11,6 @@ import type { Compute } from "./compute.ts";
 import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
 import { RowFile, type RowFormat, rowFormat } from "./row-file.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
-import type { TemporaryFiles } from "./temporary-files.ts";
 
 /** Sorted at once: less than a millisecond. */
 const runRows = 1000;
@@ -116,8 +115,8 @@ class SortedRuns {
     return this.#files.length === 0;
   }
 
-  async add(items: readonly Sortable<SqlRow>[], format: RowFormat, files: TemporaryFiles): Promise<void> {
-    const file = new RowFile(await files.create(), format);
+  async add(items: readonly Sortable<SqlRow>[], format: RowFormat): Promise<void> {
+    const file = await RowFile.create(format, this.#runtime);
     this.#files.push(file);
     for (const { item } of items) {
       const written = file.add(item);
@@ -126,7 +125,7 @@ class SortedRuns {
     // As digits are carried when one counts.
     for (let count = ++this.#added; count % filesAtOnce === 0; count /= filesAtOnce) {
       const parts = this.#files.slice(-filesAtOnce);
-      const whole = new RowFile(await files.create(), format);
+      const whole = await RowFile.create(format, this.#runtime);
       this.#files.push(whole);
       for await (const batch of this.merged([], parts)) for (const row of batch) await whole.add(row);
       this.#files.splice(-filesAtOnce - 1, filesAtOnce);
@@ -252,7 +251,7 @@ export async function* sortedRows(
       if (runtime.holdIfRoom(bytes, held)) held += bytes;
       else if (temporaryFiles !== undefined) {
         format ??= formatOf();
-        await runs.add(await sortItems(items, compare, runtime), format, temporaryFiles);
+        await runs.add(await sortItems(items, compare, runtime), format);
         items = [];
         runtime.release(held);
         held = 0;

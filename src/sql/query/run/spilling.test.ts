@@ -7,7 +7,9 @@ import { NodeDisk } from "../../../host/node-disk.ts";
 import { loadParser } from "../../syntax/parse-statement.ts";
 import { MemoryTables } from "../testing/memory-tables.ts";
 import { type QueryResult, runQuery } from "../testing/run-query.ts";
-import { TemporaryFiles } from "./temporary-files.ts";
+import { RowFormat } from "./row-file.ts";
+import { workUnitsMax } from "./runtime.ts";
+import { TemporaryFile, TemporaryFiles } from "./temporary-files.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "althing-spill-"));
 let files: TemporaryFiles;
@@ -116,5 +118,39 @@ describe("with 50 kB of memory", () => {
     const run = runQuery(tables, sql, undefined, { memoryBytesMax: 50_000, temporaryFiles: files });
     await expect(run).rejects.toMatchObject({ sqlState: "22012" });
     expect(readdirSync(join(folder, "rows"))).toEqual([]);
+  });
+});
+
+describe("R3: between two pauses", () => {
+  const numbers = "generate_series(1, 30000) g";
+  it.each([
+    `SELECT max(r) FROM (SELECT rank() OVER (ORDER BY -g) AS r FROM ${numbers}) s`,
+    `SELECT count(*) FROM ${numbers} JOIN generate_series(1, 30000) h ON g = h`,
+    `SELECT count(DISTINCT g) FROM ${numbers}`,
+  ])("few rows go to files or come from them: %s", async (sql) => {
+    let [rows, rowsMost] = [0, 0];
+    const { write, readSome } = RowFormat.prototype;
+    using _writes = vi.spyOn(RowFormat.prototype, "write").mockImplementation(function (this: RowFormat, ...args) {
+      rowsMost = Math.max(rowsMost, ++rows);
+      write.apply(this, args);
+    });
+    using _reads = vi.spyOn(RowFormat.prototype, "readSome").mockImplementation(function (this: RowFormat, ...args) {
+      const found = readSome.apply(this, args);
+      rowsMost = Math.max(rowsMost, (rows += found.rows.length));
+      return found;
+    });
+    const pause = async (): Promise<void> => void (rows = 0);
+    await runQuery(tables, sql, undefined, { memoryBytesMax: 1_000_000, temporaryFiles: files, pause });
+    expect(rowsMost).toBeLessThan(2 * workUnitsMax);
+    expect(rowsMost).toBeGreaterThan(0);
+  });
+
+  it("a set of keys writes one piece of its file", async () => {
+    using append = vi.spyOn(TemporaryFile.prototype, "append");
+    const counts = [0];
+    const pause = async (): Promise<void> => void counts.push(append.mock.calls.length);
+    const sql = `SELECT 0 NOT IN (SELECT g FROM ${numbers})`;
+    await runQuery(tables, sql, undefined, { memoryBytesMax: 1_000_000, temporaryFiles: files, pause });
+    expect(Math.max(...counts.map((count, i) => count - (counts[i - 1] ?? 0)))).toBe(1);
   });
 });
