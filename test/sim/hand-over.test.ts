@@ -24,7 +24,7 @@ async function play(story: (steps: Story) => Promise<void>): Promise<void> {
     loads: [],
     faults: [],
     tuning: {},
-    durationMs: 85_000,
+    durationMs: 95_000,
     operations: async (client) => {
       const call: <T>(work: Parameters<typeof client.call<T>>[1]) => Promise<T> = async (work) => {
         const answer = await client.call(1, work);

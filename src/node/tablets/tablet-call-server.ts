@@ -65,6 +65,8 @@ async function bodyOf(call: TabletCall, work: TabletService, self: NodeId): Prom
     case "look":
       if (!replica.group.isReadyLeader) return undefined; // S4 of `tablet-controller.ts`
       return encodeTabletLeaderInfo(work.leaderInfo(self));
+    case "close-locks":
+      return Uint8Array.of(work.closeLocksIfFree() ? 1 : 0);
     case "middle":
       return (await replica.store.measure()).splitKey ?? EMPTY_BYTES;
     case "transactions":

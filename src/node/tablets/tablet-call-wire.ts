@@ -32,6 +32,8 @@ export type TabletCall =
   /** How far a merge has come. */
   | { readonly type: "merge"; readonly tablet: GroupId }
   | { readonly type: "look"; readonly tablet: GroupId }
+  /** Before a planned merge. One byte, 1: the tablet has no locks, and grants none for a moment. */
+  | { readonly type: "close-locks"; readonly tablet: GroupId }
   /** The key at which a split would halve the tablet. Empty: it has fewer than two keys. */
   | { readonly type: "middle"; readonly tablet: GroupId }
   | { readonly type: "transactions"; readonly tablet: GroupId; readonly limit: number }
@@ -49,7 +51,7 @@ export const ANSWERED = 0;
 export const NOT_HERE = 1;
 
 const VERSION = 1;
-const callTags = ["look", "transactions", "settle", "middle", "merge", "content", "propose"] as const;
+const callTags = ["look", "transactions", "settle", "middle", "merge", "content", "propose", "close-locks"] as const;
 const states = ["waiting", "prepared", "staging", "committed", "aborted"] as const;
 const roles = ["voter", "learner"] as const;
 const leftMerges = ["open", "grown", "called-off"] as const satisfies readonly LeftMerge["type"][];
@@ -78,6 +80,7 @@ export function encodeTabletCall(call: TabletCall): Uint8Array {
   const out = new ByteWriter(64).u8(VERSION).u8(callTags.indexOf(call.type)).varint(call.tablet);
   switch (call.type) {
     case "look":
+    case "close-locks":
     case "middle":
     case "merge":
       break;
@@ -107,6 +110,7 @@ export function decodeTabletCall(bytes: Uint8Array): TabletCall {
   if (type === undefined) throw new BytesError("an unknown call");
   switch (type) {
     case "look":
+    case "close-locks":
     case "middle":
     case "merge":
       return { type, tablet };

@@ -13,8 +13,9 @@
  * S4. A split is complete in the directory only when the new tablet has a leader that has committed an entry. Then most of
  *     its members have its keys on their own disks. Until then they may be only in the logs of the old tablet, so that one is
  *     neither merged nor moved.
- * S5. Row locks are lost with a leader, and their transactions fail. So the leadership goes to the preferred node when nothing is
- *     locked. A tablet that is never without locks is handed over after a minute, but not while a long transaction has one.
+ * S5. Row locks are lost with a leader, and when their keys go to another tablet; their transactions fail. So a change of the leader, and a
+ *     split or merge that the cluster has planned, waits for a moment without such locks (`lock-drain.ts`). For a long transaction a move waits
+ *     ten minutes at most, and a split until the tablet has four times its size.
  *
  * Example for S4: tablet 1000 takes in its neighbour, and is split again at "m". Node 3 has the new tablet 1001, and nodes 1
  * and 2 have both changes in their logs only. All three restart. If the directory named 1001 already, nodes 1 and 2 would begin it
@@ -36,7 +37,7 @@ import { declareMerge, declareSplit, completeSplit, type TabletMap } from "../..
 import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { TabletServer } from "../../txn/tablet/tablet-server.ts";
-import type { TransactionId } from "../../txn/tablet-protocol.ts";
+import { LockDrain } from "./lock-drain.ts";
 import { MergeDriver, type MergeDriverOptions } from "./merge-driver.ts";
 import { nodesFor, slotTable } from "./placement.ts";
 import { decodeTabletLeaderInfo } from "./tablet-call-wire.ts";
@@ -79,7 +80,8 @@ const LOOK_MS = 2_000;
 /** A new leader keeps its role for this time before it is moved to the preferred node. */
 const LEADER_STAYS_MS = 10_000;
 /** S5 */
-const LOCKS_WAIT_MS = 60_000;
+const MOVE_WAITS_MS = 600_000;
+const OVERSIZE = 4;
 /** Two tablets are merged after they have been small and without much load for this time. */
 const SMALL_MS = 60_000;
 
@@ -100,8 +102,11 @@ export class TabletController {
    */
   #lastPreferred: NodeId | undefined;
   #leadsSinceMs: number | undefined;
-  /** S5: since when locks keep the leadership here, and who had them at the last look. */
-  #locked: { readonly sinceMs: number; readonly by: ReadonlySet<TransactionId> } | undefined;
+  /** S5 */
+  readonly #beforeHandOver: LockDrain;
+  readonly #beforeSplit: LockDrain;
+  /** Of a split that waits for locks. To find it takes a look at all rows. */
+  #splitKey: Uint8Array | undefined;
   /** Since when the tablet has been small and without much load. */
   #smallSinceMs: number | undefined;
   /** Since when a member is to be removed. */
@@ -111,6 +116,8 @@ export class TabletController {
   constructor(options: TabletControllerOptions) {
     this.#options = options;
     this.#mergeDriver = new MergeDriver({ ...options, clock: options.ports.clock });
+    this.#beforeHandOver = new LockDrain(options.server, options.ports.clock);
+    this.#beforeSplit = new LockDrain(options.server, options.ports.clock);
     this.#stopListening = options.replica.group.onChange(() => {
       this.#lastPreferred = undefined;
       this.reconcileSoon();
@@ -129,7 +136,8 @@ export class TabletController {
     const { group } = this.#options.replica;
     if (!group.isReadyLeader) {
       this.#leadsSinceMs = undefined;
-      this.#locked = undefined;
+      this.#beforeHandOver.forget();
+      this.#forgetSplit();
       return;
     }
     this.#leadsSinceMs ??= this.#options.ports.clock.monotonicMs();
@@ -182,6 +190,7 @@ export class TabletController {
 
   async #step(descriptor: TabletDescriptor): Promise<boolean> {
     const { change } = descriptor;
+    if (change !== undefined) this.#forgetSplit();
     switch (change?.type) {
       case "split":
         return await this.#split(descriptor, change);
@@ -228,8 +237,10 @@ export class TabletController {
     const upToDate = this.#upToDate(this.#removingSinceMs);
     if (extra.id === group.nodeId) {
       const successor = replicas.find((id) => upToDate.has(id));
-      if (successor !== undefined) await group.transferLeader(successor);
-      return successor === undefined;
+      if (successor === undefined) return true;
+      if (this.#beforeHandOver.step() !== "go" && this.#beforeHandOver.waitedMs < MOVE_WAITS_MS) return true; // S5
+      await this.#handOver(successor);
+      return false;
     }
     if (!replicas.every((id) => upToDate.has(id))) return true;
     await group.changeMembers((now) => now.filter(({ id }) => id !== extra.id));
@@ -252,21 +263,24 @@ export class TabletController {
     const sinceMs = this.#leadsSinceMs ?? ports.clock.monotonicMs();
     const isNews = preferred !== this.#lastPreferred;
     this.#lastPreferred = preferred;
+    if (preferred === replica.group.nodeId) this.#beforeHandOver.forget();
     if (!isNews || preferred === undefined || preferred === replica.group.nodeId) return false;
-    if (ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS || this.#waitsForLocks()) return false;
+    if (ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS) return false;
+    const verdict = this.#beforeHandOver.step(); // S5
+    if (verdict === "draining") this.#lastPreferred = undefined;
+    if (verdict !== "go") return verdict === "draining";
     this.#leadsSinceMs = ports.clock.monotonicMs(); // if the other node does not take over, it is asked again later
-    await replica.group.transferLeader(preferred);
+    await this.#handOver(preferred);
     return false;
   }
 
-  /** S5. Heartbeats and the commit of a holder are requests, so there will be another look. */
-  #waitsForLocks(): boolean {
-    const { server, ports } = this.#options;
-    const [by, before, nowMs] = [new Set(server.lockHolders()), this.#locked, ports.clock.monotonicMs()];
-    const sinceMs = before?.sinceMs ?? nowMs;
-    const isOverdue = nowMs - sinceMs >= LOCKS_WAIT_MS && ![...by].some((holder) => before?.by.has(holder) === true);
-    this.#locked = by.size === 0 || isOverdue ? undefined : { sinceMs, by };
-    return this.#locked !== undefined;
+  async #handOver(to: NodeId): Promise<void> {
+    const { replica, server } = this.#options;
+    try {
+      await replica.group.transferLeader(to);
+    } finally {
+      server.lockGate.open();
+    }
   }
 
   // Splitting
@@ -275,10 +289,24 @@ export class TabletController {
     const { replica, load, limits, directory } = this.#options;
     const isLarge = replica.store.sizeBytes > limits.splitBytes;
     const isHot = load.requestsPerSecond > limits.splitRequestsPerSecond;
-    if (!isLarge && !isHot) return await this.#mergeIfSmall(descriptor);
-    const at = isLarge ? (await replica.store.measure()).splitKey : load.middle(descriptor.range);
+    if (!isLarge && !isHot) {
+      this.#forgetSplit();
+      return await this.#mergeIfSmall(descriptor);
+    }
+    const at = this.#splitKey ?? (isLarge ? (await replica.store.measure()).splitKey : load.middle(descriptor.range));
     if (at === undefined) return false;
+    const verdict = this.#beforeSplit.step(at); // S5
+    if (verdict !== "go" && replica.store.sizeBytes <= OVERSIZE * limits.splitBytes) {
+      this.#splitKey = at;
+      return verdict === "draining";
+    }
+    this.#forgetSplit();
     return await update(directory, declareSplit(directory, descriptor.tablet, at));
+  }
+
+  #forgetSplit(): void {
+    this.#splitKey = undefined;
+    this.#beforeSplit.forget();
   }
 
   /**
@@ -301,6 +329,8 @@ export class TabletController {
     const other = bytes === undefined ? undefined : decodeTabletLeaderInfo(bytes);
     const isSmall = other !== undefined && other.sizeBytes + replica.store.sizeBytes < limits.mergeBytes;
     if (!isSmall || other.requestsPerSecond > limits.splitRequestsPerSecond / 4) return false;
+    const closed = await calls.call(right.replicas, { type: "close-locks", tablet: right.tablet }, LOOK_MS);
+    if (closed?.[0] !== 1) return false; // S5
     return await update(directory, declareMerge(directory, tablet, right.tablet));
   }
 
@@ -318,6 +348,7 @@ export class TabletController {
       if (configuration.outgoing.length > 0 || configurationIndex > commit) return true;
       const meta = encodeBootstrapMeta(withoutQuorums(configuration));
       const outcome = await server.propose({ type: "split", at, child, epoch: descriptor.epoch + 1, meta });
+      if (outcome.type === "committed") server.lockGate.open();
       return outcome.type !== "committed" || outcome.result.type === "done";
     }
     // This node gets a replica of the new tablet too, which soon knows its leader. To ask one member after the other could

@@ -26,6 +26,7 @@ import type {
 } from "../../txn/tablet-protocol.ts";
 import type { TxnLimits } from "../../txn/txn-limits.ts";
 import type { TabletLeaderInfo } from "./keyspace-admin.ts";
+import { LockDrain } from "./lock-drain.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 import { TabletController, type TabletControllerLimits } from "./tablet-controller.ts";
 import { TabletLoad } from "./tablet-load.ts";
@@ -139,6 +140,11 @@ export class TabletService {
     const members = group.members.map(({ id, role }) => ({ id, role }));
     const { sizeBytes } = store;
     return { node, members, sizeBytes, requestsPerSecond: this.load.requestsLastSecond, locks, waiting, intents };
+  }
+
+  /** As `LockDrain.closeIfFree`. */
+  closeLocksIfFree(): boolean {
+    return new LockDrain(this.server, this.#shared.ports.clock).closeIfFree();
   }
 
   /** The directory has changed. */

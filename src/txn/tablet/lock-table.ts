@@ -243,6 +243,19 @@ export class LockTable {
     return all;
   }
 
+  /** All that hold a key from this name on. */
+  holdersFrom(from: string): readonly TransactionId[] {
+    const found: TransactionId[] = [];
+    for (const [transaction, locks] of this.#held) {
+      for (const { name } of locks) {
+        if (name < from) continue;
+        found.push(transaction);
+        break;
+      }
+    }
+    return found;
+  }
+
   /** Another transaction whose hold conflicts with `strength`; undefined: none. */
   conflict(transaction: TransactionId, name: string, strength: LockStrength): TransactionId | undefined {
     const lock = this.#locks.get(name);

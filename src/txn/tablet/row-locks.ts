@@ -92,9 +92,9 @@ export class RowLocks {
     return this.#table.size;
   }
 
-  /** Those that hold a lock or wait for one. */
-  transactions(): Iterable<TransactionId> {
-    return this.#table.transactions();
+  /** Those that hold a lock or wait for one. With `from`, those that hold a lock from this key on. */
+  transactions(from?: Uint8Array): Iterable<TransactionId> {
+    return from === undefined ? this.#table.transactions() : this.#table.holdersFrom(this.#port.latin1(from));
   }
 
   get waiting(): number {

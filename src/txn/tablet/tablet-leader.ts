@@ -171,8 +171,8 @@ export class TabletLeader {
     return { locks: this.#locks.size, waiting, inFlight: this.#inFlight.size, abandoned: this.#inFlight.abandoned };
   }
 
-  lockHolders(): Iterable<TransactionId> {
-    return this.#locks.transactions();
+  lockHolders(from?: Uint8Array): Iterable<TransactionId> {
+    return this.#locks.transactions(from);
   }
 
   /** Transactions that have waited for a lock since `sinceMs` or longer, and who blocks them. */

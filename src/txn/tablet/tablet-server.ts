@@ -47,6 +47,7 @@ import { processOf, transactionId } from "../transaction-id.ts";
 import { defaultTxnLimits, NO_ROOM, type TxnLimits } from "../txn-limits.ts";
 import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
 import { type FreshTimestamps, LeaderLifecycle } from "./leader-lifecycle.ts";
+import { LockGate } from "./lock-gate.ts";
 import { type PendingRequest, PendingRequests } from "./pending-requests.ts";
 import { StuckTransactions } from "./stuck-transactions.ts";
 import { addsData, type TabletCommand, type TabletResult } from "./tablet-command.ts";
@@ -102,6 +103,7 @@ const NOT_PROVED: TabletAnswer = { type: "unavailable", why: "this node does not
 const CLOSED: TabletAnswer = { type: "unavailable", why: "the tablet is closed on this node" };
 const BUSY: TabletAnswer = { type: "unavailable", why: "too many requests wait for the tablet's new leader" };
 const NOT_BEGUN: TabletAnswer = { type: "unavailable", why: "the tablet's new leader was not ready in time" };
+const GATE_CLOSED: TabletAnswer = { type: "unavailable", why: "the tablet is about to be split, merged or moved" };
 const UNKNOWN: TabletAnswer = { type: "unknown" };
 /** Work for more slices than this is large. */
 const LARGE_SLICES = 8;
@@ -110,6 +112,7 @@ const NOBODY: TransactionId = transactionId({ start: TIMESTAMP_ZERO, process: 0,
 
 export class TabletServer {
   readonly tablet: GroupId;
+  readonly lockGate: LockGate = new LockGate();
   readonly #options: TabletServerOptions;
   readonly #limits: TxnLimits;
   readonly #lifecycle: LeaderLifecycle;
@@ -222,6 +225,7 @@ export class TabletServer {
   lockNow(request: LockingRequest): TabletAnswer | undefined {
     if (this.#behindLarge !== undefined) return undefined;
     const nowMs = this.#options.clock.monotonicMs();
+    if (!this.lockGate.admits(request.transaction, nowMs)) return undefined;
     const answer = this.#lifecycle.leader?.lockNow(request, nowMs);
     if (answer === undefined) return undefined;
     this.#lastRequestMs = nowMs;
@@ -267,9 +271,9 @@ export class TabletServer {
     return { leader, locks, waiting: waiting + this.#queue.size, inFlight, intents, staging, oldest: prepared[0] };
   }
 
-  /** Transactions that hold a row lock here, or wait for one. */
-  lockHolders(): Iterable<TransactionId> {
-    return this.#lifecycle.leader?.lockHolders() ?? [];
+  /** Transactions that hold a row lock here, or wait for one. With `from`, those that hold one from this key on. */
+  lockHolders(from?: Uint8Array): Iterable<TransactionId> {
+    return this.#lifecycle.leader?.lockHolders(from) ?? [];
   }
 
   /** Transactions that have prepared here or wait for a lock, oldest first. */
@@ -301,6 +305,8 @@ export class TabletServer {
   #evaluate(leader: TabletLeader, call: PendingRequest, nowMs: number): void {
     const { id, request } = call;
     const { type } = request;
+    if ((type === "lock" || type === "locked-read") && !this.lockGate.admits(request.transaction, nowMs))
+      return this.#calls.answer(call, GATE_CLOSED);
     if (type === "lock" || type === "locked-read" || type === "watch") this.#tickWithin(LOCK_TICK_MS, nowMs);
     if (type === "watch") this.#calls.wait(call); // so that the leader hears when its caller gives up
     // A watch is only a hint, and a proof for each would keep the group from becoming quiescent. Whoever waits at a leader that has been replaced hears of it

@@ -1,0 +1,24 @@
+/**
+ * Keeps transactions from getting their first lock in a tablet, shortly before a change that would lose it.
+ * Leaves  when that is to `node/tablets/lock-drain.ts`. Safety does not depend on it: the commit checks each lock (K3 of `row-locks.ts`).
+ *
+ * It opens by itself after its time. A request that it refuses has done nothing, and its gateway sends it again after a pause.
+ */
+import type { TransactionId } from "../tablet-protocol.ts";
+
+export class LockGate {
+  #closed: { readonly except: ReadonlySet<TransactionId>; readonly untilMs: number } | undefined;
+
+  close(except: ReadonlySet<TransactionId>, untilMs: number): void {
+    this.#closed = { except, untilMs };
+  }
+
+  open(): void {
+    this.#closed = undefined;
+  }
+
+  admits(transaction: TransactionId, nowMs: number): boolean {
+    const closed = this.#closed;
+    return closed === undefined || nowMs >= closed.untilMs || closed.except.has(transaction);
+  }
+}

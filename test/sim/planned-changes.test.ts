@@ -1,0 +1,148 @@
+/** Splits, merges and moves that the cluster plans cost no transaction its locks (S5 of `node/tablets/tablet-controller.ts`). */
+import { expect, test } from "vitest";
+import { assert } from "../../src/base/assert.ts";
+import { utf8 } from "../../src/base/bytes.ts";
+import { runSimulation } from "../../src/sim/simulate.ts";
+import type { PlainTransaction } from "../../src/txn/transaction-service.ts";
+import { keyspaceScenario } from "./lib/keyspace-scenario.ts";
+
+interface Story {
+  /** Begins a transaction with a lock of the key. */
+  lock(key: string): Promise<PlainTransaction>;
+  commit(transaction: PlainTransaction): Promise<string>;
+  /** Writes the keys `m/…`, a kilobyte for each. */
+  fill(from: number, to: number): Promise<void>;
+  remove(from: number, to: number): Promise<void>;
+  /** Four clients run transactions of 300 ms that overlap, with keys at both ends of the keyspace. Returns the outcomes that there were. */
+  overlap(ms: number): Promise<readonly string[]>;
+  /** Moves the first tablet away from its leader. */
+  move(): Promise<void>;
+  sleep(ms: number): Promise<void>;
+  tablets(): Promise<number>;
+  members(): Promise<number>;
+}
+
+async function play(durationMs: number, story: (steps: Story) => Promise<void>, historyMs = 600_000): Promise<void> {
+  let isTold = false;
+  const scenario = keyspaceScenario(1, {
+    consensus: "raft",
+    nodes: 3,
+    loads: [],
+    faults: [],
+    tuning: { controller: { splitBytes: 100_000, mergeBytes: 50_000, historyMs } },
+    durationMs,
+    operations: async (client) => {
+      const call: <T>(work: Parameters<typeof client.call<T>>[1]) => Promise<T> = async (work) => {
+        const answer = await client.call(1, work);
+        assert(answer.type === "answer", "the node answers", answer);
+        return answer.value;
+      };
+      const write = (from: number, to: number, value: Uint8Array | undefined): Promise<void> =>
+        call(async ({ keyspace }) => {
+          for (let i = from; i < to; i++) {
+            const writes = [{ key: utf8(`m/${1_000 + i}`), value, strength: "update" as const }];
+            await keyspace.service.begin({ level: "read-committed" }).commit(writes);
+          }
+        });
+      const lock: Story["lock"] = (key) =>
+        call(async ({ keyspace }) => {
+          const transaction = keyspace.service.begin({ level: "read-committed" });
+          await transaction.run([], { type: "lock", keys: [utf8(key)], strength: "update" });
+          return transaction;
+        });
+      const commit: Story["commit"] = (transaction) => call(async () => (await transaction.commit([])).type);
+      await call(({ keyspace }) => keyspace.bootstrap());
+      await client.sleep(500);
+      await story({
+        lock,
+        commit,
+        fill: (from, to) => write(from, to, new Uint8Array(1_000)),
+        remove: (from, to) => write(from, to, undefined),
+        overlap: async (ms) => {
+          const outcomes = new Set<string>();
+          const run = async (number: number): Promise<void> => {
+            await client.sleep(75 * number);
+            for (let i = 0; i < ms / 300; i++) {
+              const transaction = await lock(`${number === 0 ? "a" : "z"}/${number}`);
+              await client.sleep(300);
+              outcomes.add(await commit(transaction));
+            }
+          };
+          await Promise.all([0, 1, 2, 3].map(run));
+          return [...outcomes];
+        },
+        move: () =>
+          call(async ({ keyspace }) => {
+            const [{ tablet, group } = {}] = keyspace.replicas;
+            assert(tablet !== undefined && group !== undefined, "the node has the tablet");
+            const others = group.members.map(({ id }) => id).filter((id) => id !== group.leader);
+            await keyspace.admin.move(tablet, others);
+          }),
+        sleep: (ms) => client.sleep(ms),
+        tablets: () => call(async ({ keyspace }) => keyspace.descriptors.length),
+        members: () => call(async ({ keyspace }) => (await keyspace.admin.tablets())[0]?.leading?.members.length ?? 0),
+      });
+      isTold = true;
+    },
+  });
+  await runSimulation(scenario);
+  expect(isTold).toBe(true);
+}
+
+test("S5: a tablet that is never without locks is split, and all transactions commit", async () => {
+  await play(15_000, async ({ overlap, fill, tablets }) => {
+    const [outcomes] = await Promise.all([overlap(10_000), fill(0, 130)]);
+    expect(outcomes).toEqual(["committed"]);
+    expect(await tablets()).toBeGreaterThan(1);
+  });
+});
+
+test("S5: a split waits for a long transaction only if its lock would go to the new tablet", async () => {
+  await play(30_000, async ({ lock, commit, fill, sleep, tablets }) => {
+    const [left, right] = [await lock("a"), await lock("z")];
+    await fill(0, 130);
+    await sleep(10_000);
+    expect(await commit(right)).toBe("committed");
+    await sleep(5_000);
+    expect(await tablets()).toBe(2);
+    expect(await commit(left)).toBe("committed");
+  });
+});
+
+test("S5: a tablet of four times the size is split in spite of a lock", async () => {
+  await play(20_000, async ({ lock, commit, fill, sleep, tablets }) => {
+    const forgotten = await lock("z");
+    await fill(0, 420);
+    await sleep(5_000);
+    expect(await tablets()).toBeGreaterThan(1);
+    expect(await commit(forgotten)).toBe("retry");
+  });
+});
+
+test("S5: a merge waits until the right tablet has no locks", async () => {
+  const story = async ({ lock, commit, fill, remove, sleep, tablets }: Story): Promise<void> => {
+    await fill(0, 130);
+    await sleep(5_000);
+    expect(await tablets()).toBe(2);
+    await remove(0, 130);
+    await sleep(15_000);
+    const [left, right] = [await lock("a"), await lock("z")];
+    await sleep(95_000);
+    expect(await tablets()).toBe(2);
+    await commit(right);
+    await sleep(5_000);
+    expect(await tablets()).toBe(1);
+    await commit(left); // its heartbeats have kept the left tablet awake
+  };
+  await play(130_000, story, 3_000); // deleted rows have to be collected
+});
+
+test("S5: a leader that is moved away waits for a long transaction and for short ones", async () => {
+  await play(30_000, async ({ lock, commit, move, overlap, sleep, members }) => {
+    const long = await lock("k");
+    await move();
+    const [outcomes, outcome] = await Promise.all([overlap(15_000), sleep(5_000).then(() => commit(long))]);
+    expect([...outcomes, outcome]).toEqual(["committed", "committed"]);
+    expect(await members()).toBe(2);
+  });
+});
