@@ -22,6 +22,8 @@ import type { EntryOfIndex } from "../storage/table-entries.ts";
 /** About a thousand rows: each step of their commit takes a few milliseconds of the thread that sends the heartbeats. */
 const PART_BYTES = 128 * 1024;
 const PART_ENTRIES = 1_024;
+/** A tablet looks up each key of a part that goes between stored keys, which takes several times as long. So these parts are smaller. */
+const SCATTERED_SHARE = 1 / 4;
 /** Parts that are on their way. The log writes several of them with one sync. */
 const PENDING_MAX = 4;
 /** Each of them takes some seconds if the tablet has no leader. */
@@ -39,6 +41,8 @@ interface Storage<E> {
   last: Uint8Array | undefined;
   /** Nothing in the storage comes after `last`. */
   isOpenEnded: boolean;
+  /** The part that was sent last began before the end of the earlier ones. */
+  isScattered: boolean;
 }
 
 export class BulkWriter<E extends BulkEntry> {
@@ -59,12 +63,13 @@ export class BulkWriter<E extends BulkEntry> {
     const { storage: number } = entry.index;
     let storage = this.#storages.get(number);
     if (storage === undefined) {
-      storage = { part: [], bytes: 0, last: undefined, isOpenEnded: false };
+      storage = { part: [], bytes: 0, last: undefined, isOpenEnded: false, isScattered: false };
       this.#storages.set(number, storage);
     }
     storage.part.push(entry);
     storage.bytes += entry.key.length + entry.value.length;
-    return storage.bytes >= PART_BYTES || storage.part.length >= this.#partEntries ? this.#send(storage) : undefined;
+    const entriesMax = this.#partEntries * (storage.isScattered ? SCATTERED_SHARE : 1);
+    return storage.bytes >= PART_BYTES || storage.part.length >= entriesMax ? this.#send(storage) : undefined;
   }
 
   async finish(): Promise<E | undefined> {
@@ -85,6 +90,7 @@ export class BulkWriter<E extends BulkEntry> {
     if (from === undefined || to === undefined) return undefined;
     if (twin !== undefined) return twin;
     const isBehind = last === undefined || compareBytes(from.key, last) > 0;
+    storage.isScattered = !isBehind;
     if (last === undefined || compareBytes(to.key, last) > 0) storage.last = to.key;
     if (part.some(({ isUnique }) => isUnique)) {
       if (last === undefined) storage.isOpenEnded = await this.#isEmptyFrom(from.key);
