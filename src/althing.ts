@@ -26,10 +26,12 @@ import type { QuorumSpec } from "./consensus/quorum/quorum-spec.ts";
 import { parseQuorums } from "./consensus/quorum/spec-text.ts";
 import { DeleteRangeRequest, PutRequest, RangeRequest } from "./coordination/messages.ts";
 import type { Database } from "./database/database.ts";
-import { openNodeThread } from "./embedded/node-thread.ts";
+import { startNodeWorker } from "./embedded/node-worker.ts";
+import type { ThreadOptions } from "./embedded/served-node.ts";
 import type { CoordinationServices, KeyspaceServices, NodeServices } from "./embedded/services.ts";
 import { type Sql, sqlOf } from "./embedded/sql.ts";
 import type { Files } from "./fs/files/files.ts";
+import { closeWriteGate } from "./host/lmdb/write-gate.ts";
 import type { AlthingNodeStatus } from "./node/node.ts";
 import { type Observer, silentObserver } from "./ports/observer.ts";
 
@@ -233,11 +235,23 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     insecure: options.insecure ?? false,
     version,
     processMetrics: false,
+    loadsOnDemand: options.listen === undefined,
+    expectsRows: true,
   };
   const { observer, memory = false, thread = !memory } = options;
-  if (thread) return new EmbeddedNode(await openNodeThread({ ...server, observer }));
+  if (thread) return new EmbeddedNode(await openInThread(server, observer));
   const { openLocalNode } = await localNodeModule(); // with a thread, only that loads the whole node
   return new EmbeddedNode(await openLocalNode({ ...server, observer: observer ?? silentObserver }));
+}
+
+async function openInThread(server: ThreadOptions["server"], observer: Observer | undefined): Promise<NodeServices> {
+  const started = startNodeWorker(server, observer !== undefined);
+  const { openNodeThread } = await import("./embedded/node-thread.ts").catch(async (error: unknown) => {
+    await closeWriteGate(started.options.writes);
+    await started.worker.terminate();
+    throw error;
+  });
+  return await openNodeThread(started, observer);
 }
 
 /** The built package has the node's 600 modules in one file too, which loads several times as fast (`scripts/lib/bundle.ts`). */

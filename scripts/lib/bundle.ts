@@ -142,11 +142,11 @@ const builtinsWithoutImport: Plugin = {
 };
 
 /**
- * What `import "althing"` has loaded already stays outside of the bundle. A second copy would have its own classes, and
+ * What `althing` loads as modules for a node in a thread stays outside of the bundle. A second copy would have its own classes, and
  * `error instanceof AlthingError` would be false.
  */
 function publicModulesOutside(): Plugin {
-  const loaded = new Set([join(root, "dist/althing.js")]);
+  const loaded = new Set(["dist/althing.js", "dist/embedded/node-thread.js"].map((file) => join(root, file)));
   for (const file of loaded) {
     // tsc writes each import on one line, and leaves out those of types.
     for (const [, path = ""] of readFileSync(file, "utf8").matchAll(/^(?:import|export) [^"\n]*"(\.[^"]+)";$/gm)) {

@@ -7,21 +7,19 @@
  * N1. When the thread ends without `close`, every open call fails, and `failed` resolves with the reason.
  * N2. `close` resolves when the node has closed its files and the thread is gone.
  */
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type Database, openDatabase } from "../database/database.ts";
 import { RemoteTransactions } from "../database/remote/remote-transactions.ts";
 import { Files } from "../fs/files/files.ts";
-import { closeWriteGate, newWriteGate, type WriteGate } from "../host/lmdb/write-gate.ts";
+import { closeWriteGate, type WriteGate } from "../host/lmdb/write-gate.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import { siblingModule } from "../host/sibling-module.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import type { Observer } from "../ports/observer.ts";
-import type { ServerOptions } from "../protocols/server.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import { CallClient } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
@@ -29,21 +27,16 @@ import { etcdClient } from "./etcd-calls.ts";
 import { tellEvents } from "./event-calls.ts";
 import { fileClient } from "./file-calls.ts";
 import { type NodeCallName, nodeCallNames } from "./node-calls.ts";
-import type { KeyspaceCall, OpenedNode, ThreadOptions } from "./served-node.ts";
+import type { NodeWorker } from "./node-worker.ts";
+import type { KeyspaceCall, OpenedNode } from "./served-node.ts";
 import type { CoordinationServices, KeyspaceServices, NodeServices } from "./services.ts";
 import { sqlClient } from "./sql-calls.ts";
 import { StreamClient } from "./stream-calls.ts";
 import { WatchClient } from "./watch-calls.ts";
 
-export interface NodeThreadOptions extends Omit<ServerOptions, "observer"> {
-  /** Called in this thread. undefined: no events cross. */
-  readonly observer: Observer | undefined;
-}
-
-/** Fails as `openServer` does. */
-export async function openNodeThread({ observer, ...server }: NodeThreadOptions): Promise<NodeServices> {
-  const writes = newWriteGate();
-  const thread = new NodeThread({ server, isObserved: observer !== undefined, writes }, observer);
+/** `observer` is called in this thread. Fails as `openServer` does. */
+export async function openNodeThread(started: NodeWorker, observer: Observer | undefined): Promise<NodeServices> {
+  const thread = new NodeThread(started, observer);
   try {
     return thread.services(decodeData<OpenedNode>(await thread.port.call("open", EMPTY_BYTES)));
   } catch (error) {
@@ -64,20 +57,15 @@ class NodeThread {
   readonly #exited = new Deferred<void>();
   #state: "running" | "closing" | "ended" = "running";
 
-  constructor(options: ThreadOptions, observer: Observer | undefined) {
+  constructor({ worker, options, failed, exited }: NodeWorker, observer: Observer | undefined) {
     this.#id = options.server.node.id;
     this.#writes = options.writes;
     this.#observer = observer;
-    // `execArgv`: flags that the application was started with, such as `--input-type`, could keep the thread from starting.
-    this.#worker = new Worker(siblingModule(import.meta.url, "node-thread-main"), {
-      workerData: options,
-      execArgv: [],
-      name: `althing node ${this.#id}`,
-    });
+    this.#worker = worker;
     this.port = new CallClient(this.#worker, nodeCallNames);
     this.#streams = new StreamClient(this.port);
-    this.#worker.on("error", (error) => this.#lost(error));
-    this.#worker.on("exit", (code) => {
+    void failed.then((error) => this.#lost(error));
+    void exited.then((code) => {
       this.#lost(new Error(`it has exited with code ${code}`));
       this.#exited.resolve();
     });

@@ -3,12 +3,15 @@
  * line and embedded nodes use the same. Everything that was opened is closed in reverse order, also when opening fails
  * half-way.
  */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { Scope } from "../base/scope.ts";
 import type { NodeConfig } from "../config/node-config.ts";
 import { ETCD_VERSION } from "../coordination/coordination.ts";
 import { AlarmType } from "../coordination/messages.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
+import { prepareWriterThread } from "../host/lmdb/lmdb-writer.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { openMemoryPorts, openNodePorts } from "../host/node-ports.ts";
 import { nodeTimeZones } from "../host/node-time-zones.ts";
@@ -55,6 +58,10 @@ export interface ServerOptions {
    * application.
    */
   readonly processMetrics: boolean;
+  /** As in `ProtocolServerOptions`. Default: only without a data folder. */
+  readonly loadsOnDemand?: boolean;
+  /** The first transaction will come at once. In a new folder it needs a thread that writes, which then starts beside the node. */
+  readonly expectsRows?: boolean;
   /** Called before SQL is loaded for its first client. */
   readonly beforeSql?: () => void;
   /** The words before a command of the command line, for the console's advice. Default `althing`. */
@@ -108,6 +115,8 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const events = new RecentEvents(options.node.id);
   const observer = fanOut(options.observer, metrics, events);
   const { ports: opened, engines } = await openStorage(options.dir, observer);
+  const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_FOLDER));
+  if (isNew && options.expectsRows === true) prepareWriterThread();
   const ports = options.dev === undefined ? opened : { ...opened, network: options.dev.around(opened.network) };
   const node = scope.own(await AlthingNode.open(ports, engines, options.node));
   const stopSampling = metrics.onCollect(() => sample(metrics, node));
@@ -168,7 +177,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
       traffic,
       calls,
       ...(sql === undefined ? {} : { sql }),
-      loadsOnDemand: options.dir === undefined,
+      loadsOnDemand: options.loadsOnDemand === true || options.dir === undefined,
       limits: options.node.limits,
       timings: { unreadMs: options.node.timings.unreadMs },
       jobSlots: options.jobSlots,

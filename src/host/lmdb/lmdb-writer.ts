@@ -114,6 +114,15 @@ export class LmdbWriter {
 const IDLE_THREADS_MAX = 2;
 const idleThreads: WriterThread[] = [];
 
+/** Starts a thread for the next engine that writes, because that takes some 60 ms. If it fails, that engine tries again and hears why. */
+export function prepareWriterThread(): void {
+  try {
+    giveThread(takeThread());
+  } catch (error) {
+    if (!(error instanceof AlthingError)) throw error;
+  }
+}
+
 function takeThread(): WriterThread {
   for (let thread = idleThreads.pop(); thread !== undefined; thread = idleThreads.pop()) {
     if (thread.ended === undefined) return thread;
@@ -145,6 +154,7 @@ class WriterThread {
     this.#worker.on("message", (answer: WriterAnswer) => this.#answered(answer));
     this.#worker.on("error", (error) => this.#lost(error));
     this.#worker.on("exit", () => this.#lost(undefined));
+    this.#worker.unref();
   }
 
   /** Keeps the process alive only until the answer arrives. */

@@ -22,7 +22,6 @@ import { noMajorityError } from "../../group/members/majority.ts";
 import { PeerCalls } from "../../group/peers/node-calls.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { bootstrapUpdate, nextTablet, TabletMap } from "../../keyspace/tablet-map.ts";
-import { sleep } from "../../ports/clock.ts";
 import type { EngineOpener } from "../../storage/engine/engine.ts";
 import { type CoordinatorOptions, defaultCoordinatorOptions } from "../../txn/gateway/coordinator.ts";
 import { Gateway } from "../../txn/gateway/gateway.ts";
@@ -329,7 +328,7 @@ export class Keyspace {
 
   /** F2. */
   async #bootstrapOnce(): Promise<void> {
-    const { directory, runtime, meta } = this.#options;
+    const { directory, meta } = this.#options;
     await directory.refresh();
     for (let tries = 0; !this.#map.isBootstrapped; tries++) {
       const update = this.#firstTablet(meta.members);
@@ -337,9 +336,27 @@ export class Keyspace {
       else if (tries > 50) {
         const why = "the cluster does not know the data folder of any member yet";
         throw new AlthingError("GROUP_NO_LEADER", `Cannot create the keyspace: ${why}; try again later`);
-      } else await sleep(runtime.ports.clock, BOOTSTRAP_RETRY_MS);
+      } else await this.#membersKnown();
       this.#refreshMap();
     }
+    // No other node could answer meanwhile, and a request that finds no replica is repeated after ever longer pauses.
+    if (meta.members.length === 1) await this.#replicas.reconciled();
+  }
+
+  /** Resolves when all members may hold tablets, or after a pause. */
+  #membersKnown(): Promise<void> {
+    const { directory, runtime, meta } = this.#options;
+    return new Promise((resolve) => {
+      const end = (): void => {
+        timer.cancel();
+        stop();
+        resolve();
+      };
+      const timer = runtime.ports.clock.timer(BOOTSTRAP_RETRY_MS, end);
+      const stop = meta.onChange(() => {
+        if (eligibleNodes(directory, meta.members).length === meta.members.length) end();
+      });
+    });
   }
 
   #refreshMap(): void {

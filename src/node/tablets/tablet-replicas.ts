@@ -177,6 +177,11 @@ export class TabletReplicas<Service extends ReplicaService> {
     });
   }
 
+  /** Resolves when the comparison that is under way has ended. */
+  async reconciled(): Promise<void> {
+    await this.#reconciling;
+  }
+
   /**
    * Closes the services and their groups. A group writes a last checkpoint into the engine, whose owner closes it
    * afterwards.

@@ -62,7 +62,10 @@ interface JoinedText {
 
 /** Its states are what `start` makes, so the casts hold. */
 function joiningText(): AggregateBody {
-  const piecesOf = (state: unknown): Piece<string>[] => [...(state as JoinedText).joined, ...(state as JoinedText).fresh];
+  const piecesOf = (state: unknown): Piece<string>[] => [
+    ...(state as JoinedText).joined,
+    ...(state as JoinedText).fresh,
+  ];
   return {
     start: (): JoinedText => ({ joined: [], fresh: [] }),
     add(state, _, ...args) {

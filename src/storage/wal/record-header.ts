@@ -70,6 +70,17 @@ export const alignUp = (value: number, step: number): number => Math.ceil(value 
 /** Size of a record with such a body, including header and alignment. */
 export const recordBytes = (bodyLength: number): number => alignUp(HEADER_BYTES + bodyLength, RECORD_ALIGNMENT);
 
+/**
+ * The first place from `from` on where a header may begin, or one behind the last. Most of a small log is unused space. This short loop is compiled at
+ * once, and passes it many times as fast as `read`.
+ */
+export function nextMagic(view: DataView, from: number): number {
+  const last = view.byteLength - HEADER_BYTES;
+  let at = from;
+  while (at <= last && view.getUint16(at + 4, true) !== MAGIC) at += RECORD_ALIGNMENT;
+  return at;
+}
+
 /** What all headers of one batch have in common. */
 export interface BatchStamp {
   readonly segment: number;

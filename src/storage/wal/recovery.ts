@@ -11,7 +11,7 @@ import { assert } from "../../base/assert.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { bodyCrc32 } from "./crc32.ts";
-import { HEADER_BYTES, type HeaderCodec, RECORD_ALIGNMENT, recordBytes } from "./record-header.ts";
+import { HEADER_BYTES, type HeaderCodec, nextMagic, RECORD_ALIGNMENT, recordBytes } from "./record-header.ts";
 import { type AssembledLog, type Place, RecoveredLog, type ScannedSegment } from "./recovered-log.ts";
 import type { Segment } from "./segment.ts";
 import { findSegments, segmentName } from "./segment-files.ts";
@@ -93,7 +93,7 @@ function scan(segment: ScannedSegment, log: RecoveredLog, codec: HeaderCodec, ke
   while (at + HEADER_BYTES <= bytes.length) {
     const header = codec.read(bytes, view, at, number);
     if (header === undefined) {
-      at += RECORD_ALIGNMENT;
+      at = nextMagic(view, at + RECORD_ALIGNMENT);
       continue;
     }
     const from = at + HEADER_BYTES;
