@@ -30,7 +30,7 @@ export const bundleEntries: Readonly<Record<string, string>> = {
   "exported-job": "src/client/jobs/exported-job.ts",
   "lmdb-check": "src/host/lmdb/lmdb-check.ts",
   "schema-mirror-main": "src/host/schema-mirror-main.ts",
-  "statement-parser-thread": "src/host/statement-parser-thread.ts",
+  "statement-parser-main": "src/host/statement-parser-main.ts",
   "local-node": "src/embedded/local-node.ts",
   "served-node": "src/embedded/served-node.ts",
 };

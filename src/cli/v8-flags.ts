@@ -40,4 +40,7 @@ let servesSql = false;
 export function setSqlFlags(): void {
   servesSql = true;
   setHeapFlags();
+  // The parser is WebAssembly, and its grammar is one function. To optimize that takes V8 a second and some hundred megabytes, of which the
+  // allocator keeps much. Statements are hardly parsed faster afterwards.
+  setFlagsFromString("--no-wasm-dynamic-tiering --no-wasm-tier-up");
 }

@@ -1,27 +1,38 @@
 /**
- * Large statements are parsed in a thread of their own: a megabyte takes a second, in which the node's thread could send no heartbeats.
+ * Large statements are parsed in a child process: a megabyte takes a second, in which the node's thread could send no heartbeats. A thread would not do,
+ * because the allocator of the C library keeps what a thread has freed: some hundred megabytes after a few texts of 10 MB.
  *
- * Q1. Every text gets one answer. If its parsing takes too long or is cancelled, or the thread dies, that text alone fails: the others go on in a new
- *     thread.
- * Q2. The thread has one text at a time. What it needs for it is limited, and goes with the thread, which ends after some time without work.
+ * Q1. Every text gets one answer. If its parsing takes too long or is cancelled, or the process dies, that text alone fails: the others go on in a new
+ *     process.
+ * Q2. The process has one text at a time. What it needs for it is limited, and goes with the process, which ends after some time without work, and after
+ *     each huge text.
  */
-import { Worker } from "node:worker_threads";
+import { type ChildProcess, spawn } from "node:child_process";
+import { Socket } from "node:net";
+import { fileURLToPath } from "node:url";
+import { deserialize } from "node:v8";
 import { SqlError } from "../sql/sql-error.ts";
 import type { PackedStatements, StatementParser } from "../sql/syntax/packed-statements.ts";
+import { receiveMessages, sendMessage } from "./parser-pipe.ts";
 import { siblingModule } from "./sibling-module.ts";
-import type { ParserReply } from "./statement-parser-thread.ts";
+import type { ParserReply } from "./statement-parser-main.ts";
 
 export interface ParserOptions {
   /** Longest time for one text. 64 MB, the longest that is accepted, take about half of it. */
   readonly parseMs?: number;
-  /** The heap of the thread, without the memory of the parser itself. */
+  /** The heap of the process, without the memory of the parser itself. */
   readonly heapMbMax?: number;
 }
 
 const PARSE_MS = 120_000;
 /** The tree of a statement takes some fifty times the memory of its text. */
 const HEAP_MB_MAX = 2_048;
-const IDLE_MS = 30_000;
+const IDLE_MS = 10_000;
+/** To start a process takes much less time than to parse so many characters, as a rule. */
+const HUGE_TEXT = 4 * 1024 * 1024;
+
+/** Four times the usual stack, for deep trees. And the parser is not optimized: see `cli/v8-flags.ts`. */
+const V8_FLAGS = ["--stack-size=3900", "--no-wasm-dynamic-tiering", "--no-wasm-tier-up"];
 
 interface Job {
   readonly text: string;
@@ -29,12 +40,12 @@ interface Job {
   readonly reject: (error: SqlError) => void;
 }
 
-export class ThreadStatementParser implements StatementParser {
+export class ChildStatementParser implements StatementParser {
   readonly #parseMs: number;
   readonly #heapMbMax: number;
   readonly #waiting: Job[] = [];
   #running: Job | undefined;
-  #worker: Worker | undefined;
+  #child: ChildProcess | undefined;
   /** Of the running text, or of the time without work. */
   #timer: NodeJS.Timeout | undefined;
 
@@ -71,37 +82,46 @@ export class ThreadStatementParser implements StatementParser {
     const job = this.#waiting.shift();
     this.#running = job;
     if (job === undefined) {
-      this.#worker?.unref();
+      this.#child?.unref();
+      pipeOf(this.#child)?.unref();
       this.#timer = setTimeout(() => this.#end(), IDLE_MS).unref();
       return;
     }
-    const worker = (this.#worker ??= this.#start());
-    worker.ref();
-    worker.postMessage(job.text);
+    try {
+      const child = (this.#child ??= this.#start());
+      child.ref();
+      const pipe = pipeOf(child);
+      if (pipe !== undefined) sendMessage(pipe, job.text); // otherwise the child reports its error
+    } catch (error) {
+      return this.#lost(error); // the system has no memory or no descriptor for it
+    }
     const message = `canceling statement: parsing it took more than ${this.#parseMs / 1_000} s`;
     this.#timer = setTimeout(() => this.#giveUp(job, new SqlError("57014", message)), this.#parseMs).unref();
   }
 
-  #start(): Worker {
-    const resourceLimits = { maxOldGenerationSizeMb: this.#heapMbMax, maxYoungGenerationSizeMb: 64 };
-    const worker = new Worker(siblingModule(import.meta.url, "statement-parser-thread"), {
-      execArgv: [],
-      resourceLimits,
-    });
-    worker.on("message", (reply: ParserReply) => {
-      if (this.#worker === worker) this.#answered(reply);
+  #start(): ChildProcess {
+    const program = fileURLToPath(siblingModule(import.meta.url, "statement-parser-main"));
+    const child = spawn(process.execPath, [...V8_FLAGS, `--max-old-space-size=${this.#heapMbMax}`, program], {
+      stdio: ["ignore", "ignore", "ignore", "pipe"],
     });
     const lost = (cause?: unknown): void => {
-      if (this.#worker === worker) this.#lost(cause);
+      if (this.#child === child) this.#lost(cause);
     };
-    worker.on("error", lost);
-    worker.on("exit", () => lost());
-    return worker;
+    child.on("error", lost);
+    child.on("exit", () => lost());
+    const pipe = pipeOf(child);
+    if (pipe === undefined) return child;
+    pipe.on("error", lost);
+    receiveMessages(pipe, (reply) => {
+      if (this.#child === child) this.#answered(deserialize(reply) as ParserReply); // of our own process
+    });
+    return child;
   }
 
   #answered(reply: ParserReply): void {
     const job = this.#running;
     this.#running = undefined;
+    if (job !== undefined && job.text.length >= HUGE_TEXT) this.#end(); // Q2
     if ("packed" in reply) job?.resolve(reply.packed);
     else {
       const { sqlState, message, position, hint } = reply.error;
@@ -112,7 +132,7 @@ export class ThreadStatementParser implements StatementParser {
 
   /** Q1 */
   #lost(cause: unknown): void {
-    this.#worker = undefined;
+    this.#end();
     const job = this.#running;
     this.#running = undefined;
     const hint = "Send the rows in several statements, or with COPY.";
@@ -120,7 +140,7 @@ export class ThreadStatementParser implements StatementParser {
     if (job !== undefined) this.#next();
   }
 
-  /** The parser cannot be interrupted, so its thread ends if it works on this text. */
+  /** The parser cannot be interrupted, so its process ends if it works on this text. */
   #giveUp(job: Job, error: SqlError): void {
     const place = this.#waiting.indexOf(job);
     if (place >= 0) this.#waiting.splice(place, 1);
@@ -134,8 +154,29 @@ export class ThreadStatementParser implements StatementParser {
   }
 
   #end(): void {
-    const worker = this.#worker;
-    this.#worker = undefined;
-    void worker?.terminate();
+    const child = this.#child;
+    this.#child = undefined;
+    if (child?.pid !== undefined) child.kill("SIGKILL");
+  }
+
+  /** Texts that wait fail. Resolves when the process is gone. */
+  async close(): Promise<void> {
+    clearTimeout(this.#timer);
+    const child = this.#child;
+    if (child?.pid === undefined) return;
+    const gone = new Promise((resolve) => child.once("exit", resolve));
+    child.ref();
+    for (const job of this.#waiting.splice(0)) job.reject(closing());
+    if (this.#running === undefined) this.#end();
+    else this.#giveUp(this.#running, closing());
+    await gone;
   }
 }
+
+/** undefined: the process has not started. */
+function pipeOf(child: ChildProcess | undefined): Socket | undefined {
+  const pipe = child?.pid === undefined ? undefined : child.stdio[3];
+  return pipe instanceof Socket ? pipe : undefined;
+}
+
+const closing = (): SqlError => new SqlError("57P01", "terminating connection due to administrator command");

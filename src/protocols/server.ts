@@ -19,7 +19,7 @@ import { fanOut } from "../host/observers/fan-out.ts";
 import { MetricsObserver } from "../host/observers/metrics-observer.ts";
 import { ChildSchemaMirror } from "../host/schema-mirror.ts";
 import { siblingModule } from "../host/sibling-module.ts";
-import { ThreadStatementParser } from "../host/statement-parser.ts";
+import { ChildStatementParser } from "../host/statement-parser.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Observer } from "../ports/observer.ts";
@@ -128,6 +128,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const calls = new CallCounts();
   scope.defer(tellOfCluster(node, events));
   const { keyspace } = node;
+  const parser = scope.own(new ChildStatementParser());
   let cancels: SessionCancels | undefined;
   const sql =
     keyspace === undefined
@@ -150,7 +151,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
             keyspace.descriptors
               .filter((tablet) => rangesOverlap(tablet.range, range))
               .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
-          parser: new ThreadStatementParser(),
+          parser,
           pause: () => node.store.lane.pause("a query of SQL"),
         });
   if (sql !== undefined && keyspace !== undefined) {

@@ -4,6 +4,7 @@
  *
  * Limits are checked with the length that stands in front of each message, before memory is used for it.
  */
+import { freeChunk, freeMemory } from "../../base/sole-memory.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
 
@@ -40,6 +41,8 @@ export interface InvalidMessage {
 const MESSAGE_BYTES_MAX = 128 * 1024 * 1024;
 /** Only those that carry texts and values of users are longer, as in PostgreSQL. */
 const SHORT_BYTES_MAX = 10_000;
+/** The memory of such a message is freed as soon as it is read. The garbage collector would let ten of them lie. */
+const HUGE_BYTES = 1024 * 1024;
 const longLetters = "QPBdF";
 const letters = `${longLetters}DCESHXcfp`;
 
@@ -81,6 +84,7 @@ export class MessageReader {
   /** undefined: more bytes are needed. A message that makes no sense comes at its turn, because the answers to those before it come first. */
   next(): ClientMessage | undefined {
     if (this.#length < this.#wanted) return undefined;
+    const isJoined = this.#pieces.length > 1 && this.#wanted >= HUGE_BYTES;
     const all = this.#joined();
     const from = this.#from;
     const letter = String.fromCharCode(all[from] as number); // five bytes are there
@@ -96,7 +100,16 @@ export class MessageReader {
     } catch (error) {
       if (!(error instanceof SqlError)) throw error;
       return { type: "invalid", letter, error, isLast: false };
+    } finally {
+      // These messages have strings by now, and no view of the bytes.
+      if (isJoined && "QP".includes(letter)) this.#freeHuge(all);
     }
+  }
+
+  #freeHuge(all: Buffer): void {
+    if (this.#length > 0) this.#pieces = [Buffer.from(all.subarray(this.#from))];
+    this.#from = 0;
+    freeMemory(all);
   }
 
   #checkHeader(letter: string, length: number): SqlError | undefined {
@@ -111,9 +124,17 @@ export class MessageReader {
     const [first] = this.#pieces;
     if (first !== undefined && this.#pieces.length === 1) return first;
     if (first !== undefined) this.#pieces[0] = first.subarray(this.#from);
-    const all = Buffer.concat(this.#pieces, this.#length);
+    const isHuge = this.#wanted >= HUGE_BYTES && this.#length >= this.#wanted;
+    const all = isHuge ? this.#joinedHuge() : Buffer.concat(this.#pieces, this.#length);
     this.#pieces = [all];
     this.#from = 0;
+    return all;
+  }
+
+  /** The pieces are freed at once, but not the first one: earlier messages may still use it. */
+  #joinedHuge(): Buffer {
+    const all = Buffer.concat(this.#pieces, this.#length);
+    for (const piece of this.#pieces.slice(1)) freeChunk(piece);
     return all;
   }
 }

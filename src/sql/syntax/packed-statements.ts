@@ -1,5 +1,5 @@
 /**
- * Parsed statements as bytes, for texts that another thread parses. To take over their trees as objects would keep the node's thread as busy as parsing.
+ * Parsed statements as bytes, for texts that another process parses. To take over their trees as objects would keep the node's thread as busy as parsing.
  *
  * P1. Trees become objects one statement after the other, and the rows of a long VALUES in parts of some thousand values. So no turn of the event loop
  *     grows with the text, and neither does what the garbage collector has to look at.
