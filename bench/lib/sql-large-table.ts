@@ -24,13 +24,30 @@ export interface LargeTable {
   readonly summedPerSecond: number;
   readonly summedPerCpuSecond: number;
   readonly worstSelectMs: number;
-  readonly worstSelectInSortMs: number;
+  /** One for each of `heavy`. */
+  readonly worstSelectsBesideMs: readonly number[];
   /** Replicas whose term has changed during the queries. */
   readonly newTerms: number;
 }
 
 const SUMS = 3;
 const SORTED_ROWS = 1_000_000;
+/** The node's own thread does these, the queries with temporary files. */
+const heavy: readonly { readonly name: string; readonly sql: string }[] = [
+  {
+    name: "up to a million rows are sorted",
+    sql: `SELECT max(r) FROM (SELECT rank() OVER (ORDER BY name) AS r FROM large WHERE id < ${SORTED_ROWS}) s`,
+  },
+  {
+    name: "they are joined by a hash table",
+    sql: `SELECT count(*) FROM large a JOIN large b USING (name) WHERE a.id < ${SORTED_ROWS} AND b.id < ${SORTED_ROWS}`,
+  },
+  {
+    name: "they are grouped, one in each group",
+    sql: `SELECT max(c) FROM (SELECT count(*) AS c FROM large WHERE id < ${SORTED_ROWS} GROUP BY name) s`,
+  },
+  { name: "they get an index", sql: `CREATE INDEX ON large (name) WHERE id < ${SORTED_ROWS}` },
+];
 const LINES_AT_ONCE = 10_000;
 /** A tablet that is in use goes to its preferred node 10 s after it got a leader, or after the load. That is no new term because of a query. */
 const HANDOVER_SECONDS = 13;
@@ -118,9 +135,8 @@ export async function measureLargeTable(system: System, rows: number): Promise<L
     return worstMs;
   };
   const worstSelectMs = await worstBeside(sum());
-  // The node's own thread does this one, with temporary files.
-  const sorted = `SELECT max(r) FROM (SELECT rank() OVER (ORDER BY name) AS r FROM large WHERE id < ${SORTED_ROWS}) s`;
-  const worstSelectInSortMs = await worstBeside(client.query(sorted));
+  const worstSelectsBesideMs: number[] = [];
+  for (const { sql } of heavy) worstSelectsBesideMs.push(await worstBeside(client.query(sql)));
   const termsAfter = await termsOf(system);
   return {
     rows,
@@ -128,7 +144,7 @@ export async function measureLargeTable(system: System, rows: number): Promise<L
     summedPerSecond: (rows * 1_000) / median(sums.map(({ ms }) => ms)),
     summedPerCpuSecond: (rows * 1_000) / median(sums.map(({ cpuMs }) => cpuMs)),
     worstSelectMs,
-    worstSelectInSortMs,
+    worstSelectsBesideMs,
     newTerms: [...terms].filter(([replica, term]) => (termsAfter.get(replica) ?? term) !== term).length,
   };
 }
@@ -136,8 +152,10 @@ export async function measureLargeTable(system: System, rows: number): Promise<L
 export function largeTablePage(systems: readonly System[], found: readonly LargeTable[]): string {
   if (found[0] === undefined) return "";
   const whole = (value: number): string => Math.round(value).toLocaleString("en-US");
-  const line = (name: string, field: keyof LargeTable, aim: string): string =>
-    `| ${name} | ${found.map((one) => whole(one[field])).join(" | ")} | ${aim} |`;
+  const lineOf = (name: string, value: (one: LargeTable) => number, aim: string): string =>
+    `| ${name} | ${found.map((one) => whole(value(one))).join(" | ")} | ${aim} |`;
+  const line = (name: string, field: Exclude<keyof LargeTable, "worstSelectsBesideMs">, aim: string): string =>
+    lineOf(name, (one) => one[field], aim);
   return [
     "",
     `| A table of ${whole(found[0].rows)} rows | ${systems.map(({ name }) => name).join(" | ")} | Aim |`,
@@ -146,7 +164,9 @@ export function largeTablePage(systems: readonly System[], found: readonly Large
     line("sum of a column, rows/s", "summedPerSecond", ""),
     line("the same, for each second of processor time", "summedPerCpuSecond", "≥ 600,000"),
     line("worst point select meanwhile, ms", "worstSelectMs", "≤ 60"),
-    line("the same while up to a million rows are sorted", "worstSelectInSortMs", "≤ 60"),
+    ...heavy.map(({ name }, i) =>
+      lineOf(`the same while ${name}`, (one) => one.worstSelectsBesideMs[i] ?? Number.NaN, "≤ 60"),
+    ),
     line("replicas with a new term after these queries", "newTerms", "0"),
     "",
   ].join("\n");
