@@ -10,8 +10,8 @@ interface Story {
   /** Begins a transaction with a lock of the key. */
   lock(key: string): Promise<PlainTransaction>;
   commit(transaction: PlainTransaction): Promise<string>;
-  /** Writes the keys `m/…`, a kilobyte for each. */
-  fill(from: number, to: number): Promise<void>;
+  /** Writes the keys `m/…`, by default a kilobyte for each. */
+  fill(from: number, to: number, bytes?: number): Promise<void>;
   remove(from: number, to: number): Promise<void>;
   /** Four clients run transactions of 300 ms that overlap, with keys at both ends of the keyspace. Returns the outcomes that there were. */
   overlap(ms: number): Promise<readonly string[]>;
@@ -56,7 +56,7 @@ async function play(durationMs: number, story: (steps: Story) => Promise<void>, 
       await story({
         lock,
         commit,
-        fill: (from, to) => write(from, to, new Uint8Array(1_000)),
+        fill: (from, to, bytes = 1_000) => write(from, to, new Uint8Array(bytes)),
         remove: (from, to) => write(from, to, undefined),
         overlap: async (ms) => {
           const outcomes = new Set<string>();
@@ -109,10 +109,10 @@ test("S5: a split waits for a long transaction only if its lock would go to the 
   });
 });
 
-test("S5: a tablet of four times the size is split in spite of a lock", async () => {
+test("S5: a tablet of 16 times the size is split in spite of a lock", async () => {
   await play(20_000, async ({ lock, commit, fill, sleep, tablets }) => {
     const forgotten = await lock("z");
-    await fill(0, 420);
+    await fill(0, 170, 10_000);
     await sleep(5_000);
     expect(await tablets()).toBeGreaterThan(1);
     expect(await commit(forgotten)).toBe("retry");

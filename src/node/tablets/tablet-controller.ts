@@ -15,7 +15,7 @@
  *     neither merged nor moved.
  * S5. Row locks are lost with a leader, and when their keys go to another tablet; their transactions fail. So a change of the leader, and a
  *     split or merge that the cluster has planned, waits for a moment without such locks (`lock-drain.ts`). For a long transaction a move waits
- *     ten minutes at most, and a split until the tablet has four times its size.
+ *     ten minutes at most, and a split until the tablet has 16 times its size (ADR 51).
  *
  * Example for S4: tablet 1000 takes in its neighbour, and is split again at "m". Node 3 has the new tablet 1001, and nodes 1
  * and 2 have both changes in their logs only. All three restart. If the directory named 1001 already, nodes 1 and 2 would begin it
@@ -81,7 +81,7 @@ const LOOK_MS = 2_000;
 const LEADER_STAYS_MS = 10_000;
 /** S5 */
 const MOVE_WAITS_MS = 600_000;
-const OVERSIZE = 4;
+const OVERSIZE = 16;
 /** Two tablets are merged after they have been small and without much load for this time. */
 const SMALL_MS = 60_000;
 

@@ -4,7 +4,7 @@
  * R1. Plans keep nothing of a run, so sessions run one plan at the same time.
  * R2. What a run holds in memory stays below `memoryBytesMax`, or the statement fails with 53200. Operators that write files use all of it
  *     first, so the others may go a quarter above it.
- * R3. After `workUnitsMax` rows the run gives way to the rest of the node.
+ * R3. After `workUnitsMax` rows the run gives way to the rest of the node. Rows that go to a file or come from one count too.
  */
 import { assert } from "../../../base/assert.ts";
 import { SqlError } from "../../sql-error.ts";
