@@ -37,7 +37,7 @@ import { promisify } from "node:util";
 import { assert } from "../base/assert.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
-import type { Disk, DiskFile, DiskLock } from "../ports/disk.ts";
+import type { Disk, DiskFile, DiskLock, WriteOptions } from "../ports/disk.ts";
 import { DirectWrites } from "./direct-writes.ts";
 import { diskError, errnoOf } from "./disk-error.ts";
 import { lockFile } from "./lock-file.ts";
@@ -198,7 +198,7 @@ class NodeFile implements DiskFile {
    * Fails with DISK_FULL if there is no space: a part may have been written, and everything before it can still be
    * read.
    */
-  async write(buffers: readonly Uint8Array[], offset: number, options?: { readonly isCold: boolean }): Promise<void> {
+  async write(buffers: readonly Uint8Array[], offset: number, options?: WriteOptions): Promise<void> {
     assert(Number.isSafeInteger(offset) && offset >= 0, "not an offset", { offset });
     this.#check();
     failIfLatched(this.#health);
@@ -212,7 +212,9 @@ class NodeFile implements DiskFile {
           options?.isCold === true ? await this.#health.direct.write(this.#fd, left, at, length) : undefined;
         const written =
           direct ??
-          (length > SYNC_WRITE_BYTES_MAX || performance.now() < this.#health.throttledUntilMs
+          (options?.isBackground === true ||
+          length > SYNC_WRITE_BYTES_MAX ||
+          performance.now() < this.#health.throttledUntilMs
             ? await this.#writeInPool(left, at)
             : this.#writeHere(left, at));
         at += written;

@@ -11,8 +11,9 @@ export interface DiskFile {
   /**
    * Writes the buffers one after the other at `offset`. The file grows if needed. The data is in the page cache
    * afterwards. `isCold`: nobody will read it soon, so it may go past the page cache. It needs its `sync` all the same.
+   * `isBackground`: the node's thread never waits for it, as it may for a small write.
    */
-  write(buffers: readonly Uint8Array[], offset: number, options?: { readonly isCold: boolean }): Promise<void>;
+  write(buffers: readonly Uint8Array[], offset: number, options?: WriteOptions): Promise<void>;
   /**
    * Reads into `target` from `offset` on. Returns the number of bytes, which is smaller than `target` only at the end
    * of the file.
@@ -49,4 +50,10 @@ export interface Disk {
   /** Locks the folder for this process, until the lock is closed or the process ends. Fails with DATA_LOCKED. */
   lock(path: string): Promise<DiskLock>;
   freeBytes(): Promise<number>;
+}
+
+/** See `DiskFile.write`. */
+export interface WriteOptions {
+  readonly isCold?: boolean;
+  readonly isBackground?: boolean;
 }

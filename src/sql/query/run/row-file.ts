@@ -81,7 +81,7 @@ export function rowFormat(
   return new RowFormat([...variables.map(({ type }) => type), ...more], environment.types);
 }
 
-/** A small write goes to the page cache at once, without a turn of the event loop. So the file itself gives way (R3 of `runtime.ts`). */
+/** It gives way between its rows (R3 of `runtime.ts`): thousands of them fit into one piece. */
 export class RowFile {
   readonly #file: TemporaryFile;
   readonly #format: RowFormat;

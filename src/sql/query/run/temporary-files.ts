@@ -47,7 +47,7 @@ export class TemporaryFile {
   async append(bytes: Uint8Array): Promise<void> {
     const at = this.#length;
     this.#length += bytes.length;
-    await this.#file.write([bytes], at);
+    await this.#file.write([bytes], at, { isBackground: true }); // the system may hold a write up while other files are synced
   }
 
   /** Fewer bytes at the end of the file. */
