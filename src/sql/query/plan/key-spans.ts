@@ -15,7 +15,7 @@ import { encodeKey, type KeyColumn } from "../../values/key-codec.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { conjunctsOf, constantOf, isVolatile, keyOf, variablesIn } from "../bound/expression.ts";
+import { childrenOf, conjunctsOf, constantOf, isVolatile, keyOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { compileSoon } from "../run/compile-expression.ts";
 import type { ComputeSoon } from "../run/compute.ts";
@@ -59,11 +59,13 @@ export interface IndexColumn {
   readonly expression: Expression;
   /** As `keyOf` gives it. */
   readonly key: string;
-  /** Descending, and keys may end with it. Then `\x01` comes before `\x0100`, because its key is the beginning of the other one. */
-  readonly isUnordered: boolean;
 }
 
 const isEquality = ({ operator }: Comparison): boolean => operator === "=" || operator === "any" || operator === "null";
+
+/** Whether it has one value for all rows of the table whose variables are `own`. */
+export const isSameForAll = (e: Expression, own: ReadonlySet<number>): boolean =>
+  !isVolatile(e) && ![...variablesIn(e)].some((id) => own.has(id));
 
 /** What a condition says about one column; undefined: nothing that an index can use. `own` are the variables of the table. */
 function comparisonsOf(condition: Expression, column: IndexColumn, own: ReadonlySet<number>): readonly Comparison[] {
@@ -71,7 +73,7 @@ function comparisonsOf(condition: Expression, column: IndexColumn, own: Readonly
   const { dataType: type } = column.expression;
   const isColumn = (e: Expression): boolean =>
     keyOf(e) === column.key || (e.type === "relabel" && isColumn(e.argument));
-  const isFixed = (e: Expression): boolean => !isVolatile(e) && ![...variablesIn(e)].some((id) => own.has(id));
+  const isFixed = (e: Expression): boolean => isSameForAll(e, own);
   if (condition.type === "is-null" && isColumn(condition.argument)) {
     // a range without a value is everything but the nulls
     return [{ operator: condition.isNegated ? ">=" : "null", values: [], condition }];
@@ -120,8 +122,12 @@ function alternativeComparisons(
 ): readonly Comparison[] {
   const alternatives: (readonly Comparison[])[] = [];
   for (const arg of condition.args) {
-    const found = conjunctsOf(arg).flatMap((part) => comparisonsOf(part, column, own));
+    const parts = conjunctsOf(arg);
+    const found = parts.flatMap((part) => comparisonsOf(part, column, own));
     if (found.length === 0) return [];
+    // in `a = 1 OR ($1 <> 0 AND a = 10 / $1)` the division has to wait for its guard
+    const isComputed = found.some(({ values }) => values.some((value) => childrenOf(value).length > 0));
+    if (isComputed && parts.some((part) => isSameForAll(part, own))) return [];
     alternatives.push(found);
   }
   const inEach = (...operators: readonly Comparison["operator"][]): readonly Comparison[] | undefined => {
@@ -165,17 +171,6 @@ function prefixComparisons(condition: Expression, pattern: Expression): readonly
   return [from, { operator: "<", values: [{ ...pattern, value: after }], condition, isLoose: true }];
 }
 
-/** Whether no key of a type is the beginning of another one. A zero byte in bytea looks like its end. */
-export const endsInKeys = ({ representation }: SqlType): boolean =>
-  !["bytes", "array", "record", "jsonb"].includes(representation);
-
-/** Keys that begin with that of `\x01` include `\x0100`. So a range has all of them, and each row is checked. */
-const loosened = (bound: Comparison): Comparison => ({
-  ...bound,
-  operator: bound.operator.startsWith("<") ? "<=" : ">=",
-  isLoose: true,
-});
-
 /** What the conditions say about an index: perhaps nothing. */
 export function spanOf(
   columns: readonly IndexColumn[],
@@ -190,17 +185,14 @@ export function spanOf(
       found.find(({ operator, values }) => operator === "=" && values.length === 1) ?? found.find(isEquality);
     if (same !== undefined) {
       equal.push(same);
-      if (same.isLoose !== true && endsInKeys(column.expression.dataType)) covered.add(same.condition);
+      if (same.isLoose !== true) covered.add(same.condition);
       // n pairs of values would be n² keys
       if (same.isLoose === true) break;
       continue;
     }
-    if (column.isUnordered) break;
     const lowers = found.filter(({ operator }) => operator === ">" || operator === ">=");
-    const usable = (bound: Comparison | undefined): Comparison | undefined =>
-      bound === undefined || endsInKeys(column.expression.dataType) ? bound : loosened(bound);
-    const lower = usable(lowers.find(({ values }) => values.length > 0) ?? lowers[0]);
-    const upper = usable(found.find(({ operator }) => operator === "<" || operator === "<="));
+    const lower = lowers.find(({ values }) => values.length > 0) ?? lowers[0];
+    const upper = found.find(({ operator }) => operator === "<" || operator === "<=");
     for (const bound of [lower, upper]) if (bound !== undefined && bound.isLoose !== true) covered.add(bound.condition);
     return { equal, lower, upper, covered };
   }
@@ -243,7 +235,7 @@ export function prefixesOf(
   const [only] = values;
   const [column] = columns;
   if (only !== undefined && column !== undefined && values.length === 1) {
-    const typed = [typedAs(column, equal[0]?.values[0])];
+    const typed = [typedAs(column, equal[0])];
     const keyFor = (value: SqlValue): Uint8Array => concatBytes([storage, encodeKey([value], typed, types)]);
     return (runtime) => {
       const found = only(runtime);
@@ -251,7 +243,7 @@ export function prefixesOf(
       return sortedKeys(found, keyFor, runtime);
     };
   }
-  const typed = columns.map((key, i) => typedAs(key, equal[i]?.values[0]));
+  const typed = columns.map((key, i) => typedAs(key, equal[i]));
   const combine = (lists: readonly (readonly SqlValue[])[]): readonly (readonly SqlValue[])[] =>
     lists.reduce<readonly (readonly SqlValue[])[]>(
       (all, list) => all.flatMap((row) => list.map((value) => [...row, value])),
@@ -265,9 +257,10 @@ export function prefixesOf(
 }
 
 /** The value's own type writes it: int4 and int8 have the same keys, but not the same values in memory. */
-function typedAs(column: KeyColumn, value: Expression | undefined): KeyColumn {
-  if (value === undefined || column.type.element !== undefined) return column;
-  return { ...column, type: value.dataType.element ?? value.dataType }; // `= ANY` has an array of them
+function typedAs(column: KeyColumn, comparison: Comparison | undefined): KeyColumn {
+  const written = comparison?.values[0]?.dataType;
+  const type = comparison?.operator === "any" ? written?.element : written;
+  return type === undefined ? column : { ...column, type };
 }
 
 /** In the order of the index, each once. Many keys are made over several turns (R3 of `run/runtime.ts`). */
@@ -294,20 +287,18 @@ function sortedKeys<T>(
 const withoutRepeats = (ordered: readonly Uint8Array[]): readonly Uint8Array[] =>
   ordered.filter((key, i) => i === 0 || compareBytes(ordered[i - 1] as Uint8Array, key) !== 0);
 
-/** Of sorted prefixes those that do not begin with another one, whose range has theirs already. */
-function outermost(ordered: readonly Uint8Array[]): readonly Uint8Array[] {
-  let last: Uint8Array | undefined;
-  return ordered.filter((prefix) => {
-    if (last !== undefined && prefix.length > last.length && compareBytes(prefix.subarray(0, last.length), last) === 0)
-      return false;
-    last = prefix;
-    return true;
-  });
-}
-
 /** All entries of an index. Its prefix alone is the key that protects the table's shape (`catalog/`), and no entry. */
 export function entriesOf(prefix: Uint8Array): KeyRange {
   return { from: successor(prefix), to: prefixRange(prefix).to };
+}
+
+/**
+ * The keys that begin with these values, of which `last` is the last column. The key of the bytea `61` is `61 00`, and that of `61 00` is `61 00 ff 00`:
+ * no next column begins with ff, so the range ends there.
+ */
+function keysWith(prefix: Uint8Array, last: KeyColumn | undefined): KeyRange {
+  if (last?.type.representation !== "bytes") return prefixRange(prefix);
+  return { from: prefix, to: concatBytes([prefix, Uint8Array.of(0xff)]) };
 }
 
 /** The ranges of keys that a span stands for, in their order. */
@@ -318,10 +309,11 @@ export function rangesOf(
   types: SqlTypes,
 ): (runtime: Runtime) => Soon<readonly KeyRange[]> {
   const prefixes = prefixesOf(index, equal, place, types);
-  const column = keyColumnsOf(index, types)[equal.length];
+  const columns = keyColumnsOf(index, types);
+  const column = columns[equal.length];
+  const below = (prefix: Uint8Array): KeyRange => keysWith(prefix, columns[equal.length - 1]);
   if (column === undefined || (lower === undefined && upper === undefined)) {
-    const whole = (found: readonly Uint8Array[]): readonly KeyRange[] =>
-      (found.length > 1 ? outermost(found) : found).map(prefixRange);
+    const whole = (found: readonly Uint8Array[]): readonly KeyRange[] => found.map(below);
     return (runtime) => {
       const found = prefixes(runtime);
       return found instanceof Promise ? found.then(whole) : whole(found);
@@ -331,7 +323,7 @@ export function rangesOf(
     comparison?.values[0] === undefined ? undefined : compileSoon(comparison.values[0], place);
   const [low, high] = [bound(lower), bound(upper)];
   const encode = (value: SqlValue, comparison: Comparison | undefined): Uint8Array =>
-    encodeKey([value], [typedAs(column, comparison?.values[0])], types);
+    encodeKey([value], [typedAs(column, comparison)], types);
   return async (runtime) => {
     const found = await prefixes(runtime);
     const from = low === undefined ? undefined : await low([], runtime);
@@ -349,9 +341,9 @@ export function rangesOf(
         ] as const);
     return found.flatMap((prefix): readonly KeyRange[] => {
       const null_ = prefixRange(concatBytes([prefix, encodeKey([null], [column], types)]));
-      const all = equal.length === 0 ? entriesOf(prefix) : prefixRange(prefix);
+      const all = equal.length === 0 ? entriesOf(prefix) : below(prefix);
       const at = (value: SqlValue, comparison: Comparison | undefined): KeyRange =>
-        prefixRange(concatBytes([prefix, encode(value, comparison)]));
+        keysWith(concatBytes([prefix, encode(value, comparison)]), column);
       const isStrict = (comparison: Comparison | undefined): boolean =>
         comparison?.operator === "<" || comparison?.operator === ">";
       const start =

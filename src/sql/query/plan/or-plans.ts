@@ -74,7 +74,9 @@ const anyOf = (or: Or, args: readonly Expression[]): Expression | undefined =>
 
 /** Its rows and its cost are those with the condition: queries mostly have it, or a LIMIT. */
 function planEither(planner: Planning, test: Expression, [a, b]: readonly [Planned, Planned], wish: Wish): Planned {
-  const isOrdered = a.isOrdered || b.isOrdered;
+  // a sub-query in the order is computed above, in the select list
+  const maySort = wish.order?.some(({ expression }) => mayWait(expression)) !== true;
+  const isOrdered = maySort ? a.isOrdered || b.isOrdered : a.isOrdered && b.isOrdered;
   const inOrder = (one: Planned): Operator =>
     isOrdered && !one.isOrdered && wish.order !== undefined
       ? planner.sorted(one.operator, wish.order, wish)

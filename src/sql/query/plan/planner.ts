@@ -316,7 +316,11 @@ export class Planner implements Planning {
       new Set(),
       outputs.map(({ expression }) => expression),
     );
-    const input = this.plan(node.input, { needed, frame: wish.frame, order, limit: wish.limit, first: wish.first });
+    // `ORDER BY random()` has its values only here: nothing below can know the order, or which rows come first
+    const isKnown = order?.some(({ expression }) => isVolatile(expression)) !== true;
+    const taken = isKnown ? { order, limit: wish.limit, first: wish.first } : {};
+    const input = this.plan(node.input, { needed, frame: wish.frame, ...taken });
+    const isOrdered = isKnown && input.isOrdered;
     const variables = outputs.map(({ variable }) => variable);
     const place = this.placeOver(input.operator, wish.frame);
     const { shown } = input.operator; // as in PostgreSQL's plans, a select list is no operator of its own
@@ -325,7 +329,7 @@ export class Planner implements Planning {
     const isSame =
       expressions.length === input.operator.variables.length &&
       expressions.every((e, i) => e.type === "variable" && e.variable.id === input.operator.variables[i]?.id);
-    if (isSame) return { operator: { ...input.operator, variables }, isOrdered: input.isOrdered };
+    if (isSame) return { operator: { ...input.operator, variables }, isOrdered };
     const operator = expressions.some(mayWait)
       ? projectSoon(
           input.operator,
@@ -339,7 +343,7 @@ export class Planner implements Planning {
           expressions.map((e) => compile(e, place)),
           shown,
         );
-    return { operator, isOrdered: input.isOrdered };
+    return { operator, isOrdered };
   }
 }
 

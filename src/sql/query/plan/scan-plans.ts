@@ -3,6 +3,7 @@
  * The cheapest way wins; one that delivers the wished order saves the sort, and with LIMIT most of the rows.
  */
 import type { Index, StoredIndex, Table } from "../../catalog/relation.ts";
+import type { Soon } from "../../soon.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
@@ -12,14 +13,16 @@ import { planProgram } from "../programs/plan-program.ts";
 import { statesColumn } from "../programs/row-program.ts";
 import { compile, mayWait } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
+import type { Place } from "../run/place.ts";
+import type { Runtime } from "../run/runtime.ts";
 import { lookup, type RowParts, scan } from "../run/scan.ts";
 import { rowsOf } from "./estimate.ts";
 import { implies } from "./implies.ts";
 import {
-  endsInKeys,
   entriesOf,
   type IndexColumn,
   isNarrow,
+  isSameForAll,
   isSingle,
   prefixesOf,
   rangesOf,
@@ -121,23 +124,25 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
   const compute = condition && compile(condition, place);
   const shown = planner.shown(titleOf(best, table, name), [], rows, best.cost, details);
 
+  const guards = plain.filter((e) => isSameForAll(e, own));
   let operator: Operator;
   if (isLookup) {
     operator = lookup({
       parts,
       variables,
-      keys: prefixesOf(best.index, best.span.equal, outside, planner.types),
+      keys: guarded(prefixesOf(best.index, best.span.equal, outside, planner.types), guards, outside),
       condition: compute,
       isDirect: !best.span.equal.some(({ values }) => values.some(mayWait)),
       shown,
     });
   } else {
     const all = entriesOf(storagePrefix(best.index.storage));
+    const ranges = isNarrow(best.span) ? rangesOf(best.index, best.span, outside, planner.types) : () => [all];
     operator = scan({
       table,
       parts,
       variables,
-      ranges: !isNarrow(best.span) ? () => [all] : rangesOf(best.index, best.span, outside, planner.types),
+      ranges: guarded(ranges, guards, outside),
       isIndex: best.secondary !== undefined,
       isReversed: best.direction === "reversed",
       condition: compute,
@@ -149,6 +154,18 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
   }
   if (above !== undefined) operator = planner.filtered(operator, above, wish.frame);
   return { operator, isOrdered: best.direction !== undefined };
+}
+
+/** Conditions that name no column of the table come first: with `$1 <> 0 AND id = 10 / $1` and a zero, no key is computed and nothing is read. */
+function guarded<T>(
+  keys: (runtime: Runtime) => Soon<readonly T[]>,
+  guards: readonly Expression[],
+  outside: Place,
+): (runtime: Runtime) => Soon<readonly T[]> {
+  const guard = conjunction(guards);
+  if (guard === undefined) return keys;
+  const test = compile(guard, outside);
+  return (runtime) => (test([], runtime) === true ? keys(runtime) : []);
 }
 
 function titleOf({ secondary, span, direction }: Path, table: Table, name: string): string {
@@ -185,8 +202,9 @@ function columnsOf(planner: Planning, { columns, table }: Scan, index: StoredInd
         ? variableOf(variable)
         : part.expression && planner.bindStored(part.expression, columns, table.name);
     if (expression === undefined) break;
-    const isUnordered = part.isDescending && part === index.key.at(-1) && !endsInKeys(expression.dataType);
-    found.push({ expression, key: keyOf(expression), isUnordered });
+    // Inverted, the key of `61` is the beginning of that of `61 00`, and may stand before it.
+    if (part.isDescending && expression.dataType.representation === "bytes") break;
+    found.push({ expression, key: keyOf(expression) });
   }
   return found;
 }
@@ -255,7 +273,7 @@ function directionOf(
     const part = index.key[at];
     // all columns of a unique index: no two rows are left to sort
     if (part === undefined) return hasNoTies && index.key.length > 0 ? (direction ?? "forward") : undefined;
-    if (columns[at]?.key !== key || columns[at]?.isUnordered === true) return undefined;
+    if (columns[at]?.key !== key) return undefined;
     const isSame = part.isDescending === isDescending && part.nullsFirst === nullsFirst;
     const isTurned = part.isDescending !== isDescending && part.nullsFirst !== nullsFirst;
     const next = isSame ? "forward" : isTurned ? "reversed" : undefined;

@@ -46,28 +46,31 @@ function readsOuter(node: QueryNode, outer: ReadonlySet<number>): boolean {
 
 const hasQuery = (e: Expression): boolean => e.type === "subquery";
 
-/** The query without its outermost conditions that read outer columns; those go to `taken`. undefined: it does not work for this query. */
+/**
+ * The query without its outermost conditions that read outer columns; those go to `taken`. `isUnread`: nothing reads its columns. undefined: it does not
+ * work for this query.
+ */
 function withoutOuter(
   node: QueryNode,
   outer: ReadonlySet<number>,
   taken: Expression[],
-  isExists: boolean,
+  isUnread: boolean,
 ): QueryNode | undefined {
   const reads = (e: Expression): boolean => [...variablesIn(e)].some((id) => outer.has(id));
   switch (node.type) {
     case "filter": {
       const parts = conjunctsOf(node.condition);
-      const input = withoutOuter(node.input, outer, taken, isExists);
+      const input = withoutOuter(node.input, outer, taken, false);
       if (input === undefined) return undefined;
       taken.push(...parts.filter(reads));
       const condition = conjunction(parts.filter((part) => !reads(part)));
       return condition === undefined ? input : { ...node, input, condition };
     }
     case "project": {
-      const input = withoutOuter(node.input, outer, taken, isExists);
+      const input = withoutOuter(node.input, outer, taken, isUnread);
       if (input === undefined) return undefined;
       // EXISTS does not look at the columns, and the conditions need those below
-      if (isExists) return input;
+      if (isUnread) return input;
       const has = new Set(node.outputs.map(({ variable }) => variable.id));
       const beside = variablesOf(input).filter(({ id }) => !has.has(id));
       const more = beside.map((variable) => ({
@@ -78,15 +81,15 @@ function withoutOuter(
     }
     case "join": {
       if (node.kind !== "inner" || node.isLateral) return node;
-      const left = withoutOuter(node.left, outer, taken, isExists);
-      const right = left && withoutOuter(node.right, outer, taken, isExists);
+      const left = withoutOuter(node.left, outer, taken, false);
+      const right = left && withoutOuter(node.right, outer, taken, false);
       if (left === undefined || right === undefined) return undefined;
       const parts = conjunctsOf(node.condition);
       taken.push(...parts.filter(reads));
       return { ...node, left, right, condition: conjunction(parts.filter((part) => !reads(part))) };
     }
     case "sort":
-      return withoutOuter(node.input, outer, taken, isExists);
+      return withoutOuter(node.input, outer, taken, isUnread);
     default:
       return node;
   }
