@@ -46,6 +46,9 @@ test.each([
     (inner: string) => `select t.a from t join t u on u.id = t.a where u.b in (${inner})`,
     (inner: string) => `select t.a from t join t u on u.id = t.a where u.b not in (${inner})`,
     (inner: string) => `select a from t u where exists (select from t where id = u.a and b not in (${inner}))`,
+    (inner: string) => `select a from t where (id = 1 or a = 2) and b not in (${inner})`,
+    (inner: string) => `select a from t where ($1::int is null or a = $1) and b not in (${inner})`,
+    (inner: string) => `select a from t where b not in (${inner}) group by a order by a desc nulls last limit 5`,
   ].map((around) => [`30 levels of ${around("…")}`, nested(30, "select id from t", around)]),
   ["100 joins", `select 1 from t ${list(100, (i) => `join t t${i} on t${i}.id = t.a`, " ")}`],
 ])("a statement with %s is planned", async (_, text) => {

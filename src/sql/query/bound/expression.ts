@@ -1,4 +1,5 @@
 /** Walking and making expressions. */
+import { exactKeyOf } from "../../values/exact-key.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Expression, QueryNode, Variable } from "./bound-tree.ts";
@@ -208,7 +209,7 @@ function textOfKey(e: Expression): string {
   const children = (): string => childrenOf(e).map(keyOf).join(",");
   switch (e.type) {
     case "constant":
-      return `${e.dataType.oid}:${e.typmod}:${e.value === null ? "null" : String(e.dataType.keyOf(e.value))}`;
+      return `${e.dataType.oid}:${e.typmod}:${e.value === null ? "null" : String(exactKeyOf(e.dataType, e.value))}`;
     case "parameter":
       return `$${e.index}:${e.dataType.oid}`;
     case "variable":

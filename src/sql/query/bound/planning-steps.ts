@@ -16,6 +16,13 @@ let end = Number.POSITIVE_INFINITY;
 /** Of all statements so far. */
 export const stepsSpent = (): number => steps;
 
+/**
+ * Whether a part whose plan began at `since` steps may be planned again, to try another way. Parts inside of parts would multiply the time, and a slower
+ * plan is better than 54001: so only a small part may, and only while most of the statement's steps are left.
+ */
+export const mayPlanAgain = (since: number = steps): boolean =>
+  steps - since < STEPS_MAX / 100 && end - steps > STEPS_MAX * 0.75;
+
 /** W1 */
 export function spend(count = 1): void {
   steps += count;

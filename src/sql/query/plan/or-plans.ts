@@ -6,6 +6,7 @@
  */
 import type { Expression } from "../bound/bound-tree.ts";
 import { conjunctsOf, isVolatile, some, variablesIn } from "../bound/expression.ts";
+import { mayPlanAgain, stepsSpent } from "../bound/planning-steps.ts";
 import { compile, mayWait } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
 import { append, either } from "../run/row-operators.ts";
@@ -34,9 +35,10 @@ export function planFilteredScan(
   wish: Wish,
   optionalLeft: number = OPTIONAL_MAX,
 ): Planned {
+  const steps = stepsSpent();
   let best = planScan(planner, node, conditions, wish);
   const ors = conditions.filter(isPlainOr);
-  if (ors.length === 0 || best.operator.keyed !== undefined) return best;
+  if (ors.length === 0 || best.operator.keyed !== undefined || !mayPlanAgain(steps)) return best;
   // all plans give the same columns
   const parts: Wish = { ...wish, needed: withColumns(wish.needed, conditions), grouping: undefined };
   const own = new Set(node.columns.map(({ id }) => id));
@@ -106,7 +108,7 @@ function planAlternatives(
     inputs.push(operator);
     rows += operator.shown.rows;
     cost += operator.shown.cost;
-    if (cost >= costMax) return undefined;
+    if (cost >= costMax || !mayPlanAgain()) return undefined;
   }
   const operator = append(inputs, inputs[0]?.variables ?? [], planner.shown("Append", inputs, rows, 0));
   return { operator, isOrdered: false };

@@ -6,7 +6,7 @@ import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { isVolatile, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
-import { STEPS_MAX, stepsSpent } from "../bound/planning-steps.ts";
+import { mayPlanAgain, stepsSpent } from "../bound/planning-steps.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
@@ -18,9 +18,6 @@ import { isKeyColumn } from "./estimate.ts";
 import { firstRowsOf, isOrderOf, type Planned, type Planning, type Wish, withColumns } from "./planning.ts";
 
 type Node<T extends QueryNode["type"]> = QueryNode & { readonly type: T };
-
-/** An input whose plan took more steps is not planned a second time. With sorts inside of sorts the time would multiply. */
-const AGAIN_STEPS_MAX = STEPS_MAX / 100;
 
 const expressionsOf = (keys: readonly SortKey[]): readonly Expression[] => keys.map(({ expression }) => expression);
 
@@ -43,7 +40,7 @@ export function planSort(planner: Planning, node: Node<"sort">, wish: Wish): Pla
   const steps = stepsSpent();
   const input = planner.plan(node.input, own);
   if (input.isOrdered || keys.length === 0) return { operator: input.operator, isOrdered };
-  const first = stepsSpent() - steps < AGAIN_STEPS_MAX ? planFirstRows(planner, node.input, keys, own) : undefined;
+  const first = mayPlanAgain(steps) ? planFirstRows(planner, node.input, keys, own) : undefined;
   return { operator: planner.sorted(first ?? input.operator, keys, own), isOrdered };
 }
 
@@ -79,7 +76,7 @@ export function planFirstGroups(planner: Planning, node: Node<"aggregate">, wish
   const key = node.keys[at];
   if (key === undefined || node.sets.length !== 1 || node.sets[0]?.includes(at) !== true) return undefined;
   const order = [{ ...wished, expression: key.expression }];
-  if (!isIndexed(planner, order[0], node.input) || !isFlat(node.input)) return undefined;
+  if (!isIndexed(planner, order[0], node.input) || !isFlat(node.input) || !mayPlanAgain()) return undefined;
   const { operator, isOrdered } = planner.plan(node.input, { needed, frame, order, first });
   return isOrdered ? cut(planner, operator, order, { count, counts: "groups" }, wish) : undefined;
 }

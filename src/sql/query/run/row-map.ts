@@ -6,7 +6,7 @@ import type { SqlValue } from "../../values/sql-value.ts";
 export type RowKey = boolean | number | bigint | string | null;
 
 /** One value that is the same for equal rows only. */
-export function keyMaker(types: readonly SqlType[]): (values: readonly SqlValue[]) => RowKey {
+export function keyMaker(types: readonly Pick<SqlType, "keyOf">[]): (values: readonly SqlValue[]) => RowKey {
   const [first] = types;
   if (first !== undefined && types.length === 1) {
     return (values) => {
@@ -22,7 +22,7 @@ export function keyMaker(types: readonly SqlType[]): (values: readonly SqlValue[
         key += "-";
         continue;
       }
-      const part = (types[i] as SqlType).keyOf(value);
+      const part = (types[i] as (typeof types)[number]).keyOf(value);
       // the length keeps ("a", "bc") and ("ab", "c") apart
       if (typeof part === "string") key += `${part.length}:${part}`;
       else key += `${String(part)};`;

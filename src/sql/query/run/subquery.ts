@@ -5,6 +5,7 @@
 import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
+import { exactKeyOf } from "../../values/exact-key.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
 import { conjunctsOf, isVolatile, variableOf, variablesIn } from "../bound/expression.ts";
@@ -71,7 +72,7 @@ export function compileSubquery(e: Expression & SubqueryExpression, place: Place
   /** The value for one outer row, after which the result needs no memory and no file. */
   const once = (done: Result, row: SqlRow, runtime: Runtime): Soon<SqlValue> =>
     follow(result.value(done, row, runtime), (value) => follow(drop(done, runtime), () => value));
-  const keyOf = keyMaker(reads.map(({ variable }) => variable.type));
+  const keyOf = keyMaker(reads.map(({ variable: { type } }) => ({ keyOf: (value) => exactKeyOf(type, value) })));
   const isKept = !frame.readsShared && !isVolatile(e) && reads.every(({ variable }) => variable.type.isComparable);
   return (row, runtime) => {
     fill(row, runtime);
