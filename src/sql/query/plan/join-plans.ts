@@ -1,4 +1,6 @@
 /** Chooses how two inputs are joined, and in which order several are. */
+import type { Table } from "../../catalog/relation.ts";
+import { storagePrefix } from "../../storage/row-keys.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import {
   childrenOf,
@@ -10,6 +12,7 @@ import {
   variablesIn,
 } from "../bound/expression.ts";
 import { inputsOf, variablesOf, visitExpressions } from "../bound/query-node.ts";
+import { adaptiveJoin } from "../run/adaptive-join.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import { hashJoin } from "../run/hash-join.ts";
 import { type JoinParts, nestedLoop } from "../run/join.ts";
@@ -17,6 +20,7 @@ import { mergeJoin } from "../run/merge-join.ts";
 import type { Operator } from "../run/operator.ts";
 import { Frame } from "../run/place.ts";
 import { project } from "../run/row-operators.ts";
+import { entriesOf } from "./key-spans.ts";
 import { widened } from "./other-types.ts";
 import { isOrderOf, type Planned, type Planning, type Wish } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
@@ -64,7 +68,18 @@ export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
   const pairs = conditions.flatMap((e) => pairOf(e, leftIds, rightIds) ?? []);
   if (keepsOrder && conditions.length > 0 && mayBeLookedUp(node.right)) {
     const taken = isOrdered || wish.order === undefined ? first : undefined;
-    const looked = lookedUp(planner, node, left.operator, conditions, { needed, frame: wish.frame, first: taken });
+    // with other conditions a hash join may compare many more pairs than an index finds
+    const hashed = (lefts: Operator, rights: Operator): Operator =>
+      joined(planner, node, lefts, rights, pairs, undefined, wish, isOrdered ? "ordered-hash" : "hash");
+    const own = { needed, frame: wish.frame, first: taken };
+    const looked = lookedUp(
+      planner,
+      node,
+      left.operator,
+      conditions,
+      own,
+      pairs.length === conditions.length ? hashed : undefined,
+    );
     if (looked !== undefined) return { operator: looked, isOrdered };
   }
   const right = planner.plan(node.right, { needed, frame: wish.frame }).operator;
@@ -278,13 +293,17 @@ function fromTheRight(
   return lookedUp(planner, turned, left, conditions, { needed: ids, frame: wish.frame });
 }
 
-/** Few rows on the left, and an index on the right: each row asks for its partners. undefined: reading the right side once is cheaper. */
+/**
+ * Few rows on the left, and an index on the right: each row asks for its partners. undefined: reading the right side once is cheaper. `hashed` takes over if
+ * that shows only in the run.
+ */
 function lookedUp(
   planner: Planning,
   node: Join,
   left: Operator,
   conditions: readonly Expression[],
   wish: Wish,
+  hashed?: (left: Operator, right: Operator) => Operator,
 ): Operator | undefined {
   const { needed, first = Number.POSITIVE_INFINITY } = wish;
   const right = new Set(variablesOf(node.right).map(({ id }) => id));
@@ -304,5 +323,15 @@ function lookedUp(
   const cost = trial.keyed === undefined ? trial.shown.cost : keyedRowCost;
   // a right side that no index narrows is read once, also if a single left row is expected: that is only a guess
   if (lefts * cost >= hashCost || (trial.keyed === undefined && cost >= whole.shown.cost)) return undefined;
-  return lateral(planner, node, left, inside, rest, needed, wish);
+  if (hashed === undefined || trial.keyed !== undefined)
+    return lateral(planner, node, left, inside, rest, needed, wish);
+  return adaptiveJoin(left, entriesOf(storagePrefix(tableBelow(node.right).rows.storage)), (lefts) => {
+    const [lookups, once] = [lateral(planner, node, lefts, inside, rest, needed, wish), hashed(lefts, whole)];
+    const common = lookups.variables.filter(({ id }) => once.variables.some((other) => other.id === id));
+    return [planner.ordered(lookups, common), planner.ordered(once, common)];
+  });
 }
+
+/** Of a node that may be looked up. */
+const tableBelow = (node: QueryNode): Table =>
+  node.type === "scan" ? node.table : tableBelow(inputsOf(node)[0] as QueryNode); // it has one input

@@ -89,3 +89,18 @@ it("joins whole tables without look-ups, also by integers of two sizes", async (
   expect(await readsOf(sql, 1)).toBe(USERS + POSTS);
   expect(planText(tables, sql).operator.shown.inputs[0]?.shown.title).toBe("Hash Join");
 });
+
+it.each([
+  "JOIN (SELECT kind, count(*) c FROM events GROUP BY 1) e USING (kind)",
+  "LEFT JOIN events e ON e.kind = u.kind AND e.id + 0 = u.id",
+])("stops looking up when an index has few values: %s", async (join) => {
+  const columns = [
+    ["id", "integer"],
+    ["kind", "integer"],
+  ] as const;
+  const rows = Array.from({ length: POSTS }, (_, i) => [String(i), String(i % 2)]);
+  const events = new MemoryTables([{ name: "events", columns, primaryKey: ["id"], indexes: [["kind"]], rows }]);
+  const found = await runQuery(events, `SELECT u.id FROM events u ${join} ORDER BY u.id LIMIT $1`, [900n]);
+  expect(found.rows).toEqual(rows.slice(0, 900).map(([id]) => [id]));
+  expect(events.counts.scanned).toBeLessThan(20 * POSTS); // a look-up for each row would read 450 times as many as there are
+});

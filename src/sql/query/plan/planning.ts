@@ -37,6 +37,8 @@ export interface Planning {
   plan(node: QueryNode, wish: Wish): Planned;
   placeOver(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): Place;
   filtered(input: Operator, condition: Expression, frame: Frame | undefined): Operator;
+  /** Rows with exactly these variables, in this order. */
+  ordered(operator: Operator, variables: readonly Variable[]): Operator;
   /** The first row for each value of `on`. */
   unique(input: Operator, on: readonly Expression[], frame: Frame | undefined): Operator;
   /** `wish`: its order and limit. */

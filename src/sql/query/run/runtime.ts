@@ -41,6 +41,8 @@ export class Runtime {
   /** What operators that write files were allowed above the limit. */
   #extraBytes = 0;
   #work = 0;
+  /** All work so far, in rows. */
+  spent = 0;
 
   /** Somebody calls `end`, so files may stay until then. */
   readonly hasEnd: boolean;
@@ -97,6 +99,7 @@ export class Runtime {
   /** R3. Wait for the result if there is one. */
   spend(rows: number): Promise<void> | undefined {
     this.#work += rows;
+    this.spent += rows;
     if (this.#work < workUnitsMax) return undefined;
     this.#work = 0;
     this.execution.check?.();
