@@ -76,8 +76,10 @@ const anyOf = (or: Or, args: readonly Expression[]): Expression | undefined =>
 
 /** Its rows and its cost are those with the condition: queries mostly have it, or a LIMIT. */
 function planEither(planner: Planning, test: Expression, [a, b]: readonly [Planned, Planned], wish: Wish): Planned {
-  // a sub-query in the order is computed above, in the select list
-  const maySort = wish.order?.some(({ expression }) => mayWait(expression)) !== true;
+  // the order may name sub-queries and columns that only a select list above computes
+  const has = new Set(a.operator.variables.map(({ id }) => id));
+  const isHere = (e: Expression): boolean => !mayWait(e) && [...variablesIn(e)].every((id) => has.has(id));
+  const maySort = (wish.order ?? []).every(({ expression }) => isHere(expression));
   const isOrdered = maySort ? a.isOrdered || b.isOrdered : a.isOrdered && b.isOrdered;
   const inOrder = (one: Planned): Operator =>
     isOrdered && !one.isOrdered && wish.order !== undefined
