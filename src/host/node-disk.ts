@@ -52,6 +52,7 @@ const SPARE_BYTES_MAX = 1024 * 1024;
 const FOLDER_MODE = 0o700;
 /** Linux caches a file in blocks as large as the writes that made it, and looks at the whole block for each small write and sync. */
 const ZEROES = new Uint8Array(64 * 1024);
+const ZEROES_AT_ONCE = 16;
 
 const openFd = promisify(open);
 const closeFd = promisify(close);
@@ -289,14 +290,22 @@ class NodeFile implements DiskFile {
     const before = await this.length();
     try {
       await this.#during(`allocate ${length} bytes for ${this.path}`, async () => {
-        for (let at = before; at < length; ) {
-          at += await this.#writeInPool([ZEROES.subarray(0, Math.min(ZEROES.length, length - at))], at);
+        // Each write takes a turn of this thread, and a node that starts has long turns and waits for its first segment.
+        for (let from = before; from < length; from += ZEROES_AT_ONCE * ZEROES.length) {
+          const starts = Array.from({ length: ZEROES_AT_ONCE }, (_, i) => from + i * ZEROES.length);
+          const writes = starts.map((at) => this.#writeZeroes(at, Math.min(at + ZEROES.length, length)));
+          await Promise.allSettled(writes); // none may come after the cut below
+          await Promise.all(writes);
         }
       });
     } catch (error) {
       if (error instanceof AlthingError && error.code === "DISK_FULL") await this.truncate(before);
       throw error;
     }
+  }
+
+  async #writeZeroes(from: number, to: number): Promise<void> {
+    for (let at = from; at < to; ) at += await this.#writeInPool([ZEROES.subarray(0, to - at)], at);
   }
 
   /** XFS sets aside up to twice the size of a file that grows. Cutting the file at its own length frees that. */

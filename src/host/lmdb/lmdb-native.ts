@@ -128,6 +128,15 @@ function mapBytes(): number {
   return soft === undefined ? MAP_BYTES : Math.min(MAP_BYTES, Math.floor(Number(soft) / 8 / PAGE_BYTES) * PAGE_BYTES);
 }
 
+/** Loads the package before it is needed. If that fails, `openLmdb` tries again and says why. */
+export function prepareLmdb(): void {
+  try {
+    load();
+  } catch (error) {
+    if (!(error instanceof AlthingError)) throw error;
+  }
+}
+
 function load(): typeof import("lmdb") {
   try {
     // As CommonJS the package is one file, and loads in half the time.

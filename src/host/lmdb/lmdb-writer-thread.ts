@@ -10,7 +10,7 @@ import { compareBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { unpackBatch } from "./lmdb-batch.ts";
 import { lmdbError, lmdbWriteError } from "./lmdb-error.ts";
-import { type LmdbStore, openLmdb } from "./lmdb-native.ts";
+import { type LmdbStore, openLmdb, prepareLmdb } from "./lmdb-native.ts";
 import { sealStored } from "./lmdb-value.ts";
 import { verifyLmdb } from "./lmdb-verify.ts";
 import type { WriterAnswer, WriterRequest } from "./lmdb-writer.ts";
@@ -106,6 +106,7 @@ async function carryOut(request: WriterRequest): Promise<void> {
 
 const port = parentPort;
 assert(port !== null, "this file runs as a worker thread");
+prepareLmdb(); // the thread may have been started ahead of its work
 port.on("message", (request: WriterRequest) => {
   const answer = (message: WriterAnswer): void => port.postMessage(message);
   carryOut(request).then(
