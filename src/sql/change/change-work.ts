@@ -151,7 +151,7 @@ export class ChangeWork {
       if (!isSameKey(table, reference.columns, before, after, writer)) this.#needParent(table, reference, key, writer);
     }
     for (const { child, reference } of this.#referencesTo(table)) {
-      if (isSameKey(table, reference.parentColumns, before, after, writer)) continue;
+      if (isSameKey(table, reference.parentColumns, before, after, writer, this.#environment)) continue;
       const from = columnValues(table, reference.parentColumns, before);
       const to = columnValues(table, reference.parentColumns, after);
       if (!from.includes(null)) this.#checks.push({ type: "parent", table, child, reference, from, to });
@@ -198,16 +198,20 @@ export function columnValues(table: Table, columns: readonly number[], row: SqlR
   return columns.map((number) => row[table.columns.findIndex((column) => column.number === number)] ?? null);
 }
 
+/** `asText`: they also have to look the same. A parent that goes from 1.0 to 1.00 takes its children along. */
 function isSameKey(
   table: Table,
   columns: readonly number[],
   before: SqlRow,
   after: SqlRow,
   writer: TypedColumns,
+  asText?: SqlEnvironment,
 ): boolean {
   return columns.every((number) => {
     const at = table.columns.findIndex((column) => column.number === number);
-    return isSame(writer.columnTypes[at], before[at] ?? null, after[at] ?? null);
+    const [type, a, b] = [writer.columnTypes[at], before[at] ?? null, after[at] ?? null];
+    if (!isSame(type, a, b)) return false;
+    return asText === undefined || a === b || type?.textOf(a, asText) === type?.textOf(b, asText);
   });
 }
 

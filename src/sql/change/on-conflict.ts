@@ -69,9 +69,9 @@ export function planConflict(
   };
 }
 
-/** The low 32 bits of `txid_current()`, and never 0. */
+/** The low 31 bits of `txid_current()`, because programs write `xmax::text::int > 0`. Never 0. */
 const transactionId = ({ environment }: ChangeExecution): number =>
-  Math.max(1, Number(BigInt.asUintN(32, environment.transactionTimestamp)));
+  Math.max(1, Number(BigInt.asUintN(31, environment.transactionTimestamp)));
 
 /** The key of the row that is in the way. `own`: this statement has just inserted it. */
 async function existing(
@@ -122,6 +122,8 @@ function arbitersOf(
       ({ oid }) => constraint !== undefined && "index" in constraint && constraint.index === oid,
     );
     if (index !== undefined) return [index];
+    if (constraint !== undefined)
+      throw new SqlError("42809", "constraint in ON CONFLICT clause has no associated index");
     throw new SqlError("42704", `constraint "${infer.conname}" for table "${table.name}" does not exist`);
   }
   const found = inferred(

@@ -2,11 +2,15 @@
  * Keeps foreign keys true after a statement, or at the commit for deferred ones (F1 of `change-work.ts`).
  * The actions of a reference are statements of their own, as in PostgreSQL: they lock, check and cascade like any other.
  */
+import { assert } from "../../base/assert.ts";
+import { keyName } from "../../txn/key-name.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { ForeignKey, Table } from "../catalog/relation.ts";
+import { findCast } from "../functions/casts.ts";
 import { SqlError } from "../sql-error.ts";
 import type { StatementReads, StatementWrites } from "../storage/statement-reads.ts";
 import { indexEntry, rowKey } from "../storage/table-entries.ts";
+import { encodeKey } from "../values/key-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -46,14 +50,54 @@ export async function checkReferences(checks: readonly ReferenceCheck[], context
     if (check === undefined) continue;
     if (check.type === "child") children.push(check);
     // A parent that changed twice has lost its first key once.
-    else
-      parents.set(
-        `${check.reference.oid} ${textOf(check.from, columnTypes(context, check.table, check.reference.parentColumns), context)}`,
-        check,
-      );
+    else parents.set(nameOfKey(check, check.from, context), check);
   }
-  for (const check of parents.values()) await checkParent(check, context);
+  for (const check of inOrder(parents, context)) await checkParent(check, context);
   for (let at = 0; at < children.length; at += AT_ONCE) await checkChildren(children.slice(at, at + AT_ONCE), context);
+}
+
+/** The same for equal values, and only for those. */
+function nameOfKey({ table, reference }: ParentCheck, values: readonly SqlValue[], context: ReferenceContext): string {
+  const types = columnTypes(context, table, reference.parentColumns);
+  const columns = types.map((type) => ({ type, isDescending: false, areNullsFirst: false }));
+  return `${reference.oid} ${keyName(encodeKey(values, columns, context.catalog.types))}`;
+}
+
+/**
+ * Children follow their parent to a key only when the children of its last owner have left it. After `SET id = id + 1` those of 2 go to 3, and then
+ * those of 1 to 2. If parents have exchanged their keys there is no such order: 23505, as in PostgreSQL, which finds the duplicate on the way.
+ */
+function* inOrder(parents: ReadonlyMap<string, ParentCheck>, context: ReferenceContext): Generator<ParentCheck> {
+  const done = new Set<ParentCheck>();
+  const inTheWayOf = (check: ParentCheck): ParentCheck | undefined => {
+    if (check.to === undefined || actionOf(check) !== "cascade") return undefined;
+    const other = parents.get(nameOfKey(check, check.to, context));
+    return other === check ? undefined : other;
+  };
+  for (const first of parents.values()) {
+    const chain = new Set<ParentCheck>();
+    for (
+      let check: ParentCheck | undefined = first;
+      check !== undefined && !done.has(check);
+      check = inTheWayOf(check)
+    ) {
+      if (chain.has(check)) throw exchangedKeys(check, context);
+      chain.add(check);
+    }
+    for (const check of [...chain].reverse()) {
+      done.add(check);
+      yield check;
+    }
+  }
+}
+
+function exchangedKeys({ table, reference }: ParentCheck, { catalog }: ReferenceContext): SqlError {
+  const constraint = table.indexes.find(({ oid }) => oid === reference.parentIndex)?.name ?? "";
+  return new SqlError("23505", `duplicate key value violates unique constraint "${constraint}"`, {
+    detail: `Rows cannot exchange their keys while "${reference.name}" cascades.`,
+    ...tableFields(table, catalog.types),
+    constraint,
+  });
 }
 
 /** With the tables and the reference of this catalog: they may have other names or storages than at the time of the change. undefined: they are gone. */
@@ -128,7 +172,9 @@ function parentKey(
     if (value === null || from === undefined || to === undefined || from.oid === to.oid) ordered.push(value);
     else {
       try {
-        ordered.push(to.parse(from.textOf(value, context.environment), -1, context.environment));
+        const cast = findCast(from, to, "assignment");
+        assert(cast !== undefined, "the type of a child casts to that of its parent", { reference: reference.name });
+        ordered.push(cast.convert(context.environment, value, -1, false));
       } catch (error) {
         if (error instanceof SqlError) return undefined; // 5000000000 is no int4
         throw error;
@@ -146,17 +192,22 @@ function nameOf(table: Table, { catalog }: ReferenceContext): string {
   return `${quoted(schema?.name ?? "public")}.${quoted(table.name)}`;
 }
 
-function whereChild(child: Table, { columns }: Reference, first = 1): string {
+const BPCHAR = 1042;
+
+/** `types`: of the parameters. A parent of type `char(n)` decides that spaces at the end do not count. */
+function whereChild(child: Table, { columns }: Reference, types: readonly number[]): string {
   return columns
-    .map(
-      (number, i) => `${quoted(child.columns.find((column) => column.number === number)?.name ?? "")} = $${first + i}`,
-    )
+    .map((number, i) => {
+      const column = child.columns.find((candidate) => candidate.number === number);
+      const cast = types[i] === BPCHAR && column?.type !== BPCHAR ? "::pg_catalog.bpchar" : "";
+      return `${quoted(column?.name ?? "")}${cast} = $${i + 1}`;
+    })
     .join(" AND ");
 }
 
 async function hasChild({ table, reference, values }: ChildCheck, context: ReferenceContext): Promise<boolean> {
   const types = columnTypes(context, table, reference.columns).map(({ oid }) => oid);
-  const sql = `SELECT 1 FROM ${nameOf(table, context)} WHERE ${whereChild(table, reference)} LIMIT 1`;
+  const sql = `SELECT 1 FROM ${nameOf(table, context)} WHERE ${whereChild(table, reference, types)} LIMIT 1`;
   return (await context.session.run(sql, values, types)).length > 0;
 }
 
@@ -165,7 +216,7 @@ async function checkParent(check: ParentCheck, context: ReferenceContext): Promi
   const action = actionOf(check);
   const name = nameOf(child, context);
   const types = columnTypes(context, table, reference.parentColumns).map(({ oid }) => oid);
-  const where = whereChild(child, reference);
+  const where = whereChild(child, reference, types);
   const names = reference.columns.map((number) =>
     quoted(child.columns.find((column) => column.number === number)?.name ?? ""),
   );

@@ -263,10 +263,19 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
     onUpdate: actions[node.fk_upd_action ?? "a"] ?? "no-action",
     onDelete: actions[node.fk_del_action ?? "a"] ?? "no-action",
   };
+  if (columns.some(({ generated }) => generated !== undefined)) checkWritesNothing(ddl, reference);
   // Whoever deletes a parent without knowing of this reference has to be done before the children are looked at.
   if (!isOwn) await ddl.change.lockTable(parent.rows);
   const constraint: Constraint = { oid: ddl.change.newOid(), name, ...common(node), ...reference };
   return { table: { ...table, constraints: [...table.constraints, constraint] }, constraint, index: undefined };
+}
+
+/** No action can set a generated column. */
+function checkWritesNothing(ddl: DdlContext, { onUpdate, onDelete }: ForeignKey): void {
+  const sets = (action: ReferenceAction): boolean => action === "set-null" || action === "set-default";
+  const event = sets(onUpdate) || onUpdate === "cascade" ? "UPDATE" : sets(onDelete) ? "DELETE" : undefined;
+  if (event !== undefined)
+    throw ddl.error("42601", `invalid ON ${event} action for foreign key constraint containing generated column`);
 }
 
 /** Values of both columns have to be comparable by their keys: the same type, or one that casts to it. */

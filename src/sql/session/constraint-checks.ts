@@ -19,6 +19,8 @@ const ALL = 0;
 
 export class ConstraintChecks {
   readonly #setup: StatementSetup;
+  /** While checks run: those of their statement, and then those of each action of a foreign key. */
+  #queue: (readonly ConstraintCheck[])[] | undefined;
 
   constructor(setup: StatementSetup) {
     this.#setup = setup;
@@ -86,9 +88,26 @@ export class ConstraintChecks {
     throw new SqlError("42704", `constraint "${relname}" does not exist`);
   }
 
-  /** The rows are written, so this never makes their statement run again (R1 of `statement-runner.ts`). */
+  /**
+   * What an action leaves to check waits for the other actions, as in PostgreSQL. A shop goes, and with it its goods and its sales. Sales also name
+   * goods, with NO ACTION: that is looked at when both are gone.
+   */
   async #check(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<void> {
     if (checks.length === 0) return;
+    if (this.#queue !== undefined) {
+      this.#queue.push(checks);
+      return;
+    }
+    this.#queue = [checks];
+    try {
+      for (const next of this.#queue) await this.#checkNow(next, block);
+    } finally {
+      this.#queue = undefined;
+    }
+  }
+
+  /** The rows are written, so this never makes their statement run again (R1 of `statement-runner.ts`). */
+  async #checkNow(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<void> {
     const keys = checks.filter((check) => check.type === "key");
     const references = checks.filter((check) => check.type !== "key");
     try {
