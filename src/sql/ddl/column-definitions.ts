@@ -5,7 +5,7 @@
 import type { ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
 import type { Column, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import { planStoredExpression, planTableExpression } from "../query/table-expressions.ts";
-import { notSupported } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -218,6 +218,23 @@ export function checkDefault(
   planTableExpression(context, table, { node, text: ddl.text }, use);
 }
 
+/** For a column that had the type `old`. A literal in its default keeps that type: `numeric DEFAULT '1.5'` gives 2 as an integer. */
+export function withOldDefault(ddl: DdlContext, table: Table, old: number, column: Column): Column {
+  const context = { ...ddl.plan, catalog: ddl.change.catalog };
+  const [from, to] = [old, column.type].map((oid) => context.catalog.types.byOid(oid));
+  if (column.default === undefined || from === undefined || to === undefined || from === to) return column;
+  const { sql, searchPath } = column.default;
+  const isLiteral = /^[eE]?'(?:[^']|'')*'$/.test(sql);
+  const kept = { sql: isLiteral ? `${sql}::${relationText(from.schema, from.name)}` : sql, searchPath };
+  try {
+    columnExpression(context, table, kept, column, "DEFAULT expressions");
+  } catch (error) {
+    if (!(error instanceof SqlError) || error.sqlState !== "42804") throw error;
+    throw ddl.error("42804", `default for column "${column.name}" cannot be cast automatically to type ${to.sqlName}`);
+  }
+  return { ...column, default: kept };
+}
+
 /** The expression of a generated column, when all columns of the table are known. */
 export function checkGenerated(ddl: DdlContext, table: Table, column: Column): void {
   if (column.generated === undefined) return;
@@ -236,4 +253,5 @@ export function checkGenerated(ddl: DdlContext, table: Table, column: Column): v
     throw ddl.error("42P17", "generation expression is not immutable");
 }
 
-const isSystemColumn = (name: string): boolean => ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"].includes(name);
+export const isSystemColumn = (name: string): boolean =>
+  ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"].includes(name);

@@ -8,6 +8,7 @@ import type { AlterObjectSchemaStmt, AlterOwnerStmt, CommentStmt, Node, RenameSt
 import type { CatalogObject, StoredExpression, Table, View } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
+import { isSystemColumn } from "./column-definitions.ts";
 import { columnOf } from "./constraints.ts";
 import { type DdlContext, nameOfRange } from "./ddl-context.ts";
 import { rangeOf } from "./drop.ts";
@@ -134,6 +135,8 @@ function renameColumn(ddl: DdlContext, table: Table | View, before: string, name
   if (table.columns.some((other) => other.name === name)) {
     throw ddl.error("42701", `column "${name}" of relation "${table.name}" already exists`);
   }
+  if (table.kind === "table" && isSystemColumn(name))
+    throw ddl.error("42701", `column name "${name}" conflicts with a system column name`);
   const withName = <T extends { readonly name: string }>(it: T): T => (it.name === before ? { ...it, name } : it);
   if (table.kind === "view") return { ...table, columns: table.columns.map(withName) };
   // Expressions of a table name its columns alone or behind the table's name.
@@ -162,7 +165,9 @@ export function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStmt): st
   const schema = ddl.schemaFor(newschema);
   const before = ddl.change.catalog;
   if (objectType === "OBJECT_TYPE") {
-    ddl.change.put({ ...userTypeOf(ddl, statement.object), schema: schema.oid });
+    const type = userTypeOf(ddl, statement.object);
+    if (type.schema !== schema.oid) checkNoTypeIn(ddl, schema.name, type.name);
+    ddl.change.put({ ...type, schema: schema.oid });
     followRenames(ddl, before);
     return "ALTER TYPE";
   }
@@ -172,13 +177,24 @@ export function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStmt): st
     ddl.notice("00000", `relation "${nameOfRange(relation)}" does not exist, skipping`);
     return tagOf(objectType);
   }
-  checkFree(ddl, schema.oid, found.name);
+  if (found.kind === "sequence" && found.ownedBy !== undefined)
+    throw ddl.error("0A000", "cannot move an owned sequence into another schema");
+  if (found.schema === schema.oid) return tagOf(objectType);
   const owned = [...ddl.change.catalog.objects()].filter(
     (it) => it.kind === "sequence" && it.ownedBy?.table === found.oid,
   );
+  for (const { name } of [found, ...(found.kind === "table" ? found.indexes : []), ...owned])
+    if (ddl.isTaken(schema, name))
+      throw ddl.error("42P07", `relation "${name}" already exists in schema "${schema.name}"`);
+  if (found.kind !== "sequence") checkNoTypeIn(ddl, schema.name, found.name);
   ddl.change.put({ ...found, schema: schema.oid }, ...owned.map((it) => ({ ...it, schema: schema.oid })));
   followRenames(ddl, before);
   return tagOf(objectType);
+}
+
+function checkNoTypeIn(ddl: DdlContext, schema: string, name: string): void {
+  if (ddl.change.catalog.types.byName(name, schema) !== undefined)
+    throw ddl.error("42710", `type "${name}" already exists in schema "${schema}"`);
 }
 
 export function changeOwner(ddl: DdlContext, statement: AlterOwnerStmt): string {

@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, init_params() in src/backend/commands/sequence.c, for the defaults and the messages.
  */
 import type { AlterSeqStmt, CreateSeqStmt, DefElem, Node } from "@pgsql/types";
-import type { Sequence, Table } from "../catalog/relation.ts";
+import type { Column, Sequence, Table } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -134,8 +134,12 @@ export async function alteredSequence(
   const others = options.filter((option) => as(option, "DefElem")?.defname !== "restart");
   const changed = { ...sequence, ...sequenceNumbers(ddl, others, sequence) };
   if (restart === undefined) return changed;
-  ddl.change.discardStorage(sequence.storage);
   const at = restart.arg === undefined ? undefined : String(numberOf(restart.arg));
+  if (at !== undefined && BigInt(at) < BigInt(changed.min))
+    throw ddl.error("22023", `RESTART value (${at}) cannot be less than MINVALUE (${changed.min})`);
+  if (at !== undefined && BigInt(at) > BigInt(changed.max))
+    throw ddl.error("22023", `RESTART value (${at}) cannot be greater than MAXVALUE (${changed.max})`);
+  ddl.change.discardStorage(sequence.storage);
   const { restartAt: _, ...plain } = changed;
   return { ...plain, storage: await ddl.change.newStorage(), ...(at === undefined ? {} : { restartAt: at }) };
 }
@@ -165,19 +169,34 @@ export async function columnSequence(
   options: readonly Node[],
   name: string,
 ): Promise<Sequence> {
-  const sequence: Sequence = {
+  const given = options.map((node) => as(node, "DefElem")).find((option) => option?.defname === "sequence_name");
+  const [ownName, schemaName] = namesOf(as(given?.arg, "List")?.items).toReversed();
+  const schema = ddl.schemaFor(schemaName ?? ddl.schemaName(table.schema));
+  if (schema.oid !== table.schema) throw notSupported("the sequence of a column in another schema than its table");
+  if (ownName !== undefined && (ownName === table.name || ddl.isTaken(schema, ownName)))
+    throw ddl.error("42P07", `relation "${ownName}" already exists`);
+  return {
     oid: ddl.change.newOid(),
     kind: "sequence",
     schema: table.schema,
-    name,
+    name: ownName ?? name,
     owner: ddl.user,
     storage: await ddl.change.newStorage(),
-    ...sequenceNumbers(ddl, options, undefined),
+    ...sequenceNumbers(ddl, [typeOption(ddl, column.type), ...options]),
     ownedBy: { table: table.oid, column: column.number },
   };
-  const hasType = options.some((option) => as(option, "DefElem")?.defname === "as");
-  if (hasType) return sequence;
-  const range = ranges.get(column.type);
-  const isDefault = sequence.max === String(2n ** 63n - 1n);
-  return { ...sequence, type: column.type, max: isDefault && range !== undefined ? String(range[1]) : sequence.max };
+}
+
+/** The sequence of an identity column gets the new type of the column. That of a serial column keeps its own. */
+export function followIdentity(ddl: DdlContext, { identity, sequence: oid, type }: Column): void {
+  const sequence = ddl.change.catalog.relationOf(oid ?? 0);
+  if (identity === undefined || sequence?.kind !== "sequence") return;
+  ddl.change.put({ ...sequence, ...sequenceNumbers(ddl, [typeOption(ddl, type)], sequence) });
+}
+
+/** `AS smallint` */
+function typeOption(ddl: DdlContext, type: number): Node {
+  if (!ranges.has(type)) throw ddl.error("22023", "identity column type must be smallint, integer, or bigint");
+  const names = ["pg_catalog", ddl.change.catalog.types.byOid(type)?.name ?? ""].map((sval) => ({ String: { sval } }));
+  return { DefElem: { defname: "as", arg: { TypeName: { names, typemod: -1 } } } };
 }

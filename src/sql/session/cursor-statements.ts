@@ -1,6 +1,7 @@
 /** DECLARE, FETCH, MOVE and CLOSE. */
 import type { DeclareCursorStmt, FetchStmt } from "@pgsql/types";
 import { SqlError } from "../sql-error.ts";
+import { as } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
 import { Cursor, type FetchDirection } from "./cursor.ts";
 import { givenRows, Portal, type StatementRun } from "./portal.ts";
@@ -26,6 +27,9 @@ export async function declareCursor(
   }
   if (session.cursors.has(name)) throw new SqlError("42P03", `cursor "${name}" already exists`);
   if (query === undefined) throw new SqlError("42601", "DECLARE needs a query");
+  const ctes = as(query, "SelectStmt")?.withClause?.ctes ?? [];
+  if (ctes.some((cte) => as(as(cte, "CommonTableExpr")?.ctequery, "SelectStmt") === undefined))
+    throw new SqlError("0A000", "DECLARE CURSOR must not contain data-modifying statements in WITH");
   const statement = innerStatement(query, whole);
   const run = await session.runner.run(statement, { place: 0, ...given, mayCommit: false });
   if (run.type !== "rows") throw new SqlError("42P11", "cannot open a statement without rows as cursor");
