@@ -236,7 +236,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       name: "storage parameters and UNLOGGED: kept in the catalog, without effect",
       sql: "create unlogged table a (id int primary key with (fillfactor = 70)) with (autovacuum_enabled = off)",
     },
-    { name: "CREATE TABLE … LIKE", sql: "create table a (like people)", ...later },
+    { name: "CREATE TABLE … LIKE", sql: "create table a (like people including all)" },
     { name: "inheritance", sql: "create table a () inherits (people)", ...later },
     {
       name: "GIN indexes",

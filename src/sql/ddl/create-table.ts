@@ -1,11 +1,12 @@
 /** CREATE TABLE. The rows of a table are the entries of its primary key; without one they have a hidden number. */
-import type { Constraint as ConstraintNode, CreateStmt } from "@pgsql/types";
+import type { Constraint as ConstraintNode, CreateStmt, Node } from "@pgsql/types";
 import type { Index, Sequence, Table } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
-import { as } from "../syntax/node-tag.ts";
-import { checkGenerated, defineColumn } from "./column-definitions.ts";
+import { tagOf } from "../syntax/node-tag.ts";
+import { type ColumnResult, checkGenerated, defineColumn } from "./column-definitions.ts";
 import { addConstraint, isNameTaken } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { LikeTable } from "./like-table.ts";
 import { checkAccessMethod, checkTablespace, withParameters } from "./storage-options.ts";
 
 /** As in PostgreSQL. */
@@ -30,39 +31,61 @@ export async function createTable(ddl: DdlContext, statement: CreateStmt): Promi
   ddl.checkNoType(schema, plain);
   checkTablespace(statement.tablespacename);
   checkAccessMethod(statement.accessMethod);
-  const constraints: ConstraintNode[] = [];
-  const sequences: Sequence[] = [];
-  let table: Table = {
+  const empty: Table = {
     ...(await emptyTable(ddl, schema.oid, plain)),
     ...withParameters("table", statement.options),
     ...(name?.relpersistence === "u" ? { isUnlogged: true } : {}),
   };
-  const isTaken = (candidate: string): boolean =>
-    isNameTaken(ddl, table, candidate) || sequences.some((sequence) => sequence.name === candidate);
-  for (const element of elements) {
-    const definition = as(element, "ColumnDef");
-    const constraint = as(element, "Constraint");
-    if (constraint !== undefined) constraints.push(constraint);
-    else if (definition === undefined) throw notSupported("CREATE TABLE … (LIKE …)");
-    else {
-      const number = table.columnNumberNext;
-      if (number > COLUMNS_MAX) throw ddl.error("54011", `tables can have at most ${COLUMNS_MAX} columns`);
-      const { column, ...more } = await defineColumn(ddl, table, number, definition, isTaken);
-      if (table.columns.some((other) => other.name === column.name)) {
-        throw ddl.error("42701", `column "${column.name}" specified more than once`);
-      }
-      table = { ...table, columns: [...table.columns, column], columnNumberNext: number + 1 };
-      constraints.push(...more.constraints);
-      if (more.sequence !== undefined) sequences.push(more.sequence);
-    }
-  }
+  const { constraints, sequences, models, ...made } = await readElements(ddl, empty, elements);
+  let { table } = made;
   for (const column of table.columns) checkGenerated(ddl, table, column);
   // Keys come first, because a reference to the table itself needs them. A table without rows keeps each constraint, also one that is NOT VALID.
-  for (const node of [...distinctKeys(constraints), ...constraints.filter((constraint) => !isKey(constraint))]) {
+  for (const node of distinctKeys(constraints)) ({ table } = await addConstraint(ddl, table, node));
+  for (const model of models) table = await model.withRules(table);
+  for (const node of constraints.filter((constraint) => !isKey(constraint))) {
     ({ table } = await addConstraint(ddl, table, { ...node, skip_validation: false }));
   }
   ddl.change.put(...sequences, withRows(table));
   return "CREATE TABLE";
+}
+
+interface Elements {
+  /** With its columns. */
+  readonly table: Table;
+  readonly constraints: readonly ConstraintNode[];
+  readonly sequences: readonly Sequence[];
+  readonly models: readonly LikeTable[];
+}
+
+async function readElements(ddl: DdlContext, empty: Table, elements: readonly Node[]): Promise<Elements> {
+  let table = empty;
+  const constraints: ConstraintNode[] = [];
+  const sequences: Sequence[] = [];
+  const models: LikeTable[] = [];
+  const isTaken = (candidate: string): boolean =>
+    isNameTaken(ddl, table, candidate) || sequences.some((sequence) => sequence.name === candidate);
+  const add = ({ column, sequence }: Pick<ColumnResult, "column" | "sequence">): void => {
+    if (column.number > COLUMNS_MAX) throw ddl.error("54011", `tables can have at most ${COLUMNS_MAX} columns`);
+    if (table.columns.some((other) => other.name === column.name))
+      throw ddl.error("42701", `column "${column.name}" specified more than once`);
+    if (sequence !== undefined && isTaken(sequence.name))
+      throw ddl.error("42P07", `relation "${sequence.name}" already exists`);
+    table = { ...table, columns: [...table.columns, column], columnNumberNext: column.number + 1 };
+    if (sequence !== undefined) sequences.push(sequence);
+  };
+  for (const element of elements) {
+    if ("Constraint" in element) constraints.push(element.Constraint);
+    else if ("ColumnDef" in element) {
+      const defined = await defineColumn(ddl, table, table.columnNumberNext, element.ColumnDef, isTaken);
+      add(defined);
+      constraints.push(...defined.constraints);
+    } else if ("TableLikeClause" in element) {
+      const model = new LikeTable(ddl, element.TableLikeClause);
+      for (const column of model.columns) add(await model.column(table, column, isTaken));
+      models.push(model);
+    } else throw notSupported(`${tagOf(element)} in CREATE TABLE`);
+  }
+  return { table, constraints, sequences, models };
 }
 
 const isKey = ({ contype }: ConstraintNode): boolean => contype === "CONSTR_PRIMARY" || contype === "CONSTR_UNIQUE";

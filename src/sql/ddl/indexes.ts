@@ -161,12 +161,13 @@ function whereOf(ddl: DdlContext, table: Table, { whereClause }: IndexStmt): Pic
 }
 
 /** As in a select list, or `expr`. */
-function columnNameOf(node: IndexElem["expr"]): string {
+export function columnNameOf(node: IndexElem["expr"]): string {
   const name = node === undefined ? "?column?" : columnName(node);
   return name === "?column?" ? "expr" : name;
 }
 
-function distinctNames(names: readonly string[]): readonly string[] {
+/** `a, a` becomes `a, a1`. */
+export function distinctNames(names: readonly string[]): readonly string[] {
   const seen = new Set<string>();
   return names.map((name) => {
     let unique = name;

@@ -1,0 +1,168 @@
+/**
+ * CREATE TABLE … (LIKE …): columns, and what INCLUDING names. Foreign keys are never copied, and the new table does not depend on the old one.
+ * Source  PostgreSQL 15, transformTableLikeClause() and expandTableLikeClause() in src/backend/parser/parse_utilcmd.c, for what is copied and its names.
+ */
+import type { TableLikeClause } from "@pgsql/types";
+import type { Column, Constraint, Index, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
+import { SqlError } from "../sql-error.ts";
+import { as } from "../syntax/node-tag.ts";
+import { parseStatements } from "../syntax/parse-statement.ts";
+import { isNameTaken } from "./constraints.ts";
+import { type DdlContext, nameOfRange } from "./ddl-context.ts";
+import { columnNameOf, distinctNames } from "./indexes.ts";
+import { columnNames, freeName } from "./object-names.ts";
+import { rewritten } from "./stored-names.ts";
+
+/** Bits of TableLikeOption in parsenodes.h. Compression and extended statistics do not exist here, so nothing of them is left to copy. */
+const bits = { comments: 1, constraints: 4, defaults: 8, generated: 16, identity: 32, indexes: 64, storage: 256 };
+
+export class LikeTable {
+  readonly #ddl: DdlContext;
+  readonly #options: number;
+  readonly #source: Pick<Table, "columns" | "constraints" | "indexes">;
+
+  constructor(ddl: DdlContext, { relation, options = 0 }: TableLikeClause) {
+    this.#ddl = ddl;
+    this.#options = options;
+    this.#source = sourceOf(ddl, relation);
+  }
+
+  get columns(): readonly Column[] {
+    return this.#source.columns;
+  }
+
+  #includes(what: keyof typeof bits): boolean {
+    return (this.#options & bits[what]) !== 0;
+  }
+
+  /** With its comment only if comments are wanted. */
+  #noted<T extends { readonly comment?: string }>({ comment, ...rest }: T): Omit<T, "comment"> {
+    return comment !== undefined && this.#includes("comments") ? { ...rest, comment } : rest;
+  }
+
+  /** The next column of `table`. An identity column gets a sequence of its own, while a serial column shares the old one through its default. */
+  async column(
+    table: Table,
+    old: Column,
+    isTaken: (name: string) => boolean,
+  ): Promise<{ readonly column: Column; readonly sequence: Sequence | undefined }> {
+    const { change } = this.#ddl;
+    const { name, type, typmod, isNotNull, collation, default: value, generated, identity, comment } = old;
+    const column: Column = {
+      number: table.columnNumberNext,
+      name,
+      type,
+      typmod,
+      isNotNull,
+      collation,
+      ...(value !== undefined && this.#includes("defaults") ? { default: value } : {}),
+      ...(generated !== undefined && this.#includes("generated")
+        ? { generated: withoutTable(this.columns, generated) }
+        : {}),
+      ...(comment !== undefined && this.#includes("comments") ? { comment } : {}),
+      ...(this.#includes("storage") ? { storageMode: old.storageMode } : {}),
+    };
+    const model = change.catalog.relationOf(old.sequence ?? 0);
+    if (identity === undefined || model?.kind !== "sequence" || !this.#includes("identity"))
+      return { column, sequence: undefined };
+    const { restartAt: _, comment: __, ...numbers } = model;
+    const sequence: Sequence = {
+      ...numbers,
+      oid: change.newOid(),
+      schema: table.schema,
+      name: freeName(table.name, name, "seq", isTaken),
+      owner: table.owner,
+      storage: await change.newStorage(),
+      ownedBy: { table: table.oid, column: column.number },
+    };
+    return { column: { ...column, identity, sequence: sequence.oid }, sequence };
+  }
+
+  /** Checks keep their names, and indexes get those that they would get without one. */
+  async withRules(table: Table): Promise<Table> {
+    const { constraints, indexes } = this.#source;
+    let changed = table;
+    for (const check of constraints)
+      if (check.type === "check" && this.#includes("constraints")) changed = this.#withCheck(changed, check);
+    for (const index of indexes)
+      if (index.state === "public" && this.#includes("indexes")) changed = await this.#withIndex(changed, index);
+    return changed;
+  }
+
+  #withCheck(table: Table, check: Constraint & { readonly type: "check" }): Table {
+    if (table.constraints.some(({ name }) => name === check.name))
+      throw new SqlError("42710", `constraint "${check.name}" for relation "${table.name}" already exists`);
+    const expression = withoutTable(this.columns, check.expression);
+    const copy = { ...this.#noted(check), expression, oid: this.#ddl.change.newOid(), isValidated: true };
+    return { ...table, constraints: [...table.constraints, copy] };
+  }
+
+  async #withIndex(table: Table, old: Index): Promise<Table> {
+    const { change } = this.#ddl;
+    if (old.isPrimary && table.indexes.some(({ isPrimary }) => isPrimary))
+      throw new SqlError("42P16", `multiple primary keys for table "${table.name}" are not allowed`);
+    const nameOf = (number: number | undefined): string => this.columns.find((it) => it.number === number)?.name ?? "";
+    const numberOf = (number: number | undefined): number =>
+      table.columns.find(({ name }) => name === nameOf(number))?.number ?? 0;
+    const key = this.#source.constraints.filter((it) => "index" in it).find((it) => it.index === old.oid);
+    const parts = old.key.map(({ column, expression }) =>
+      expression === undefined ? nameOf(column) : titleOf(expression),
+    );
+    const middle = old.isPrimary ? "" : columnNames(distinctNames([...parts, ...old.included.map(nameOf)]));
+    const label = old.isPrimary ? "pkey" : key === undefined ? "idx" : "key";
+    const index: Index = {
+      ...this.#noted(old),
+      oid: change.newOid(),
+      name: freeName(table.name, middle, label, (name) => isNameTaken(this.#ddl, table, name)),
+      storage: await change.newStorage(),
+      key: old.key.map((part) =>
+        part.expression === undefined
+          ? { ...part, column: numberOf(part.column) }
+          : { ...part, expression: withoutTable(this.columns, part.expression) },
+      ),
+      ...(old.where === undefined ? {} : { where: withoutTable(this.columns, old.where) }),
+      included: old.included.map(numberOf),
+    };
+    const keys =
+      key === undefined ? [] : [{ ...this.#noted(key), oid: change.newOid(), name: index.name, index: index.oid }];
+    return { ...table, indexes: [...table.indexes, index], constraints: [...table.constraints, ...keys] };
+  }
+}
+
+function sourceOf(
+  ddl: DdlContext,
+  range: TableLikeClause["relation"],
+): Pick<Table, "columns" | "constraints" | "indexes"> {
+  const found = ddl.find(range);
+  if (found?.kind === "table") return found;
+  if (found?.kind === "sequence")
+    throw ddl.error("42809", `relation "${nameOfRange(range)}" is invalid in LIKE clause`, range?.location);
+  const type = ddl.change.catalog.userType(
+    range?.relname ?? "",
+    range?.schemaname === undefined ? ddl.path : [range.schemaname],
+  );
+  const fields = found?.columns ?? (type?.kind === "composite" ? (type.fields ?? []) : undefined);
+  if (fields === undefined) throw ddl.missing(range);
+  return {
+    columns: fields.map((field, i) => ({ ...field, number: i + 1, isNotNull: false })),
+    constraints: [],
+    indexes: [],
+  };
+}
+
+/** `CHECK (t.a > 0)` becomes `CHECK (a > 0)`. 0A000 for the whole row of `t`, which has another type than a row of the new table. */
+const withoutTable = (columns: readonly Column[], expression: StoredExpression): StoredExpression =>
+  rewritten(expression, "expression", (node) => {
+    const reference = as(node, "ColumnRef");
+    if (reference?.fields === undefined) return false;
+    const name = as(reference.fields.at(-1), "String")?.sval;
+    if (!columns.some((column) => column.name === name))
+      throw new SqlError("0A000", "cannot convert whole-row table reference");
+    reference.fields = reference.fields.slice(-1);
+    return true;
+  });
+
+function titleOf({ sql }: StoredExpression): string {
+  const select = as(parseStatements(`select ${sql}`)[0]?.node, "SelectStmt");
+  return columnNameOf(as(select?.targetList?.[0], "ResTarget")?.val);
+}
