@@ -395,8 +395,16 @@ export class PgConnection {
     return undefined;
   }
 
-  #bind(message: Message<"bind">, session: SqlSession): Promise<void> | undefined {
-    const values = parametersOf(message, session.describeStatement(message.statement), session.environment);
+  /** An enum may have got a label since the statement was prepared, so a value that cannot be read has a second try. */
+  #bind(message: Message<"bind">, session: SqlSession, isFresh = false): Promise<void> | undefined {
+    const description = session.describeStatement(message.statement);
+    let values: readonly SqlValue[];
+    try {
+      values = parametersOf(message, description, session.environment);
+    } catch (error) {
+      if (isFresh || description.parameterTypes.every(({ schema }) => schema === "pg_catalog")) throw error;
+      return session.refreshParameters(message.statement).then(() => this.#bind(message, session, true));
+    }
     const bound = session.bind(message.portal, message.statement, values);
     this.#formats.set(message.portal, message.resultFormats);
     if (bound === undefined) this.#stream.writer.plain("2");

@@ -15,7 +15,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { Prepared, StatementRun } from "./portal.ts";
 import type { GivenParameters, SessionContext } from "./session-context.ts";
-import type { ResultColumn } from "./sql-session.ts";
+import type { ResultColumn, StatementDescription } from "./sql-session.ts";
 
 /** Of all prepared statements of a session together. Their trees take some fifty times as much. */
 const PREPARED_CHARACTERS_MAX = 4 * 1024 * 1024;
@@ -97,20 +97,32 @@ async function argumentsOf(
   whole: ParsedStatement,
 ): Promise<readonly SqlValue[]> {
   const { description } = session.preparedStatement(name);
-  const wanted = description.parameterTypes;
-  if (params.length !== wanted.length) {
+  const { length } = description.parameterTypes;
+  if (params.length !== length) {
     throw new SqlError("42601", `wrong number of parameters for prepared statement "${name}"`, {
-      detail: `Expected ${wanted.length} parameters but got ${params.length}.`,
+      detail: `Expected ${length} parameters but got ${params.length}.`,
     });
   }
   if (params.length === 0) return [];
   const binding = await session.runner.binding(whole.text);
+  const wanted = typesNow(binding, description);
   withinSteps(() => checkArguments(binding, params, wanted));
   // Not by its name in SQL: `character` would mean a length of one.
   const names = wanted.map(({ schema, name }) => `${quotedName(schema)}.${quotedName(name)}`);
   const values = params.map((param, i) => `CAST(${textOfNode(param)} AS ${names[i] ?? "text"})`);
   const [row] = await session.runner.select(`SELECT ${values.join(", ")}`);
   return row ?? [];
+}
+
+/** A parameter keeps its type, but the type may have other labels or fields by now. */
+const typesNow = ({ catalog }: Binding, { parameterTypes }: StatementDescription): readonly SqlType[] =>
+  parameterTypes.map((type) => catalog.types.byOid(type.oid) ?? type);
+
+/** As `SqlSession.refreshParameters` says. */
+export async function refreshParameters(session: SessionContext, name: string): Promise<void> {
+  const prepared = session.preparedStatement(name);
+  const parameterTypes = typesNow(await session.runner.binding(prepared.text), prepared.description);
+  session.prepared.set(name, { ...prepared, description: { ...prepared.description, parameterTypes } });
 }
 
 /** Source  EvaluateParams() in src/backend/commands/prepare.c of PostgreSQL 15. There are as many types as arguments. */

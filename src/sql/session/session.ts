@@ -21,7 +21,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { AdvisoryLocks } from "./advisory-locks.ts";
 import type { Cursor } from "./cursor.ts";
 import { Portal, type Prepared, type RowGuard, type StatementRun } from "./portal.ts";
-import { keepPrepared } from "./prepared-statements.ts";
+import { keepPrepared, refreshParameters } from "./prepared-statements.ts";
 import type { RunOptions, SessionContext, SharedParts } from "./session-context.ts";
 import { reportedSettings, SessionSettings } from "./settings.ts";
 import type {
@@ -310,6 +310,10 @@ export class Session implements SqlSession, SessionContext {
 
   describeStatement(name: string): StatementDescription {
     return this.#callNow(() => this.preparedStatement(name).description);
+  }
+
+  async refreshParameters(name: string): Promise<void> {
+    await this.#call(() => refreshParameters(this, name));
   }
 
   preparedStatement(name: string): Prepared {

@@ -96,6 +96,8 @@ export interface SqlSession {
   ): Promise<StatementDescription>;
   /** 26000 if there is none. */
   describeStatement(name: string): StatementDescription;
+  /** Gives the description the labels and fields that the types of its parameters have now. For a value that the old ones cannot read. */
+  refreshParameters(name: string): Promise<void>;
   /** Plans the statement with these parameters; 34000 or 42P03 for the name of a portal. */
   bind(portal: string, statement: string, parameters: readonly SqlValue[]): Promise<void> | undefined;
   /** 34000 if there is none. undefined: it returns no rows. */
