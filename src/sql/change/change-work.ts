@@ -166,7 +166,8 @@ export class ChangeWork {
   }
 
   #needParent(table: Table, reference: Reference, values: readonly SqlValue[], _writer: TypedColumns): void {
-    if (isReferring(table, reference, values, this.#environment.types))
+    // MATCH FULL refuses a mixture of nulls and values only when it is checked, which may be at the commit.
+    if (reference.match === "full" ? values.some((value) => value !== null) : !values.includes(null))
       this.#checks.push({ type: "child", table, reference, values });
   }
 }

@@ -17,6 +17,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeSession } from "./change-execution.ts";
 import {
   type ChildCheck,
+  isReferring,
   type ParentCheck,
   type Reference,
   type ReferenceCheck,
@@ -127,7 +128,9 @@ export async function checkChildren(
 ): Promise<void> {
   const wanted = checks.flatMap((check) => {
     const parent = context.catalog.relationOf(check.reference.parent);
-    return parent?.kind === "table" ? { check, parent, key: parentKey(check, parent, context) } : [];
+    return parent?.kind === "table"
+      ? { check, parent, key: check.values.includes(null) ? undefined : parentKey(check, parent, context) }
+      : [];
   });
   const keys = wanted.flatMap(({ key }) => key ?? []);
   const values = await (stored?.parents?.get(keys) ?? context.writes.getLocked(keys, "key-share"));
@@ -137,6 +140,7 @@ export async function checkChildren(
     // An action of another reference, or a later statement of the transaction, may have removed or changed the child again.
     if (stored === undefined && !(await hasChild(check, context))) continue;
     const { reference, table } = check;
+    isReferring(table, reference, check.values, context.catalog.types); // a mixture has an error of its own
     const names = reference.columns.map(
       (number) => table.columns.find((column) => column.number === number)?.name ?? "",
     );
@@ -195,10 +199,16 @@ function nameOf(table: Table, { catalog }: ReferenceContext): string {
 const BPCHAR = 1042;
 
 /** `types`: of the parameters. A parent of type `char(n)` decides that spaces at the end do not count. */
-function whereChild(child: Table, { columns }: Reference, types: readonly number[]): string {
+function whereChild(
+  child: Table,
+  { columns }: Reference,
+  types: readonly number[],
+  values: readonly SqlValue[] = [],
+): string {
   return columns
     .map((number, i) => {
       const column = child.columns.find((candidate) => candidate.number === number);
+      if (values[i] === null) return `${quoted(column?.name ?? "")} IS NULL`;
       const cast = types[i] === BPCHAR && column?.type !== BPCHAR ? "::pg_catalog.bpchar" : "";
       return `${quoted(column?.name ?? "")}${cast} = $${i + 1}`;
     })
@@ -207,7 +217,7 @@ function whereChild(child: Table, { columns }: Reference, types: readonly number
 
 async function hasChild({ table, reference, values }: ChildCheck, context: ReferenceContext): Promise<boolean> {
   const types = columnTypes(context, table, reference.columns).map(({ oid }) => oid);
-  const sql = `SELECT 1 FROM ${nameOf(table, context)} WHERE ${whereChild(table, reference, types)} LIMIT 1`;
+  const sql = `SELECT 1 FROM ${nameOf(table, context)} WHERE ${whereChild(table, reference, types, values)} LIMIT 1`;
   return (await context.session.run(sql, values, types)).length > 0;
 }
 

@@ -185,6 +185,11 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
     case "AT_ValidateConstraint": {
       const constraint = table.constraints.find((candidate) => candidate.name === name);
       if (constraint === undefined) throw missingConstraint(ddl, table, name);
+      if ("index" in constraint)
+        throw ddl.error(
+          "42809",
+          `constraint "${name}" of relation "${table.name}" is not a foreign key or check constraint`,
+        );
       if (!constraint.isValidated) work.newConstraints.push(constraint);
       return withConstraint(table, { ...constraint, isValidated: true });
     }
@@ -302,6 +307,10 @@ function changeType(ddl: DdlContext, table: Table, name: string, definition: Col
   const { collname, location } = definition?.collClause ?? {};
   const collation = collationOf(ddl, collname, ddl.type(definition?.typeName).type, location);
   const column = { ...columnOf(ddl, table, name), collation, storageMode: undefined };
+  const stored = ddl.change.catalog.relationOf(table.oid);
+  const old = stored?.kind === "table" ? stored.columns.find(({ number }) => number === column.number) : undefined;
+  if (old !== undefined && (old.type !== column.type || old.typmod !== column.typmod))
+    throw ddl.error("0A000", `cannot alter type of column "${name}" twice`);
   if (column.generated !== undefined) throw notSupported("another type for a generated column");
   const usesIt = (expression: StoredExpression): boolean => readsColumn(ddl, table, expression, column.number);
   if (table.columns.some(({ generated }) => generated !== undefined && usesIt(generated))) {

@@ -9,6 +9,8 @@ import { drop } from "./drop.ts";
 import { createIndex } from "./indexes.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
+import { settleTimes } from "./stored-literals.ts";
+import { followHidden } from "./stored-names.ts";
 import { truncate } from "./truncate.ts";
 import { alterEnum, createComposite, createEnum, createSchema } from "./types.ts";
 import { createView } from "./views.ts";
@@ -46,6 +48,15 @@ export function nameOfDdl(node: Node): string {
     (as(node, "AlterObjectSchemaStmt") ?? as(node, "AlterOwnerStmt"))?.objectType;
   const noun = (kind ?? "").replace("OBJECT_", "").replace(/^(COLUMN|TABCONSTRAINT)$/, "TABLE");
   return (ddlTags.get(tagOf(node)) ?? "DDL").replace("%", noun);
+}
+
+/** Runs DDL, and then sees to it that stored texts will always mean what they meant when they were written. */
+export async function keepingMeanings<T>(ddl: DdlContext, work: (ddl: DdlContext) => Promise<T>): Promise<T> {
+  const before = ddl.change.catalog;
+  const result = await work(ddl);
+  settleTimes(ddl, before);
+  followHidden(ddl, before);
+  return result;
 }
 
 /** Changes the catalog and what hangs on it. Returns the command tag. */

@@ -116,6 +116,10 @@ export async function alterSequence(ddl: DdlContext, statement: AlterSeqStmt): P
   if (found.kind !== "sequence") throw ddl.error("42809", `"${found.name}" is not a sequence`, name?.location);
   const changed = await alteredSequence(ddl, found, options);
   const ownedBy = ownerOf(ddl, options);
+  const owner = ddl.change.catalog.relationOf(found.ownedBy?.table ?? 0);
+  const isIdentity =
+    owner?.kind === "table" && owner.columns.some((it) => it.identity !== undefined && it.sequence === found.oid);
+  if (ownedBy !== undefined && isIdentity) throw ddl.error("0A000", "cannot change ownership of identity sequence");
   if (ownedBy === undefined) ddl.change.put(changed);
   else {
     const { ownedBy: _, ...free } = changed;

@@ -6,13 +6,11 @@ import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogObject, Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext } from "../query/query-plan.ts";
-import { planStoredExpression } from "../query/table-expressions.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import type { DdlContext } from "./ddl-context.ts";
-import { valueUse } from "./stored-expression.ts";
 
 /** `column`: the one that gets the value of the expression. */
 type MapExpression = (expression: StoredExpression, column?: Column) => StoredExpression;
@@ -171,6 +169,8 @@ export function objectsIn(catalog: Catalog, stored: StoredExpression): ReadonlyS
   return found;
 }
 
+type Find = (catalog: Catalog, path: readonly string[]) => CatalogObject | undefined;
+
 /**
  * Follows what has another name or schema than in `before`, in the expressions of tables and in views. A view goes on to call a table by its old name
  * within its text: `FROM t` becomes `FROM public.u t`.
@@ -178,12 +178,14 @@ export function objectsIn(catalog: Catalog, stored: StoredExpression): ReadonlyS
 export function followRenames(ddl: DdlContext, before: Catalog): void {
   const after = ddl.change.catalog;
   const schemaNow = (name: string): string => after.schemaOf(before.schema(name)?.oid ?? 0)?.name ?? name;
-  /** Schema and name, if they are new. */
-  const nowOf = (found: CatalogObject | undefined): readonly [string, string] | undefined => {
+  /** Schema and name, if they are new, or if the text would now find something else. */
+  const nowOf = (find: Find, path: readonly string[]): readonly [string, string] | undefined => {
+    const found = find(before, path);
     const now = found && after.objectOf(found.oid);
     if (found === undefined || now === undefined || found.kind === "schema" || now.kind === "schema") return undefined;
     const schema = after.schemaOf(now.schema)?.name ?? "";
-    return schema === before.schemaOf(found.schema)?.name && now.name === found.name ? undefined : [schema, now.name];
+    const isSame = schema === before.schemaOf(found.schema)?.name && now.name === found.name;
+    return isSame && find(after, path.map(schemaNow))?.oid === found.oid ? undefined : [schema, now.name];
   };
   const change =
     (stored: StoredExpression, table: Table | undefined): ChangeNode =>
@@ -200,14 +202,15 @@ export function followRenames(ddl: DdlContext, before: Catalog): void {
       }
       const type = typeNameIn(node);
       if (type?.names !== undefined) {
-        const now = nowOf(typeOfName(before, namesOf(type.names), path));
+        const now = nowOf((catalog, where) => typeOfName(catalog, namesOf(type.names), where), path);
         if (now === undefined) return false;
         type.names = now.map((sval) => ({ String: { sval } }));
         return true;
       }
       const text = relationTextIn(node);
       if (text?.sval !== undefined) {
-        const now = nowOf(relationOfText(before, text.sval, path));
+        const { sval } = text;
+        const now = nowOf((catalog, where) => relationOfText(catalog, sval, where), path);
         if (now === undefined) return false;
         text.sval = relationText(...now);
         return true;
@@ -215,7 +218,10 @@ export function followRenames(ddl: DdlContext, before: Catalog): void {
       const range = as(node, "RangeVar");
       const { relname = "", schemaname } = range ?? {};
       if (range === undefined) return false;
-      const now = nowOf(before.relation(relname, schemaname === undefined ? path : [schemaname]));
+      const now = nowOf(
+        (catalog, where) => catalog.relation(relname, schemaname === undefined ? where : [schemaname]),
+        path,
+      );
       if (now === undefined) return false;
       const mayBeCte = schemaname === undefined && ctes.has(relname);
       if (
@@ -240,57 +246,16 @@ export function followRenames(ddl: DdlContext, before: Catalog): void {
   );
 }
 
-/**
- * Constants of an enum whose label `before` has another name now. They are texts like others, so an expression that cannot be read any more is one that
- * means the label.
- */
-export function followLabel(ddl: DdlContext, before: string, label: string): void {
-  const context: PlanContext = { ...ddl.plan, catalog: ddl.change.catalog };
-  const relabel = (stored: StoredExpression, kind: "expression" | "query"): StoredExpression =>
-    rewritten(stored, kind, (node) => {
-      const constant = as(node, "A_Const")?.sval;
-      const text = constant?.sval;
-      if (constant === undefined || text === undefined) return false;
-      // '{a,b}' is an array of them.
-      const renamed = text.startsWith("{")
-        ? text.replace(/[^{},]+/g, (item) => (item === before ? label : item))
-        : text === before
-          ? label
-          : text;
-      constant.sval = renamed;
-      return renamed !== text;
-    });
-  const isReadable = (plan: () => unknown): boolean => {
-    try {
-      plan();
-      return true;
-    } catch (error) {
-      if (!(error instanceof SqlError)) throw error;
-      return error.sqlState !== "22P02";
-    }
-  };
-  putChanged(
-    ddl,
-    (expression, table, column) => {
-      const use = column === undefined ? ({ clause: "UPDATE" } as const) : valueUse(context, column, "UPDATE");
-      const plan = (): unknown => planStoredExpression(context, table, expression, use);
-      if (isReadable(plan)) return expression;
-      const now = relabel(expression, "expression");
-      if (isReadable(() => planStoredExpression(context, table, now, use))) return now;
-      throw notSupported(`renaming a label that an expression of the table ${table.name} contains`);
-    },
-    (query) => {
-      const node = parseStatements(query.sql)[0]?.node;
-      const select = as(node, "SelectStmt");
-      if (select === undefined) return query;
-      const plan = (): unknown => planQuery(select, query.sql, { ...context, searchPath: query.searchPath });
-      return isReadable(plan) ? query : relabel(query, "query");
-    },
-  );
+/** A new table, sequence or type may hide one of its name further back in a search path. Texts that mean the old one get its schema. */
+export function followHidden(ddl: DdlContext, before: Catalog): void {
+  const objects = [...ddl.change.catalog.objects()].filter(({ kind }) => kind !== "schema");
+  const names = new Set(objects.filter(({ oid }) => before.objectOf(oid) === undefined).map(({ name }) => name));
+  if (objects.some(({ oid, name }) => names.has(name) && before.objectOf(oid) !== undefined))
+    followRenames(ddl, before);
 }
 
 /** Stores each table and view of which an expression is another one now. */
-function putChanged(
+export function putChanged(
   ddl: DdlContext,
   map: (expression: StoredExpression, table: Table, column: Column | undefined) => StoredExpression,
   mapQuery: (query: StoredExpression) => StoredExpression,

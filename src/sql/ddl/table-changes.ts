@@ -73,9 +73,7 @@ export function dropColumn(ddl: DdlContext, start: Table, column: Column, isCasc
     constraints,
   };
   const owned = [...ddl.change.catalog.objects()].filter(
-    (it) =>
-      it.kind === "sequence" &&
-      (it.oid === column.sequence || (it.ownedBy?.table === table.oid && it.ownedBy.column === number)),
+    (it) => it.kind === "sequence" && it.ownedBy?.table === table.oid && it.ownedBy.column === number,
   );
   return dropSequences(
     ddl,

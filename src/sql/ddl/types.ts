@@ -4,7 +4,7 @@ import type { UserType } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { type DdlContext, isSystemSchema } from "./ddl-context.ts";
-import { followLabel } from "./stored-names.ts";
+import { followLabel } from "./stored-literals.ts";
 
 /** As PostgreSQL's names. */
 const LABEL_BYTES_MAX = 63;
@@ -55,11 +55,12 @@ export function alterEnum(ddl: DdlContext, statement: AlterEnumStmt): string {
   if (oldVal !== undefined) {
     if (!labels.some(({ label }) => label === oldVal))
       throw ddl.error("22023", `"${oldVal}" is not an existing enum label`);
+    const before = ddl.change.catalog;
     ddl.change.put({
       ...type,
       labels: labels.map((it) => (it.label === oldVal ? { label: newVal, order: it.order } : it)),
     });
-    followLabel(ddl, oldVal, newVal);
+    followLabel(ddl, before, type.oid, { from: oldVal, to: newVal });
     return "ALTER TYPE";
   }
   const sorted = labels.toSorted((a, b) => a.order - b.order);

@@ -17,6 +17,14 @@ import type { SqlValue } from "../values/sql-value.ts";
 import type { TemporaryFiles } from "./run/temporary-files.ts";
 
 /** What a statement is planned for. */
+export interface Literal {
+  /** The text that `location` refers to. */
+  readonly statement: string;
+  readonly location: number;
+  readonly type: SqlType;
+  readonly value: SqlValue;
+}
+
 export interface PlanContext {
   readonly catalog: Catalog;
   /** Schemas in which names are looked up, `pg_catalog` included where it stands. */
@@ -36,6 +44,8 @@ export interface PlanContext {
   /** Told where a relation is named, and which columns are, so that views can follow their tables. */
   readonly noteRelation?: (range: object, relation: Oid) => void;
   readonly noteColumn?: (column: { readonly tableOid: Oid; readonly columnNumber: number }) => void;
+  /** Told what each quoted literal has become. */
+  readonly noteLiteral?: (literal: Literal) => void;
   /** The user, for current_user and its like. */
   readonly user?: string;
   readonly database?: string;

@@ -20,7 +20,7 @@ import { changesInWith, planChange } from "../change/plan-change.ts";
 import { StoredRows } from "../change/stored-rows.ts";
 import { TableLoader } from "../change/table-loader.ts";
 import { DdlContext, nameOfRange } from "../ddl/ddl-context.ts";
-import { isDdl, nameOfDdl, runDdl } from "../ddl/run-ddl.ts";
+import { isDdl, keepingMeanings, nameOfDdl, runDdl } from "../ddl/run-ddl.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { changeOperator, explain } from "../query/explain.ts";
@@ -530,7 +530,7 @@ export class StatementRunner implements StatementServices {
       execution,
       notice: (notice) => tell(this.#session, notice),
     });
-    const result = await work(ddl);
+    const result = await keepingMeanings(ddl, work);
     change.finish();
     const duplicate = await plain.finish();
     if (duplicate !== undefined) throw execution.work.duplicateOf(duplicate);

@@ -1,0 +1,133 @@
+/**
+ * Literals in stored expressions and views. PostgreSQL stores their values, and we store text, which is read again for each plan. So the text has to
+ * mean the same in every session: `'2020-01-01'` as a timestamptz is stored as `'2020-01-01 00:00:00+00'`, and `'now'` as the moment of the statement.
+ * Otherwise sessions in two time zones would not agree on which rows a partial index has.
+ */
+import type { Node } from "@pgsql/types";
+import type { Catalog } from "../catalog/catalog.ts";
+import type { Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import { planQuery } from "../query/plan-query.ts";
+import type { Literal, PlanContext } from "../query/query-plan.ts";
+import { planTableExpression } from "../query/table-expressions.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as } from "../syntax/node-tag.ts";
+import { parseStatements } from "../syntax/parse-statement.ts";
+import { type CompositeField, isComposite } from "../values/record-type.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import type { DdlContext } from "./ddl-context.ts";
+import { valueUse } from "./stored-expression.ts";
+import { mapExpressions, putChanged, rewritten } from "./stored-names.ts";
+
+/** Another text for a literal, or undefined if it stays. */
+type Replace = (literal: Literal, text: string) => string | undefined;
+
+/** Where an expression stands. Without a table it is the query of a view. */
+interface Place {
+  readonly table?: Table;
+  readonly column?: Column | undefined;
+}
+
+function bind(context: PlanContext, text: string, node: Node | undefined, { table, column }: Place): void {
+  const select = as(node, "SelectStmt");
+  const value = as(select?.targetList?.[0], "ResTarget")?.val;
+  if (table === undefined && select !== undefined) planQuery(select, text, context);
+  if (table === undefined || value === undefined) return;
+  const use = column === undefined ? ({ clause: "UPDATE" } as const) : valueUse(context, column, "UPDATE");
+  planTableExpression(context, table, { node: value, text }, use);
+}
+
+/** Those that have got a type, by their location. None if the expression cannot be read with this catalog. */
+function literalsOf(context: PlanContext, stored: StoredExpression, place: Place): ReadonlyMap<number, Literal> {
+  const literals = new Map<number, Literal>();
+  if (!stored.sql.includes("'")) return literals;
+  const text = place.table === undefined ? stored.sql : `select ${stored.sql}`;
+  const noteLiteral = (literal: Literal): void => {
+    if (literal.statement === text) literals.set(literal.location, literal); // not those of the views that it reads
+  };
+  try {
+    bind({ ...context, searchPath: stored.searchPath, noteLiteral }, text, parseStatements(text)[0]?.node, place);
+  } catch (error) {
+    if (!(error instanceof SqlError) || error.sqlState === "54001") throw error;
+    literals.clear();
+  }
+  return literals;
+}
+
+function withLiterals(
+  context: PlanContext,
+  stored: StoredExpression,
+  place: Place,
+  replace: Replace,
+): StoredExpression {
+  const literals = literalsOf(context, stored, place);
+  if (literals.size === 0) return stored;
+  return rewritten(stored, place.table === undefined ? "query" : "expression", (node) => {
+    const { sval: constant, location = 0 } = as(node, "A_Const") ?? {};
+    const literal = literals.get(location);
+    const text = literal && constant?.sval !== undefined ? replace(literal, constant.sval) : undefined;
+    if (constant === undefined || text === undefined || text === constant.sval) return false;
+    constant.sval = text;
+    return true;
+  });
+}
+
+/** Writes dates and times out in the expressions that are new since `before`. */
+export function settleTimes(ddl: DdlContext, before: Catalog): void {
+  const context: PlanContext = { ...ddl.plan, catalog: ddl.change.catalog };
+  const { environment } = context;
+  const iso = { ...environment, settings: { ...environment.settings, dateStyle: "ISO" as const } };
+  const replace: Replace = ({ type, value }) =>
+    (type.element ?? type).category === "D" ? type.textOf(value, iso) : undefined;
+  for (const object of [...context.catalog.objects()]) {
+    const old = before.objectOf(object.oid);
+    if (old === object) continue;
+    if (object.kind === "view") {
+      const query = withLiterals(context, object.query, {}, replace);
+      if (query !== object.query) ddl.change.put({ ...object, query });
+    } else if (object.kind === "table") {
+      const known = new Set(old?.kind === "table" ? expressionsOf(old) : []);
+      const table = mapExpressions(object, (stored, column) =>
+        known.has(stored) ? stored : withLiterals(context, stored, { table: object, column }, replace),
+      );
+      const given = expressionsOf(object);
+      if (expressionsOf(table).some((stored, i) => stored !== given[i])) ddl.change.put(table);
+    }
+  }
+}
+
+function expressionsOf(table: Table): readonly StoredExpression[] {
+  const found: StoredExpression[] = [];
+  mapExpressions(table, (stored) => {
+    found.push(stored);
+    return stored;
+  });
+  return found;
+}
+
+function isInsideComposite(type: SqlType, oid: Oid): boolean {
+  const inner = type.element ?? type;
+  const has = ({ type: field }: CompositeField): boolean =>
+    (field.element ?? field).oid === oid || isInsideComposite(field, oid);
+  return isComposite(inner) && inner.fields.some(has);
+}
+
+/** Literals of the enum `oid`, and arrays of it, follow a label that had another name in `before`. Texts that only look like the label stay. */
+export function followLabel(ddl: DdlContext, before: Catalog, oid: Oid, names: { from: string; to: string }): void {
+  const old: PlanContext = { ...ddl.plan, catalog: before };
+  const replace: Replace = ({ type, value }, text) => {
+    if (type.oid === oid) return text === names.from ? names.to : undefined;
+    if (isInsideComposite(type, oid) && text.includes(names.from))
+      throw notSupported("renaming a label that a composite literal of a table or view contains");
+    if (type.element?.oid !== oid) return undefined;
+    const quoted = `"${names.to.replaceAll(/["\\]/g, "\\$&")}"`;
+    const labelOf = (item: string): string =>
+      item.startsWith('"') ? item.slice(1, -1).replaceAll(/\\(.)/g, "$1") : item;
+    const items = /"(?:[^"\\]|\\.)*"|[^{},"]+/g;
+    return type.textOf(value, old.environment).replace(items, (item) => (labelOf(item) === names.from ? quoted : item));
+  };
+  putChanged(
+    ddl,
+    (stored, table, column) => withLiterals(old, stored, { table, column }, replace),
+    (query) => withLiterals(old, query, {}, replace),
+  );
+}
