@@ -1,6 +1,6 @@
 /**
  * The client `pg` gets from us what it gets from PostgreSQL 15: for all files of `test/sql/`, and for random queries over random tables, which here go
- * through sessions, transactions and tablets. Those of TLP and NoREC are among them.
+ * through sessions, transactions and tablets. Those of TLP and NoREC are among them. Random programs change rows and schemas.
  *
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */
@@ -16,6 +16,7 @@ import { checkDividedRows } from "../../sql/query/testing/divided-rows.ts";
 import { type LogicOutcome, playLogicTest, showRow } from "../../sql/query/testing/logic-test.ts";
 import { createSql } from "../../sql/query/testing/memory-tables.ts";
 import { QueryGenerator, randomTables } from "../../sql/query/testing/random-query.ts";
+import { RandomProgram } from "./testing/random-program.ts";
 import { startup, TestPort } from "./testing/raw-client.ts";
 
 const folder = join(import.meta.dirname, "../../../test/sql");
@@ -25,6 +26,7 @@ const seedCount = process.env["ALTHING_LONG"] === "1" ? 200 : 3;
 const seeds = only !== undefined ? [Number(only)] : Array.from({ length: seedCount }, (_, i) => 1_001 + i);
 const QUERIES_EACH = 20;
 const CONDITIONS_EACH = 8;
+const STEPS_EACH = 120;
 
 /** Values stay the text that the server has sent. */
 class TextClient extends pg.Client {
@@ -128,6 +130,21 @@ test("postgres.js prepares its statements again when their table has changed", a
   await sql.end();
 });
 
+test("a prepared statement takes a label that another session has added to its enum", async () => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  const other = await port.memory.connect();
+  await other.run("create type e as enum ('a'); create table t (k e primary key)");
+  const put = (label: string) => client.query({ name: "put", text: "insert into t values ($1)", values: [label] });
+  const get = (label: string) => client.query({ name: "get", text: "select k from t where k = $1", values: [label] });
+  await put("a");
+  await get("a");
+  await other.run("alter type e add value 'b'");
+  await put("b");
+  expect((await get("b")).rows).toEqual([{ k: "b" }]);
+  await expect(put("c")).rejects.toMatchObject({ code: "22P02" });
+});
+
 test("what would be ignored or denied wrongly is refused", async () => {
   await using port = new TestPort();
   await using client = await connect(port);
@@ -159,6 +176,24 @@ whenInstalled(postgresFolder !== undefined, "random queries (PostgreSQL, Debian:
     await using client = await TextClient.open({ connectionString: new URL(database, url).href });
     await client.query("set timezone = 'UTC'");
     await play(client, name);
+  });
+
+  test.each(seeds)("random programs, seed %i", async (seed) => {
+    const { url } = await sharedPostgres();
+    await using owner = await TextClient.open({ connectionString: url });
+    await owner.query(`create database program_${seed} template template0`);
+    await using port = new TestPort();
+    await using ours = await connect(port);
+    const theirs = await TextClient.open({ connectionString: new URL(`program_${seed}`, url).href });
+    const program = new RandomProgram(seed, ours, theirs);
+    try {
+      await program.play(STEPS_EACH);
+    } catch (error) {
+      throw new Error(`seed ${seed}:\n${program.script.join("\n")}`, { cause: error });
+    } finally {
+      await theirs.end();
+      await owner.query(`drop database program_${seed}`);
+    }
   });
 
   test.each(seeds)("random queries, seed %i", async (seed) => {
