@@ -125,7 +125,7 @@ async function dropObjects(ddl: DdlContext, objects: readonly CatalogObject[], i
     for (const other of ddl.change.catalog.objects()) {
       if (gone.has(other.oid)) continue;
       if (isOwnedBy(other, object)) queue.push({ object: other, because: undefined });
-      else if (dependsOn(other, object)) queue.push({ object: other, because: object });
+      else if (dependsOn(ddl, other, object)) queue.push({ object: other, because: object });
       else if (other.kind === "table") parts.push(...partsThatNeed(ddl, other, object));
     }
   }
@@ -272,9 +272,12 @@ function titleOf(object: CatalogObject): string {
 const isOwnedBy = (other: CatalogObject, object: CatalogObject): boolean =>
   other.kind === "sequence" && other.ownedBy?.table === object.oid;
 
-function dependsOn(other: CatalogObject, object: CatalogObject): boolean {
+function dependsOn(ddl: DdlContext, other: CatalogObject, object: CatalogObject): boolean {
   if (other.kind === "schema") return false;
   if (object.kind === "schema") return other.schema === object.oid;
-  if (other.kind === "view") return other.reads.includes(object.oid);
-  return false;
+  if (other.kind !== "view") return false;
+  if (other.reads.includes(object.oid)) return true;
+  // Types and sequences stand only in its text. Most views are spared the parser.
+  const mayNameIt = other.query.sql.includes(object.name) || !/^\w+$/.test(object.name);
+  return mayNameIt && objectsIn(ddl.change.catalog, other.query, "query").has(object.oid);
 }

@@ -155,9 +155,13 @@ function relationOfText(catalog: Catalog, text: string, path: readonly string[])
 }
 
 /** Types, tables and sequences that an expression names. */
-export function objectsIn(catalog: Catalog, stored: StoredExpression): ReadonlySet<Oid> {
+export function objectsIn(
+  catalog: Catalog,
+  stored: StoredExpression,
+  kind: "expression" | "query" = "expression",
+): ReadonlySet<Oid> {
   const found = new Set<Oid>();
-  rewritten(stored, "expression", (node) => {
+  rewritten(stored, kind, (node) => {
     const names = typeNameIn(node)?.names;
     const type = names && typeOfName(catalog, namesOf(names), stored.searchPath);
     if (type !== undefined) found.add(type.oid);
@@ -175,7 +179,11 @@ type Find = (catalog: Catalog, path: readonly string[]) => CatalogObject | undef
  * Follows what has another name or schema than in `before`, in the expressions of tables and in views. A view goes on to call a table by its old name
  * within its text: `FROM t` becomes `FROM public.u t`.
  */
-export function followRenames(ddl: DdlContext, before: Catalog): void {
+export function followRenames(
+  ddl: DdlContext,
+  before: Catalog,
+  isConcerned?: (stored: StoredExpression) => boolean,
+): void {
   const after = ddl.change.catalog;
   const schemaNow = (name: string): string => after.schemaOf(before.schema(name)?.oid ?? 0)?.name ?? name;
   /** Schema and name, if they are new, or if the text would now find something else. */
@@ -234,6 +242,7 @@ export function followRenames(ddl: DdlContext, before: Catalog): void {
       return true;
     };
   const follow = (stored: StoredExpression, table?: Table): StoredExpression => {
+    if (isConcerned?.(stored) === false) return stored;
     const searchPath = stored.searchPath.map(schemaNow);
     const isSame = searchPath.every((name, i) => name === stored.searchPath[i]);
     const kind = table === undefined ? "query" : "expression";
@@ -248,10 +257,13 @@ export function followRenames(ddl: DdlContext, before: Catalog): void {
 
 /** A new table, sequence or type may hide one of its name further back in a search path. Texts that mean the old one get its schema. */
 export function followHidden(ddl: DdlContext, before: Catalog): void {
-  const objects = [...ddl.change.catalog.objects()].filter(({ kind }) => kind !== "schema");
-  const names = new Set(objects.filter(({ oid }) => before.objectOf(oid) === undefined).map(({ name }) => name));
-  if (objects.some(({ oid, name }) => names.has(name) && before.objectOf(oid) !== undefined))
-    followRenames(ddl, before);
+  const objects = [...ddl.change.catalog.objects()].filter((object) => object.kind !== "schema");
+  const added = objects.filter(({ oid }) => before.objectOf(oid) === undefined);
+  const names = new Set(added.map(({ name }) => name));
+  if (!objects.some(({ oid, name }) => names.has(name) && before.objectOf(oid) !== undefined)) return;
+  // With a schema for each customer, names repeat all the time. Only texts that look into the same schema are parsed.
+  const schemas = new Set(added.map(({ schema }) => ddl.schemaName(schema)));
+  followRenames(ddl, before, ({ searchPath }) => searchPath.some((name) => schemas.has(name)));
 }
 
 /** Stores each table and view of which an expression is another one now. */
