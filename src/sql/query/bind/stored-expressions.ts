@@ -21,7 +21,8 @@ export function bindStored(
   const select = as(parseStatements(text)[0]?.node, "SelectStmt");
   const node = as(select?.targetList?.[0], "ResTarget")?.val;
   if (node === undefined) throw new SqlError("XX000", `the catalog has no expression in "${sql}"`);
-  const binding = new Binding({ ...context, searchPath, parameterTypes: [] }, text, binders);
+  const { noteColumn: _, ...quiet } = context; // a view does not need the columns of an index that the planner looks at
+  const binding = new Binding({ ...quiet, searchPath, parameterTypes: [] }, text, binders);
   const scope = new Scope(undefined);
   const scoped = columns.map((variable) => ({ name: variable.name, expression: variableOf(variable) }));
   scope.tables = [{ name: tableName, columns: scoped, hasPlainColumns: true }];
