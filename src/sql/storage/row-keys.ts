@@ -7,6 +7,7 @@
  * The rows of a table are the entries of its primary key, or of a hidden row number. No other layer uses keys that begin with 60: the database for
  * programs ends at 58 (`database/database-key.ts`).
  */
+import { assert } from "../../base/assert.ts";
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
 
 const SQL = 0x60;
@@ -40,3 +41,19 @@ export function entryKey(prefix: Uint8Array, columns: Uint8Array): Uint8Array {
 
 /** The encoded columns of an entry, as a view of its key. */
 export const columnsOf = (key: Uint8Array): Uint8Array => key.subarray(PREFIX_BYTES);
+
+/**
+ * No stored key has more than `bytesMax` bytes, and tablets refuse a range with a longer end. This one has the same stored keys, and ends that fit. With
+ * 2 bytes, no stored key lies between `60 62 63` and `60 63`, so the second stands for the first, at either end.
+ */
+export function readableRange(range: KeyRange, bytesMax: number): KeyRange {
+  const { from, to } = range;
+  if (from.length <= bytesMax && (to === undefined || to.length <= bytesMax)) return range;
+  const shortened = (end: Uint8Array): Uint8Array => {
+    if (end.length <= bytesMax) return end;
+    const next = prefixRange(new Uint8Array(end.subarray(0, bytesMax))).to;
+    assert(next !== undefined, "keys of SQL begin with 60, so others follow them");
+    return next;
+  };
+  return { from: shortened(from), to: to === undefined ? undefined : shortened(to) };
+}

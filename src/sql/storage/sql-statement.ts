@@ -19,6 +19,7 @@ import type {
 } from "../../txn/transaction-service.ts";
 import { follow, type Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
+import { readableRange } from "./row-keys.ts";
 import type { ScanAhead } from "./scan-ahead.ts";
 import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } from "./statement-reads.ts";
 
@@ -43,6 +44,7 @@ interface StatementContext {
   apply(writes: readonly PlainWrite[]): void;
   /** Of one transaction, so also of one statement. */
   readonly sizeMax: Size;
+  readonly keyBytesMax: number;
   readonly isLatest: boolean;
   readonly isReadCommitted: boolean;
   readonly pause: (() => Promise<void>) | undefined;
@@ -101,11 +103,24 @@ export class SqlStatement implements StatementWrites {
 
   get(keys: readonly Uint8Array[]): Soon<StoredValues> {
     if (keys.length === 0) return [];
+    if (this.#hasLong(keys)) return this.#getWithLong(keys);
     const now = this.#readNow({ type: "read", keys });
     if (now?.type === "values") return now.values;
     return follow(
       this.#read((at) => ({ type: "read", keys, ...at })),
       valuesOf,
+    );
+  }
+
+  #hasLong(keys: readonly Uint8Array[]): boolean {
+    return keys.some((key) => key.length > this.#context.keyBytesMax);
+  }
+
+  /** A key that is too long to be stored has no value. Its beginning is read in its place, so that the statement has its snapshot as after any read. */
+  #getWithLong(keys: readonly Uint8Array[]): Soon<StoredValues> {
+    const { keyBytesMax } = this.#context;
+    return follow(this.get(keys.map((key) => key.subarray(0, keyBytesMax))), (values) =>
+      keys.map((key, i) => (key.length > keyBytesMax ? undefined : values[i])),
     );
   }
 
@@ -131,7 +146,8 @@ export class SqlStatement implements StatementWrites {
       plainLeft = plainRows;
       return await this.#page(rest, reverse, size);
     };
-    let page = this.#page(range, reverse, size);
+    const { keyBytesMax } = this.#context;
+    let page = this.#page(readableRange(range, keyBytesMax), reverse, size);
     try {
       for (;;) {
         const { rows, rest } = page instanceof Promise ? await page : page;
@@ -147,7 +163,8 @@ export class SqlStatement implements StatementWrites {
         plainLeft -= rows.length + 1; // a page may have deleted rows only
         size = Math.min(size * 4, PAGE_ROWS_MAX, left);
         if (plainLeft <= 0 && makeProgram !== undefined) [program, makeProgram] = [makeProgram(), undefined];
-        page = plainLeft <= 0 && program !== undefined ? computed(rest, program) : this.#page(rest, reverse, size);
+        const next = readableRange(rest, keyBytesMax); // it begins one byte behind the last key
+        page = plainLeft <= 0 && program !== undefined ? computed(next, program) : this.#page(next, reverse, size);
         if (page instanceof Promise) page.catch(() => undefined); // the next turn of the loop sees the failure, unless the caller has left
         if (rows.length > 0 && !mayBeEnough) yield rows;
       }
@@ -231,7 +248,7 @@ export class SqlStatement implements StatementWrites {
     { lock, isShown }: LockedReadWish,
   ): Soon<StoredValues | undefined> {
     const { isReadCommitted, lockMs: waitMs } = this.#context;
-    if (!isReadCommitted || this.#snapshot !== undefined) return undefined;
+    if (!isReadCommitted || this.#snapshot !== undefined || this.#hasLong(keys)) return undefined;
     const result = this.#context.run({ type: "locked-read", keys, guard, lock, waitMs, isShown });
     return follow(result, (answer) => (answer.type === "values" ? answer.values : undefined));
   }

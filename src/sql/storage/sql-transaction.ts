@@ -151,6 +151,7 @@ export class SqlTransaction {
       ahead: (range, program, snapshot) => this.#ahead(range, program, snapshot),
       apply: (writes) => this.#apply(writes),
       sizeMax: this.#sizeMax,
+      keyBytesMax: this.#service.limits.keyBytesMax,
       isLatest,
       isReadCommitted: this.#level === "read-committed",
       pause: this.#pause,

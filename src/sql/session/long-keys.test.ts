@@ -1,0 +1,59 @@
+/** Values that are too long for an index: nobody can store them there, but anybody may search for them. */
+import { expect, test } from "vitest";
+import { MemoryServer } from "./testing/memory-server.ts";
+
+const TABLES = `CREATE TABLE plain (id text, name text, tag text);
+  CREATE TABLE keyed (id text PRIMARY KEY, name text UNIQUE, tag text); CREATE INDEX ON keyed (tag DESC);
+  INSERT INTO plain SELECT v, v, v FROM unnest(ARRAY['a', 'x', repeat('x', 400), 'xy', 'z']) v;
+  INSERT INTO keyed TABLE plain`;
+const LONG = `'${"x".repeat(2_000)}'`;
+
+test.each(["READ COMMITTED", "SERIALIZABLE"])(
+  "a search for a long value finds what a table without indexes has, at %s",
+  async (level) => {
+    const session = await new MemoryServer().connect();
+    await session.run(TABLES);
+    await session.run(`BEGIN ISOLATION LEVEL ${level}`);
+    const tests = ["=", "<", "<=", ">", ">="].map((operator) => `${operator} ${LONG}`);
+    tests.push(`IN ('a', ${LONG}, 'z')`, `LIKE ${LONG.slice(0, -1)}%'`, `BETWEEN ${LONG} AND ${LONG} || 'x'`);
+    for (const column of ["id", "name", "tag"]) {
+      for (const condition of tests) {
+        for (const form of [
+          `SELECT length(id) FROM @ WHERE ${column} ${condition} ORDER BY ${column}`,
+          `SELECT length(id) FROM @ WHERE ${column} ${condition} ORDER BY ${column} DESC LIMIT 2 FOR UPDATE`,
+          `UPDATE @ SET tag = tag WHERE ${column} ${condition}`,
+        ]) {
+          const expected = await session.run(form.replace("@", "plain"));
+          expect(expected.join()).not.toMatch(/^\w{5} /);
+          expect(await session.run(form.replace("@", "keyed")), form.replace(/x{9,}/g, "x…")).toEqual(expected);
+        }
+      }
+    }
+  },
+);
+
+test("a change of one row by a long key finds none", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`CREATE TABLE t (id text PRIMARY KEY, n int)`);
+  expect(await session.run(`UPDATE t SET n = 1 WHERE id = ${LONG}`)).toEqual(["UPDATE 0"]);
+  expect(await session.run(`DELETE FROM t WHERE id = ${LONG}`)).toEqual(["DELETE 0"]);
+  expect(await session.run(`INSERT INTO t VALUES (${LONG})`)).toEqual([expect.stringMatching(/^54000 /)]);
+});
+
+test("a scan goes on behind a key of the greatest length", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run("CREATE TABLE t (id text PRIMARY KEY)");
+  let length = 1_019;
+  const insert = (): Promise<readonly string[]> =>
+    session.run(`INSERT INTO t SELECT rpad(n || '-', ${length}, 'x') FROM generate_series(100, 999) n`);
+  while (length > 1_000 && (await insert())[0] !== "INSERT 0 900") length--;
+  await session.run("BEGIN ISOLATION LEVEL REPEATABLE READ");
+  expect(await session.run("SELECT count(*), count(DISTINCT id) FROM t")).toEqual(["900|900"]);
+  expect(await session.run("SELECT count(*) FROM t WHERE id LIKE '%x'")).toEqual(["900"]);
+  expect(await session.run(`SELECT count(*) FROM t WHERE id < rpad('999-', 2000, 'x')`)).toEqual(["900"]);
+  expect(await session.run(`SELECT count(*) FROM t WHERE id >= rpad('999-', 2000, 'x')`)).toEqual(["0"]);
+  expect(await session.run(`SELECT count(*) FROM t WHERE id = rpad('999-', 2000, 'x')`)).toEqual(["0"]);
+  await session.run("COMMIT");
+  expect(await session.run("CREATE UNIQUE INDEX CONCURRENTLY ON t (left(id, 3))")).toEqual(["CREATE INDEX"]);
+  expect(await session.run("ALTER TABLE t ADD n serial")).toEqual(["ALTER TABLE"]);
+});
