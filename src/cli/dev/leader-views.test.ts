@@ -31,3 +31,11 @@ test("LeaderViews: after a leader's process ends there is none; of two leaders t
   expect(views.told(1, { id: 1, term: 3 })).toBe(false); // it was paused, and still believes that it leads
   expect(views.current).toEqual({ id: 3, term: 4 });
 });
+
+test("LeaderViews: a deposed leader that has not heard of it does not lead again when its successor ends", () => {
+  const views = new LeaderViews();
+  views.told(2, { id: 2, term: 3 });
+  views.told(1, { id: 1, term: 4 });
+  expect(views.ended(1)).toBe(true);
+  expect(views.current).toEqual({ id: 0, term: 4 });
+});

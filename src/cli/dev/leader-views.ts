@@ -13,6 +13,8 @@ export interface LeaderView {
 export class LeaderViews {
   readonly #views = new Map<number, LeaderView>();
   #current: LeaderView = { id: 0, term: 0 };
+  /** The highest term in which a node has led. */
+  #ledTerm = 0;
 
   get current(): LeaderView {
     return this.#current;
@@ -36,8 +38,10 @@ export class LeaderViews {
     for (const [node, view] of this.#views) {
       term = Math.max(term, view.term);
       // If two nodes claim to lead, the one with the lower term does not know the higher one yet: it is paused, or cut
-      // off.
-      if (view.id === node && view.term >= (leader?.term ?? 0)) leader = view;
+      // off. That stays so when the other one ends.
+      if (view.id !== node || view.term < this.#ledTerm) continue;
+      leader = view;
+      this.#ledTerm = view.term;
     }
     const before = this.#current.id;
     this.#current = leader ?? { id: 0, term };
