@@ -85,3 +85,11 @@ test("a session that has lost an advisory lock says so once, and is replaced", a
   await expect(run("select 1")).rejects.toMatchObject({ sqlState: "57P01" });
   expect((await run("select 1")).rows).toEqual([["1"]]);
 });
+
+test("a statement in the place of a parameter is refused, and a text in the place of a template", async () => {
+  const { server, sql } = await setUp();
+  const nested = sql`insert into t values (1, ${sql`select 'a'`})`; // before, the name became `{}`
+  await expect(server.until(nested)).rejects.toMatchObject({ sqlState: "0A000" });
+  // @ts-expect-error: programs in JavaScript can do it
+  await expect(async () => await sql("select 1")).rejects.toThrow("sql.query(text, parameters)");
+});

@@ -13,6 +13,7 @@
  * | arrays | arrays |
  */
 import { hexOf } from "../base/bytes.ts";
+import { SqlError } from "../sql/sql-error.ts";
 
 /** The numbers of PostgreSQL's types. */
 const BOOL = 16;
@@ -106,6 +107,12 @@ export function parameterText(value: SqlParameter): string | null {
   if (value === null || value === undefined) return null;
   if (typeof value === "string") return value;
   if (typeof value !== "object") return String(value);
+  if (value instanceof Promise) {
+    // Other libraries join statements so. As JSON it would be `{}`.
+    throw new SqlError("0A000", "a promise or another statement as a parameter is not supported", {
+      hint: "Await it first, or put the text together for sql.query(text, parameters).",
+    });
+  }
   if (value instanceof Date) return value.toISOString();
   if (value instanceof Uint8Array) return `\\x${hexOf(value)}`;
   if (Array.isArray(value)) return `{${value.map((item) => itemText(item as SqlParameter)).join(",")}}`;

@@ -61,11 +61,14 @@ export function sqlOf(service: SqlService, session?: number): Sql {
   const tagged = <Row extends object>(
     text: TemplateStringsArray,
     ...parameters: readonly SqlParameter[]
-  ): Promise<SqlRows<Row>> =>
-    query<Row>(
+  ): Promise<SqlRows<Row>> => {
+    if (typeof text === "string")
+      throw new TypeError("Cannot call sql with a text: write sql`…`, or sql.query(text, parameters)");
+    return query<Row>(
       text.reduce((all, part, i) => `${all}$${i}${part}`),
       parameters,
     );
+  };
   let inner: Promise<unknown> = Promise.resolve();
   const transaction = async <T>(work: (sql: Sql) => Promise<T>, options: SqlTransactionOptions = {}): Promise<T> => {
     if (session !== undefined) {
