@@ -252,7 +252,11 @@ test("althing sql: -c, -f, a pipe, --json, --csv, commands of the shell, and err
   expect(await shell("table shell", "--csv")).toBe('n,s\n1,"a;b,c"\n2,\n');
   const json = await shell("", "--json", "-c", "select n from shell");
   expect(json.split("\n")[0]).toBe('{"tag":"SELECT 2","rows":[{"n":1},{"n":2}]}');
-  expect(await shell("", "-c", "\\d shell")).toMatch(/^n +integer +YES/m);
+  const described = await shell("", "-c", "alter table shell add p numeric(12,2)", "-c", "\\d Shell", "-c", "\\l");
+  expect(described).toMatch(/^n +integer +YES[^]*^p +numeric\(12,2\) +YES[^]*^althing$/m);
+  expect(described).not.toContain("template1"); // nobody can connect to it
+  await expect(shell("", "-c", "\\d nothing")).rejects.toThrow('relation "nothing" does not exist');
+  await expect(shell("", "-d", "postgres", "-c", "select 1")).rejects.toThrow("run CREATE DATABASE postgres");
   await expect(shell("", "-c", "select 1 / 0")).rejects.toThrow("division by zero (22012)");
 });
 

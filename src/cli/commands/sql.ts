@@ -201,10 +201,16 @@ const csvField = (value: string | null): string => {
 const described: Readonly<Record<string, string>> = {
   "\\d":
     "SELECT table_schema AS schema, table_name AS name, table_type AS type FROM information_schema.tables WHERE table_schema NOT IN ('pg_catalog', 'information_schema') ORDER BY 1, 2",
-  "\\l": "SELECT datname AS name FROM pg_catalog.pg_database WHERE datallowconn ORDER BY 1",
+  "\\l": "SELECT datname AS name FROM pg_catalog.pg_database WHERE NOT datistemplate ORDER BY 1",
   "\\dn":
     "SELECT nspname AS schema FROM pg_catalog.pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' ORDER BY 1",
 };
+
+/** For `\d NAME`. The name is read as in a statement, so a wrong one is an error. */
+const columnsQuery = (name: string): string =>
+  `SELECT attname AS column, format_type(atttypid, atttypmod) AS type, CASE WHEN attnotnull THEN 'NO' ELSE 'YES' END AS nullable, pg_get_expr(adbin, adrelid) AS default
+  FROM pg_catalog.pg_attribute LEFT JOIN pg_catalog.pg_attrdef ON adrelid = attrelid AND adnum = attnum
+  WHERE attrelid = '${name.replaceAll("'", "''")}'::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum`;
 
 const HELP = `Statements end with a semicolon.
   \\d         tables          \\d NAME    columns of a table
@@ -262,17 +268,7 @@ async function runCommand(shell: SqlShell, command: string, output: Output): Pro
     return output.note(`Expanded display is ${shell.isExpanded ? "on" : "off"}.`);
   }
   if (word === "\\i" && argument !== undefined) return await shell.runAll(await textOfFile(argument));
-  if (word === "\\d" && argument !== undefined) {
-    const [name = "", schema] = argument
-      .split(".")
-      .map((part) => part.replace(/^"(.*)"$/, "$1"))
-      .reverse();
-    const quoted = (text: string): string => `'${text.replaceAll("'", "''")}'`;
-    const inSchema = schema === undefined ? "" : ` AND table_schema = ${quoted(schema)}`;
-    return await shell.run(
-      `SELECT column_name AS column, data_type AS type, is_nullable AS nullable, column_default AS default FROM information_schema.columns WHERE table_name = ${quoted(name)}${inSchema} ORDER BY ordinal_position`,
-    );
-  }
+  if (word === "\\d" && argument !== undefined) return await shell.run(columnsQuery(argument));
   const query = described[word === "\\dt" ? "\\d" : word];
   if (query === undefined) throw new CliFailure("usage", `${word} is not a command here; \\? shows those that are`);
   await shell.run(query);

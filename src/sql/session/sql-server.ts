@@ -89,8 +89,11 @@ export class LocalSqlServer implements SqlServer {
 
   async #database(wanted: string): Promise<SqlDatabase> {
     const database = (await this.#parts.store.databases()).find(({ name }) => name === wanted);
-    if (database === undefined) throw new SqlError("3D000", `database "${wanted}" does not exist`);
-    return database;
+    if (database !== undefined) return database;
+    // Tools such as createdb and `psql -l` ask for these two by themselves.
+    const isAssumed = wanted === "postgres" || wanted === "template1";
+    const hint = `A cluster begins with the database "${this.#parts.firstDatabase.name}". For tools that expect "postgres", run CREATE DATABASE postgres there.`;
+    throw new SqlError("3D000", `database "${wanted}" does not exist`, isAssumed ? { hint } : {});
   }
 
   cancel(processId: number, key: number): void {
