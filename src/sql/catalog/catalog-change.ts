@@ -44,6 +44,8 @@ export class CatalogChange {
   #nextOid: Oid;
   readonly #committedVersion: number;
   readonly #storages: Set<number>;
+  /** Those of this statement. */
+  readonly #made = new Set<number>();
   readonly #hadDraft: boolean;
   #isChanged = false;
   /** Names of tables that must stay as they are, by the storage of their rows. */
@@ -123,7 +125,13 @@ export class CatalogChange {
   async newStorage(): Promise<number> {
     const storage = await this.store.storageNumber();
     this.#storages.add(storage);
+    this.#made.add(storage);
     return storage;
+  }
+
+  /** Whether this statement has got the number from `newStorage`. */
+  hasMade(storage: number): boolean {
+    return this.#made.has(storage);
   }
 
   /** After the commit nobody uses this storage any more, and its rows are removed in the background. */

@@ -400,3 +400,44 @@ test("G6: it runs again if it has lost the catalog, and reads no row of a newer 
   ]);
   expect([await ends(), await b.run("select sum(n) from t")]).toEqual(["ALTER TABLE", ["6000"]]);
 });
+
+describe.each(["serial", "int generated always as identity (start 7 increment 2)"])("a new column of %s", (type) => {
+  const text = `alter table t add m ${type}`;
+  const rowsOf = async (count: number) => {
+    const all = await setUp({ portionRows: 4 });
+    await all.b.run(`insert into t (id) select generate_series(7, ${count})`);
+    return all;
+  };
+
+  test.each([text, `${text}; select 1`])("V2: %s commits no more often than another rewrite", async (statement) => {
+    const commits: number[] = [];
+    for (const one of [statement, statement.replace(type, "float8 default random()")]) {
+      const { server, a } = await rowsOf(320);
+      const before = server.cluster.link.sent.length;
+      expect((await a.run(one))[0]).toBe("ALTER TABLE");
+      commits.push(server.cluster.link.sent.slice(before).filter((it) => it.type === "one-phase-commit").length);
+    }
+    expect(commits[0]).toBeLessThanOrEqual((commits[1] ?? 0) + 1);
+  });
+
+  test.each(["a", "b"] as const)("V2: goes on without a gap at %s", async (next) => {
+    const sessions = await rowsOf(40);
+    await sessions.a.run(text);
+    expect(await sessions[next].run("insert into t (id) values (0) returning m")).toEqual([
+      type === "serial" ? "41" : "87",
+    ]);
+  });
+
+  test("V2: goes on in the same transaction", async () => {
+    const { a } = await rowsOf(40);
+    await a.run(`${text}; insert into t (id) values (0)`);
+    expect(await a.run("select count(distinct m) from t")).toEqual(["41"]);
+  });
+
+  test("V2: leaves nothing when it fails", async () => {
+    const { server, a } = await rowsOf(40);
+    const before = await storedIn(server);
+    expect(await a.run(`${text} check (m < 39)`)).toEqual([expect.stringMatching(/^23514/)]);
+    expect(await storedIn(server)).toEqual(before);
+  });
+});

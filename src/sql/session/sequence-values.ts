@@ -5,6 +5,8 @@
  *         to 32 values after a crash.
  *
  * V1. Two calls never return the same value, unless the sequence is cycled or somebody sets it back.
+ * V2. A sequence that a statement of DDL has made counts in memory until that statement ends. Nobody else knows it, so a new serial column costs no commit
+ *     for its values, has no gap after them, and leaves nothing if the statement fails.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
@@ -12,6 +14,7 @@ import type { Sequence } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
+import type { StatementWrites } from "../storage/statement-reads.ts";
 
 /** As many as PostgreSQL skips after a crash at most. */
 const TAKEN_AT_ONCE = 32n;
@@ -42,6 +45,73 @@ const beginning = ({ start, restartAt }: Sequence): StoredValue => ({ last: rest
 
 const read = (bytes: Uint8Array | undefined, sequence: Sequence): StoredValue =>
   bytes === undefined ? beginning(sequence) : (JSON.parse(fromUtf8(bytes)) as StoredValue); // written below
+
+const written = (stored: StoredValue): Uint8Array => utf8(JSON.stringify(stored));
+
+/** 2200H at the end of a sequence that is not cycled. */
+function valueAfter({ last, isCalled }: StoredValue, sequence: Sequence): bigint {
+  const [increment, min, max] = [BigInt(sequence.increment), BigInt(sequence.min), BigInt(sequence.max)];
+  const next = isCalled ? BigInt(last) + increment : BigInt(last);
+  if (next >= min && next <= max) return next;
+  if (sequence.isCycled) return increment > 0n ? min : max;
+  const [bound, value] = increment > 0n ? ["maximum", max] : ["minimum", min];
+  throw new SqlError("2200H", `nextval: reached ${bound} value of sequence "${sequence.name}" (${value})`);
+}
+
+function checkBounds(sequence: Sequence, value: bigint): void {
+  if (value >= BigInt(sequence.min) && value <= BigInt(sequence.max)) return;
+  const range = `(${sequence.min}..${sequence.max})`;
+  throw new SqlError("22003", `setval: value ${value} is out of bounds for sequence "${sequence.name}" ${range}`);
+}
+
+export type Sequences = Pick<SequenceValues, "next" | "set" | "state">;
+
+/** V2. The sequences as one statement of DDL sees them. */
+export class NewSequences implements Sequences {
+  readonly #shared: SequenceValues;
+  readonly #isNew: (storage: number) => boolean;
+  /** By storage. */
+  readonly #used = new Map<number, { readonly sequence: Sequence; readonly stored: StoredValue }>();
+
+  constructor(shared: SequenceValues, isNew: (storage: number) => boolean) {
+    this.#shared = shared;
+    this.#isNew = isNew;
+  }
+
+  next(sequence: Sequence): bigint | Promise<bigint> {
+    if (!this.#isNew(sequence.storage)) return this.#shared.next(sequence);
+    const value = valueAfter(this.#stored(sequence), sequence);
+    this.#used.set(sequence.storage, { sequence, stored: { last: String(value), isCalled: true } });
+    return value;
+  }
+
+  async set(sequence: Sequence, value: bigint, isCalled: boolean): Promise<void> {
+    if (!this.#isNew(sequence.storage)) return await this.#shared.set(sequence, value, isCalled);
+    checkBounds(sequence, value);
+    this.#used.set(sequence.storage, { sequence, stored: { last: String(value), isCalled } });
+  }
+
+  async state(sequence: Sequence): ReturnType<SequenceValues["state"]> {
+    if (!this.#isNew(sequence.storage)) return await this.#shared.state(sequence);
+    const { last, isCalled } = this.#stored(sequence);
+    return { last: BigInt(last), isCalled };
+  }
+
+  /** At the end of a statement that is alone in its transaction: its commit stores them. */
+  writeWith(statement: StatementWrites): void {
+    for (const { sequence, stored } of this.#used.values()) statement.update(keyOf(sequence), written(stored));
+  }
+
+  /** At the end of any other. Later statements take values in transactions of their own, which would not see its writes. */
+  async commit(): Promise<void> {
+    for (const { sequence, stored } of this.#used.values())
+      await this.#shared.set(sequence, BigInt(stored.last), stored.isCalled);
+  }
+
+  #stored(sequence: Sequence): StoredValue {
+    return this.#used.get(sequence.storage)?.stored ?? beginning(sequence);
+  }
+}
 
 export class SequenceValues {
   readonly #service: TransactionService;
@@ -78,15 +148,8 @@ export class SequenceValues {
     const increment = BigInt(sequence.increment);
     const [min, max] = [BigInt(sequence.min), BigInt(sequence.max)];
     let taken: Taken | undefined;
-    await this.#change(sequence, ({ last, isCalled }) => {
-      let first = isCalled ? BigInt(last) + increment : BigInt(last);
-      if (first > max || first < min) {
-        if (!sequence.isCycled) {
-          const [bound, value] = increment > 0n ? ["maximum", max] : ["minimum", min];
-          throw new SqlError("2200H", `nextval: reached ${bound} value of sequence "${sequence.name}" (${value})`);
-        }
-        first = increment > 0n ? min : max;
-      }
+    await this.#change(sequence, (stored) => {
+      const first = valueAfter(stored, sequence);
       const room = (increment > 0n ? max - first : first - min) / (increment > 0n ? increment : -increment) + 1n;
       const wanted = BigInt(sequence.cache) > TAKEN_AT_ONCE ? BigInt(sequence.cache) : TAKEN_AT_ONCE;
       const count = room < wanted ? room : wanted;
@@ -99,10 +162,7 @@ export class SequenceValues {
 
   /** setval. Values that other nodes have taken before may still come. */
   async set(sequence: Sequence, value: bigint, isCalled: boolean): Promise<void> {
-    if (value < BigInt(sequence.min) || value > BigInt(sequence.max)) {
-      const range = `(${sequence.min}..${sequence.max})`;
-      throw new SqlError("22003", `setval: value ${value} is out of bounds for sequence "${sequence.name}" ${range}`);
-    }
+    checkBounds(sequence, value);
     await this.#taking.get(sequence.storage)?.catch(() => undefined); // its values must not come after this one
     await this.#change(sequence, () => ({ last: String(value), isCalled }));
     this.#taken.delete(sequence.storage);
@@ -138,7 +198,7 @@ export class SequenceValues {
     try {
       const statement = transaction.statement();
       const [bytes] = await statement.getLocked([keyOf(sequence)], "update");
-      statement.update(keyOf(sequence), utf8(JSON.stringify(change(read(bytes, sequence)))));
+      statement.update(keyOf(sequence), written(change(read(bytes, sequence))));
       await statement.finish();
       await transaction.commit();
     } catch (error) {

@@ -25,7 +25,7 @@ import type { Notifications } from "./notifications.ts";
 import type { PlanCache } from "./plan-cache.ts";
 import type { Portal, Prepared, StatementRun } from "./portal.ts";
 import type { RowNumbers } from "./row-numbers.ts";
-import type { SequenceValues } from "./sequence-values.ts";
+import type { Sequences, SequenceValues } from "./sequence-values.ts";
 import type { SessionSettings } from "./settings.ts";
 import type { SqlServerOptions } from "./sql-server-options.ts";
 import type { SqlListener, SqlRow, StatementDescription } from "./sql-session.ts";
@@ -151,4 +151,6 @@ export interface SessionExecution extends ChangeExecution {
   readonly owner: SessionContext;
   readonly block: TransactionBlock;
   readonly catalog: Catalog;
+  /** Absent: those of the node. */
+  readonly sequences?: Sequences;
 }

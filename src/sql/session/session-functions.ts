@@ -11,7 +11,7 @@ import { SqlError } from "../sql-error.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
-import type { SequenceValues } from "./sequence-values.ts";
+import type { Sequences } from "./sequence-values.ts";
 import { serverVersion } from "./settings.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { noteNotification, warn } from "./tell.ts";
@@ -49,6 +49,8 @@ function sequenceOf({ catalog }: SessionExecution, oid: SqlValue): Sequence {
   throw new SqlError("42809", `"${relation?.name ?? textOf(oid)}" is not a sequence`);
 }
 
+const sequencesOf = ({ sequences, owner }: SessionExecution): Sequences => sequences ?? owner.parts.sequences;
+
 const readOnly = (name: string): SqlError =>
   new SqlError("25006", `cannot execute ${name}() in a read-only transaction`);
 
@@ -62,7 +64,7 @@ function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promi
     return value;
   };
   // Another node may have given the sequence a new storage with RESTART. In the old one the values would begin again some day (V1).
-  const next = follow(execution.checked.check(), () => owner.parts.sequences.next(sequence));
+  const next = follow(execution.checked.check(), () => sequencesOf(execution).next(sequence));
   return follow(next, note);
 }
 
@@ -75,15 +77,15 @@ async function setValue(
   if (execution.block.isReadOnly) throw readOnly("setval");
   const sequence = sequenceOf(execution, oid);
   await execution.checked.check();
-  await execution.owner.parts.sequences.set(sequence, value as bigint, isCalled);
+  await sequencesOf(execution).set(sequence, value as bigint, isCalled);
   if (isCalled) execution.owner.sequenceValues.set(sequence.oid, value as bigint);
   return value;
 }
 
-async function stateOf(execution: SessionExecution, oid: SqlValue): ReturnType<SequenceValues["state"]> {
+async function stateOf(execution: SessionExecution, oid: SqlValue): ReturnType<Sequences["state"]> {
   const sequence = sequenceOf(execution, oid);
   await execution.checked.check();
-  return await execution.owner.parts.sequences.state(sequence);
+  return await sequencesOf(execution).state(sequence);
 }
 
 function currentValue(execution: SessionExecution, oid: SqlValue): SqlValue {

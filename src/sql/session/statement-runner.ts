@@ -59,6 +59,7 @@ import type {
   SessionExecution,
   StatementServices,
 } from "./session-context.ts";
+import { NewSequences } from "./sequence-values.ts";
 import type { DirectAnswer, ParameterReader, SqlRow, StatementDescription } from "./sql-session.ts";
 import { ATTEMPTS_MAX, afterWrites, StatementSetup } from "./statement-setup.ts";
 import { tell } from "./tell.ts";
@@ -173,7 +174,7 @@ export class StatementRunner implements StatementServices {
 
   /** The same for DDL. `statement` is what positions in errors refer to. */
   async defineApart<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T> {
-    return await this.#apart((block) => this.#ddl(statement, block, work));
+    return await this.#apart((block) => this.#ddl(statement, block, work, true));
   }
 
   async #apart<T>(work: (block: TransactionBlock) => Promise<T>): Promise<T> {
@@ -210,7 +211,7 @@ export class StatementRunner implements StatementServices {
   ): Promise<StatementRun> {
     if (isDdl(statement.node)) {
       const work = definition?.work ?? ((ddl: DdlContext): Promise<string> => runDdl(ddl, statement.node));
-      return { type: "done", tag: await this.#ddl(statement, block, work, definition?.announced) };
+      return { type: "done", tag: await this.#ddl(statement, block, work, isAlone, definition?.announced) };
     }
     const { place, parameters, parameterTypes, described } = options;
     const catalog = this.setup.knownCatalog(block) ?? (await this.setup.catalog(block));
@@ -497,6 +498,7 @@ export class StatementRunner implements StatementServices {
     statement: ParsedStatement,
     block: TransactionBlock,
     work: (ddl: DdlContext) => Promise<T>,
+    isAlone: boolean,
     announced?: number,
   ): Promise<T> {
     const { parts, database, user } = this.#session;
@@ -505,8 +507,10 @@ export class StatementRunner implements StatementServices {
     const change = await CatalogChange.begin(database.oid, parts.store, plain, block.state.draft);
     if (block.state.draft === undefined) withdrawChecks(change, announced);
     for (const { table } of block.state.deferredChecks) change.refuse(table);
+    const sequences = new NewSequences(parts.sequences, (storage) => change.hasMade(storage));
     const execution: SessionExecution = {
       ...this.setup.execution(block, change.catalog, [], plain),
+      sequences,
       /** A new column takes its values from a sequence that this statement has made. */
       get catalog() {
         return change.catalog;
@@ -531,6 +535,8 @@ export class StatementRunner implements StatementServices {
       notice: (notice) => tell(this.#session, notice),
     });
     const result = await keepingMeanings(ddl, work);
+    if (isAlone) sequences.writeWith(plain);
+    else await sequences.commit();
     change.finish();
     const duplicate = await plain.finish();
     if (duplicate !== undefined) throw execution.work.duplicateOf(duplicate);
