@@ -9,12 +9,15 @@
  * O3. The index of an ADD UNIQUE is withdrawn if its statement ends without publishing it. It is filled in many transactions, which cannot hold the lock of the
  *     catalog. So the statement holds a lock of its own, its claim, from before the announcement. If that is free, the statement has ended.
  *
- * O4. A change log (ADR 49) is withdrawn if no statement uses it. One that does holds the lock of the catalog, as in O1. This needs the lock of the table, or
- *     a writer could add an entry after the storage was cleaned.
+ * O4. A change log (ADR 49) is withdrawn if no statement uses it. One that does holds the lock of the catalog, as in O1. Its storage is discarded only under
+ *     the lock of the table, or a writer could add an entry after it was cleaned. The wait for that lock is short, because new writers queue behind it.
+ *     Without the lock the log only stops growing, and its storage waits for a later try.
  */
 import { type Clock, sleep } from "../../ports/clock.ts";
+import { BLOCKED_MS } from "../../txn/deadlock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { SqlError } from "../sql-error.ts";
+import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { CatalogChange } from "./catalog-change.ts";
 import { type CatalogStore, garbageKey } from "./catalog-store.ts";
@@ -22,6 +25,8 @@ import type { CatalogVersion } from "./catalog-version.ts";
 import type { Oid, Table } from "./relation.ts";
 
 const LOCK_MS = 1_000;
+/** O4. Shorter than it takes to find a deadlock, whose victim might be a writer. */
+const TABLE_LOCK_MS = BLOCKED_MS / 2;
 const PAUSE_MS = 5_000;
 /** After so many pauses a node also looks for announcements that none of its statements has met. */
 const PAUSES_TO_LOOK = 4;
@@ -38,12 +43,29 @@ export function withdrawChecks(change: CatalogChange, own?: number): void {
 }
 
 const loggedTables = (catalog: CatalogVersion): readonly Table[] =>
-  [...catalog.objects()].filter((it): it is Table => it.kind === "table" && it.changeLog !== undefined);
+  [...catalog.objects()].filter((it): it is Table => it.kind === "table" && (it.changeLog ?? it.oldLogs) !== undefined);
 
-/** O4. The table without its change log. The statement holds the lock of the table before it commits. */
-export function withoutLog(change: CatalogChange, { changeLog, ...table }: Table): Table {
+/** O4. The table without its change logs. The statement holds the lock of the table before it commits. */
+export function withoutLog(change: CatalogChange, { changeLog, oldLogs = [], ...table }: Table): Table {
   if (changeLog !== undefined) change.discardStorage(changeLog);
+  change.discardStorage(...oldLogs);
   return table;
+}
+
+/** O4 */
+async function withdrawLog(transaction: SqlTransaction, change: CatalogChange, table: Table): Promise<void> {
+  const savepoint = await transaction.savepoint();
+  try {
+    await change.statement.getLocked([storagePrefix(table.rows.storage)], "update", TABLE_LOCK_MS);
+  } catch (error) {
+    if (!(error instanceof SqlError) || error.sqlState !== "55P03") throw error;
+    await transaction.rollBackTo(savepoint);
+    const { changeLog, oldLogs = [], ...plain } = table;
+    if (changeLog !== undefined) change.put({ ...plain, oldLogs: [...oldLogs, changeLog] });
+    return;
+  }
+  await change.lockTable(table.rows);
+  change.put(withoutLog(change, table));
 }
 
 /** O3: the indexes that have a claim. */
@@ -101,10 +123,7 @@ export async function tryWithdrawing(service: TransactionService, store: Catalog
     const change = await CatalogChange.begin(database, store, statement, undefined);
     withdrawChecks(change);
     for (const it of claimedIndexes(change.catalog)) if (free.has(it.claim)) await withdrawIndex(change, it);
-    for (const table of loggedTables(change.catalog)) {
-      await change.lockTable(table.rows);
-      change.put(withoutLog(change, table));
-    }
+    for (const table of loggedTables(change.catalog)) await withdrawLog(transaction, change, table);
     change.finish();
     await statement.finish();
     await transaction.commit();

@@ -253,8 +253,8 @@ async function databasesIn(pages: Pages): Promise<readonly SqlDatabase[]> {
 export function storagesOf(object: CatalogObject): ReadonlySet<number> {
   if (object.kind === "sequence") return new Set([object.storage]);
   if (object.kind !== "table") return new Set();
-  const { rows, indexes, changeLog } = object;
-  const storages = new Set([rows.storage, ...indexes.map(({ storage }) => storage)]);
+  const { rows, indexes, changeLog, oldLogs = [] } = object;
+  const storages = new Set([rows.storage, ...indexes.map(({ storage }) => storage), ...oldLogs]);
   return changeLog === undefined ? storages : storages.add(changeLog);
 }
 

@@ -71,6 +71,8 @@ export interface Table extends Relation {
   };
   /** The storage in which writers note the keys of rows that they change, while DDL reads the table beside them (`change/change-log.ts`). */
   readonly changeLog?: number;
+  /** Logs that were withdrawn. Transactions that were open then may still write there (O4 of `announced-checks.ts`). */
+  readonly oldLogs?: readonly number[];
 }
 
 export interface Column {

@@ -441,3 +441,21 @@ describe.each(["serial", "int generated always as identity (start 7 increment 2)
     expect(await storedIn(server)).toEqual(before);
   });
 });
+
+test("O4: a log that is left while a writer stays open keeps no other writer waiting, and does not grow", async () => {
+  const { server, a, b, c, starts } = await setUp();
+  const before = await storedIn(server);
+  await a.run("set lock_timeout = 100");
+  const { ends } = await starts(REWRITE);
+  await c.run("begin; update t set n = n where id = 1");
+  expect(await ends()).toMatch(/^55P03/);
+  await b.run("set lock_timeout = 100");
+  for (let i = 0; i < 40; i++) {
+    expect(await b.run("update t set n = n where id = 2")).toEqual(["UPDATE 1"]);
+    await server.cluster.pass(300);
+  }
+  expect(await hasLog(server)).toBe(false);
+  await c.run("commit");
+  await server.cluster.pass(15_000);
+  expect(await storedIn(server)).toEqual(before);
+});

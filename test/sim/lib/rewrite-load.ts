@@ -169,7 +169,7 @@ async function split(node: KeyspaceNode, place: number): Promise<boolean> {
 
 async function isTidy(node: KeyspaceNode): Promise<boolean> {
   const table = await tableAt(node);
-  if (table.changeLog !== undefined) return false; // O4
+  if ((table.changeLog ?? table.oldLogs) !== undefined) return false; // O4
   const transaction = new SqlTransaction(node.keyspace.service, { level: "read-committed", lockTimeoutMs: 0 });
   const reads = transaction.statement();
   const counts: number[] = [];
