@@ -6,14 +6,27 @@
  * Large loads write into a new storage in transactions of their own, before the table that names it exists for others. So they first write down, and
  * commit, that the storage is garbage, and their own transaction takes that back. It holds the lock of this entry meanwhile. If it commits, the entry is
  * gone; if it fails or its node dies, the lock is free and the entry is still there.
+ *
+ * J2. A rewrite that has lost this lock with a leader goes on until it finds that out, perhaps behind a cleaner. So it lists its storages again afterwards, with
+ *     another value, and a cleaner that is under way leaves such an entry for its next round.
  */
+import { equalBytes } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { SqlError } from "../sql-error.ts";
 import { storageRange } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
-import type { StatementWrites } from "../storage/statement-reads.ts";
-import { databaseRange, encodeCatalogValue, garbageDatabase, garbageKey } from "./catalog-store.ts";
+import type { StatementWrites, StoredRow } from "../storage/statement-reads.ts";
+import { CatalogChange } from "./catalog-change.ts";
+import {
+  type CatalogStore,
+  databaseRange,
+  encodeCatalogValue,
+  garbageDatabase,
+  garbageKey,
+  storagesOf,
+} from "./catalog-store.ts";
+import type { Oid } from "./relation.ts";
 
 const options = { level: "read-committed", lockTimeoutMs: 30_000 } as const;
 
@@ -39,6 +52,31 @@ export async function claimStorages(
   for (const key of keys) statement.remove(key);
   // A cleaner came between the two transactions, and has found the storages empty.
   if (entries.includes(undefined)) throw new SqlError("40001", "could not serialize access due to concurrent update");
+}
+
+/**
+ * J2. For storages of a transaction of DDL that has ended, in whatever way: under the lock of the catalog it has committed or never will. Does nothing if the
+ * catalog is busy or cannot be reached.
+ */
+export async function tryDiscarding(
+  transaction: SqlTransaction,
+  { store, database }: { readonly store: CatalogStore; readonly database: Oid },
+  storages: readonly number[],
+): Promise<void> {
+  try {
+    const statement = transaction.statement();
+    const { catalog } = await CatalogChange.begin(database, store, statement, undefined);
+    const named = new Set([...catalog.objects()].flatMap((object) => [...storagesOf(object)])); // J1
+    const keys = storages.filter((storage) => !named.has(storage)).map(garbageKey);
+    await statement.getLocked(keys, "update");
+    for (const key of keys) statement.update(key, encodeCatalogValue({ isListedAgain: true }));
+    await statement.finish();
+    await transaction.commit();
+  } catch (error) {
+    if (!(error instanceof SqlError)) throw error;
+  } finally {
+    transaction.rollBack();
+  }
 }
 
 /** How many rows go in one transaction: a millisecond or two of the tablet's time. */
@@ -79,31 +117,34 @@ export class StorageCleaner {
 
   async cleanAll(): Promise<void> {
     const listing = new SqlTransaction(this.#service, options);
-    const keys: Uint8Array[] = [];
-    for await (const page of listing.statement().scan(databaseRange(garbageDatabase)))
-      for (const [key] of page) keys.push(key);
+    const entries: StoredRow[] = [];
+    for await (const page of listing.statement().scan(databaseRange(garbageDatabase))) entries.push(...page);
     listing.rollBack();
     const { signal } = this.#stop;
-    for (const key of keys) {
+    for (const entry of entries) {
       if (signal.aborted) return;
       // Each part begins where the last has ended, and not with the deleted rows before it.
       let next: Uint8Array | undefined;
       do {
         const startMs = this.#clock.monotonicMs();
         const isFull = this.#service.isFull?.() === true;
-        next = await this.#cleanPart(key, next, isFull ? ROWS_WHEN_FULL : ROWS_AT_ONCE);
+        next = await this.#cleanPart(entry, next, isFull ? ROWS_WHEN_FULL : ROWS_AT_ONCE);
         await sleep(this.#clock, isFull ? 1 : 1 + REST * (this.#clock.monotonicMs() - startMs), signal);
       } while (next !== undefined && !signal.aborted);
     }
   }
 
   /** Where the next part begins. undefined: there is none. */
-  async #cleanPart(key: Uint8Array, from: Uint8Array | undefined, limit: number): Promise<Uint8Array | undefined> {
+  async #cleanPart(
+    [key, listed]: StoredRow,
+    from: Uint8Array | undefined,
+    limit: number,
+  ): Promise<Uint8Array | undefined> {
     const transaction = new SqlTransaction(this.#service, options);
     try {
       const statement = transaction.statement();
       const [entry] = await statement.get([key]);
-      if (entry === undefined) return undefined;
+      if (entry === undefined || !equalBytes(entry, listed)) return undefined; // J2
       const [state] = await statement.lock([key], "update", "skip");
       if (state !== "locked") return undefined; // another node cleans it, or it is being filled
       const storage = new DataView(key.buffer, key.byteOffset + key.length - 4, 4).getUint32(0);

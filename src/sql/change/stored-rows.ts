@@ -59,6 +59,8 @@ export interface Following {
   checkDeferrable(): Promise<void>;
   /** A number that no table will name. */
   scratchStorage(): Promise<number>;
+  /** Before these storages get their first entries. */
+  willFill(storages: readonly number[]): void;
 }
 
 const keysOf = (rows: readonly StoredRow[]): readonly Uint8Array[] => rows.map(([key]) => key);
@@ -268,6 +270,7 @@ export class StoredRows implements RowChanges {
     const { execution, service, isBulk, following } = this.#options;
     if (isBulk) {
       await claimStorages(service, execution.writes, storages);
+      following?.willFill(storages);
       return new BulkWriter<Entry>(service, following === undefined ? {} : { partEntries: PART_ENTRIES_BESIDE });
     }
     return {

@@ -459,3 +459,18 @@ test("O4: a log that is left while a writer stays open keeps no other writer wai
   await server.cluster.pass(15_000);
   expect(await storedIn(server)).toEqual(before);
 });
+
+test("J2: nothing is left of a copy that went on after its storages were cleaned", async () => {
+  const { server, b, starts } = await setUp();
+  const { link } = server.cluster;
+  link.readsNow = false;
+  const { ends } = await starts(REWRITE);
+  for (const it of link.sent.filter((one) => one.type === "lock" && one.key[5] === 0xff)) {
+    if (it.type === "lock")
+      link.send(it.key, { type: "unlock", transaction: it.transaction, keys: [it.key] }, 1_000, () => undefined);
+  }
+  await storedIn(server);
+  await b.run("update t set n = 1");
+  expect(await ends()).toBe("ALTER TABLE");
+  expect((await storedIn(server)).strays).toEqual([]);
+});

@@ -10,7 +10,8 @@
  */
 import type { Node } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
-import { tryWithdrawing } from "../catalog/announced-checks.ts";
+import { impatientTransaction, tryWithdrawing } from "../catalog/announced-checks.ts";
+import { tryDiscarding } from "../catalog/dropped-storages.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
 import { CatchUp } from "../change/catch-up.ts";
 import { changing } from "../change/change-execution.ts";
@@ -48,15 +49,21 @@ export async function changeBesideWriters(
 ): Promise<StatementRun> {
   const { runner, parts, database } = session;
   let announcements = 0;
+  /** The storages that each run has filled. */
+  const runs: number[][] = [];
   const work = (ddl: DdlContext): Promise<string> => {
     if (announcements > 0) ddl.mute(); // step 1 has told them
-    return runOnce(session, ddl, statement.node);
+    const filled: number[] = [];
+    runs.push(filled);
+    return runOnce(session, ddl, statement.node, filled);
   };
   try {
     // Another statement may come between steps 2 and 3, and withdraw the log.
     while (announcements < ATTEMPTS_MAX) {
       try {
-        return await define({ work });
+        const run = await define({ work });
+        runs.pop(); // it has committed
+        return run;
       } catch (error) {
         if (!(error instanceof LogNeeded)) throw error;
         session.rollBack();
@@ -70,6 +77,10 @@ export async function changeBesideWriters(
     session.rollBack(); // it has the lock of the catalog
     await tryWithdrawing(parts.transactions, parts.store, database.oid);
     throw error;
+  } finally {
+    const { transactions, store } = parts;
+    if (runs.some((filled) => filled.length > 0))
+      await tryDiscarding(impatientTransaction(transactions), { store, database: database.oid }, runs.flat());
   }
 }
 
@@ -89,7 +100,7 @@ async function announceLog({ change }: DdlContext, oid: Oid): Promise<void> {
   change.put({ ...table, changeLog: await change.newStorage() });
 }
 
-async function runOnce(session: SessionContext, ddl: DdlContext, node: Node): Promise<string> {
+async function runOnce(session: SessionContext, ddl: DdlContext, node: Node, filled: number[]): Promise<string> {
   const { indexPortionRows: portionRows = PORTION_ROWS } = session.parts;
   const state = { isBeside: false };
   const beside: Beside = async (table) => {
@@ -98,7 +109,7 @@ async function runOnce(session: SessionContext, ddl: DdlContext, node: Node): Pr
       return undefined;
     }
     state.isBeside = true;
-    return await rowsInUse(session, ddl, table, { log: table.changeLog, portionRows });
+    return await rowsInUse(session, ddl, table, { log: table.changeLog, portionRows, filled });
   };
   try {
     if ("IndexStmt" in node) return await createIndex(ddl, node.IndexStmt, beside);
@@ -128,7 +139,7 @@ async function rowsInUse(
   session: SessionContext,
   ddl: DdlContext,
   table: Table,
-  { log, portionRows }: { readonly log: number; readonly portionRows: number },
+  { log, portionRows, filled }: { readonly log: number; readonly portionRows: number; readonly filled: number[] },
 ): Promise<RowsInUse> {
   const { setup } = session.runner;
   const block = session.begin();
@@ -163,6 +174,7 @@ async function rowsInUse(
       latest: () => transaction.statement(),
       checkDeferrable,
       scratchStorage: () => ddl.change.newStorage(),
+      willFill: (storages) => filled.push(...storages),
     },
   });
   return {
