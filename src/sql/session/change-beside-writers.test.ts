@@ -1,9 +1,9 @@
 /** ALTER TABLE and CREATE INDEX beside the writers of their table (ADR 49), in portions of one row. Their twin is the form that keeps writers waiting. */
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
-import { CatalogStore, storagesOf } from "../catalog/catalog-store.ts";
-import { StorageCleaner } from "../catalog/dropped-storages.ts";
-import { storagePrefix } from "../storage/row-keys.ts";
+import { CatalogStore, encodeCatalogValue, garbageKey, storagesOf } from "../catalog/catalog-store.ts";
+import { StorageCleaner, tryDiscarding } from "../catalog/dropped-storages.ts";
+import { entryKey, storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { MemoryServer, type TestSession } from "./testing/memory-server.ts";
 
@@ -458,6 +458,34 @@ test("O4: a log that is left while a writer stays open keeps no other writer wai
   await c.run("commit");
   await server.cluster.pass(15_000);
   expect(await storedIn(server)).toEqual(before);
+});
+
+test("J2: a cleaner that is under way leaves an entry that was listed again", async () => {
+  const { server } = await setUp();
+  const { cluster } = server;
+  const store = new CatalogStore(cluster.gateway);
+  const database = (await cluster.until(store.databases()))[0]?.oid ?? 0;
+  const begin = (): SqlTransaction =>
+    new SqlTransaction(cluster.gateway, { level: "read-committed", lockTimeoutMs: 0 });
+  const storage = 2 ** 20;
+  const rowOf = (n: number): Uint8Array => entryKey(storagePrefix(storage), Uint8Array.of(n >> 8, n & 0xff));
+  const write = async (keys: readonly Uint8Array[]): Promise<void> => {
+    const transaction = begin();
+    const statement = transaction.statement();
+    for (const key of keys) statement.update(key, encodeCatalogValue({}));
+    await statement.finish();
+    await transaction.commit();
+  };
+  await cluster.until(write([garbageKey(storage), ...Array.from({ length: 250 }, (_, i) => rowOf(i + 1))]));
+  // The cleaner rests after its first part, until its clock goes on.
+  const clock = new ManualClock();
+  const state = { isOver: false };
+  void new StorageCleaner(cluster.gateway, clock).cleanAll().then(() => (state.isOver = true));
+  await cluster.pass(100);
+  await cluster.until(write([rowOf(0)]));
+  await cluster.until(tryDiscarding(begin(), { store, database }, [storage]));
+  for (; !state.isOver; await cluster.pass(100)) clock.advance(1_000);
+  expect((await storedIn(server)).strays).toEqual([]);
 });
 
 test("J2: nothing is left of a copy that went on after its storages were cleaned", async () => {
