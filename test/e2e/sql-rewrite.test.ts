@@ -72,7 +72,7 @@ async function rewrite(cluster: Cluster, node: ClusterNode, victim: ClusterNode)
   const watcher = cluster.nodes.find((it) => it !== node && it !== victim) ?? node;
   const progress = (): Promise<number> =>
     surely(watcher, async (client) =>
-      Number((await client.query("select last_value from progress")).rows[0].last_value),
+      Number((await client.query<{ n: string }>("select last_value as n from progress")).rows[0]?.n),
     );
   const before = await progress();
   const using = `case when id = 1000 then setval('progress', ${before + 1}) * 0 + (pg_sleep(0.3) is null)::int else 0 end`;

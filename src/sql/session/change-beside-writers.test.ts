@@ -484,7 +484,7 @@ test("J2: a cleaner that is under way leaves an entry that was listed again", as
   await cluster.pass(100);
   await cluster.until(write([rowOf(0)]));
   await cluster.until(tryDiscarding(begin(), { store, database }, [storage]));
-  for (; !state.isOver; await cluster.pass(100)) clock.advance(1_000);
+  for (; !state.isOver; await cluster.pass(100)) await clock.advance(1_000);
   expect((await storedIn(server)).strays).toEqual([]);
 });
 
