@@ -18,8 +18,13 @@ export function implies(conditions: readonly Expression[], wanted: Expression): 
   return conjunctsOf(wanted).every((part) => given.has(keyOfCondition(part)) || refusesNull(part));
 }
 
-/** `a = true` is `a`, and `a = false` is `NOT a`. */
+/** `a = true` is `a`, and `a = false` is `NOT a`. An integer is the same number in each of its types. */
 function keyOfCondition(e: Expression): string {
+  if (e.type === "call" && e.args.length === 2 && /^(=|<>|[<>]=?)$/.test(e.call.name)) {
+    const [left, right] = e.args as readonly [Expression, Expression];
+    const isInteger = right.type === "constant" && right.value !== null && /^int[248]$/.test(right.dataType.name);
+    if (isInteger) return `${keyOf(left)} ${e.call.name} ${String(right.value as number | bigint)}`;
+  }
   const [argument, other] = e.type === "call" && e.call.name === "=" ? e.args : [];
   if (argument === undefined || other?.type !== "constant" || typeof other.value !== "boolean") return keyOf(e);
   return keyOf(other.value ? argument : { type: "not", argument, dataType: e.dataType, typmod: -1 });
