@@ -11,7 +11,6 @@
 import type { Socket } from "node:net";
 import { SqlError } from "../../sql/sql-error.ts";
 import { type ClientMessage, MessageReader } from "./client-messages.ts";
-import { directWrites } from "./direct-writes.ts";
 import type { PgLoad } from "./pg-load.ts";
 import { MessageWriter } from "./server-messages.ts";
 import { readIntoShared } from "./shared-reads.ts";
@@ -54,7 +53,6 @@ export class ClientStream {
   readonly #socket: Socket;
   readonly #load: PgLoad;
   readonly #left: () => void;
-  #writeNow: ((bytes: Uint8Array) => number) | undefined;
   /** Of what waits for more bytes, and of what waits for room. */
   #wake: (() => void) | undefined;
   #drained: (() => void) | undefined;
@@ -83,7 +81,6 @@ export class ClientStream {
   /** The client has logged in. */
   trust(): void {
     this.reader.isTrusted = true;
-    this.#writeNow = directWrites(this.#socket);
     readIntoShared(this.#socket, (bytes, length) => {
       // A piece from the pool keeps the whole pool alive, so a message that comes byte by byte must not have many of them.
       const piece = this.reader.pendingBytes === 0 ? Buffer.allocUnsafe(length) : Buffer.allocUnsafeSlow(length);
@@ -243,8 +240,7 @@ export class ClientStream {
   flush(): Promise<void> | undefined {
     if (this.writer.length === 0) return undefined;
     const bytes = this.writer.take();
-    const sent = this.#isGone ? bytes.length : (this.#writeNow?.(bytes) ?? 0);
-    return sent === bytes.length || this.#socket.write(bytes.subarray(sent)) ? undefined : this.#untilDrained();
+    return this.#isGone || this.#socket.write(bytes) ? undefined : this.#untilDrained();
   }
 
   async #untilDrained(): Promise<void> {

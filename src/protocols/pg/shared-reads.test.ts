@@ -1,8 +1,7 @@
-/** The fields of Node.js that shared reads and direct writes need exist, and a socket behaves as before. */
+/** The fields of Node.js that shared reads need exist, and a socket behaves as before. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import { directWrites } from "./direct-writes.ts";
 import { readIntoShared } from "./shared-reads.ts";
 
 async function pair(): Promise<{ readonly client: Socket; readonly accepted: Socket }> {
@@ -35,29 +34,6 @@ test("two sockets get all their bytes in order, may pause, and hear of the end",
   };
   expect(await Promise.all([transfer(1), transfer(7)])).toEqual([true, true]);
 });
-
-test.skipIf(process.platform === "win32")(
-  "direct writes keep their order with those of the stream, and count",
-  async () => {
-    const { client, accepted } = await pair();
-    const write = directWrites(accepted);
-    const all = Buffer.from(Uint8Array.from({ length: 20_000_000 }, (_, i) => i % 251));
-    const pieces: Buffer[] = [];
-    client.on("data", (piece: Buffer) => pieces.push(piece));
-    const counts = new Set<boolean>();
-    for (let at = 0; at < all.length; at += 100_000) {
-      const bytes = all.subarray(at, at + 100_000);
-      const sent = write(bytes);
-      counts.add(sent === bytes.length);
-      if (sent < bytes.length) accepted.write(bytes.subarray(sent));
-      if (at > all.length / 2) await new Promise(setImmediate); // until then the client reads nothing
-    }
-    accepted.end();
-    expect(write(all)).toBe(0);
-    await once(client, "end");
-    expect([counts.size, Buffer.concat(pieces).equals(all), accepted.bytesWritten]).toEqual([2, true, all.length]);
-  },
-);
 
 test("a socket stays as it is while its stream has bytes", async () => {
   const { client, accepted } = await pair();
