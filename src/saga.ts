@@ -22,7 +22,7 @@
 import { AlthingError } from "./base/errors.ts";
 import type { NodeId } from "./base/ids.ts";
 import type { Database } from "./database/database.ts";
-import { checkKnownOptions } from "./database/database-errors.ts";
+import { checkKnownOptions } from "./base/known-options.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
 import { NodeClock } from "./host/node-clock.ts";
 import { NodeProcesses } from "./host/node-processes.ts";

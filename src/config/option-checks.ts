@@ -5,7 +5,7 @@
  * Leaves  rules between fields to `node-config.ts`; files, flags and variables to `cli/config/`.
  */
 import { AlthingError } from "../base/errors.ts";
-import { suggest } from "./suggest.ts";
+import { suggest } from "../base/suggest.ts";
 
 /** Throws `OptionError` for a wrong value. `at` is its place in the options, such as `limits.keyBytesMax`. */
 export type Check = (value: unknown, at: string) => void;

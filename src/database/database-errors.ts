@@ -5,7 +5,6 @@
  *         stays wrong, and others come to rely on it.
  */
 import { AlthingError } from "../base/errors.ts";
-import { suggest } from "../config/suggest.ts";
 import type { RetryReason, TransactionOutcome } from "../txn/transaction-service.ts";
 
 const retryTexts: Readonly<Record<RetryReason, string>> = {
@@ -56,19 +55,6 @@ function abortError(why: Extract<TransactionOutcome, { readonly type: "aborted" 
       return new AlthingError("TXN_TIMEOUT", `Cannot go on with the transaction: a step took too long; ${NOTHING}`);
     case "rollback":
       return new AlthingError("ABORTED", `Cannot go on with the transaction: it was rolled back; ${NOTHING}`);
-  }
-}
-
-/**
- * TypeScript finds unknown options too. In JavaScript a misspelt one would silently mean the default: a scan of
- * everything, or another isolation level. Fails with AlthingError REQUEST_INVALID.
- */
-export function checkKnownOptions(doing: string, options: object, known: readonly string[]): void {
-  for (const name in options) {
-    if (known.includes(name)) continue;
-    const near = suggest(name, known);
-    const hint = near === undefined ? "" : ` (did you mean ${near}?)`;
-    throw new AlthingError("REQUEST_INVALID", `Cannot ${doing}: there is no option ${name}${hint}`);
   }
 }
 

@@ -10,7 +10,7 @@ import type { Timestamp } from "../base/timestamp.ts";
 import { isEmptyRange, type KeyRange, prefixRange, successor } from "../keyspace/key-range.ts";
 import { type LockStrength, lockStrengths } from "../txn/tablet-protocol.ts";
 import type { TransactionStep } from "../txn/transaction-service.ts";
-import { checkKnownOptions } from "./database-errors.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
 import { encodeSpan, type Key, type KeyForm, KeySequence, type Span, textOfKey } from "./database-key.ts";
 import { keyIn, partsIn, type Reach } from "./own-rows.ts";
 import type { Answer, TransactionCalls } from "./transaction-calls.ts";

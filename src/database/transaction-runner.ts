@@ -24,7 +24,8 @@ import { type Clock, sleep } from "../ports/clock.ts";
 import type { Random } from "../ports/random.ts";
 import type { IsolationLevel, PlainWrite, TransactionService } from "../txn/transaction-service.ts";
 import { CallerDeadline, type CallerOptions } from "./caller-deadline.ts";
-import { checkKnownOptions, errorOf } from "./database-errors.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
+import { errorOf } from "./database-errors.ts";
 import { TransactionCalls } from "./transaction-calls.ts";
 
 export interface RunPorts {

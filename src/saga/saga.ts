@@ -3,7 +3,7 @@
  * Source  Garcia-Molina & Salem 1987 (Sagas).
  */
 import { AlthingError } from "../base/errors.ts";
-import { checkKnownOptions } from "../database/database-errors.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
 import type { Saga, SagaFunction, StandardSchema } from "./context.ts";
 import { functionOf, type ListedStep, type StepResults } from "./step-list.ts";
 

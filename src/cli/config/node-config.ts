@@ -20,7 +20,7 @@ import {
   type NodeConfig,
   nodeDefaults,
 } from "../../config/node-config.ts";
-import { editDistance, suggest } from "../../config/suggest.ts";
+import { editDistance, suggest } from "../../base/suggest.ts";
 import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { isLoopback } from "../../protocols/address.ts";
 import { splitAddress } from "../address.ts";

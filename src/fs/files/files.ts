@@ -6,7 +6,7 @@
  */
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { checkKnownOptions } from "../../database/database-errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Random } from "../../ports/random.ts";
 import { comparePaths } from "../name-order.ts";

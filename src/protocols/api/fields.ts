@@ -5,7 +5,7 @@
 import * as v from "valibot";
 import { BytesError, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { suggest } from "../../config/suggest.ts";
+import { suggest } from "../../base/suggest.ts";
 import { encodeKey, type Key } from "../../database/database-key.ts";
 import { bytesOfText, fromBase64, tupleOf } from "./keys-json.ts";
 

@@ -14,7 +14,7 @@
  */
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { checkKnownOptions } from "../../database/database-errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { RunView } from "../journal.ts";
 import { hasEnded, isResting } from "../journals/journal-rules.ts";

@@ -13,7 +13,7 @@
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Sha256 } from "../../base/sha256.ts";
-import { checkKnownOptions } from "../../database/database-errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import type {

@@ -4,7 +4,7 @@
  */
 
 import { AlthingError } from "../../base/errors.ts";
-import { checkKnownOptions } from "../../database/database-errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { RetryOptions } from "../context.ts";
 
 /** `pauseMs` doubles with each attempt. */
