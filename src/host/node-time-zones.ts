@@ -11,6 +11,8 @@ const letters = new Set(
 );
 /** In 1970, with some days more, because a zone's offsets are kept for days. */
 const LETTERS_SINCE = Date.UTC(1970, 1);
+/** The three-letter names of the time zone database. The engine also accepts Java's, where BST means Bangladesh. */
+const shortNames = /^(CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|WET)$/i;
 const UTC: ZoneOffset = { eastSeconds: 0, abbreviation: "UTC" };
 
 /** Made when the first zone but UTC is used, so that a node without them starts faster. */
@@ -24,6 +26,7 @@ export const nodeTimeZones: TimeZones = {
     const known = names.get(text.toLowerCase());
     if (known !== undefined) return known;
     if (!/^[a-z][a-z0-9_+/-]*$/i.test(text)) return undefined; // newer engines also take offsets, which PostgreSQL reads otherwise
+    if (text.length === 3 && !shortNames.test(text)) return undefined;
     try {
       new Intl.DateTimeFormat("en", { timeZone: text });
     } catch {

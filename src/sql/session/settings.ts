@@ -9,6 +9,7 @@ import type { TimeZones } from "../../ports/time-zones.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import type { ValueSettings } from "../values/value-environment.ts";
+import { zoneSetting } from "./zone-setting.ts";
 
 type Kind =
   | { readonly type: "boolean" }
@@ -448,7 +449,7 @@ export class SessionSettings {
         );
       }
       case "zone": {
-        const found = this.#zoneOf(value);
+        const found = zoneSetting(value, this.#state.zones);
         if (found === undefined) throw invalid();
         return found;
       }
@@ -457,21 +458,6 @@ export class SessionSettings {
       case "path":
         return value;
     }
-  }
-
-  #zoneOf(value: string): string | undefined {
-    const hours = /^([+-]?)(\d{1,2}(?:\.\d+)?)$/.exec(value.trim());
-    if (hours === null) {
-      if (/^<[+-]\d\d(:\d\d)?>[+-]\d\d(:\d\d)?$/.test(value)) return value; // as it is shown
-      return /^(default|local)$/i.test(value) ? "UTC" : this.#state.zones.nameOf(value);
-    }
-    // `SET TIME ZONE 2` is two hours east of Greenwich; in the name of such a zone the sign is the other way round.
-    const minutes = Math.round(Number(hours[2]) * 60) * (hours[1] === "-" ? -1 : 1);
-    const [h, m] = [Math.floor(Math.abs(minutes) / 60), Math.abs(minutes) % 60].map((part) =>
-      String(part).padStart(2, "0"),
-    );
-    const digits = m === "00" ? h : `${h}:${m}`;
-    return minutes >= 0 ? `<+${digits}>-${digits}` : `<-${digits}>+${digits}`;
   }
 
   /** What the text of values depends on. */

@@ -8,6 +8,9 @@ import { notSupported, SqlError } from "../sql-error.ts";
 
 import { as, tagOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
+import { intervalText } from "../values/interval-text.ts";
+import { intervalTypmod, parseIntervalAs } from "../values/interval-typmod.ts";
+import { defaultValueSettings } from "../values/value-environment.ts";
 import { analyzeTables } from "./analyze.ts";
 import { copy } from "./copy.ts";
 import { createTableAs, tableAsOf } from "./create-table-as.ts";
@@ -237,11 +240,12 @@ const quotedName = (name: string): string =>
 function valueOf(node: Node): string {
   const constant = as(node, "A_Const");
   if (constant === undefined) {
-    const inner = as(node, "TypeCast")?.arg;
-    // SET TIME ZONE INTERVAL '-05:30' HOUR TO MINUTE becomes a number of hours.
-    const text = inner === undefined ? "" : valueOf(inner);
-    const [, sign, hours, minutes] = /^([+-]?)(\d+):(\d\d)$/.exec(text) ?? [];
-    return sign === undefined ? text : `${sign}${Number(hours) + Number(minutes) / 60}`;
+    // SET TIME ZONE INTERVAL '-05:30' HOUR TO MINUTE
+    const { arg, typeName } = as(node, "TypeCast") ?? {};
+    const modifiers = (typeName?.typmods ?? []).map(valueOf);
+    const typmod = modifiers.length === 0 ? -1 : intervalTypmod(modifiers);
+    const interval = parseIntervalAs(arg === undefined ? "" : valueOf(arg), typmod, defaultValueSettings);
+    return `INTERVAL '${intervalText(interval)}'`;
   }
   if (constant.sval !== undefined) return constant.sval.sval ?? "";
   if (constant.ival !== undefined) return String(constant.ival.ival ?? 0);

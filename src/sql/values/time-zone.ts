@@ -6,6 +6,7 @@
  */
 import type { TimeZones, ZoneOffset } from "../../ports/time-zones.ts";
 import { SqlError } from "../sql-error.ts";
+import { parsePosixZone } from "./posix-zone.ts";
 
 /** Seconds from 1970 to 2000. */
 export const UNIX_TO_2000 = 946_684_800;
@@ -94,20 +95,16 @@ export function zoneOf(zones: TimeZones, text: string): Zone {
   return zone;
 }
 
-/** `<+03>-03`, `UTC+3`, `+3`: in POSIX, what is added to local time gives UTC, so the sign is the other way round. */
 function posixZone(text: string): Zone | undefined {
-  const match = /^(?:<([^>]+)>|([a-z]{3,}))?([+-]?)(\d{1,2})(?::(\d{2}))?(?::(\d{2}))?$/i.exec(text);
-  if (match === null) return undefined;
-  const [, quoted, letters, sign, hours, minutes = "0", seconds = "0"] = match;
-  const size = Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds);
-  if (Number(hours) > 24) return undefined;
-  const abbreviation = quoted ?? letters?.toUpperCase() ?? "";
-  return fixedZone(sign === "-" ? size : -size, text.toUpperCase(), abbreviation);
+  const name = text.replace(/[a-z]+/g, (letters) => letters.toUpperCase());
+  const at = parsePosixZone(name);
+  return at === undefined ? undefined : { name, at };
 }
 
 /** `SET TIME ZONE 5.5` means hours east of Greenwich and shows as `<+05:30>-05:30`. */
 export function zoneNameOfOffset(eastSeconds: number): string {
-  return `<${offsetText(eastSeconds)}>${offsetText(-eastSeconds)}`;
+  const text = offsetText(eastSeconds);
+  return `<${text}>${eastSeconds < 0 ? "+" : "-"}${text.slice(1)}`;
 }
 
 /** `+02`, `-03:30`, `+00:53:28`. */
