@@ -18,6 +18,7 @@ import {
   describeStatement,
   encryptionRequest,
   execute,
+  flush,
   message,
   parse,
   query,
@@ -53,9 +54,28 @@ describe("an error that the session does not see (G2)", () => {
   });
 });
 
+test("an error reaches a client that has sent Flush and no Sync (G1)", async () => {
+  await using port = new TestPort();
+  const client = await port.login();
+  client.send(parse("select misspelt where 1 = $1"), describeStatement(), flush);
+  expect(await client.next()).toBe('ERROR 42703 column "misspelt" does not exist');
+  client.send(sync);
+  expect(await client.ready()).toEqual(["Z I"]);
+});
+
+test("COPY TO sends one row per message, and many messages per write", async () => {
+  await using port = new TestPort();
+  const client = await port.login();
+  const writes = vi.spyOn(MessageWriter.prototype, "take");
+  const text = "copy (select g, e'é\\n' as 名 from generate_series(1, 3000) g) to stdout (format csv, header)";
+  const rows = Array.from({ length: 3_000 }, (_, i) => `d ${i + 1},"é\n"\n`);
+  expect(await client.run(text)).toEqual(["H", "d g,名\n", ...rows, "c", "COPY 3000", "Z I"]);
+  expect(writes).toHaveBeenCalledTimes(1);
+  writes.mockRestore();
+});
+
 describe("a prepared query whose messages are all here", () => {
   const describePortal = message("D", Buffer.from("P"), "");
-  const flush = message("H");
 
   test("gets the answer that it gets message by message", async () => {
     await using port = new TestPort();

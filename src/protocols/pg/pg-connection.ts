@@ -3,7 +3,7 @@
  * Leaves  statements to the session (`sql/session/`), bytes to `client-stream.ts`.
  * Source  PostgreSQL's documentation, section 55.2 (message flow).
  *
- * G1. After an error in the extended protocol everything up to the next Sync is ignored.
+ * G1. An error in the extended protocol is sent at once, and every message up to the next Sync is ignored, including Flush.
  * G2. Each error fails the session's transaction, also one that the session has not seen: a parameter that is no number, a text that is not UTF-8.
  * G3. When a client has gone, its session is closed at once. A running statement ends, and locks are free.
  * G4. Whatever goes wrong in here ends at most this connection.
@@ -273,7 +273,10 @@ export class PgConnection {
         if (message.type === "execute" && isOfOldTypes(sqlError)) this.#stream.writer.takeBackBind();
         this.#stream.writer.error(sqlError);
         if (endsWithReady(message)) await this.#ready(session);
-        else this.#skipsToSync = true;
+        else {
+          this.#skipsToSync = true;
+          await this.#stream.flush(); // G1: the client may wait for this response before it sends Sync
+        }
       }
       if (this.#stream.writer.isFull) await this.#stream.room();
     }
@@ -447,9 +450,11 @@ export class PgConnection {
       }
       case "copy-out":
         writer.copyResponse("H", result.isBinary, result.columnCount);
-        for (let bytes = await result.next(); bytes !== undefined; bytes = await result.next()) {
-          writer.copyData(bytes);
-          if (writer.isFull) await this.#stream.room();
+        for (let lines = await result.next(); lines !== undefined; lines = await result.next()) {
+          for (const line of lines) {
+            writer.copyData(line);
+            if (writer.isFull) await this.#stream.room();
+          }
         }
         writer.plain("c");
         return writer.complete(result.tag);

@@ -214,8 +214,11 @@ export class MessageWriter {
     this.#end();
   }
 
-  copyData(bytes: Uint8Array): void {
-    this.#begin("d").#raw(bytes).#end();
+  /** Exactly one row: clients rely on the message boundary. */
+  copyData(line: string): void {
+    this.#begin("d").#room(bytesMaxOf(line));
+    this.#length += this.#write(line, this.#length);
+    this.#end();
   }
 
   notification({ processId, channel, payload }: SqlNotification): void {

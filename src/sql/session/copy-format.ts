@@ -36,6 +36,8 @@ const written: Readonly<Record<string, string>> = {
   "\\": "\\\\",
 };
 
+const NEEDS_ESCAPE = /[\b\f\n\r\t\v\\]/;
+
 export function formatLine(values: readonly (string | null)[], names: readonly string[], format: CopyFormat): string {
   const { delimiter } = format;
   return `${values.map((value, i) => (format.isCsv ? csvField(value, names[i] ?? "", format, values.length) : textField(value, format))).join(delimiter)}\n`;
@@ -44,6 +46,7 @@ export function formatLine(values: readonly (string | null)[], names: readonly s
 function textField(value: string | null, format: CopyFormat): string {
   if (value === null) return format.null;
   const { delimiter } = format;
+  if (!NEEDS_ESCAPE.test(value) && !value.includes(delimiter)) return value;
   let out = "";
   for (const character of value) {
     const escaped = written[character];

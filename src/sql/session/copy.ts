@@ -3,7 +3,6 @@
  * Source  ProcessCopyOptions() in src/backend/commands/copy.c of PostgreSQL 15, for options and messages.
  */
 import type { CopyStmt, Node, RangeVar } from "@pgsql/types";
-import { utf8 } from "../../base/bytes.ts";
 import { nameOfRange } from "../ddl/ddl-context.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
@@ -113,16 +112,16 @@ async function copyOut(
         const batch = next instanceof Promise ? await next : next;
         if (batch === undefined && header === "") return undefined;
         const { environment } = session;
-        let out = header;
+        const lines = header === "" ? [] : [header];
         header = "";
         for (const row of batch ?? []) {
           const values = row.map((value, i) =>
             value === null ? null : (columns[i]?.type.textOf(value, environment) ?? null),
           );
-          out += formatLine(values, names, format);
+          lines.push(formatLine(values, names, format));
           count++;
         }
-        return utf8(out);
+        return lines;
       }),
     close: async () => {
       await rows.close();

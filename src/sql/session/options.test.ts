@@ -97,8 +97,7 @@ describe("COPY", () => {
           await result.write(utf8(data));
           out = await result.finish();
         } else if (result.type === "copy-out") {
-          for (let bytes = await result.next(); bytes !== undefined; bytes = await result.next())
-            out += new TextDecoder().decode(bytes);
+          for (let lines = await result.next(); lines !== undefined; lines = await result.next()) out += lines.join("");
         }
       }
       return out;

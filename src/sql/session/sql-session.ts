@@ -176,8 +176,8 @@ export interface CopyOutResult {
   readonly type: "copy-out";
   readonly isBinary: boolean;
   readonly columnCount: number;
-  /** One or more whole lines; undefined at the end. */
-  next(): Promise<Uint8Array | undefined>;
+  /** The next rows, each with its line ending; undefined at the end. */
+  next(): Promise<readonly string[] | undefined>;
   /** After the end: `COPY 5`. */
   readonly tag: string;
 }

@@ -51,6 +51,7 @@ export const bind = (
 export const describeStatement = (name = ""): Buffer => message("D", Buffer.from("S"), name);
 export const execute = (portal = "", rowsMax = 0): Buffer => message("E", portal, int32(rowsMax));
 export const sync: Buffer = message("S");
+export const flush: Buffer = message("H");
 
 export const startup = (
   parameters: Readonly<Record<string, string>> = { user: "althing" },
@@ -193,6 +194,7 @@ export class RawClient {
     if (letter === "K") this.key = [bytes.readUInt32BE(5), bytes.readUInt32BE(9)];
     const body = bytes.subarray(5);
     if (letter === "Z") return `Z ${body.toString()}`;
+    if (letter === "d") return `d ${body.toString()}`;
     if (letter === "C") return body.subarray(0, -1).toString();
     if (letter === "E" || letter === "N") {
       const fields = new Map(
