@@ -256,7 +256,7 @@ test("althing sql: -c, -f, a pipe, --json, --csv, commands of the shell, and err
   expect(described).toMatch(/^n +integer +YES[^]*^p +numeric\(12,2\) +YES[^]*^althing$/m);
   expect(described).not.toContain("template1"); // nobody can connect to it
   await expect(shell("", "-c", "\\d nothing")).rejects.toThrow('relation "nothing" does not exist');
-  await expect(shell("", "-d", "postgres", "-c", "select 1")).rejects.toThrow("run CREATE DATABASE postgres");
+  expect(await shell("select current_database() as d", "-d", "postgres", "--csv")).toBe("d\npostgres\n");
   await expect(shell("", "-c", "select 1 / 0")).rejects.toThrow("division by zero (22012)");
 });
 

@@ -45,7 +45,11 @@ test("statements return their rows, and the tables are those of the catalog", as
     },
   ]);
   const outline = (await call("GET", {})) as SqlOutline;
-  expect(outline).toMatchObject({ databases: ["althing"], total: 1, relations: [{ schema: "public", name: "t" }] });
+  expect(outline).toMatchObject({
+    databases: ["althing", "postgres"],
+    total: 1,
+    relations: [{ schema: "public", name: "t" }],
+  });
   expect(outline.relations[0]?.columns[0]).toEqual({ name: "id", type: "integer", isNotNull: true, isKey: true });
 });
 

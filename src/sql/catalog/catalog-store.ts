@@ -129,13 +129,9 @@ export class CatalogStore {
     if (known === undefined || known.version < catalog.version) this.#newest.set(database, catalog);
   }
 
-  /** Makes sure that the cluster has this database. For the first start of a cluster. */
-  async ensureDatabase(name: string, owner: string): Promise<SqlDatabase> {
-    for (;;) {
-      const found = (await this.databases()).find((database) => database.name === name);
-      if (found !== undefined) return found;
-      await this.createDatabase(name, owner).catch(ignoreConflict);
-    }
+  /** Creates the databases of a new cluster, in one transaction. Does nothing later, so a dropped one stays dropped. */
+  async initialize(names: readonly string[], owner: string): Promise<void> {
+    while ((await this.databases()).length === 0) await this.#createDatabases(names, owner).catch(ignoreConflict);
   }
 
   async databases(): Promise<readonly SqlDatabase[]> {
@@ -148,16 +144,25 @@ export class CatalogStore {
 
   /** False: it exists already. */
   async createDatabase(name: string, owner: string): Promise<boolean> {
+    return await this.#createDatabases([name], owner);
+  }
+
+  async #createDatabases(names: readonly string[], owner: string): Promise<boolean> {
     return await this.#transaction(async (transaction) => {
       const statement = transaction.statement();
       const [bytes] = await statement.getLocked([headerKey(CLUSTER)], "update");
       const header = bytes === undefined ? { version: 1, nextOid: FIRST_OID } : decodeHeader(bytes);
-      if ((await listDatabases(transaction)).some((database) => database.name === name)) return false;
-      const oid = header.nextOid;
-      statement.update(headerKey(CLUSTER), encodeCatalogValue({ ...header, nextOid: oid + 1 }));
-      statement.update(objectKey(CLUSTER, oid), encodeCatalogValue({ oid, name, owner } satisfies SqlDatabase));
-      statement.update(headerKey(oid), encodeCatalogValue({ version: 1, nextOid: FIRST_OID } satisfies CatalogHeader));
-      statement.update(objectKey(oid, PUBLIC_SCHEMA), encodeCatalogValue(publicSchema));
+      if ((await listDatabases(transaction)).some((database) => names.includes(database.name))) return false;
+      statement.update(headerKey(CLUSTER), encodeCatalogValue({ ...header, nextOid: header.nextOid + names.length }));
+      for (const [i, name] of names.entries()) {
+        const oid = header.nextOid + i;
+        statement.update(objectKey(CLUSTER, oid), encodeCatalogValue({ oid, name, owner } satisfies SqlDatabase));
+        statement.update(
+          headerKey(oid),
+          encodeCatalogValue({ version: 1, nextOid: FIRST_OID } satisfies CatalogHeader),
+        );
+        statement.update(objectKey(oid, PUBLIC_SCHEMA), encodeCatalogValue(publicSchema));
+      }
       await statement.finish();
       return true;
     });

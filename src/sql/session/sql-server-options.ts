@@ -21,7 +21,7 @@ export interface SqlServerOptions {
   readonly observer: Observer;
   /** From 1. Part of the sessions' numbers, so that any node knows whose session it is. */
   readonly node: number;
-  /** Made at the first start of a cluster, with this owner. */
+  /** Created at the first start of a cluster, together with `postgres`. */
   readonly firstDatabase: { readonly name: string; readonly owner: string };
   /** Resolves when the next few milliseconds of work may begin. */
   readonly pause?: () => Promise<void>;

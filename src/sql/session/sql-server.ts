@@ -25,6 +25,9 @@ import { COUNTED_MAX, isNumberOf, sessionNumber } from "./session-number.ts";
 import type { SqlServerOptions } from "./sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "./sql-session.ts";
 
+/** createdb, `psql -l`, Django and other tools connect to it to create or list databases. */
+const MAINTENANCE_DATABASE = "postgres";
+
 export class LocalSqlServer implements SqlServer {
   readonly #parts: SharedParts;
   readonly #sessions = new Map<number, Session>();
@@ -90,10 +93,7 @@ export class LocalSqlServer implements SqlServer {
   async #database(wanted: string): Promise<SqlDatabase> {
     const database = (await this.#parts.store.databases()).find(({ name }) => name === wanted);
     if (database !== undefined) return database;
-    // Tools such as createdb and `psql -l` ask for these two by themselves.
-    const isAssumed = wanted === "postgres" || wanted === "template1";
-    const hint = `A cluster begins with the database "${this.#parts.firstDatabase.name}". For tools that expect "postgres", run CREATE DATABASE postgres there.`;
-    throw new SqlError("3D000", `database "${wanted}" does not exist`, isAssumed ? { hint } : {});
+    throw new SqlError("3D000", `database "${wanted}" does not exist`);
   }
 
   cancel(processId: number, key: number): void {
@@ -115,7 +115,7 @@ export class LocalSqlServer implements SqlServer {
   async #start(): Promise<void> {
     const { store, firstDatabase, disk, transactions, clock } = this.#parts;
     await loadParser();
-    await store.ensureDatabase(firstDatabase.name, firstDatabase.owner);
+    await store.initialize([...new Set([firstDatabase.name, MAINTENANCE_DATABASE])], firstDatabase.owner);
     const first = await newSnapshot(transactions).catch((error: unknown) => {
       throw error instanceof AlthingError ? storageError(error) : error;
     });
