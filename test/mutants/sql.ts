@@ -322,7 +322,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/pg/pg-connection.ts",
-        find: "else this.#skipsToSync = true;",
+        find: "          this.#skipsToSync = true;\n",
         replace: "",
       },
     ],
