@@ -47,6 +47,10 @@ export interface Limits {
    * need this and seven times the largest answer: its rows, its bytes, its JSON, and garbage (docs/guide/operate.md, "Memory").
    */
   readonly unreadBytesMax: number;
+  /** Memory of all SQL statements on this node together. 0: a quarter of the JavaScript heap limit. */
+  readonly sqlMemoryBytesMax: number;
+  /** Memory of one SQL statement, with the open cursors of its session. 0: half of `sqlMemoryBytesMax`. */
+  readonly sqlStatementBytesMax: number;
   /** If the disk has less free space than this, writes are refused. */
   readonly diskReserveBytes: number;
 }
@@ -88,6 +92,8 @@ export const defaultLimits: Limits = {
   streamsPerConnectionMax: 1_000,
   watchQueueBytesMax: 4 * 1024 * 1024,
   unreadBytesMax: 256 * 1024 * 1024,
+  sqlMemoryBytesMax: 0,
+  sqlStatementBytesMax: 0,
   diskReserveBytes: 64 * 1024 * 1024,
 };
 
@@ -109,6 +115,11 @@ export interface Timings {
   readonly watchProgressMs: number;
   /** While `unreadBytesMax` is used up, an answer of which its client has taken nothing for so long is given up. */
   readonly unreadMs: number;
+  /**
+   * CPU time that a SQL statement may spend on one value or row, during which the node serves no other request. 0: four
+   * fifths of `electionMs`, or twice `electionMs` while the node is the only member and has no leadership to lose.
+   */
+  readonly sqlStepMs: number;
 }
 
 export const defaultTimings: Timings = {
@@ -120,4 +131,5 @@ export const defaultTimings: Timings = {
   leaseCheckpointMs: 0,
   watchProgressMs: 600_000,
   unreadMs: 5_000,
+  sqlStepMs: 0,
 };

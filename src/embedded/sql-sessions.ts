@@ -109,6 +109,9 @@ export class SqlSessions implements SqlService {
   }
 }
 
+/** What a string or a row takes in memory beside its content. */
+const TEXT_BYTES = 24;
+
 const isOver = (): SqlError => new SqlError("25P01", "Cannot run the statement: its transaction is over");
 
 function inTurn<T>(owned: Owned, work: () => Promise<T>): Promise<T> {
@@ -145,14 +148,26 @@ async function runIn(session: SqlSession, text: string, parameters: readonly (st
         return { columns: [], rows: [], tag: result.tag };
       case "rows": {
         const rows: (readonly (string | null)[])[] = [];
-        for (let batch = await result.next(); batch !== undefined; batch = await result.next()) {
-          for (const row of batch) {
-            rows.push(
-              row.map((value, i) =>
-                value === null ? null : (result.columns[i]?.type.textOf(value, session.environment) ?? null),
-              ),
-            );
+        const { budget } = environment;
+        let bytes = 0;
+        try {
+          for (let batch = await result.next(); batch !== undefined; batch = await result.next()) {
+            for (const row of batch) {
+              if (budget.isDue) await budget.pause();
+              const texts = row.map((value, i) =>
+                value === null ? null : (result.columns[i]?.type.textOf(value, environment) ?? null),
+              );
+              const size = texts.reduce((sum, text) => sum + TEXT_BYTES + (text?.length ?? 0), TEXT_BYTES);
+              budget.hold(size); // the whole result is in memory at once
+              bytes += size;
+              rows.push(texts);
+            }
           }
+        } catch (error) {
+          session.fail();
+          throw error;
+        } finally {
+          budget.release(bytes);
         }
         const columns = result.columns.map(({ name, type }) => ({
           name,

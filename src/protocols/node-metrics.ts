@@ -6,6 +6,7 @@
 import { grpcCode } from "../coordination/grpc-code.ts";
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import { histogramSamples } from "../host/observers/sampled-metrics.ts";
+import type { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { TransactionOutcome } from "../txn/transaction-service.ts";
 import { FIRST_CLASS_MS, LATENCY_CLASSES, services, type Traffic } from "./console/traffic.ts";
 import type { CallCounts, MethodCounts } from "./grpc/call-counts.ts";
@@ -148,5 +149,18 @@ export function transactionMetrics(
       samples: Object.entries(outcomes).map(([outcome, value]) => ({ labels: { outcome }, value })),
     },
     one("althing_transactions_open", "gauge", "Transactions of this node that have not ended.", open),
+  ];
+}
+
+export function sqlMetrics({ heldBytes, bytesMax, rejections }: MemoryPool): readonly SampledMetric[] {
+  return [
+    one("althing_sql_memory_bytes", "gauge", "Memory that SQL statements and cursors hold on this node.", heldBytes),
+    one("althing_sql_memory_limit_bytes", "gauge", "Memory that they may hold together.", bytesMax),
+    {
+      name: "althing_sql_budget_rejections_total",
+      type: "counter",
+      help: "SQL statements that have failed at a limit: statement-memory, node-memory or step-time.",
+      samples: Object.entries(rejections).map(([limit, value]) => ({ labels: { limit }, value })),
+    },
   ];
 }

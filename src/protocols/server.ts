@@ -34,9 +34,10 @@ import type { NodeReportOptions } from "./console/node-report.ts";
 import { RecentEvents } from "./console/recent-events.ts";
 import { Traffic } from "./console/traffic.ts";
 import { CallCounts } from "./grpc/call-counts.ts";
-import { type EtcdNumbers, etcdMetrics, requestMetrics, transactionMetrics } from "./node-metrics.ts";
+import { type EtcdNumbers, etcdMetrics, requestMetrics, sqlMetrics, transactionMetrics } from "./node-metrics.ts";
 import { LazySqlServer } from "./pg/lazy-sql-server.ts";
 import { SessionCancels } from "./pg/session-cancels.ts";
+import { sqlBudget } from "./pg/sql-budget.ts";
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import { explainedStatus, type KnownTroubles, removedNodeStatus } from "./status-mapping.ts";
 
@@ -130,6 +131,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const { keyspace } = node;
   const parser = scope.own(new ChildStatementParser());
   let cancels: SessionCancels | undefined;
+  const budget = sqlBudget(options.node, () => node.group.members.length);
   const sql =
     keyspace === undefined
       ? undefined
@@ -152,6 +154,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
               .filter((tablet) => rangesOverlap(tablet.range, range))
               .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
           parser,
+          ...budget,
           pause: () => node.store.lane.pause("a query of SQL"),
         });
   if (sql !== undefined && keyspace !== undefined) {
@@ -196,6 +199,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => requestMetrics(traffic));
   if (keyspace !== undefined) {
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
+    metrics.addSource(() => sqlMetrics(budget.pool));
   }
   return new Server({ node, files, sql }, server, scope.move());
 }

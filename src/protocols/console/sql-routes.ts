@@ -188,6 +188,7 @@ async function readRows(result: RowsResult, session: SqlSession, { room, mayLeav
     for (const row of batch) {
       isCut = room.rows === 0 || room.bytes <= 0;
       if (isCut) break;
+      if (session.environment.budget.isDue) await session.environment.budget.pause();
       const shown = row.map((value, i) =>
         value === null ? null : shorten(result.columns[i]?.type.textOf(value, session.environment) ?? ""),
       );

@@ -14,6 +14,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
+import { limitErrorOf } from "../../sql/budget/budget.ts";
 import type {
   CopyInResult,
   DirectAnswer,
@@ -442,6 +443,7 @@ export class PgConnection {
         const { environment } = this.#session as SqlSession; // results come from it
         for (let rows = await result.next(); rows !== undefined; rows = await result.next()) {
           for (const row of rows) {
+            if (environment.budget.isDue) await environment.budget.pause();
             writer.dataRow(row, columns, formats, environment);
             if (writer.isFull) await this.#stream.room();
           }
@@ -498,6 +500,8 @@ export class PgConnection {
     if (error instanceof SqlError) return error;
     if (error instanceof Fatal) return error.error;
     if (error instanceof AlthingError) return storageError(error);
+    const limit = limitErrorOf(error);
+    if (limit !== undefined) return limit;
     const why = error instanceof Error ? (error.stack ?? error.message) : String(error);
     this.#options.observer.observe({ type: "sql-connection-broken", level: "error", why });
     return new SqlError("XX000", "internal error", { hint: "This is a fault of Althing. The node's log has more." });

@@ -2,6 +2,8 @@
  * Messages to PostgreSQL clients, written one behind the other into one buffer.
  * Source  PostgreSQL's documentation, section 55.7 (message formats) and 55.8 (fields of errors).
  */
+import { BYTE_WORK } from "../../sql/budget/budget.ts";
+import { checkRowLength } from "../../sql/budget/value-size.ts";
 import type { ResultColumn, SqlNotice, SqlNotification, SqlRow } from "../../sql/session/sql-session.ts";
 import type { SqlError } from "../../sql/sql-error.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
@@ -190,6 +192,7 @@ export class MessageWriter {
     environment: SqlEnvironment,
   ): void {
     this.#begin("D").#i16(row.length);
+    const start = this.#length;
     for (let i = 0; i < row.length; i++) {
       const value = row[i] ?? null;
       const column = columns[i];
@@ -199,7 +202,9 @@ export class MessageWriter {
         const bytes = binaryOf(column, value, environment);
         this.#u32(bytes.length).#raw(bytes);
       }
+      checkRowLength(this.#length - start);
     }
+    environment.budget.spend((this.#length - start) * BYTE_WORK);
     this.#end();
   }
 

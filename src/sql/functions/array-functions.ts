@@ -1,4 +1,5 @@
 /** Functions and operators of arrays. */
+import { checkItemCount, checkLength, joinChecked, sizeOf } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { checkDimensions } from "../values/array-text.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -6,7 +7,6 @@ import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { type CallTypes, fn, type FunctionDefinition, generic, genericOperator, setOf } from "./define-function.ts";
 import { plainText } from "./text-functions.ts";
 
-const ITEMS_MAX = 134_217_727;
 const lax = { isStrict: false } as const;
 
 const isSame = (a: SqlValue, b: SqlValue, element: SqlType): boolean =>
@@ -43,8 +43,8 @@ function concatenate(a: SqlArray, b: SqlArray): SqlArray {
     );
   }
   const first = (outer.lengths[0] ?? 0) + (difference === 0 ? (inner.lengths[0] ?? 0) : 1);
-  const items = [...a.items, ...b.items];
-  if (items.length > ITEMS_MAX) throw new SqlError("54000", "array size exceeds the maximum allowed");
+  checkItemCount(a.items.length + b.items.length);
+  const items = a.items.concat(b.items);
   const { lowerBounds } = difference === 0 ? a : outer;
   return new SqlArray(items, [first, ...outer.lengths.slice(1)], lowerBounds);
 }
@@ -82,9 +82,8 @@ function fill(value: SqlValue, lengths: SqlArray | null, bounds?: SqlArray | nul
   if (bounds !== undefined && bounds.items.length !== sizes.length)
     throw new SqlError("2202E", "wrong number of array subscripts");
   const count = sizes.length === 0 ? 0 : sizes.reduce((product, size) => product * size, 1);
-  if (sizes.some((size) => size < 0) || count > ITEMS_MAX) {
-    throw new SqlError("54000", `array size exceeds the maximum allowed (${ITEMS_MAX})`);
-  }
+  checkItemCount(sizes.some((size) => size < 0) ? Number.POSITIVE_INFINITY : count);
+  checkLength(count * sizeOf(value));
   if (count === 0) return new SqlArray([]);
   return new SqlArray(new Array<SqlValue>(count).fill(value), sizes, bounds?.items.map(Number));
 }
@@ -236,7 +235,7 @@ export const arrayFunctions: readonly FunctionDefinition[] = [
         const texts = (array as SqlArray).items.flatMap((item) =>
           item === null ? (typeof nullText === "string" ? [nullText] : []) : [plainText(item, element, env)],
         );
-        return texts.join(separator as string); // declared as text
+        return joinChecked(texts, separator as string); // declared as text
       };
     },
     { isStrict: false, volatility: "stable" },

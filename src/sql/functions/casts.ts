@@ -2,6 +2,7 @@
  * Which types convert into which others, when, and how.
  * Source  PostgreSQL 15, pg_cast, and src/backend/parser/parse_coerce.c, find_coercion_pathway().
  */
+import { meteredCast } from "../budget/metered-calls.ts";
 import { SqlError } from "../sql-error.ts";
 import {
   splitTimestamp,
@@ -110,7 +111,9 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
     isRelabel = false,
     volatility: Volatility = "immutable",
   ): ResolvedCast | undefined =>
-    rank[own] <= rank[context] ? { from, to, context: own, volatility, isRelabel, convert } : undefined;
+    rank[own] <= rank[context]
+      ? { from, to, context: own, volatility, isRelabel, convert: meteredCast(from, to, convert) }
+      : undefined;
   const fit: Convert = (_, value, typmod, isExplicit) => (typmod < 0 ? value : to.coerce(value, typmod, isExplicit));
   if (from.oid === to.oid) return cast("implicit", fit, true);
   if (from.name === "unknown") {

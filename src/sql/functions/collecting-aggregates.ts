@@ -1,5 +1,8 @@
 /** Aggregates that put their rows together: strings, arrays and JSON. */
 import { concatBytes } from "../../base/bytes.ts";
+import { LONG_WORK } from "../budget/budget.ts";
+import { FORMAT_WORK } from "../budget/metered-types.ts";
+import { checkItemCount, checkLength, joinChecked, sizeOf } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { nestArrays } from "../values/array-type.ts";
 import { jsonObject } from "../values/jsonb-order.ts";
@@ -7,11 +10,19 @@ import { jsonString } from "../values/jsonb-text.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { Jsonb, type JsonNode, SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { aggregate, type AggregateBody, type CallTypes, type FunctionDefinition } from "./define-function.ts";
-import { checkTextLength } from "./text-functions.ts";
 import { isStructured, toJsonKey, toJsonNode, toJsonText } from "./to-json.ts";
 
 const lax = { isStrict: false } as const;
 const laxStable = { isStrict: false, volatility: "stable" } as const;
+
+interface Collected<T> {
+  readonly items: T[];
+  /** Of the arguments, as `sizeOf` counts them. The result is about as large. */
+  size: number;
+}
+
+/** What a kept item takes in memory beside its content. */
+const KEPT_BYTES = 40;
 
 /** Keeps one thing for each row, in the order of the rows. `T` is what `keep` makes, so the casts hold. */
 function collecting<T>(
@@ -19,14 +30,24 @@ function collecting<T>(
   finish: (items: readonly T[]) => SqlValue,
 ): AggregateBody {
   return {
-    start: (): T[] => [],
+    start: (): Collected<T> => ({ items: [], size: 0 }),
     add(state, environment, ...args) {
-      const item = keep(environment, args);
-      if (item !== undefined) (state as T[]).push(item);
+      const own = state as Collected<T>;
+      const size = args.reduce<number>((sum, arg) => sum + sizeOf(arg), 0);
+      const compute = (): T | undefined => keep(environment, args);
+      const item = size * FORMAT_WORK < LONG_WORK ? compute() : environment.budget.watched(size, compute);
+      if (item === undefined) return state;
+      own.size += typeof item === "string" ? item.length : size;
+      checkLength(own.size);
+      checkItemCount(own.items.push(item));
       return state;
     },
-    merge: (left, right) => [...(left as T[]), ...(right as T[])],
-    finish: (state) => ((state as T[]).length === 0 ? null : finish(state as T[])),
+    bytesOf: (state) => (state as Collected<T>).size + KEPT_BYTES * (state as Collected<T>).items.length,
+    merge(left, right): Collected<T> {
+      const [a, b] = [left as Collected<T>, right as Collected<T>];
+      return { items: [...a.items, ...b.items], size: a.size + b.size };
+    },
+    finish: (state) => ((state as Collected<T>).items.length === 0 ? null : finish((state as Collected<T>).items)),
   };
 }
 
@@ -42,14 +63,7 @@ const pieceOf = <T>(args: readonly SqlValue[]): Piece<T> | undefined => {
 };
 
 function joinText(pieces: readonly Piece<string>[]): string {
-  let length = 0;
-  const parts = pieces.map(({ text, separator }, i) => {
-    const part = i === 0 ? text : (separator ?? "") + text;
-    length += part.length;
-    return part;
-  });
-  checkTextLength(length);
-  return parts.join("");
+  return joinChecked(pieces.map(({ text, separator }, i) => (i === 0 ? text : (separator ?? "") + text)));
 }
 
 /** So many texts are joined as soon as they are there. A million at the end would stop the thread for a fifth of a second. */
@@ -58,6 +72,7 @@ const joinedAtOnce = 1000;
 interface JoinedText {
   readonly joined: Piece<string>[];
   fresh: Piece<string>[];
+  length: number;
 }
 
 /** Its states are what `start` makes, so the casts hold. */
@@ -67,16 +82,24 @@ function joiningText(): AggregateBody {
     ...(state as JoinedText).fresh,
   ];
   return {
-    start: (): JoinedText => ({ joined: [], fresh: [] }),
+    start: (): JoinedText => ({ joined: [], fresh: [], length: 0 }),
     add(state, _, ...args) {
       const own = state as JoinedText;
       const piece = pieceOf<string>(args);
-      if (piece === undefined || own.fresh.push(piece) < joinedAtOnce) return state;
+      if (piece === undefined) return state;
+      own.length += piece.text.length + (own.length === 0 ? 0 : (piece.separator?.length ?? 0));
+      checkLength(own.length);
+      if (own.fresh.push(piece) < joinedAtOnce) return state;
       own.joined.push({ separator: own.fresh[0]?.separator ?? null, text: joinText(own.fresh) });
       own.fresh = [];
       return state;
     },
-    merge: (left, right): JoinedText => ({ joined: [...piecesOf(left), ...piecesOf(right)], fresh: [] }),
+    bytesOf: (state) => (state as JoinedText).length + KEPT_BYTES * (state as JoinedText).fresh.length,
+    merge: (left, right): JoinedText => ({
+      joined: [...piecesOf(left), ...piecesOf(right)],
+      fresh: [],
+      length: (left as JoinedText).length + (right as JoinedText).length,
+    }),
     finish(state) {
       const pieces = piecesOf(state);
       return pieces.length === 0 ? null : joinText(pieces);

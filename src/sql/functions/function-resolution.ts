@@ -5,6 +5,7 @@
  *     resolveOperator("+", int4, int8, types)                      int4 + int8 has code of its own, so nothing is cast
  *     resolveOperator("-", undefined, int4, types)                 with one argument
  */
+import { meteredAggregate, meteredCall, meteredRows } from "../budget/metered-calls.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { laterFunctions, laterOperators } from "./later-names.ts";
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";
@@ -211,9 +212,12 @@ function finish(
   };
   switch (definition.type) {
     case "scalar":
-      return { type: "scalar", call: { ...facts, evaluate: arranged(definition.specialize(call), form, order) } };
+      return {
+        type: "scalar",
+        call: { ...facts, evaluate: meteredCall(facts, arranged(definition.specialize(call), form, order)) },
+      };
     case "set": {
-      const rows = definition.specialize(call);
+      const rows = meteredRows(facts, definition.specialize(call));
       const columns: readonly OutputColumn[] =
         definition.columns.length === 0
           ? [{ name, type: resultType }]
@@ -221,7 +225,7 @@ function finish(
       return { type: "set", call: { ...facts, columns, rows } };
     }
     case "aggregate": {
-      const body = definition.specialize(call);
+      const body = meteredAggregate(facts, definition.specialize(call));
       return { type: "aggregate", call: { ...facts, kind: "normal", ...body } };
     }
     case "window":

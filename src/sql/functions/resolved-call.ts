@@ -82,6 +82,8 @@ export interface ResolvedAggregate {
   readonly kind: "normal" | "ordered-set";
   readonly start: () => unknown;
   readonly add: (state: unknown, environment: SqlEnvironment, ...args: readonly SqlValue[]) => unknown;
+  /** The memory of a state. Absent: it does not grow with the rows. */
+  readonly bytesOf?: (state: unknown) => number;
   /** Undefined: this aggregate needs all rows in one place, because their order is part of the result. */
   readonly merge: ((left: unknown, right: unknown) => unknown) | undefined;
   readonly finish: (state: unknown, environment: SqlEnvironment, ...directArguments: readonly SqlValue[]) => SqlValue;

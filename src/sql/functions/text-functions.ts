@@ -1,5 +1,6 @@
 /** Functions of text. Positions count characters from 1. */
 import { hexOf, utf8 } from "../../base/bytes.ts";
+import { checkItemCount, checkLength, ITEMS_MAX, joinChecked } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { withoutPadding } from "../values/comparison.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -13,13 +14,6 @@ import { lowerCase, upperCase } from "./letter-case.ts";
 import { hashBytes, hashBytesExtended } from "./hash-text.ts";
 import { quoteIdentifier, quoteLiteral } from "./quote.ts";
 
-/** The longest text that a function makes, in characters. PostgreSQL's own limit is a gigabyte. */
-const TEXT_MAX = 2 ** 28;
-
-export function checkTextLength(length: number): void {
-  if (length > TEXT_MAX) throw new SqlError("54000", "requested length too large");
-}
-
 /** As SQL: a start before the first character uses up the length. */
 function substring(text: string, start: number, length?: number): string {
   if (length === undefined) return sliceCharacters(text, Math.max(start - 1, 0));
@@ -28,7 +22,7 @@ function substring(text: string, start: number, length?: number): string {
 }
 
 function pad(text: string, length: number, fill: string, isLeft: boolean): string {
-  checkTextLength(length);
+  checkLength(length);
   const count = characterCount(text);
   if (count >= length) return sliceCharacters(text, 0, Math.max(length, 0));
   if (fill === "") return text;
@@ -97,7 +91,7 @@ const capitalize = (text: string): string =>
 
 function repeat(text: string, count: number): string {
   if (count <= 0) return "";
-  checkTextLength(text.length * count);
+  checkLength(text.length * count);
   return text.repeat(count);
 }
 
@@ -166,9 +160,21 @@ function format(
   );
 }
 
+function charactersOf(text: string): string[] {
+  checkItemCount(characterCount(text));
+  return Array.from(text);
+}
+
 function splitToArray(text: string, separator: string | null, nullText?: string | null): (string | null)[] {
   const parts =
-    text === "" ? [] : separator === null ? Array.from(text) : separator === "" ? [text] : text.split(separator);
+    text === ""
+      ? []
+      : separator === null
+        ? charactersOf(text)
+        : separator === ""
+          ? [text]
+          : text.split(separator, ITEMS_MAX + 1);
+  checkItemCount(parts.length);
   return parts.map((item) => (item === nullText ? null : item));
 }
 
@@ -182,7 +188,7 @@ const laxStable = { isStrict: false, volatility: "stable" } as const;
 
 export const textFunctions: readonly FunctionDefinition[] = [
   operator("text || text text", (_, a: string, b: string) => {
-    checkTextLength(a.length + b.length);
+    checkLength(a.length + b.length);
     return a + b;
   }),
   ...["length", "char_length", "character_length"].flatMap((name) => [
@@ -222,7 +228,7 @@ export const textFunctions: readonly FunctionDefinition[] = [
   fn("replace(text, text, text) text", (_, text: string, from: string, to: string) => {
     if (from === "") return text;
     const parts = text.split(from);
-    checkTextLength(text.length + (parts.length - 1) * (to.length - from.length));
+    checkLength(text.length + (parts.length - 1) * (to.length - from.length));
     return parts.join(to);
   }),
   fn("translate(text, text, text) text", (_, text: string, from: string, to: string) => translate(text, from, to)),
@@ -267,7 +273,7 @@ export const textFunctions: readonly FunctionDefinition[] = [
     "concat(variadic any) text",
     ({ typeOf }) =>
       (env, ...args) =>
-        args.map((value, i) => (value === null ? "" : plainText(value, typeOf(i), env))).join(""),
+        joinChecked(args.map((value, i) => (value === null ? "" : plainText(value, typeOf(i), env)))),
     laxStable,
   ),
   generic(
@@ -276,7 +282,7 @@ export const textFunctions: readonly FunctionDefinition[] = [
       (env, separator, ...args) => {
         if (separator === null) return null;
         const texts = args.flatMap((value, i) => (value === null ? [] : [plainText(value, typeOf(i + 1), env)]));
-        return texts.join(separator as string); // declared as text
+        return joinChecked(texts, separator as string); // declared as text
       },
     laxStable,
   ),

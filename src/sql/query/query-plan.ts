@@ -84,7 +84,7 @@ export interface Execution {
   /** For what does not fit. Without them, and where an operator cannot use them, the statement fails with 53200. */
   readonly temporaryFiles?: TemporaryFiles | undefined;
   /** Resolves when the next few milliseconds of work may begin. Called between batches. */
-  readonly pause?: (() => Promise<void>) | undefined;
+  readonly pause?: (() => Promise<void> | undefined) | undefined;
   /** EXPLAIN ANALYZE: what has come out of each operator. */
   readonly measures?: Map<object, Measure>;
   /** Throws when the statement was cancelled or has run for too long. Called between batches. */

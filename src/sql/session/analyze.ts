@@ -98,7 +98,7 @@ export class TableSample {
   }
 
   /** `pause`: as in `Execution`. */
-  async statistics(environment: SqlEnvironment, pause?: () => Promise<void>): Promise<TableStatistics> {
+  async statistics(environment: SqlEnvironment, pause?: () => Promise<void> | undefined): Promise<TableStatistics> {
     let columns: ColumnStatistics[] = [];
     for (const [i, { number }] of this.#table.columns.entries()) {
       columns.push(this.#column(number, i, environment));

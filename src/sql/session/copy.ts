@@ -3,6 +3,9 @@
  * Source  ProcessCopyOptions() in src/backend/commands/copy.c of PostgreSQL 15, for options and messages.
  */
 import type { CopyStmt, Node, RangeVar } from "@pgsql/types";
+import { LONG_WORK } from "../budget/budget.ts";
+import { FORMAT_WORK } from "../budget/metered-types.ts";
+import { checkRowLength } from "../budget/value-size.ts";
 import { nameOfRange } from "../ddl/ddl-context.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
@@ -101,6 +104,8 @@ async function copyOut(
   const names = columns.map(({ name }) => name);
   checkForced(format, names);
   let count = 0;
+  /** Rows of a batch that did not fit into one step. */
+  let rest: readonly SqlRow[] | undefined;
   let header = format.hasHeader ? formatLine(names, names, { ...format, forceQuote: new Set() }) : "";
   return {
     type: "copy-out",
@@ -108,19 +113,28 @@ async function copyOut(
     columnCount: columns.length,
     next: async () =>
       session.guarded(async () => {
-        const next = rows.next();
+        const next = rest ?? rows.next();
         const batch = next instanceof Promise ? await next : next;
         if (batch === undefined && header === "") return undefined;
         const { environment } = session;
         const lines = header === "" ? [] : [header];
         header = "";
+        const { budget } = environment;
+        let used = 0;
         for (const row of batch ?? []) {
           const values = row.map((value, i) =>
             value === null ? null : (columns[i]?.type.textOf(value, environment) ?? null),
           );
-          lines.push(formatLine(values, names, format));
-          count++;
+          const bytes = values.reduce((sum, value) => sum + (value?.length ?? 0), 0);
+          checkRowLength(bytes);
+          const line = (): string => formatLine(values, names, format);
+          lines.push(bytes * FORMAT_WORK < LONG_WORK ? line() : budget.watched(bytes, line));
+          budget.created(bytes);
+          used++;
+          if (budget.isDue) break;
         }
+        count += used;
+        rest = batch !== undefined && used < batch.length ? batch.slice(used) : undefined;
         return lines;
       }),
     close: async () => {

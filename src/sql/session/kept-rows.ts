@@ -1,4 +1,5 @@
 /** Results that are kept whole, within a limit of memory. */
+import type { Budget } from "../budget/budget.ts";
 import type { Execution, QueryRows } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
@@ -8,9 +9,11 @@ import type { SqlRow } from "./sql-session.ts";
 export class KeptRows {
   readonly rows: SqlRow[] = [];
   readonly #bytesMax: number;
+  readonly #budget: Budget;
   #bytes = 0;
 
-  constructor({ memoryBytesMax }: Execution) {
+  constructor({ memoryBytesMax, environment }: Execution) {
+    this.#budget = environment.budget;
     this.#bytesMax = memoryBytesMax;
   }
 
@@ -19,7 +22,7 @@ export class KeptRows {
       this.#bytes += bytesOf(row);
       this.rows.push(row);
     }
-    if (this.#bytes <= this.#bytesMax) return;
+    if (this.#bytes <= this.#bytesMax) return this.#budget.checkRoom(this.#bytes);
     throw new SqlError("53200", "out of memory", {
       detail: `The statement writes, and returns more than ${this.#bytesMax} bytes.`,
       hint: "Return fewer rows or columns, or raise work_mem.",

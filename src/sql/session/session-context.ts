@@ -3,6 +3,7 @@
  */
 import type { RangeVar } from "@pgsql/types";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
+import type { Budget } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
@@ -51,6 +52,7 @@ export interface SessionContext {
   readonly listener: SqlListener;
   readonly runner: StatementServices;
   readonly environment: SqlEnvironment;
+  readonly budget: Budget;
   /** Setting them tells the client. Inside of a transaction they go back with it. */
   settings: SessionSettings;
   readonly advisoryLocks: AdvisoryLocks;

@@ -8,6 +8,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
+import { Budget, limitErrorOf, statementTimeout } from "../budget/budget.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { follow, type Soon } from "../soon.ts";
@@ -66,6 +67,7 @@ export class Session implements SqlSession, SessionContext {
   readonly listener: SqlListener;
   readonly runner: StatementRunner;
   readonly advisoryLocks: AdvisoryLocks;
+  readonly budget: Budget;
   /** LISTEN. */
   readonly channels: Set<string> = new Set();
   readonly cursors: Map<string, Cursor> = new Map();
@@ -105,6 +107,7 @@ export class Session implements SqlSession, SessionContext {
     this.cancelKey = identity.cancelKey;
     this.#closed = identity.closed;
     this.#settings = SessionSettings.begin(options.user, parts.timeZones, options.settings);
+    this.budget = new Budget(parts);
     this.advisoryLocks = new AdvisoryLocks(this);
     this.runner = new StatementRunner(this);
     this.report();
@@ -237,6 +240,7 @@ export class Session implements SqlSession, SessionContext {
   answerNow(name: string, parametersOf: ParameterReader): DirectAnswer | undefined {
     if (this.#block !== undefined || this.#isClosed || this.#idleTimer !== undefined) return undefined;
     const prepared = this.prepared.get(name);
+    this.#beginBudget();
     return prepared === undefined ? undefined : this.runner.answerNow(prepared, parametersOf);
   }
 
@@ -249,6 +253,7 @@ export class Session implements SqlSession, SessionContext {
       if (count === 0) yield { type: "empty" };
       for (let place = 0; place < count; place++) {
         if ((place + 1) % PAUSE_STATEMENTS === 0) await this.parts.pause?.();
+        if (place > 0) this.#beginBudget();
         const statement = statements.at(place);
         const isLast = place === count - 1;
         const run = await this.guarded(() =>
@@ -438,12 +443,18 @@ export class Session implements SqlSession, SessionContext {
     this.#isRunning = true;
     this.#isCancelled = false;
     this.#otherTransaction = undefined;
+    this.#beginBudget();
+  }
+
+  #beginBudget(): void {
+    this.budget.begin(this.settings.number("statement_timeout"));
   }
 
   /** The client has the answer, and may never come back: its locks must not stay then, if it has said so. */
   #ended(): void {
     this.#isRunning = false;
     if (this.#isClosed) return;
+    if (this.#block === undefined && this.portals.size === 0) this.budget.release();
     const limit = this.#block === undefined ? "idle_session_timeout" : "idle_in_transaction_session_timeout";
     const limitMs = this.settings.number(limit);
     this.#idleTimer?.cancel();
@@ -497,16 +508,14 @@ export class Session implements SqlSession, SessionContext {
     this.#isTimedOut = false;
     // Short texts may be planned for long too, and the next one may be there already.
     return follow(this.advisoryLocks.settled(), () =>
-      stepsSpent() - steps > STEPS_MAX / 20 ? this.parts.pause?.() : undefined,
+      this.budget.isDue || stepsSpent() - steps > STEPS_MAX / 20 ? this.budget.pause() : undefined,
     );
   }
 
   #errorOf(error: unknown): SqlError {
     this.#failed();
     if (error instanceof AlthingError) return storageError(error);
-    if (error instanceof RangeError && /call stack/i.test(error.message))
-      return new SqlError("54001", "stack depth limit exceeded", { cause: error });
-    if (!(error instanceof SqlError)) return this.#bug(error);
+    if (!(error instanceof SqlError)) return limitErrorOf(error) ?? this.#bug(error);
     // A transaction that had not begun yet ends with a cancel.
     if (error.sqlState === "57014" || error.sqlState === "25P02") this.check();
     return error;
@@ -561,7 +570,7 @@ export class Session implements SqlSession, SessionContext {
   check(): void {
     this.#checkOpen();
     if (this.#isCancelled) throw cancelled();
-    if (this.#isTimedOut) throw new SqlError("57014", "canceling statement due to statement timeout");
+    if (this.#isTimedOut) throw statementTimeout();
   }
 
   cancel(): void {
@@ -589,6 +598,7 @@ export class Session implements SqlSession, SessionContext {
     this.#closed();
     for (const portal of this.portals.values()) await portal.close().catch(() => undefined);
     this.portals.clear();
+    this.budget.release();
     await this.advisoryLocks.settled();
   }
 }

@@ -7,6 +7,8 @@ import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
+import type { StepLimits } from "../budget/budget.ts";
+import type { MemoryPool } from "../budget/memory-pool.ts";
 import type { SchemaMirror } from "../mirror/schema-mirror.ts";
 import type { StatementParser } from "../syntax/packed-statements.ts";
 
@@ -25,6 +27,10 @@ export interface SqlServerOptions {
   readonly firstDatabase: { readonly name: string; readonly owner: string };
   /** Resolves when the next few milliseconds of work may begin. */
   readonly pause?: () => Promise<void>;
+  /** The memory of all statements. Absent: only `work_mem` limits them. */
+  readonly pool?: MemoryPool;
+  /** How long a statement may compute without a pause. Absent: calls of functions are not interrupted. */
+  readonly steps?: StepLimits;
   /** The tablets of a range of keys, with the nodes that hold them. For EXPLAIN, and for scans that ask several at once. */
   readonly placement?: (
     range: KeyRange,

@@ -4,6 +4,7 @@
  */
 import type { RangeVar } from "@pgsql/types";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
+import { statementTimeout } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
@@ -41,6 +42,7 @@ export class StatementSetup {
   readonly #inner: InnerStatements;
   readonly header: CatalogHeaderRow;
   #fixed: FixedEnvironment | undefined;
+  readonly #pause = (): Promise<void> | undefined => this.#session.budget.pause();
 
   constructor(session: SessionContext, inner: InnerStatements) {
     this.#session = session;
@@ -115,6 +117,7 @@ export class StatementSetup {
       kernels,
       types,
       names,
+      budget: this.#session.budget,
     };
   }
 
@@ -212,7 +215,7 @@ export class StatementSetup {
       memoryBytesMax: settings.number("work_mem") * PLANNED_ROWS_BYTES,
       check: this.watch(),
       temporaryFiles: parts.temporaryFiles(),
-      pause: parts.pause,
+      pause: this.#pause,
       session: new StatementChanges(this.#inner, parts, { session, block, catalog, checked }),
       work: new ChangeWork(environment, (table) => referencesTo(catalog, table)),
       owner: session,
@@ -231,7 +234,7 @@ export class StatementSetup {
     return () => {
       session.check();
       if (limitMs > 0 && session.parts.clock.monotonicMs() > untilMs) {
-        throw new SqlError("57014", "canceling statement due to statement timeout");
+        throw statementTimeout();
       }
     };
   }

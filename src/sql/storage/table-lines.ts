@@ -6,6 +6,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
 import type { Row } from "../../txn/transaction-service.ts";
+import { Budget } from "../budget/budget.ts";
 import { catalogIn } from "../catalog/catalog-store.ts";
 import { toJsonText } from "../functions/to-json.ts";
 import { decodeConstant, RowReader } from "../values/row-codec.ts";
@@ -52,6 +53,7 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
   const environment: SqlEnvironment = {
     ...ports,
     types,
+    budget: new Budget(),
     settings: defaultValueSettings,
     names: { textOf: () => undefined, oidOf: () => undefined },
     // The text of a value does not depend on the time.

@@ -2,12 +2,12 @@
  * The text of arrays: `{1,NULL,"a b"}`, `{{1,2},{3,4}}`, `[2:3]={5,6}`.
  * Source  PostgreSQL 15, src/backend/utils/adt/arrayfuncs.c, array_in() and array_out().
  */
+import { checkItemCount } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { SqlArray, type SqlValue } from "./sql-value.ts";
 import { withoutEnd } from "./text-order.ts";
 
 const DIMENSIONS_MAX = 6;
-const ITEMS_MAX = 134_217_727;
 
 const needsQuotes = (text: string): boolean =>
   text === "" || /[{}",\\\s]/.test(text) || (text.length === 4 && text.toLowerCase() === "null");
@@ -153,7 +153,7 @@ class ArrayReader {
           throw this.#malformed("Multidimensional arrays must have sub-arrays with matching dimensions.");
         }
         items.push(this.#item());
-        if (items.length > ITEMS_MAX) throw new SqlError("54000", "array size exceeds the maximum allowed");
+        checkItemCount(items.length);
         counts[counts.length - 1] = (counts.at(-1) ?? 0) + 1;
         last = "member";
       }

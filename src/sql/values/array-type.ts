@@ -1,5 +1,6 @@
 /** The type of arrays of another type. */
 import { ByteReader } from "../../base/bytes.ts";
+import { checkItemCount } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { arrayText, checkDimensions, parseArray } from "./array-text.ts";
 import { defineType, invalidBinary } from "./define-type.ts";
@@ -52,10 +53,15 @@ export function nestArrays(arrays: readonly (SqlArray | null)[]): SqlArray {
   }
   if (lengths.length === 0) return new SqlArray([]);
   checkDimensions(lengths.length + 1);
-  return new SqlArray(
-    arrays.flatMap((array) => array?.items ?? []),
-    [arrays.length, ...lengths],
-  );
+  return new SqlArray(joinedItems(arrays), [arrays.length, ...lengths]);
+}
+
+/** The items of all arrays, one after the other. Fails with 54000 before it allocates too many. */
+export function joinedItems(arrays: readonly (SqlArray | null)[]): SqlValue[] {
+  checkItemCount(arrays.reduce((count, array) => count + (array?.items.length ?? 0), 0));
+  const items: SqlValue[] = [];
+  for (const array of arrays) for (const item of array?.items ?? []) items.push(item);
+  return items;
 }
 
 /** Item by item, NULL last; then the shorter array first, then by dimensions. */

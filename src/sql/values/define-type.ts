@@ -1,4 +1,5 @@
 /** Makes types out of what is special about them. */
+import { meteredFormats } from "../budget/metered-types.ts";
 import { SqlError } from "../sql-error.ts";
 import { orders } from "./comparison.ts";
 import type { Representation, SqlType, TypeCategory } from "./sql-type.ts";
@@ -52,10 +53,7 @@ export function defineType(definition: TypeDefinition): SqlType {
     element: definition.element,
     arrayOid: definition.arrayOid ?? 0,
     isComparable: definition.isComparable ?? true,
-    textOf: definition.textOf,
-    parse: definition.parse,
-    binaryOf: definition.binaryOf,
-    readBinary: definition.readBinary,
+    ...meteredFormats(definition),
     compare,
     equals: (a, b) => a === b || compare(a, b) === 0,
     keyOf: definition.keyOf ?? order.keyOf,

@@ -72,9 +72,17 @@ export type JsonObject = ReadonlyMap<string, JsonNode>;
 
 export class Jsonb {
   readonly root: JsonNode;
+  #size: number | undefined;
 
-  constructor(root: JsonNode) {
+  /** `size`: an estimate of `sizeOf`, which saves it a walk through the tree. */
+  constructor(root: JsonNode, size?: number) {
     this.root = root;
+    this.#size = size;
+  }
+
+  /** Computed once. */
+  size(measure: (root: JsonNode) => number): number {
+    return (this.#size ??= measure(this.root));
   }
 }
 
@@ -85,11 +93,17 @@ export class SqlArray {
   readonly lengths: readonly number[];
   /** The first subscript of each dimension, 1 unless somebody chose another. */
   readonly lowerBounds: readonly number[];
+  #size: number | undefined;
 
   constructor(items: readonly SqlValue[], lengths?: readonly number[], lowerBounds?: readonly number[]) {
     this.items = items;
     this.lengths = lengths ?? (items.length === 0 ? [] : [items.length]);
     this.lowerBounds = lowerBounds ?? this.lengths.map(() => 1);
+  }
+
+  /** Computed once. */
+  size(measure: (items: readonly SqlValue[]) => number): number {
+    return (this.#size ??= measure(this.items));
   }
 }
 

@@ -240,7 +240,7 @@ export function storedReader(type: SqlType, types: SqlTypes): StoredReader {
     case "time-with-zone":
       return (bytes, at) => new TimeWithZone(new ByteReader(bytes, at + 4).u53(), readInteger(bytes, at, at + 4));
     case "jsonb":
-      return (bytes, at) => new Jsonb(readNode(new ByteReader(bytes, at)));
+      return (bytes, at, end) => new Jsonb(readNode(new ByteReader(bytes, at)), 2 * (end - at));
     case "enum": {
       const enumeration = type as EnumType; // its representation is that of enums
       return (bytes, at) => {

@@ -1,5 +1,6 @@
 /** What the text of some values depends on: time, settings, names of the catalog. */
 import type { TimeZones } from "../../ports/time-zones.ts";
+import type { Budget } from "../budget/budget.ts";
 
 export interface ValueEnvironment {
   /** Microseconds since 2000-01-01 00:00 UTC, as a timestamptz. `now()` is the start of the transaction. */
@@ -7,6 +8,8 @@ export interface ValueEnvironment {
   readonly settings: ValueSettings;
   readonly timeZones: TimeZones;
   readonly names: CatalogNames;
+  /** Of the session. Calls and conversions charge it themselves; a function needs it only to check a long loop. */
+  readonly budget: Budget;
 }
 
 /** The settings of a session that values depend on, as SET understood them. */

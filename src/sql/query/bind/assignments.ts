@@ -3,6 +3,8 @@
  * Source  PostgreSQL 15, src/backend/parser/parse_target.c, and chapter 8.15.4 of its documentation.
  */
 import type { MultiAssignRef, Node } from "@pgsql/types";
+import { meteredCall } from "../../budget/metered-calls.ts";
+import { checkItemCount } from "../../budget/value-size.ts";
 import { assignAt } from "../../functions/jsonb-changes.ts";
 import type { Evaluate } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
@@ -108,7 +110,8 @@ function assignedPart(binding: Binding, part: Expression, type: SqlType): Expres
 function changeOf(name: string, old: Expression, args: readonly Expression[], evaluate: Evaluate): Expression {
   const { dataType } = old;
   const argumentTypes = args.map((arg) => arg.dataType);
-  const call = { name, casts: [], argumentTypes, resultType: dataType, isStrict: false, evaluate };
+  const facts = { name, casts: [], argumentTypes, resultType: dataType, isStrict: false };
+  const call = { ...facts, evaluate: meteredCall(facts, evaluate) };
   return { type: "call", call: { ...call, volatility: "immutable" }, args, dataType, typmod: -1 };
 }
 
@@ -153,8 +156,9 @@ function replaced(old: SqlArray | null, value: SqlValue, at: readonly (number | 
     // an array grows at both ends, and the gap is null
     const before = Math.max(0, lower - index);
     const after = Math.max(0, index - (lower + length - 1));
-    const nulls = (count: number): readonly null[] => Array.from({ length: count }, () => null);
-    const all: SqlValue[] = [...nulls(before), ...items, ...nulls(after)];
+    checkItemCount(before + length + after);
+    const nulls = (count: number): SqlValue[] => new Array<SqlValue>(count).fill(null);
+    const all = nulls(before).concat(items, nulls(after));
     all[index - lower + before] = value;
     return new SqlArray(all, [all.length], [lower - before]);
   }

@@ -4,6 +4,7 @@
  *
  * Literals in quotes and parameters have no type of their own (`unknown`): the first place that needs one gives it to them.
  */
+import { folded } from "../../budget/folding.ts";
 import type { CastContext } from "../../functions/resolved-call.ts";
 import { SqlError } from "../../sql-error.ts";
 import { type CompositeField, type CompositeType, isComposite } from "../../values/record-type.ts";
@@ -110,12 +111,12 @@ function fit(e: Expression, typmod: number, isExplicit: boolean): Expression {
 function fold(binding: Binding, e: Expression & { readonly type: "cast" }): Expression {
   if (e.argument.type !== "constant" || e.cast.volatility !== "immutable") return e;
   if (e.argument.value === null) return { ...e.argument, dataType: e.dataType, typmod: e.typmod };
-  try {
-    const value = e.cast.convert(binding.context.environment, e.argument.value, e.typmod, e.isExplicit);
-    return { type: "constant", value, dataType: e.dataType, typmod: e.typmod, location: e.location };
-  } catch {
-    return e;
-  }
+  const { environment } = binding.context;
+  const given = e.argument.value;
+  const value = folded(environment.budget, [given], () => e.cast.convert(environment, given, e.typmod, e.isExplicit));
+  return value === undefined
+    ? e
+    : { type: "constant", value, dataType: e.dataType, typmod: e.typmod, location: e.location };
 }
 
 /** As `coerce`, and 42804 with PostgreSQL's text if it cannot be done. */

@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, src/backend/parser/parse_expr.c and parse_oper.c.
  */
 import type { A_Expr, Node } from "@pgsql/types";
+import { folded } from "../../budget/folding.ts";
 import { commonType } from "../../functions/common-type.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
@@ -133,11 +134,9 @@ export function callOf(
   if (call.volatility !== "immutable" || !bound.every((arg) => arg.type === "constant")) return e;
   const values = bound.map((arg) => (arg.type === "constant" ? arg.value : null));
   if (call.isStrict && values.includes(null)) return { ...constantOf(null, call.resultType), location };
-  try {
-    return { ...constantOf(call.evaluate(binding.context.environment, ...values), call.resultType), location };
-  } catch {
-    return e; // fails when it is reached: 1/0 behind a CASE may never be
-  }
+  const { environment } = binding.context;
+  const value = folded(environment.budget, values, () => call.evaluate(environment, ...values));
+  return value === undefined ? e : { ...constantOf(value, call.resultType), location };
 }
 
 export function convertArguments(

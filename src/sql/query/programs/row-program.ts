@@ -13,6 +13,7 @@
 import { equalBytes, fromUtf8 } from "../../../base/bytes.ts";
 import type { Kernels } from "../../../ports/kernels.ts";
 import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";
+import { Budget } from "../../budget/budget.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
 import { encodeRow, RowReader, type StoredColumn } from "../../values/row-codec.ts";
@@ -78,7 +79,7 @@ export function openRowProgram(bytes: Uint8Array, kernels: Kernels): ProgramRun 
       return output.count;
     },
     get bytes() {
-      return output.bytes;
+      return (runtime.budget as ProgramBudget).isSpent ? Number.POSITIVE_INFINITY : output.bytes; // then the answer is full
     },
     finish: () => output.finish(),
   };
@@ -170,13 +171,34 @@ class Groups {
   }
 }
 
+/** Work of one request, after which it returns what it has. */
+const REQUEST_WORK = 1_000_000_000;
+
+/** A reader thread has no watchdog and no timeout. So it leaves long calls to the gateway, as it does errors. */
+class ProgramBudget extends Budget {
+  #work = 0;
+
+  get isSpent(): boolean {
+    return this.#work >= REQUEST_WORK;
+  }
+
+  override spend(work: number): void {
+    this.#work += work;
+    if (this.#work > 2 * REQUEST_WORK) throw this.stepTooLong();
+  }
+
+  override watched(): never {
+    throw this.stepTooLong();
+  }
+}
+
 function unavailable(): never {
   throw new TypeError("a row program has no session");
 }
 
 /** PostgreSQL calls some functions immutable that do look at a setting. These throw here, and so the gateway computes them. */
 function runtimeWith(kernels: Kernels): Runtime {
-  const known: Partial<SqlEnvironment> = { kernels, types: builtinTypes };
+  const known: Partial<SqlEnvironment> = { kernels, types: builtinTypes, budget: new ProgramBudget() };
   const get = (_: object, name: keyof SqlEnvironment): unknown => known[name] ?? unavailable();
   const environment = new Proxy(known, { get }) as SqlEnvironment; // it throws for what it lacks
   return new Runtime({

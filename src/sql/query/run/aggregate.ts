@@ -2,6 +2,8 @@
  * GROUP BY: one state for each aggregate and group, in a table in memory. Several grouping sets are several tables, filled in one pass.
  * Groups come out in the order in which their first rows came in.
  */
+import { BATCH_BYTES } from "../../budget/budget.ts";
+import { isVariableSize } from "../../budget/metered-calls.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -63,6 +65,7 @@ export function aggregate(parts: AggregateParts): Operator {
   const { input, keys, keyTypes, sets, aggregates, statesAt, hasSetNumber, variables, shown } = parts;
   const functions = aggregates.map(({ call }) => call.aggregate);
   const makers = sets.map((set) => keyMaker(set.map((number) => keyTypes[number] as SqlType)));
+  const hasLongKeys = keyTypes.some(isVariableSize);
   const isWhole = sets.map((set) => set.length === keys.length && set.every((number, i) => number === i));
   const pickValues = (values: readonly SqlValue[], set: number): readonly SqlValue[] =>
     (sets[set] as readonly number[]).map((number) => values[number] as SqlValue);
@@ -105,13 +108,20 @@ export function aggregate(parts: AggregateParts): Operator {
         }
         const value = first(row, runtime);
         if (value === null && one.isStrict) continue;
+        grown -= one.bytesOf?.(group.states[i]) ?? 0;
         group.states[i] = one.add(group.states[i], runtime.environment, value);
+        grown += one.bytesOf?.(group.states[i]) ?? 0;
         continue;
       }
       const values = args.map((arg) => arg(row, runtime));
       if (one.isStrict && values.includes(null)) continue;
-      if (kept === undefined) group.states[i] = one.add(group.states[i], runtime.environment, ...values);
-      else grown += kept.add(group.number, values, row);
+      if (kept !== undefined) {
+        grown += kept.add(group.number, values, row);
+        continue;
+      }
+      grown -= one.bytesOf?.(group.states[i]) ?? 0;
+      group.states[i] = one.add(group.states[i], runtime.environment, ...values);
+      grown += one.bytesOf?.(group.states[i]) ?? 0;
     }
     return grown;
   }
@@ -120,6 +130,7 @@ export function aggregate(parts: AggregateParts): Operator {
   async function finish({ kept }: GroupTable, group: Group, runtime: Runtime): Promise<readonly SqlValue[]> {
     const results: SqlValue[] = [];
     for (const [i, { call, directArgs }] of aggregates.entries()) {
+      if (runtime.budget.isDue) await runtime.spend(0);
       const own = kept[i];
       const state = own === undefined ? group.states[i] : await own.stateOf(group.number, group.states[i]);
       const direct = directArgs.map((arg) => arg(group.first, runtime));
@@ -140,7 +151,7 @@ export function aggregate(parts: AggregateParts): Operator {
       row.push(...(await finish(table, one, runtime)));
       if (hasSetNumber) row.push(table.set);
       out.push(row);
-      if (out.length < batchRows) continue;
+      if (out.length < batchRows && !runtime.budget.isDue) continue;
       const pause = runtime.spend(out.length);
       if (pause !== undefined) await pause;
       yield out;
@@ -166,6 +177,18 @@ export function aggregate(parts: AggregateParts): Operator {
     const allKept = tables.flatMap(({ kept }) => kept.filter((one) => one !== undefined));
     let isFull = false;
     let held = 0;
+    const account = async (bytes: number): Promise<void> => {
+      const hasRoom = runtime.holdIfRoom(bytes, held);
+      if (!hasRoom) runtime.holdAnyway(bytes); // it is there already, and little
+      held += bytes;
+      if (hasRoom) return;
+      let freed = 0;
+      for (const kept of allKept) freed += await kept.write();
+      runtime.release(freed);
+      held -= freed;
+      // Behind the last level all keys have the same hash, so they are few.
+      if (held > freed && canDivide(level)) isFull = true;
+    };
     try {
       const values = new Array<SqlValue>(keys.length);
       for await (const batch of source) {
@@ -173,7 +196,13 @@ export function aggregate(parts: AggregateParts): Operator {
         if (pause !== undefined) await pause;
         let bytes = 0;
         for (const row of batch) {
+          if (runtime.budget.isDue) await runtime.spend(0);
+          if (bytes >= BATCH_BYTES) {
+            await account(bytes);
+            bytes = 0;
+          }
           for (let i = 0; i < keys.length; i++) values[i] = (keys[i] as Compute)(row, runtime);
+          if (hasLongKeys) runtime.touch(values);
           for (const table of tables) {
             const own = isWhole[table.set] === true ? values : pickValues(values, table.set);
             const key = (makers[table.set] as (typeof makers)[number])(own);
@@ -193,16 +222,7 @@ export function aggregate(parts: AggregateParts): Operator {
             bytes += add(table, found, row, runtime);
           }
         }
-        const hasRoom = bytes === 0 || runtime.holdIfRoom(bytes, held);
-        held += bytes;
-        if (hasRoom) continue;
-        runtime.holdAnyway(bytes); // what this batch has brought is little
-        let freed = 0;
-        for (const kept of allKept) freed += await kept.write();
-        runtime.release(freed);
-        held -= freed;
-        // Behind the last level all keys have the same hash, so they are few.
-        if (held > freed && canDivide(level)) isFull = true;
+        if (bytes > 0) await account(bytes);
       }
       for (const table of tables) yield* results(table, runtime);
       runtime.release(held);

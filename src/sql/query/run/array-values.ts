@@ -1,5 +1,6 @@
 /** Building and reading arrays as PostgreSQL does: chapter 8.15 of its documentation. */
 import { SqlError } from "../../sql-error.ts";
+import { joinedItems } from "../../values/array-type.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 
 /** ARRAY[ARRAY[1, 2], ARRAY[3, 4]]: one dimension more than the items have. */
@@ -12,10 +13,7 @@ export function arrayOfItems(values: readonly SqlValue[]): SqlArray {
   if (full.length !== arrays.length || !full.every(isSame)) {
     throw new SqlError("2202E", "multidimensional arrays must have array expressions with matching dimensions");
   }
-  return new SqlArray(
-    full.flatMap(({ items }) => items),
-    [full.length, ...first.lengths],
-  );
+  return new SqlArray(joinedItems(full), [full.length, ...first.lengths]);
 }
 
 /** a[i][j]; null outside of the array, and for another number of subscripts. */

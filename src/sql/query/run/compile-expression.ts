@@ -2,6 +2,8 @@
  * Expressions become closures over a row. They are synchronous, except those that contain a sub-query or a function of the session: only the nodes above
  * it may give a promise, so CASE, AND and OR still compute nothing that they do not need.
  */
+import { BATCH_BYTES, LONG_WORK } from "../../budget/budget.ts";
+import { checked, ITEM_BYTES, sizeOf } from "../../budget/value-size.ts";
 import { follow, type Soon } from "../../soon.ts";
 import type { MapKey, SqlType } from "../../values/sql-type.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
@@ -12,7 +14,7 @@ import { arrayOfItems, elementAt, sliceOf } from "./array-values.ts";
 import type { Compute, ComputeSoon } from "./compute.ts";
 import { allOf } from "./operator.ts";
 import type { Place } from "./place.ts";
-import type { Runtime } from "./runtime.ts";
+import { type Runtime, workOf } from "./runtime.ts";
 import { compileSubquery } from "./subquery.ts";
 
 /** Whether an expression may have to wait for rows. */
@@ -38,21 +40,21 @@ export function compile(e: Expression, place: Place): Compute {
       return at === "row" ? (row) => row[index] as SqlValue : (_row, { slots }) => slots[index] as SqlValue;
     }
     case "call":
-      return compileCall(e, place);
+      return oncePerRun(e, compileCall(e, place));
     case "cast": {
       const { cast, typmod, isExplicit } = e;
       const argument = compile(e.argument, place);
-      return (row, runtime) => {
+      return oncePerRun(e, (row, runtime) => {
         const value = argument(row, runtime);
         return value === null ? null : cast.convert(runtime.environment, value, typmod, isExplicit);
-      };
+      });
     }
     case "fit": {
       const { dataType, typmod, isExplicit } = e;
       const argument = compile(e.argument, place);
       return (row, runtime) => {
         const value = argument(row, runtime);
-        return value === null ? null : dataType.coerce(value, typmod, isExplicit);
+        return value === null ? null : built(dataType.coerce(value, typmod, isExplicit), runtime);
       };
     }
     case "relabel":
@@ -117,6 +119,7 @@ export function compile(e: Expression, place: Place): Compute {
         for (const arg of args) {
           const value = arg(row, runtime);
           if (value === null) continue;
+          runtime.budget.spend(workOf(value));
           if (best === null || (isGreatest ? dataType.compare(value, best) > 0 : dataType.compare(value, best) < 0))
             best = value;
         }
@@ -134,18 +137,21 @@ export function compile(e: Expression, place: Place): Compute {
     }
     case "array": {
       const args = e.args.map((arg) => compile(arg, place));
-      if (e.isNested) return (row, runtime) => arrayOfItems(args.map((arg) => arg(row, runtime)));
-      return (row, runtime) => new SqlArray(args.map((arg) => arg(row, runtime)));
+      const make = e.isNested ? arrayOfItems : (items: readonly SqlValue[]) => new SqlArray(items);
+      return (row, runtime) => built(make(args.map((arg) => arg(row, runtime))), runtime);
     }
     case "row": {
       const args = e.args.map((arg) => compile(arg, place));
       const oids = e.args.map(({ dataType }) => dataType.oid);
       const { names } = e;
       return (row, runtime) =>
-        new SqlRecord(
-          args.map((arg) => arg(row, runtime)),
-          oids,
-          names,
+        built(
+          new SqlRecord(
+            args.map((arg) => arg(row, runtime)),
+            oids,
+            names,
+          ),
+          runtime,
         );
     }
     case "field": {
@@ -174,6 +180,35 @@ export function compile(e: Expression, place: Place): Compute {
     case "subquery":
       throw new TypeError(`Cannot compile ${e.type} as a plain value: it may wait`);
   }
+}
+
+/** Charges a value that no function has made. */
+function built(value: SqlValue, { budget }: Runtime): SqlValue {
+  const size = sizeOf(value);
+  if (size > BATCH_BYTES) checked(value);
+  budget.created(size);
+  return value;
+}
+
+/** A constant that was too large to be folded into the plan (`budget/folding.ts`) is computed for the first row. */
+function oncePerRun(e: Expression, compute: Compute): Compute {
+  if (!isFoldable(e)) return compute;
+  return (row, runtime) =>
+    runtime.kept(compute, () => {
+      const value = compute(row, runtime);
+      runtime.retain(sizeOf(value));
+      return { value };
+    }).value;
+}
+
+function isFoldable(e: Expression): boolean {
+  spend();
+  if (e.type === "cast") return e.cast.volatility === "immutable" && isFoldable(e.argument);
+  if (e.type === "relabel") return isFoldable(e.argument);
+  // The last argument first: a long chain such as a + b + c + … then ends at once.
+  if (e.type === "call")
+    return e.call.volatility === "immutable" && e.args.findLast((arg) => !isFoldable(arg)) === undefined;
+  return e.type === "constant";
 }
 
 /** IS NULL of a record asks for all of its fields, and IS NOT NULL too: neither may be true. */
@@ -235,7 +270,7 @@ function compileSubscript(e: Expression & { readonly type: "subscript" }, place:
       });
     }
     return isSlice
-      ? sliceOf(array, subscripts)
+      ? built(sliceOf(array, subscripts), runtime)
       : elementAt(
           array,
           subscripts.map(({ upper }) => upper as number),
@@ -261,7 +296,10 @@ function compileQuantified(e: Expression & { readonly type: "quantified" }, plac
     const keysOf = (runtime: Runtime): KeySet | null => {
       const list = array([], runtime) as SqlArray | null;
       if (list === null) return null;
-      const keys = new Set(list.items.flatMap((item) => (item === null ? [] : [type.keyOf(item)])));
+      const collect = (): Set<MapKey> =>
+        new Set(list.items.flatMap((item) => (item === null ? [] : [type.keyOf(item)])));
+      const keys = workOf(list) < LONG_WORK ? collect() : runtime.budget.watched(sizeOf(list), collect);
+      runtime.retain(32 * keys.size + sizeOf(list));
       return { keys, hasNull: list.items.includes(null), isEmpty: list.items.length === 0 };
     };
     return (row, runtime) => {
@@ -280,6 +318,7 @@ function compileQuantified(e: Expression & { readonly type: "quantified" }, plac
     if (items.length === 0) return isAll;
     const value = left(row, runtime);
     if (value === null && call.isStrict) return null;
+    runtime.budget.spend(items.length * ITEM_BYTES);
     let result: SqlValue = isAll;
     for (const item of items) {
       const one = item === null && call.isStrict ? null : call.evaluate(runtime.environment, value, item);

@@ -4,6 +4,7 @@
  * If the order of the left side is needed, its rows get numbers before they go to files, and the result is sorted by them.
  * Source  DeWitt et al. 1984, "Implementation Techniques for Main Memory Database Systems", section 3.4 (the GRACE join)
  */
+import { isVariableSize } from "../../budget/metered-calls.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -30,6 +31,7 @@ const noRow = -1;
 export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
   const { kind, left, right, variables, condition, shown } = parts;
   const keyOfValues = keyMaker(keys.types);
+  const hasLongKeys = keys.types.some(isVariableSize);
   /** undefined: a null in it, which equals nothing. */
   const keyOf = (computes: readonly Compute[], row: SqlRow, runtime: Runtime): RowKey | undefined => {
     const values = new Array<SqlValue>(computes.length);
@@ -38,6 +40,7 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
       if (value === null) return undefined;
       values[i] = value;
     }
+    if (hasLongKeys) runtime.touch(values);
     return keyOfValues(values);
   };
   const emptyRight = nulls(right.variables.length);
@@ -133,7 +136,7 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
         next[i] = table.get(key) ?? noRow;
         table.set(key, i);
       }
-      if (i % 1000 === 999) {
+      if (i % 1000 === 999 || runtime.budget.isDue) {
         const pause = runtime.spend(1000);
         if (pause !== undefined) await pause;
       }
@@ -144,6 +147,7 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
       const pause = output.pause(batch.length);
       if (pause !== undefined) await pause;
       for (const given of batch) {
+        if (runtime.budget.isDue) await runtime.spend(0);
         const row = output.begin(given);
         const key = keyOf(keys.left, row, runtime);
         const first = key === undefined ? undefined : table.get(key);
@@ -156,6 +160,8 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
             }
             const joined = [...row, ...(rows[at] as SqlRow)];
             if (condition !== undefined) {
+              const due = runtime.spend(1);
+              if (due !== undefined) await due;
               const value = condition(joined, runtime);
               if ((value instanceof Promise ? await value : value) !== true) continue;
             }

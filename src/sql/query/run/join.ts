@@ -1,4 +1,5 @@
 /** Joins without an equality: all pairs are compared, or the right side runs again for each left row on which it depends. */
+import { BATCH_BYTES } from "../../budget/budget.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { JoinKind, Variable } from "../bound/bound-tree.ts";
@@ -14,7 +15,7 @@ import {
 } from "./operator.ts";
 import { rowFormat } from "./row-file.ts";
 import { RowStore } from "./row-store.ts";
-import type { Runtime } from "./runtime.ts";
+import { bytesOf, type Runtime } from "./runtime.ts";
 
 export interface JoinParts {
   readonly kind: JoinKind;
@@ -38,6 +39,7 @@ export class Output {
   readonly #isNumbered: boolean;
   #number: SqlValue = null;
   #fullRows: number;
+  #bytes = 0;
   /**
    * `isNumbered`: left rows have a number as their last column, and the joined rows get it too. `firstRows`: of the first batch; each one has twice as
    * many as the one before, up to the usual size.
@@ -53,15 +55,21 @@ export class Output {
     this.#number = row.at(-1) ?? null;
     return row.slice(0, -1);
   }
+  /** The right side of a lateral join has computed these rows for one left row, so nothing else holds them. */
+  computed(batch: Batch): void {
+    for (const row of batch) this.#bytes += bytesOf(row);
+  }
   push(row: SqlRow): void {
     this.#rows.push(this.#isNumbered ? [...row, this.#number] : row);
   }
   get isFull(): boolean {
-    return this.#rows.length >= this.#fullRows;
+    const { length } = this.#rows;
+    return length >= this.#fullRows || (length > 0 && this.#bytes >= BATCH_BYTES);
   }
   take(): Batch {
     const rows = this.#rows;
     this.#rows = [];
+    this.#bytes = 0;
     this.#fullRows = Math.min(batchRows, 2 * this.#fullRows);
     return rows;
   }
@@ -77,17 +85,19 @@ async function* probe(
   rows: AsyncIterable<Batch> | readonly Batch[],
   output: Output,
   runtime: Runtime,
-  matched?: Uint8Array,
+  { matched, isLateral = false }: { readonly matched?: Uint8Array | undefined; readonly isLateral?: boolean } = {},
 ): AsyncGenerator<Batch, void> {
   let hasMatch = false;
   let position = -1;
   search: for await (const batch of rows) {
+    if (isLateral) output.computed(batch);
     const pause = output.pause(batch.length);
     if (pause !== undefined) await pause;
     for (const other of batch) {
       position++;
       const joined = [...row, ...other];
       if (condition !== undefined) {
+        if (runtime.budget.isDue) await runtime.spend(0);
         const value = condition(joined, runtime);
         if ((value instanceof Promise ? await value : value) !== true) continue;
       }
@@ -122,7 +132,7 @@ export async function* allPairs(
   const matched = parts.kind === "right" || parts.kind === "full" ? new Uint8Array(rights.count) : undefined;
   for await (const batch of lefts) {
     for (const row of batch) {
-      yield* probe(parts, output.begin(row), rights.mayFit(row) ? rights.batches() : [], output, runtime, matched);
+      yield* probe(parts, output.begin(row), rights.mayFit(row) ? rights.batches() : [], output, runtime, { matched });
     }
   }
   yield output.take();
@@ -154,7 +164,7 @@ export function nestedLoop(parts: JoinParts, fill: ((row: SqlRow, runtime: Runti
       for await (const batch of batchesOf(left, runtime)) {
         for (const row of batch) {
           fill(row, runtime);
-          yield* probe(parts, row, batchesOf(right, runtime), output, runtime);
+          yield* probe(parts, row, batchesOf(right, runtime), output, runtime, { isLateral: true });
         }
       }
       yield output.take();

@@ -52,6 +52,7 @@ export class KeptArguments {
 
   /** Returns how many bytes it has grown by. */
   add(group: number, args: readonly SqlValue[], row: SqlRow): number {
+    this.#runtime.touch(args);
     const key = this.#keyOf?.(args);
     let own = this.#groups.get(group);
     if (own === undefined)
@@ -122,6 +123,7 @@ export class KeptArguments {
       }
       if (row[0] !== group) return state;
       this.#at++;
+      if (runtime.budget.isDue) await runtime.spend(0);
       const args = row.slice(1 + this.#keys.length);
       const key = this.#keyOf?.(args);
       if (key === undefined || !isSameKey(key, before)) state = aggregate.add(state, runtime.environment, ...args);

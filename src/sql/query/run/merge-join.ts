@@ -50,6 +50,7 @@ export function mergeJoin(parts: JoinParts, keys: Pick<HashKeys, "left" | "right
                 [ahead, at] = [next.done === true ? undefined : next.value, 0];
                 continue;
               }
+              if (runtime.budget.isDue) await runtime.spend(0);
               const order = compare(keyOf(keys.right, other), key);
               if (order > 0) break;
               at++;
@@ -61,6 +62,7 @@ export function mergeJoin(parts: JoinParts, keys: Pick<HashKeys, "left" | "right
           let hasMatch = false;
           for (let i = 0; i < partners.count; i++) {
             const other = partners.loaded(i) ?? ((await partners.from(i))[0] as SqlRow); // by the bound
+            if (runtime.budget.isDue) await runtime.spend(0);
             const joined = [...row, ...other];
             const value = condition === undefined ? true : condition(joined, runtime);
             if ((value instanceof Promise ? await value : value) !== true) continue;

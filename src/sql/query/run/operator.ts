@@ -69,7 +69,11 @@ export function start(operator: Operator, execution: Execution): Cursor {
   if (operator.isDirect === true) return open(operator, new Runtime(execution));
   const runtime = new Runtime(execution, true);
   const cursor = open(operator, runtime);
-  const taken = (batch: Batch | undefined): Soon<Batch | undefined> => batch ?? runtime.end()?.then(() => undefined);
+  const taken = (batch: Batch | undefined): Soon<Batch | undefined> => {
+    if (batch === undefined) return runtime.end()?.then(() => undefined);
+    runtime.handedOver();
+    return batch;
+  };
   const failed = async (error: unknown): Promise<never> => {
     await runtime.end();
     throw error;

@@ -4,6 +4,8 @@
  *     length of the row · for each column: length + 1, or 0 for null · value
  */
 import { ByteReader, ByteWriter, concatBytes } from "../../../base/bytes.ts";
+import { BYTE_WORK } from "../../budget/budget.ts";
+import { checkRowLength } from "../../budget/value-size.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import { hashOf } from "../../values/comparison.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
@@ -42,6 +44,7 @@ export class RowFormat {
       }
       const column = this.#column.clear();
       writeStored(column, value, type, this.#registry);
+      checkRowLength(out.length - start + column.length);
       out.varint(column.length + 1).raw(column.finish());
     }
     out.patchU32(start, out.length - start - 4);
@@ -101,7 +104,10 @@ export class RowFile {
 
   /** Wait for the result if there is one. */
   add(row: SqlRow): Promise<void> | undefined {
+    const { budget } = this.#runtime;
+    const before = this.#out.length;
     this.#format.write(this.#out, row);
+    budget.spend((this.#out.length - before) * BYTE_WORK);
     this.count++;
     return this.#out.length < pieceBytes ? this.#runtime.spend(1) : this.#flush();
   }
@@ -118,7 +124,9 @@ export class RowFile {
     await this.#flush();
     let rest: Uint8Array = new Uint8Array(0);
     for (let at = 0; ; ) {
-      const piece = await this.#file.read(at, pieceBytes);
+      // A long row is read at once: adding piece by piece would copy it again each time.
+      const rowBytes = rest.length < 4 ? 0 : new DataView(rest.buffer, rest.byteOffset).getUint32(0, true);
+      const piece = await this.#file.read(at, Math.max(pieceBytes, 4 + rowBytes - rest.length));
       at += piece.length;
       rest = concatBytes([rest, piece]);
       for (;;) {

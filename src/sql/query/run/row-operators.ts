@@ -1,5 +1,7 @@
 /** Operators that look at one row at a time: select list, conditions, VALUES, LIMIT. */
 
+import { BATCH_BYTES } from "../../budget/budget.ts";
+import { sizeOf } from "../../budget/value-size.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
@@ -23,18 +25,26 @@ export function oneRow(shown: ShownOperator): Operator {
   return { variables: [], shown, open: () => fromRows([[]]) };
 }
 
-/** A batch becomes another one. Waits only if the input or `map` does, so a point read costs one promise an operator. */
-function mapped(input: Operator, runtime: Runtime, map: (batch: Batch) => Soon<Batch>): Cursor {
+/**
+ * A batch becomes another one. Waits only if the input or `map` does, so a point read costs one promise an operator.
+ * `map` adds its results to `rows`, and returns how many rows of the batch it has used: it stops when the budget is due.
+ */
+function mapped(input: Operator, runtime: Runtime, map: (batch: Batch, rows: SqlRow[]) => Soon<number>): Cursor {
   const cursor = open(input, runtime);
+  let rest: Batch | undefined;
   const pull = (): Soon<Batch | undefined> => {
-    const batch = cursor.next();
+    const batch = rest ?? cursor.next();
     return batch instanceof Promise ? batch.then(take) : take(batch);
   };
   const take = (batch: Batch | undefined): Soon<Batch | undefined> => {
     if (batch === undefined) return undefined;
-    const pause = runtime.spend(batch.length);
-    const rows = pause === undefined ? map(batch) : pause.then(() => map(batch));
-    if (rows instanceof Promise) return rows.then((ready) => (ready.length > 0 ? ready : pull()));
+    const pause = runtime.spend(batch === rest ? 0 : batch.length);
+    const rows: SqlRow[] = [];
+    const used = pause === undefined ? map(batch, rows) : pause.then(() => map(batch, rows));
+    return used instanceof Promise ? used.then((count) => give(batch, count, rows)) : give(batch, used, rows);
+  };
+  const give = (batch: Batch, used: number, rows: Batch): Soon<Batch | undefined> => {
+    rest = used < batch.length ? batch.slice(used) : undefined;
     return rows.length > 0 ? rows : later();
   };
   // many empty batches behind each other must not grow the stack
@@ -62,7 +72,14 @@ export function project(
     shown,
     isDirect: input.isDirect === true,
     isByKey: input.isByKey === true,
-    open: (runtime) => mapped(input, runtime, (batch) => batch.map((row) => map(row, runtime))),
+    open: (runtime) =>
+      mapped(input, runtime, (batch, rows) => {
+        for (const row of batch) {
+          rows.push(map(row, runtime));
+          if (runtime.budget.isDue) break;
+        }
+        return rows.length;
+      }),
   };
 }
 
@@ -77,17 +94,21 @@ export function projectSoon(
     variables,
     shown,
     open: (runtime) =>
-      mapped(input, runtime, async (batch) => {
-        const rows: SqlRow[] = [];
+      mapped(input, runtime, async (batch, rows) => {
+        let bytes = 0;
         for (const row of batch) {
           const out: SqlValue[] = [];
           for (const compute of computes) {
-            const value = compute(row, runtime);
-            out.push(value instanceof Promise ? await value : value);
+            const next = compute(row, runtime);
+            const value = next instanceof Promise ? await next : next;
+            out.push(value);
+            bytes += sizeOf(value); // a sub-query may have paused, and then the step does not know about its value
+            if (bytes >= BATCH_BYTES) runtime.budget.checkRoom(bytes);
           }
           rows.push(out);
+          if (bytes >= BATCH_BYTES || runtime.budget.isDue) break;
         }
-        return rows;
+        return rows.length;
       }),
   };
 }
@@ -112,20 +133,28 @@ export function firstValues(
 }
 
 export function filter(input: Operator, condition: ComputeSoon, mayWait: boolean, shown: ShownOperator): Operator {
-  const keep = (batch: Batch, runtime: Runtime): Batch => batch.filter((row) => condition(row, runtime) === true);
-  const keepSoon = async (batch: Batch, runtime: Runtime): Promise<Batch> => {
-    const rows: SqlRow[] = [];
+  const keep = (batch: Batch, rows: SqlRow[], runtime: Runtime): number => {
+    let used = 0;
     for (const row of batch) {
+      used++;
+      if (condition(row, runtime) === true) rows.push(row);
+      if (runtime.budget.isDue) break;
+    }
+    return used;
+  };
+  const keepSoon = async (batch: Batch, rows: SqlRow[], runtime: Runtime): Promise<number> => {
+    for (const row of batch) {
+      if (runtime.budget.isDue) await runtime.spend(0);
       const value = condition(row, runtime);
       if ((value instanceof Promise ? await value : value) === true) rows.push(row);
     }
-    return rows;
+    return batch.length;
   };
   return {
     variables: input.variables,
     shown,
     isDirect: input.isDirect === true && !mayWait,
-    open: (runtime) => mapped(input, runtime, (batch) => (mayWait ? keepSoon(batch, runtime) : keep(batch, runtime))),
+    open: (runtime) => mapped(input, runtime, (batch, rows) => (mayWait ? keepSoon : keep)(batch, rows, runtime)),
   };
 }
 
@@ -137,11 +166,12 @@ export function fewValues(
 ): Operator {
   const none: SqlRow = [];
   const begin = (runtime: Runtime): Cursor => {
-    let isDone = rows.length === 0;
+    let at = 0;
     const next = (): Soon<Batch | undefined> => {
-      if (isDone) return undefined;
-      isDone = true;
-      const batch = rows.map((row) => row.map((compute) => compute(none, runtime)));
+      if (at === rows.length) return undefined;
+      const batch: SqlRow[] = [];
+      do batch.push((rows[at++] as readonly Compute[]).map((compute) => compute(none, runtime)));
+      while (at < rows.length && !runtime.budget.isDue);
       return runtime.spend(batch.length)?.then(() => batch) ?? batch;
     };
     return { next, close: () => undefined };
@@ -156,7 +186,7 @@ export function values(
 ): Operator {
   const none: SqlRow = [];
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    for (let at = 0; at < rows.length; at += batchRows) {
+    for (let at = 0; at < rows.length; ) {
       const batch: SqlRow[] = [];
       for (const row of rows.slice(at, at + batchRows)) {
         const out: SqlValue[] = [];
@@ -165,6 +195,8 @@ export function values(
           out.push(value instanceof Promise ? await value : value);
         }
         batch.push(out);
+        at++;
+        if (runtime.budget.isDue) break;
       }
       const pause = runtime.spend(batch.length);
       if (pause !== undefined) await pause;

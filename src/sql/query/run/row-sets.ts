@@ -5,6 +5,7 @@
  * itself.
  * Source  Graefe 1993, "Query Evaluation Techniques for Large Databases", sections 4.3 and 5.3 (hybrid hashing)
  */
+import { BATCH_BYTES } from "../../budget/budget.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -82,13 +83,18 @@ async function* firstRows(
       const rows: SqlRow[] = [];
       let bytes = 0;
       for (const row of batch) {
+        if (runtime.budget.isDue) await runtime.spend(0);
         const values = keyed.valuesOf(row, runtime);
+        runtime.touch(values);
         const key = keyed.keyOf(values);
         if (seen.has(key)) continue;
         if (overflow.files === undefined) {
           seen.set(key, true);
           bytes += bytesOf(values);
           rows.push(row);
+          if (bytes < BATCH_BYTES) continue;
+          await overflow.grown(bytes);
+          bytes = 0;
           continue;
         }
         const written = overflow.files.add(key, keepsOrder ? [...row, count++] : row);
@@ -176,6 +182,8 @@ export function setOperation(parts: SetOperationParts): Operator {
         const later: SqlRow[] = [];
         let bytes = 0;
         for (const row of batch) {
+          if (runtime.budget.isDue) await runtime.spend(0);
+          runtime.touch(row);
           const key = keyOf(row);
           const count = counts.get(key);
           if (count === undefined && overflow.files !== undefined) later.push(row);
@@ -191,6 +199,8 @@ export function setOperation(parts: SetOperationParts): Operator {
       for await (const batch of lefts) {
         const [rows, later]: [SqlRow[], SqlRow[]] = [[], []];
         for (const row of batch) {
+          if (runtime.budget.isDue) await runtime.spend(0);
+          runtime.touch(row);
           const key = keyOf(row);
           const count = counts.get(key);
           if (count === undefined && leftFiles !== undefined) later.push(row);

@@ -5,8 +5,13 @@
  * R2. What a run holds in memory stays below `memoryBytesMax`, or the statement fails with 53200. Operators that write files use all of it
  *     first, so the others may go a quarter above it.
  * R3. After `workUnitsMax` rows the run gives way to the rest of the node. Rows that go to a file or come from one count too.
+ *     So does the work of functions: a loop over rows calls `spend(0)` when `budget.isDue`.
+ * R4. All memory of a run is also charged to the session's budget (`budget/budget.ts`).
  */
 import { assert } from "../../../base/assert.ts";
+import { type Budget, BYTE_WORK } from "../../budget/budget.ts";
+import { FORMAT_WORK } from "../../budget/metered-types.ts";
+import { sizeOf } from "../../budget/value-size.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
@@ -27,6 +32,7 @@ export interface Closer {
 export class Runtime {
   readonly execution: Execution;
   readonly environment: SqlEnvironment;
+  readonly budget: Budget;
   readonly parameters: readonly SqlValue[];
   /** Values of outer rows, by the number that compiling gave them. */
   readonly slots: SqlValue[] = [];
@@ -40,6 +46,9 @@ export class Runtime {
   #heldBytes = 0;
   /** What operators that write files were allowed above the limit. */
   #extraBytes = 0;
+  /** R4. Values that stay until the end of the run, and those of the batch that the caller has now. */
+  #retainedBytes = 0;
+  #batchBytes = 0;
   #work = 0;
   /** All work so far, in rows. */
   spent = 0;
@@ -52,6 +61,7 @@ export class Runtime {
     this.hasEnd = hasEnd;
     this.execution = execution;
     this.environment = execution.environment;
+    this.budget = execution.environment.budget;
     this.parameters = execution.parameters;
     this.measures = execution.measures;
   }
@@ -88,6 +98,9 @@ export class Runtime {
 
   /** May be called again. */
   end(): Promise<void> | undefined {
+    this.budget.release(this.#retainedBytes + this.#batchBytes);
+    this.#retainedBytes = 0;
+    this.#batchBytes = 0;
     const closers = this.#closers;
     if (closers === undefined) return undefined;
     this.#closers = undefined;
@@ -100,17 +113,44 @@ export class Runtime {
   spend(rows: number): Promise<void> | undefined {
     this.#work += rows;
     this.spent += rows;
-    if (this.#work < workUnitsMax) return undefined;
+    if (this.#work < workUnitsMax && !this.budget.isDue) return undefined;
     this.#work = 0;
     this.execution.check?.();
     return this.execution.pause?.();
   }
 
+  /** R3. Counts the work of hashing, comparing or copying these values. */
+  touch(values: readonly SqlValue[]): void {
+    let work = 0;
+    for (const value of values) work += workOf(value);
+    this.budget.spend(work);
+  }
+
+  /** R4. Memory that cannot go to a file, and to which `work_mem` does not apply: the result of a sub-query. */
+  retain(bytes: number): void {
+    if (!this.hasEnd) return this.budget.checkRoom(bytes);
+    this.budget.hold(bytes);
+    this.#retainedBytes += bytes;
+  }
+
+  /** R4. The caller has a batch, and may keep it for long: its client does not read, or it is a cursor. */
+  handedOver(): void {
+    const { budget } = this;
+    budget.release(this.#batchBytes);
+    this.#batchBytes = 0;
+    budget.hold(budget.stepBytes);
+    this.#batchBytes = budget.stepBytes;
+    budget.stepBytes = 0;
+  }
+
   /** R2. */
   hold(bytes: number): void {
-    this.#heldBytes += bytes;
     const { memoryBytesMax, temporaryFiles } = this.execution;
-    if (this.#heldBytes <= memoryBytesMax * (temporaryFiles === undefined ? 1 : 1.25) + this.#extraBytes) return;
+    if (this.#heldBytes + bytes <= memoryBytesMax * (temporaryFiles === undefined ? 1 : 1.25) + this.#extraBytes) {
+      this.budget.hold(bytes);
+      this.#heldBytes += bytes;
+      return;
+    }
     throw new SqlError("53200", "out of memory", {
       detail: `The query needs more than ${memoryBytesMax} bytes for sorting, joining or grouping.`,
       hint: "Read fewer rows or columns, or raise work_mem.",
@@ -123,7 +163,10 @@ export class Runtime {
    */
   holdIfRoom(bytes: number, ownBytes: number, share = 1): boolean {
     const { memoryBytesMax, temporaryFiles } = this.execution;
-    const isFull = this.#heldBytes + bytes > memoryBytesMax || ownBytes + bytes > share * memoryBytesMax;
+    const isFull =
+      this.#heldBytes + bytes > memoryBytesMax ||
+      ownBytes + bytes > share * memoryBytesMax ||
+      !this.budget.hasRoom(bytes);
     if (temporaryFiles !== undefined && isFull && ownBytes + bytes > Math.min(spilledBytesMin, memoryBytesMax / 2))
       return false;
     if (temporaryFiles === undefined) this.hold(bytes);
@@ -133,13 +176,17 @@ export class Runtime {
 
   /** For a little more than there is room for. */
   holdAnyway(bytes: number): void {
+    this.budget.hold(bytes);
     this.#heldBytes += bytes;
     const above = this.#heldBytes - this.execution.memoryBytesMax;
     if (above > this.#extraBytes) this.#extraBytes = above;
   }
 
   release(bytes: number): void {
-    this.#heldBytes -= bytes;
+    // An operator may release what it failed to get, which must not free the memory of another statement.
+    const released = Math.min(bytes, this.#heldBytes);
+    this.#heldBytes -= released;
+    this.budget.release(released);
   }
 }
 
@@ -149,11 +196,18 @@ export function bytesOf(row: SqlRow): number {
   for (const value of row) {
     if (typeof value === "string") bytes += 24 + value.length;
     else if (typeof value === "object" && value !== null) {
-      bytes +=
-        value instanceof Uint8Array ? 96 + value.length : value instanceof SqlArray ? 64 + 32 * value.items.length : 64;
+      if (value instanceof Uint8Array) bytes += 96 + value.length;
+      else if (value instanceof SqlArray) bytes += 64 + 24 * value.items.length + sizeOf(value);
+      else bytes += 64 + 2 * sizeOf(value);
     }
   }
   return bytes;
+}
+
+/** R3. The work of hashing or comparing a value once. */
+export function workOf(value: SqlValue): number {
+  if (typeof value === "string") return value.length * BYTE_WORK;
+  return sizeOf(value) * (value instanceof Uint8Array ? BYTE_WORK : FORMAT_WORK);
 }
 
 const runtimes = new WeakMap<Execution, Runtime>();

@@ -1,5 +1,6 @@
 /** Reading stored rows: ranges of a table, rows that an index names, and single rows by their keys. */
 import type { KeyRange } from "../../../keyspace/key-range.ts";
+import { BYTE_WORK } from "../../budget/budget.ts";
 import type { Table } from "../../catalog/relation.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import { follow, type Soon } from "../../soon.ts";
@@ -77,13 +78,18 @@ export function scan({
 }: ScanParts): Operator {
   const decode = rowDecoder(parts);
   const needsRow = parts.columns.length > 0 || parts.hasStored;
-  const take = (rows: readonly StoredRow[], runtime: Runtime): Batch => {
-    const batch: SqlRow[] = [];
-    for (const [key, value] of rows) {
+  /** Adds the rows from `from` on to `batch`, until the budget is due. Returns the position of the next one. */
+  const take = (rows: readonly StoredRow[], from: number, batch: SqlRow[], runtime: Runtime): number => {
+    const { budget } = runtime;
+    let at = from;
+    while (at < rows.length) {
+      const [key, value] = rows[at++] as StoredRow;
       const row = decode(key, value);
+      budget.spend(value.length * BYTE_WORK);
       if (condition === undefined || condition(row, runtime) === true) batch.push(row);
+      if (budget.isDue) break;
     }
-    return batch;
+    return at;
   };
   const rowsOf = async (entries: readonly StoredRow[], runtime: Runtime): Promise<readonly StoredRow[]> => {
     const keys = entries.map(([, value]) => rowOfEntry(table.rows, value));
@@ -106,7 +112,10 @@ export function scan({
       for await (const page of runtime.execution.reads.scan(range, options)) {
         const pause = runtime.spend(page.length);
         if (pause !== undefined) await pause;
-        yield take(isIndex ? await rowsOf(page, runtime) : page, runtime);
+        const rows = isIndex ? await rowsOf(page, runtime) : page;
+        const batch: SqlRow[] = [];
+        for (let at = 0; (at = take(rows, at, batch, runtime)) < rows.length; ) await runtime.spend(0);
+        yield batch;
       }
     }
   }

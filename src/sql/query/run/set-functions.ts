@@ -60,7 +60,7 @@ export function functionScan(
       if (row === undefined) break;
       if (hasOrdinality) row.push(number);
       batch.push(row);
-      if (batch.length < batchRows) continue;
+      if (batch.length < batchRows && !runtime.budget.isDue) continue;
       const pause = runtime.spend(batch.length);
       if (pause !== undefined) await pause;
       yield batch;
@@ -82,11 +82,12 @@ export function projectSet(
     let batch: SqlRow[] = [];
     for await (const rows of batchesOf(input, runtime)) {
       for (const row of rows) {
+        if (runtime.budget.isDue) await runtime.spend(0);
         const iterators: Iterator<readonly SqlValue[]>[] = [];
         for (const set of sets) iterators.push(await start(set, row, runtime));
         for (let more = advance(sets, iterators); more !== undefined; more = advance(sets, iterators)) {
           batch.push([...row, ...more]);
-          if (batch.length < batchRows) continue;
+          if (batch.length < batchRows && !runtime.budget.isDue) continue;
           const pause = runtime.spend(batch.length);
           if (pause !== undefined) await pause;
           yield batch;

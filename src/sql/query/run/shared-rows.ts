@@ -179,9 +179,11 @@ export function recursiveUnion(parts: RecursiveParts): Operator {
   const keyOf = keyMaker(variables.map(({ type }) => type));
   const fromStart = pick(parts.startAt, start.variables.length);
   const fromStep = pick(parts.stepAt, step.variables.length);
-  async function unseen(batch: Batch, seen: KeySet): Promise<Batch> {
+  async function unseen(batch: Batch, seen: KeySet, runtime: Runtime): Promise<Batch> {
     const rows: SqlRow[] = [];
     for (const row of batch) {
+      if (runtime.budget.isDue) await runtime.spend(0);
+      runtime.touch(row);
       const key = keyOf(row);
       const isSeen = seen.has(key);
       if (isSeen instanceof Promise ? await isSeen : isSeen) continue;
@@ -206,7 +208,7 @@ export function recursiveUnion(parts: RecursiveParts): Operator {
           const pause = runtime.spend(batch.length);
           if (pause !== undefined) await pause;
           const mapped = batch.map(isStart ? fromStart : fromStep);
-          const rows = seen === undefined ? mapped : await unseen(mapped, seen);
+          const rows = seen === undefined ? mapped : await unseen(mapped, seen, runtime);
           await round.add(rows);
           yield rows;
         }

@@ -4,16 +4,19 @@
  * Source  Knuth, The Art of Computer Programming, volume 3, section 5.4.1
  */
 import { Heap } from "../../../base/heap.ts";
+import { BATCH_BYTES } from "../../budget/budget.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";
 import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
 import { RowFile, type RowFormat, rowFormat } from "./row-file.ts";
-import { bytesOf, type Runtime } from "./runtime.ts";
+import { bytesOf, type Runtime, workOf } from "./runtime.ts";
 
 /** Sorted at once: less than a millisecond. */
 const runRows = 1000;
+/** A run ends early when comparing each of its rows once is this much work. */
+const runWork = 4_000_000;
 /** So many files of one size are merged into one, because each takes a descriptor and a buffer. */
 const filesAtOnce = 32;
 
@@ -60,10 +63,16 @@ export async function sortItems<T>(
   runtime: Runtime,
 ): Promise<Sortable<T>[]> {
   const by = (a: Sortable<T>, b: Sortable<T>): number => compare(a.values, b.values);
-  if (items.length <= runRows) return items.sort(by);
+  if (items.length < 2) return items;
   let runs: Sortable<T>[][] = [];
-  for (let at = 0; at < items.length; at += runRows) {
-    runs.push(items.slice(at, at + runRows).sort(by));
+  /** Rows of the shortest run. Long values take long to compare, so they make runs and the steps of merging shorter. */
+  let stepRows = runRows;
+  for (let at = 0, end = 0; at < items.length; at = end) {
+    for (let work = 0; end < items.length && end - at < runRows && work < runWork; end++)
+      for (const value of (items[end] as Sortable<T>).values) work += workOf(value);
+    if (end - at === items.length) return items.sort(by);
+    if (end < items.length) stepRows = Math.min(stepRows, end - at);
+    runs.push(items.slice(at, end).sort(by));
     const pause = runtime.spend(runRows);
     if (pause !== undefined) await pause;
   }
@@ -71,7 +80,7 @@ export async function sortItems<T>(
     const merged: Sortable<T>[][] = [];
     for (let i = 0; i < runs.length; i += 2) {
       const [left, right] = [runs[i] as Sortable<T>[], runs[i + 1]];
-      merged.push(right === undefined ? left : await mergeRuns(left, right, by, runtime));
+      merged.push(right === undefined ? left : await mergeRuns(left, right, by, stepRows, runtime));
     }
     runs = merged;
   }
@@ -82,12 +91,13 @@ async function mergeRuns<T>(
   left: readonly T[],
   right: readonly T[],
   by: (a: T, b: T) => number,
+  stepRows: number,
   runtime: Runtime,
 ): Promise<T[]> {
   const out = new Array<T>(left.length + right.length); // one that grows would be copied in one turn, again and again
   let [i, j] = [0, 0];
   while (i + j < out.length) {
-    for (let at = i + j, end = Math.min(out.length, at + runRows); at < end; at++) {
+    for (let at = i + j, end = Math.min(out.length, at + stepRows); at < end; at++) {
       const isLeft = j === right.length || (i < left.length && by(left[i] as T, right[j] as T) <= 0);
       out[at] = (isLeft ? left[i++] : right[j++]) as T;
     }
@@ -170,11 +180,12 @@ class SortedRuns {
     let out: SqlRow[] = [];
     for (let head = heap.pop(); head !== undefined; head = heap.pop()) {
       out.push(head.rows[head.at++] as SqlRow);
+      this.#runtime.touch(head.values);
       if (head.at < head.rows.length) {
         head.values = valuesOf(head.rows[head.at] as SqlRow);
         heap.push(head);
       } else await advance(head);
-      if (out.length < batchRows) continue;
+      if (out.length < batchRows && !this.#runtime.budget.isDue) continue;
       const pause = this.#runtime.spend(out.length);
       if (pause !== undefined) await pause;
       yield out;
@@ -236,26 +247,35 @@ export async function* sortedRows(
   most: number = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<Batch, void> {
   const compare = compareKeys(keys);
+  const { budget } = runtime;
   const { temporaryFiles } = runtime.execution;
   const runs = new SortedRuns(keys, compare, runtime);
   let format: RowFormat | undefined;
   let items: Sortable<SqlRow>[] = [];
   let held = 0;
+  const account = async (bytes: number): Promise<void> => {
+    if (runtime.holdIfRoom(bytes, held)) held += bytes;
+    else if (temporaryFiles !== undefined) {
+      format ??= formatOf();
+      await runs.add(await sortItems(items, compare, runtime), format);
+      items = [];
+      runtime.release(held);
+      held = 0;
+    }
+  };
   try {
     for await (const batch of source) {
       let bytes = 0;
       for (const row of batch) {
+        if (budget.isDue) await runtime.spend(0);
+        const before = budget.stepBytes;
         items.push({ item: row, values: keys.map(({ compute }) => compute(row, runtime)) });
-        bytes += bytesOf(row) + 32 + 8 * keys.length;
+        bytes += bytesOf(row) + 32 + 8 * keys.length + budget.stepBytes - before; // with the keys that were computed
+        if (bytes < BATCH_BYTES) continue;
+        await account(bytes);
+        bytes = 0;
       }
-      if (runtime.holdIfRoom(bytes, held)) held += bytes;
-      else if (temporaryFiles !== undefined) {
-        format ??= formatOf();
-        await runs.add(await sortItems(items, compare, runtime), format);
-        items = [];
-        runtime.release(held);
-        held = 0;
-      }
+      await account(bytes);
       if (items.length < 2 * most + runRows) continue;
       const before = items.length;
       items = (await sortItems(items, compare, runtime)).slice(0, most);

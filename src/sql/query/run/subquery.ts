@@ -2,6 +2,7 @@
  * Queries inside of expressions. One that reads nothing of the outer row runs at most once, when its value is needed first. The others run again for
  * other values of the outer columns, and results for the last few thousand of those are kept.
  */
+import { checkItemCount, checkLength, ITEM_BYTES, sizeOf } from "../../budget/value-size.ts";
 import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
@@ -52,7 +53,14 @@ export function compileSubquery(e: Expression & SubqueryExpression, place: Place
       if (known.last === undefined || (frame.readsShared && known.last.epoch !== runtime.epoch)) {
         const { epoch } = runtime;
         const dropped = known.last && follow(known.last.value, (old) => drop(old, runtime));
-        const value = follow(dropped, () => result.collect(runtime));
+        const isFirst = known.last === undefined;
+        const value = follow(
+          follow(dropped, () => result.collect(runtime)),
+          (collected) => {
+            if (isFirst && collected.rows === undefined) runtime.retain(collected.bytes); // stored rows charge themselves
+            return collected;
+          },
+        );
         known.last = { epoch, value };
         // the next rows find the value itself, and do not wait
         if (value instanceof Promise) {
@@ -78,12 +86,14 @@ export function compileSubquery(e: Expression & SubqueryExpression, place: Place
     fill(row, runtime);
     if (!isKept) return follow(result.collect(runtime), (done) => once(done, row, runtime));
     const results = runtime.kept(owner, () => new Map<RowKey, Result>());
-    const key = keyOf(reads.map(({ slot }) => runtime.slots[slot] as SqlValue));
+    const outer = reads.map(({ slot }) => runtime.slots[slot] as SqlValue);
+    runtime.touch(outer);
+    const key = keyOf(outer);
     const known = results.get(key);
     if (known !== undefined) return result.value(known, row, runtime);
     if (results.size >= resultsMax) results.clear();
     return follow(result.collect(runtime), (done) => {
-      if (done.bytes < 1000) results.set(key, done);
+      if (done.bytes + bytesOf(outer) < 2000) results.set(key, done);
       return once(done, row, runtime);
     });
   };
@@ -126,10 +136,17 @@ function plainResult({ kind }: Expression & SubqueryExpression, operator: Operat
       value: own,
       collect: async (runtime) => {
         const items: SqlValue[] = [];
+        let size = 0;
         for await (const batch of batchesOf(operator, runtime)) {
-          for (const row of batch) items.push(row[0] as SqlValue);
+          for (const [item = null] of batch) {
+            items.push(item);
+            size += ITEM_BYTES + sizeOf(item);
+          }
+          checkItemCount(items.length);
+          checkLength(size);
+          runtime.budget.checkRoom(size + 24 * items.length);
         }
-        return { value: isNested ? arrayOfItems(items) : new SqlArray(items), bytes: 32 * items.length };
+        return { value: isNested ? arrayOfItems(items) : new SqlArray(items), bytes: size + 24 * items.length };
       },
     };
   }
@@ -224,7 +241,9 @@ function testOf(
       let hasNull = false;
       for await (const batch of rows.batches()) {
         for (const row of batch) {
+          if (runtime.budget.isDue) await runtime.spend(0);
           const values = equality.inner(row, runtime);
+          runtime.touch(values);
           hasNull ||= values.includes(null);
           const added = values.includes(null) ? undefined : keys.add(equality.keyOf(values));
           if (added !== undefined) await added;

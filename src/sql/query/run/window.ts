@@ -246,9 +246,10 @@ export function window(parts: WindowParts): Operator {
         out.push(at.result);
       }
       batch.push(out);
+      const { isDue } = runtime.budget;
       const pause = runtime.spend(1);
       if (pause !== undefined) await pause;
-      if (batch.length < batchRows) continue;
+      if (batch.length < batchRows && !isDue) continue;
       yield batch;
       batch = [];
     }
@@ -259,7 +260,15 @@ export function window(parts: WindowParts): Operator {
     const computes = [...partition, ...order.map((key) => key.compute)];
     for await (const batch of batchesOf(input, runtime)) {
       await runtime.spend(batch.length);
-      yield batch.map((row) => [...row, ...computes.map((read) => read(row, runtime))]);
+      let rows: SqlRow[] = [];
+      for (const row of batch) {
+        rows.push([...row, ...computes.map((read) => read(row, runtime))]);
+        if (!runtime.budget.isDue) continue;
+        await runtime.spend(0);
+        yield rows;
+        rows = [];
+      }
+      yield rows;
     }
   }
 
@@ -279,6 +288,8 @@ export function window(parts: WindowParts): Operator {
     try {
       for await (const batch of sorted) {
         for (const row of batch) {
+          if (runtime.budget.isDue) await runtime.spend(0);
+          runtime.touch(row);
           const differsAt = before === undefined ? -1 : difference(before, row);
           before = row;
           if (differsAt >= partition.length) group++;

@@ -2,6 +2,7 @@
 import { Prng } from "../../../base/prng.ts";
 import { nodeKernels } from "../../../host/node-kernels.ts";
 import { nodeTimeZones } from "../../../host/node-time-zones.ts";
+import { Budget } from "../../budget/budget.ts";
 import { SqlError } from "../../sql-error.ts";
 import { type CatalogNames, defaultValueSettings, type ValueSettings } from "../value-environment.ts";
 import type { SqlEnvironment } from "../sql-environment.ts";
@@ -28,6 +29,7 @@ export function testEnvironment(settings: Partial<ValueSettings> = {}): SqlEnvir
     kernels: nodeKernels,
     types: builtinTypes,
     names: noNames,
+    budget: new Budget(),
   };
 }
 

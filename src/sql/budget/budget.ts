@@ -1,0 +1,268 @@
+/**
+ * The memory and the CPU time that the statements of one session may use (ADR 60).
+ *
+ * A step is what a statement does in one turn of the event loop. Work is counted in units of about a nanosecond. It
+ * is an estimate that only decides when to read the CPU clock, so estimating too much costs little.
+ *
+ * U1. What a session holds stays within the limit for a statement, and what all sessions hold within the pool (53200).
+ * U2. After `SLICE_MS` of work or `BATCH_BYTES` of new values the budget is due: row loops end their batch and pause.
+ * U3. A step ends at the statement's timeout (57014), and after `stepMsMax` of CPU time (54000). A call that may take
+ *     long runs under the watchdog, so this also holds inside a function that checks nothing.
+ */
+import type { Clock } from "../../ports/clock.ts";
+import type { Watchdog } from "../../ports/watchdog.ts";
+import { SqlError } from "../sql-error.ts";
+import { MemoryPool } from "./memory-pool.ts";
+import { valueTooLarge } from "./value-size.ts";
+
+/** Work units for reading or writing one byte of a value. */
+export const BYTE_WORK = 4;
+/** U3. Calls with a lower estimate are not worth the cost of the watchdog. */
+export const LONG_WORK = 10_000_000;
+/** U2 */
+export const BATCH_BYTES: number = 4 * 1024 * 1024;
+const SLICE_WORK = 1_000_000;
+const SLICE_MS = 1;
+/** After a longer step the statement rests for a part of that time, because other requests need several turns each. */
+const LONG_STEP_MS = 40;
+const REST_SHARE = 0.25;
+/** The heap is inspected whenever a session has created this many bytes. */
+const HEAP_CHECK_BYTES = 32 * 1024 * 1024;
+/** How often a call starts again because other processes had the CPU while the watchdog's time passed. */
+const RESTARTS_MAX = 2;
+
+export interface BudgetOptions {
+  readonly pool?: MemoryPool | undefined;
+  /** Absent: steps end only with `pause`, and there is no timeout. */
+  readonly clock?: Clock | undefined;
+  /** Absent: steps have no time limit, and the estimate alone decides when to pause. */
+  readonly steps?: StepLimits | undefined;
+  readonly pause?: (() => Promise<void>) | undefined;
+}
+
+export interface StepLimits {
+  readonly watchdog: Watchdog;
+  readonly stepMsMax: () => number;
+}
+
+/** Shared caches whose entries an interrupted call may have left half updated. */
+const fragileCaches: { clear(): void }[] = [];
+
+export function clearedByInterrupts<T extends { clear(): void }>(cache: T): T {
+  fragileCaches.push(cache);
+  return cache;
+}
+
+/** U3 */
+export class StepTooLong extends SqlError {}
+
+export class Budget {
+  /** U2 */
+  isDue = false;
+  /** The size of the values that this step has created. */
+  stepBytes = 0;
+  readonly #pool: MemoryPool;
+  readonly #options: BudgetOptions;
+  #heldBytes = 0;
+  #work = 0;
+  #stepWork = 0;
+  #uninspectedBytes = 0;
+  /** CPU time at the first checkpoint of this step. */
+  #stepStartMs: number | undefined;
+  #restMs = 0;
+  #deadlineMs = Number.POSITIVE_INFINITY;
+  #isWatched = false;
+
+  constructor(options: BudgetOptions = {}) {
+    this.#options = options;
+    this.#pool = options.pool ?? MemoryPool.unlimited();
+  }
+
+  /** A statement starts. 0: it has no timeout. */
+  begin(timeoutMs: number): void {
+    const { clock } = this.#options;
+    this.#deadlineMs =
+      timeoutMs === 0 || clock === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + timeoutMs;
+    this.stepBytes = 0;
+  }
+
+  // Memory
+
+  /** U1. Whether an operator that can spill to disk may keep more. Half of each limit is left to those that cannot. */
+  hasRoom(bytes: number): boolean {
+    const pool = this.#pool;
+    return 2 * (this.#heldBytes + bytes) <= pool.statementBytesMax && 2 * (pool.heldBytes + bytes) <= pool.bytesMax;
+  }
+
+  /** U1. Fails with 53200 unless this much more would fit. */
+  checkRoom(bytes: number): void {
+    const pool = this.#pool;
+    if (this.#heldBytes + bytes > pool.statementBytesMax) {
+      pool.rejections["statement-memory"]++;
+      throw new SqlError("53200", "out of memory", {
+        detail: `The statement needs more than ${pool.statementBytesMax} bytes.`,
+        hint: "Process fewer or smaller values at once, close open cursors, or raise limits.sqlStatementBytesMax.",
+      });
+    }
+    if (pool.heldBytes + bytes > pool.bytesMax) {
+      throw this.#nodeIsFull(`The statements on this node together need more than ${pool.bytesMax} bytes.`);
+    }
+  }
+
+  #nodeIsFull(detail: string): SqlError {
+    this.#pool.rejections["node-memory"]++;
+    return new SqlError("53200", "out of memory", {
+      detail,
+      hint: "Retry when other statements have ended, or process fewer or smaller values at once.",
+    });
+  }
+
+  /** U1. Charges nothing if it fails. */
+  hold(bytes: number): void {
+    if (bytes > 0) this.checkRoom(bytes);
+    this.#heldBytes += bytes;
+    this.#pool.heldBytes += bytes;
+  }
+
+  /** Without an argument: everything, because the session has no statement and no cursor left. */
+  release(bytes: number = this.#heldBytes): void {
+    const released = Math.min(bytes, this.#heldBytes); // an operator may close after its session
+    this.#heldBytes -= released;
+    this.#pool.heldBytes -= released;
+  }
+
+  // Work
+
+  spend(work: number): void {
+    if ((this.#work += work) >= SLICE_WORK) this.#checkpoint();
+  }
+
+  /** A new value of this size exists. */
+  created(bytes: number, work: number = bytes * BYTE_WORK): void {
+    this.stepBytes += bytes;
+    this.#uninspectedBytes += bytes;
+    this.spend(work);
+  }
+
+  /**
+   * U3. Runs a function without side effects, which may be interrupted and may run again. `bytes`: the size of its
+   * input, for which it probably needs as much memory again.
+   */
+  watched<T>(bytes: number, compute: () => T): T {
+    if (this.#isWatched) return compute();
+    this.checkRoom(this.stepBytes + bytes);
+    this.#checkpoint();
+    this.#isWatched = true;
+    let value: T;
+    try {
+      value = this.#interruptibly(compute);
+    } catch (error) {
+      throw limitErrorOf(error) ?? error;
+    } finally {
+      this.#isWatched = false;
+      this.#updateDue();
+    }
+    return value;
+  }
+
+  #interruptibly<T>(compute: () => T): T {
+    const { steps } = this.#options;
+    if (steps === undefined) return compute();
+    const { watchdog } = steps;
+    const allowedMs = steps.stepMsMax() - this.#stepMs();
+    if (allowedMs <= 0) throw this.stepTooLong();
+    let slowdown = 1;
+    for (let restarts = 0; ; restarts++) {
+      const fromMs = watchdog.cpuMs();
+      const result = watchdog.run(compute, Math.min(allowedMs * slowdown, this.#msUntilTimeout() + 1));
+      if (result !== undefined) return result.value;
+      for (const cache of fragileCaches) cache.clear();
+      this.#checkTimeout();
+      const usedMs = watchdog.cpuMs() - fromMs;
+      if (usedMs > 0.7 * allowedMs || restarts === RESTARTS_MAX) throw this.stepTooLong();
+      slowdown *= Math.min(8, allowedMs / usedMs);
+      this.#stepStartMs = (this.#stepStartMs ?? 0) + usedMs;
+    }
+  }
+
+  /** U2. Lets the rest of the node run. */
+  pause(): Promise<void> | undefined {
+    const { clock, pause } = this.#options;
+    this.#endStep();
+    const restMs = this.#restMs;
+    this.#restMs = 0;
+    if (clock === undefined || restMs === 0) return pause?.();
+    return new Promise<void>((resolve) => clock.timer(restMs, resolve)).then(pause);
+  }
+
+  #checkpoint(): void {
+    this.#stepWork += this.#work;
+    this.#work = 0;
+    if (this.#isWatched) return; // the watchdog is in charge, and must not interrupt the clock
+    const { clock, steps } = this.#options;
+    if (this.#stepStartMs === undefined) {
+      this.#stepStartMs = steps?.watchdog.cpuMs() ?? 0;
+      clock?.afterTurn(() => this.#endStep());
+    } else if (!this.isDue) {
+      // The statement has not ignored a request to pause. The time may be that of another session, or of the collector.
+      this.#stepStartMs += Math.max(0, this.#stepMs() - 2 * SLICE_MS);
+    }
+    const stepMs = this.#updateDue();
+    this.#checkTimeout();
+    // Planning has a limit of its own (`planning-steps.ts`), so the time must also have gone into counted work.
+    if (steps !== undefined && Math.min(stepMs, (2 * this.#stepWork) / SLICE_WORK) > steps.stepMsMax())
+      throw this.stepTooLong();
+    this.checkRoom(this.stepBytes);
+    if (this.#uninspectedBytes < HEAP_CHECK_BYTES) return;
+    this.#uninspectedBytes = 0;
+    if (steps?.watchdog.isHeapLow() === true) throw this.#nodeIsFull("The heap of this node is nearly full.");
+  }
+
+  /** Returns the CPU time of the step. */
+  #updateDue(): number {
+    const stepMs = this.#stepMs();
+    this.isDue = this.#options.steps === undefined || stepMs >= SLICE_MS || this.stepBytes >= BATCH_BYTES;
+    if (stepMs >= LONG_STEP_MS) this.#restMs = stepMs * REST_SHARE;
+    return stepMs;
+  }
+
+  #stepMs(): number {
+    return (this.#options.steps?.watchdog.cpuMs() ?? 0) - (this.#stepStartMs ?? 0);
+  }
+
+  #endStep(): void {
+    this.#stepStartMs = undefined;
+    this.#stepWork = 0;
+    this.stepBytes = 0;
+    this.isDue = false;
+  }
+
+  #msUntilTimeout(): number {
+    return this.#deadlineMs - (this.#options.clock?.monotonicMs() ?? 0);
+  }
+
+  #checkTimeout(): void {
+    if (this.#msUntilTimeout() < 0) throw statementTimeout();
+  }
+
+  stepTooLong(): SqlError {
+    this.#pool.rejections["step-time"]++;
+    const limitMs = Math.round(this.#options.steps?.stepMsMax() ?? 0);
+    return new StepTooLong("54000", "computing a single value or row takes too long", {
+      detail: `It needs more than ${limitMs} ms of CPU time, during which the node cannot serve other requests.`,
+      hint: "Split large values into several rows, use a simpler pattern, or raise timings.sqlStepMs.",
+    });
+  }
+}
+
+export const statementTimeout = (): SqlError => new SqlError("57014", "canceling statement due to statement timeout");
+
+/** The SQL error for a limit of V8 that a statement has reached; undefined for any other error. */
+export function limitErrorOf(error: unknown): SqlError | undefined {
+  if (!(error instanceof RangeError)) return undefined;
+  if (/call stack/i.test(error.message)) return new SqlError("54001", "stack depth limit exceeded", { cause: error });
+  const isSize = /invalid (string|array|typed array) length|maximum (bigint )?size|allocation failed/i.test(
+    error.message,
+  );
+  return isSize ? valueTooLarge(error) : undefined;
+}

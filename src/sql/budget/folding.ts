@@ -1,0 +1,27 @@
+/**
+ * Constant folding within the budget. Planning cannot pause, and plans are cached for all sessions, so large values
+ * are left to the run (`oncePerRun` in `query/run/compile-expression.ts`).
+ */
+import type { SqlValue } from "../values/sql-value.ts";
+import { BATCH_BYTES, type Budget, StepTooLong } from "./budget.ts";
+import { sizeOf } from "./value-size.ts";
+
+/** How much larger than the literals of its statement a folded constant may be. */
+const GROWTH_BYTES_MAX = 64 * 1024;
+
+/** Undefined: the expression stays. That includes errors, because 1/0 behind a CASE may never be reached. */
+export function folded(budget: Budget, args: readonly SqlValue[], compute: () => SqlValue): SqlValue | undefined {
+  let given = 0;
+  for (const arg of args) given += sizeOf(arg);
+  const before = budget.stepBytes;
+  if (given > 0 && before + given > BATCH_BYTES) return undefined;
+  try {
+    const value = compute();
+    if (sizeOf(value) <= given + GROWTH_BYTES_MAX) return value;
+  } catch (error) {
+    // Trying again would block the node for as long again.
+    if (error instanceof StepTooLong) throw error;
+  }
+  budget.stepBytes = before;
+  return undefined;
+}

@@ -1,0 +1,21 @@
+/** The memory that all SQL statements of a node share, and the counters for its metrics. Budgets charge it. */
+
+export type BudgetLimit = "statement-memory" | "node-memory" | "step-time";
+
+export class MemoryPool {
+  readonly bytesMax: number;
+  /** For one statement, together with the open cursors of its session. */
+  readonly statementBytesMax: number;
+  heldBytes = 0;
+  /** Statements that have failed, by the limit that they reached. */
+  readonly rejections: Record<BudgetLimit, number> = { "statement-memory": 0, "node-memory": 0, "step-time": 0 };
+
+  constructor({ bytesMax, statementBytesMax }: Pick<MemoryPool, "bytesMax" | "statementBytesMax">) {
+    this.bytesMax = bytesMax;
+    this.statementBytesMax = statementBytesMax;
+  }
+
+  static unlimited(): MemoryPool {
+    return new MemoryPool({ bytesMax: Number.POSITIVE_INFINITY, statementBytesMax: Number.POSITIVE_INFINITY });
+  }
+}

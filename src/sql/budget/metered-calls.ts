@@ -1,0 +1,235 @@
+/**
+ * Charges every call of a function, operator, cast or aggregate to the budget. Resolution wraps the code of each call
+ * here, so a new function is covered without doing anything: its work is assumed to be the product of the sizes of its
+ * two largest arguments. The lists below only name functions that are cheaper or more expensive than that.
+ *
+ * Calls on values of a fixed size, such as `int4 + int4`, are not wrapped and cost nothing more.
+ */
+import type { AggregateBody } from "../functions/define-function.ts";
+import type { Evaluate, ResolvedCast, ResolvedSetCall } from "../functions/resolved-call.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import { BATCH_BYTES, type Budget, BYTE_WORK, LONG_WORK } from "./budget.ts";
+import { FORMAT_WORK } from "./metered-types.ts";
+import { checked, checkLength, sizeOf } from "./value-size.ts";
+
+export interface CallFacts {
+  readonly name: string;
+  readonly argumentTypes: readonly SqlType[];
+  readonly resultType: SqlType;
+}
+
+interface Cost {
+  /** Work of each call, of each byte of the arguments, and of each pair of bytes of the two largest arguments. */
+  readonly call: number;
+  readonly byte: number;
+  readonly pair: number;
+  /** Work of each byte of the result. */
+  readonly result: number;
+}
+
+const namesOf = (list: string): ReadonlySet<string> => new Set(list.split(" "));
+
+/** They read a header, or one item. */
+const constant = namesOf(
+  "cardinality array_length array_lower array_upper array_ndims array_dims get_byte get_bit jsonb_array_length jsonb_typeof pg_typeof unnest generate_subscripts",
+);
+/** On strings and bytes they are one fast pass. */
+const linear = namesOf(
+  "= <> < <= > >= || ^@ starts_with length char_length character_length octet_length substr left right md5 sha256 concat lower upper",
+);
+/** Series expansions take long also for short arguments. */
+const transcendental = namesOf("exp ln log log10 pow power ^ sqrt factorial");
+const isRegularExpression = ({ name, argumentTypes }: CallFacts): boolean =>
+  /^(!?~\*?|regexp_\w+)$/.test(name) || (name === "substring" && argumentTypes[1]?.category === "S");
+
+const CALL_WORK = 100;
+/** Arithmetic on numbers with thousands of digits is not linear. */
+const DIGIT_WORK = 1_000;
+
+export const isVariableSize = ({ length, representation }: SqlType): boolean => length < 0 || representation === "text";
+const isFlat = (type: SqlType): boolean => !isVariableSize(type) || type.category === "S" || type.name === "bytea";
+
+function costOf(call: CallFacts): Cost {
+  const { name, argumentTypes, resultType } = call;
+  if (constant.has(name)) return { call: CALL_WORK, byte: 0, pair: 0, result: BYTE_WORK };
+  if (resultType.name === "numeric" || argumentTypes.some((type) => type.name === "numeric")) {
+    const isSeries = transcendental.has(name);
+    const digit = isSeries ? 20 * DIGIT_WORK : DIGIT_WORK;
+    return { call: isSeries ? 50_000 : CALL_WORK, byte: digit, pair: 0, result: digit };
+  }
+  if (linear.has(name)) {
+    return { call: CALL_WORK, byte: argumentTypes.every(isFlat) ? BYTE_WORK : FORMAT_WORK, pair: 0, result: BYTE_WORK };
+  }
+  return { call: CALL_WORK, byte: FORMAT_WORK, pair: 4, result: BYTE_WORK };
+}
+
+let lastPattern = "";
+let lastPatternWork = 0;
+
+/** Work for each character of the subject. A bound such as {200} multiplies the size of the automaton. */
+function patternWork(pattern: string): number {
+  if (pattern.length > LONG_WORK / 1_000) return LONG_WORK;
+  if (pattern === lastPattern) return lastPatternWork;
+  let copies = 1;
+  for (const [, bound] of pattern.matchAll(/(\d{1,4}),?\s*\}/g)) copies *= Math.max(1, Number(bound));
+  [lastPattern, lastPatternWork] = [pattern, 10 * pattern.length * Math.min(copies, 1_000)];
+  return lastPatternWork;
+}
+
+/** The estimated work of a call with these arguments. */
+function estimator(call: CallFacts): (args: readonly SqlValue[]) => number {
+  const cost = costOf(call);
+  const hasPattern = isRegularExpression(call);
+  return (args) => {
+    let [sum, largest, second] = [0, 0, 0];
+    for (const arg of args) {
+      const size = sizeOf(arg);
+      sum += size;
+      second = Math.max(second, Math.min(size, largest));
+      largest = Math.max(largest, size);
+    }
+    const work = cost.call + sum * cost.byte + largest * second * cost.pair;
+    const [subject, pattern] = [args[0], args[1]];
+    return hasPattern && typeof pattern === "string" ? work + (sizeOf(subject) + 16) * patternWork(pattern) : work;
+  };
+}
+
+const totalSize = (args: readonly SqlValue[]): number => args.reduce<number>((sum, arg) => sum + sizeOf(arg), 0);
+
+export function meteredCall(call: CallFacts, evaluate: Evaluate): Evaluate {
+  if (!isVariableSize(call.resultType) && !call.argumentTypes.some(isVariableSize)) return evaluate;
+  const cost = costOf(call);
+  const done = (budget: Budget, work: number, value: SqlValue): SqlValue => {
+    const size = sizeOf(value);
+    if (size > BATCH_BYTES) checked(value);
+    budget.created(size, work + size * cost.result);
+    return value;
+  };
+  const long = (environment: SqlEnvironment, args: readonly SqlValue[]): SqlValue => {
+    const { budget } = environment;
+    const value = budget.watched(totalSize(args), () => checked(evaluate(environment, ...args)));
+    return done(budget, 0, value);
+  };
+  // The usual calls allocate no list of arguments.
+  if (call.argumentTypes.length === 1) {
+    return (environment, a: SqlValue) => {
+      const work = cost.call + sizeOf(a) * cost.byte;
+      return work < LONG_WORK ? done(environment.budget, work, evaluate(environment, a)) : long(environment, [a]);
+    };
+  }
+  if (call.argumentTypes.length === 2 && !isRegularExpression(call)) {
+    return (environment, a: SqlValue, b: SqlValue) => {
+      const left = sizeOf(a);
+      const right = sizeOf(b);
+      const work = cost.call + (left + right) * cost.byte + left * right * cost.pair;
+      return work < LONG_WORK ? done(environment.budget, work, evaluate(environment, a, b)) : long(environment, [a, b]);
+    };
+  }
+  const workOf = estimator(call);
+  return (environment, ...args) => {
+    const work = workOf(args);
+    return work < LONG_WORK ? done(environment.budget, work, evaluate(environment, ...args)) : long(environment, args);
+  };
+}
+
+export function meteredCast(from: SqlType, to: SqlType, convert: ResolvedCast["convert"]): ResolvedCast["convert"] {
+  if (!isVariableSize(from) && !isVariableSize(to)) return convert;
+  const byteWork = isFlat(from) && isFlat(to) ? BYTE_WORK : FORMAT_WORK;
+  return (environment, value, typmod, isExplicit) => {
+    const { budget } = environment;
+    const size = sizeOf(value);
+    const isShort = size * byteWork < LONG_WORK;
+    const converted = isShort
+      ? convert(environment, value, typmod, isExplicit)
+      : budget.watched(size, () => convert(environment, value, typmod, isExplicit));
+    const made = converted === value ? 0 : sizeOf(converted);
+    checkLength(made);
+    budget.created(made, isShort ? (size + made) * byteWork : made * BYTE_WORK);
+    return converted;
+  };
+}
+
+/** A long call of a set-returning function produces at most this many rows under one watchdog. */
+const WATCHED_ROWS = 4_096;
+
+export function meteredRows(call: CallFacts, rows: ResolvedSetCall["rows"]): ResolvedSetCall["rows"] {
+  if (!call.argumentTypes.some(isVariableSize)) return rows;
+  const workOf = estimator(call);
+  const { result } = costOf(call);
+  return function* (environment, ...args) {
+    const { budget } = environment;
+    const work = workOf(args);
+    if (work < LONG_WORK) budget.spend(work);
+    const all = (): Iterable<SqlValue> => rows(environment, ...args);
+    for (const value of work < LONG_WORK ? all() : watchedRows(budget, totalSize(args), all)) {
+      const size = sizeOf(value);
+      checkLength(size);
+      budget.created(size, size * result);
+      yield value;
+    }
+  };
+}
+
+function* watchedRows(budget: Budget, bytes: number, all: () => Iterable<SqlValue>): Iterable<SqlValue> {
+  let iterator: Iterator<SqlValue> | undefined;
+  for (let isFirst = true, isDone = false; !isDone; isFirst = false) {
+    let attempts = 0;
+    yield* budget.watched(bytes, () => {
+      // Most functions do their work before the first row. Later an interrupted iterator cannot be resumed.
+      if (isFirst) iterator = all()[Symbol.iterator]();
+      else if (attempts++ > 0) throw budget.stepTooLong();
+      const values: SqlValue[] = [];
+      for (let size = 0; values.length < WATCHED_ROWS && size < BATCH_BYTES / 16; ) {
+        const next = (iterator as Iterator<SqlValue>).next(); // the first round has made it
+        isDone = next.done === true;
+        if (next.done === true) break;
+        values.push(next.value);
+        size += sizeOf(next.value);
+      }
+      return values;
+    });
+  }
+}
+
+/** `add` changes its state, so it cannot run under the watchdog; it takes at most one pass over its arguments. */
+export function meteredAggregate(call: CallFacts, body: AggregateBody): AggregateBody {
+  // count(x) does not read its argument
+  if (call.name === "count" || !call.argumentTypes.some(isVariableSize)) return withFinish(call, body);
+  const { add } = body;
+  const digit = call.resultType.name === "numeric" ? DIGIT_WORK : 0;
+  const keepsValue = call.name === "min" || call.name === "max";
+  return withFinish(call, {
+    ...body,
+    ...(keepsValue ? { bytesOf: (state: unknown) => sizeOf(state as SqlValue) } : {}), // the best value so far
+    add:
+      call.argumentTypes.length === 1
+        ? (state, environment, value: SqlValue) => {
+            environment.budget.spend(sizeOf(value) * (digit + BYTE_WORK));
+            return add(state, environment, value);
+          }
+        : (state, environment, ...args) => {
+            environment.budget.spend(totalSize(args) * (digit + BYTE_WORK));
+            return add(state, environment, ...args);
+          },
+  });
+}
+
+function withFinish({ resultType }: CallFacts, body: AggregateBody): AggregateBody {
+  if (!isVariableSize(resultType)) return body;
+  const { finish, bytesOf } = body;
+  const byteWork = resultType.name === "numeric" ? DIGIT_WORK : BYTE_WORK;
+  return {
+    ...body,
+    finish: (state, environment, ...direct) => {
+      const { budget } = environment;
+      const bytes = (bytesOf?.(state) ?? 0) + totalSize(direct);
+      const compute = (): SqlValue => checked(finish(state, environment, ...direct));
+      const value = bytes * 10 * BYTE_WORK < LONG_WORK ? compute() : budget.watched(0, compute);
+      const size = sizeOf(value);
+      budget.created(size, size * byteWork);
+      return value;
+    },
+  };
+}

@@ -1,0 +1,56 @@
+/** Charges the input and output functions of every type to the budget: literals, parameters, COPY, casts and results. */
+import type { SqlType } from "../values/sql-type.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import type { ValueEnvironment } from "../values/value-environment.ts";
+import { BYTE_WORK, LONG_WORK } from "./budget.ts";
+import { checked, checkLength, sizeOf } from "./value-size.ts";
+
+type Formats = Pick<SqlType, "textOf" | "parse" | "binaryOf" | "readBinary">;
+
+/** Parsing or printing one byte of a structured value. */
+export const FORMAT_WORK = 150;
+/** Shorter input is covered by the work that its row counts as. */
+const SHORT_BYTES = 64;
+
+export function meteredFormats(type: Formats & Pick<SqlType, "representation" | "name">): Formats {
+  const { textOf, parse, binaryOf, readBinary, representation } = type;
+  const isPlain = (representation === "text" && type.name !== "json") || representation === "padded-text";
+  const byteWork = isPlain ? BYTE_WORK : FORMAT_WORK;
+
+  const reading =
+    <Input extends string | Uint8Array>(
+      read: (input: Input, typmod: number, environment: ValueEnvironment) => SqlValue,
+    ) =>
+    (input: Input, typmod: number, environment: ValueEnvironment): SqlValue => {
+      const { length } = input;
+      if (length <= SHORT_BYTES && !isVariable) return read(input, typmod, environment);
+      const { budget } = environment;
+      checkLength(representation === "bytes" && typeof input === "string" ? length / 2 - 1 : length);
+      const work = length * byteWork;
+      const value =
+        work < LONG_WORK
+          ? read(input, typmod, environment)
+          : budget.watched(length, () => checked(read(input, typmod, environment)));
+      const size = sizeOf(value); // 1e100000 is short
+      budget.created(size, work < LONG_WORK ? work + size * byteWork : 0);
+      return value;
+    };
+
+  const writing =
+    <Output>(write: (value: SqlValue, environment: ValueEnvironment) => Output) =>
+    (value: SqlValue, environment: ValueEnvironment): Output => {
+      const size = sizeOf(value);
+      const work = size * FORMAT_WORK;
+      if (work >= LONG_WORK) return environment.budget.watched(size, () => write(value, environment));
+      if (size > SHORT_BYTES) environment.budget.spend(work);
+      return write(value, environment);
+    };
+
+  const isVariable = ["numeric", "bytes", "jsonb", "array", "record"].includes(representation);
+  return {
+    parse: reading(parse),
+    readBinary: reading(readBinary),
+    textOf: isVariable ? writing(textOf) : textOf,
+    binaryOf: isVariable ? writing(binaryOf) : binaryOf,
+  };
+}
