@@ -256,11 +256,15 @@ export class BlobStore {
 
   /** Deletes the blobs that are there. Returns their number when they cannot come back. Fails with DISK_FAILED, CLOSED. */
   async delete(ids: readonly BlobId[]): Promise<number> {
+    // B3: nothing is awaited between the last check and the marks. Otherwise a copy could begin and miss its mark, or a
+    // second deletion could find the blob gone and return before the mark is queued.
+    for (let writes = this.#writesOf(ids); writes.length > 0; writes = this.#writesOf(ids)) {
+      await Promise.allSettled(writes);
+    }
     const places: Place[] = [];
     let count = 0;
     for (const id of ids) {
-      await this.#pending.get(blobIdText(id))?.catch(() => undefined);
-      const blob = await this.#atRest(id);
+      const blob = this.#index.get(id);
       if (blob === undefined) continue;
       count++;
       this.#index.delete(id);
@@ -304,16 +308,9 @@ export class BlobStore {
     if (garbage.length > 0) await this.#marks.add(garbage);
   }
 
-  /** The blob's entry, when no copy of it is being written: until then nobody knows all its records. */
-  async #atRest(id: BlobId): Promise<IndexEntry | undefined> {
-    for (
-      let copying = this.#compactor.copying({ id });
-      copying !== undefined;
-      copying = this.#compactor.copying({ id })
-    ) {
-      await copying;
-    }
-    return this.#index.get(id);
+  /** The puts and copies of these blobs that are in flight. Until they end, not all records of a blob are known. */
+  #writesOf(ids: readonly BlobId[]): readonly Promise<unknown>[] {
+    return ids.flatMap((id) => this.#pending.get(blobIdText(id)) ?? this.#compactor.copying({ id }) ?? []);
   }
 
   /** Notes that a blob is gone. Returns the places of its records, which must be marked. */

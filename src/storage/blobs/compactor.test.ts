@@ -150,3 +150,36 @@ test("the owner hears once of a disk that fails at any step of a compaction, alt
   }
   expect(nth).toBeGreaterThan(5);
 });
+
+/** The finest step at which two calls can interleave. */
+async function microtasks(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await Promise.resolve();
+}
+
+test.each([
+  ["one deletion", (world: BlobWorld) => world.store.delete(later)],
+  [
+    "the shorter of two overlapping deletions",
+    (world: BlobWorld) => {
+      void world.store.delete([blob(6), blob(2), blob(4)]).catch(() => undefined);
+      return microtasks(8).then(() => world.store.delete([blob(6)]));
+    },
+  ],
+])("B3: %s survives a power failure, at whichever microtask of a compaction it starts", async (name, remove) => {
+  const deleted = name === "one deletion" ? later : [blob(6)];
+  const source = (await prepared()).disk.names().find((file) => file.endsWith(".blobs")) ?? "";
+  let ticks = 0;
+  for (let isCompacted = false; !isCompacted; ticks++) {
+    const world = await prepared();
+    void world.store.delete(first).catch(() => undefined);
+    await microtasks(ticks);
+    isCompacted = !world.disk.names().includes(source);
+    await remove(world);
+    world.disk.losePowerAfter(ticks % 2 === 0 ? 0 : 1_000);
+    await settle();
+    world.disk.crash(new Prng(ticks));
+    await world.open();
+    for (const id of deleted) expect(world.store.find(id), `blob ${id.counter}, tick ${ticks}`).toBeUndefined();
+  }
+  expect(ticks).toBeGreaterThan(100);
+});
