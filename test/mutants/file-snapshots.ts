@@ -131,8 +131,8 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/objects/object-versions.ts",
-        find: 'else if (heir === "none") work.released.push',
-        replace: 'if (heir === "none") work.released.push',
+        find: 'else if (heir === "none") await this.layouts.drop',
+        replace: 'if (heir === "none") await this.layouts.drop',
       },
     ],
     why: "a snapshot still names the file, and its bytes are gone",

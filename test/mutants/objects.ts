@@ -35,8 +35,8 @@ export const objectMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/objects/change-queue.ts",
-        find: "    return { outcomes, released: work.released };",
-        replace: "    this.#options.release(work.released);\n    return { outcomes, released: [] };",
+        find: "    return outcomes;",
+        replace: "    this.#options.contents.release(work.released.splice(0));\n    return outcomes;",
       },
     ],
     why: "if the transaction fails, the old object is still there, without its bytes",
@@ -62,9 +62,9 @@ export const objectMutants: readonly Mutant[] = [
     test: model,
     edits: [
       {
-        file: "src/fs/objects/stored-content.ts",
-        find: 'return isShared ? [] : [{ type: "blobs", byteCount, extents }];',
-        replace: 'return [{ type: "blobs", byteCount, extents }];',
+        file: "src/fs/objects/shared-blobs.ts",
+        find: "isShared ? await this.#dropShared(rows, extents) : extents;",
+        replace: "isShared && extents.length === 0 ? await this.#dropShared(rows, extents) : extents;",
       },
     ],
     why: "deleting an object takes the bytes of its copies",

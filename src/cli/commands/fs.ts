@@ -211,11 +211,16 @@ export async function doctor(context: CommandContext, options: ClientOptions): P
   return await withFiles(context, options, async ({ files }) => {
     const report = await files.health({ signal });
     output.record({ ...report });
-    const titles = ["NODE", "SIZE", "MISSING", "DAMAGED", "LOST"];
+    const titles = ["NODE", "SIZE", "TO FREE", "MISSING", "DAMAGED", "LOST"];
     const rows = report.nodes.map(({ node, state }) =>
       state === undefined
-        ? [String(node), "no answer", "", "", ""]
-        : [String(node), showBytes(state.bytes), ...[state.missing, state.damaged, state.lost].map(String)],
+        ? [String(node), "no answer", "", "", "", ""]
+        : [
+            String(node),
+            showBytes(state.bytes),
+            showBytes(state.orphanBytes + state.garbageBytes),
+            ...[state.missing, state.damaged, state.lost].map(String),
+          ],
     );
     output.table(
       titles.map((title) => ({ title, align: "right" })),

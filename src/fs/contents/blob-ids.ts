@@ -2,17 +2,23 @@
  * Gives out the ids of this node's new blobs. The first one makes the node's session, unless `renew` has.
  *
  * I1. An id is given out once. After a restart the node has another session.
- * I2. Once a day new contents get a new session, and the one before the last ends. So the audit can delete what was written there and never
- *     got a name, also on a node that runs for years. Uploads have a day or more to finish.
+ * I2. Once a day new contents get a new session, and the one before the last ends. Uploads have a day or more to finish.
  * I3. If somebody else has ended the session, the node notices it within seconds of use, and makes a new one.
+ * I4. A run of ids is open from `newId` until no transaction can give its blobs their first name. Audits ask for the open
+ *     runs (`progress`), so they can delete the other unnamed blobs of a session that is still live (ADR 62).
+ * I5. A run whose transaction has an unknown outcome stays open until the session is fenced (Z4 of `sessions.ts`).
+ *
+ * Example for I5: the commit of a put times out, and its request is still in the network. An audit that deleted the
+ * blobs now would leave a file without contents when the request arrives. After the fence that commit fails.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
-import { FIRST_RUN, RUN_BLOBS } from "./content-blobs.ts";
-import { beginSession, isLive } from "./sessions.ts";
+import type { BlobRun, SessionProgress } from "./blob-nodes.ts";
+import { FIRST_RUN, RUN_BLOBS, runStart } from "./content-blobs.ts";
+import { announceAudit, beginSession, fenceSession, isLive } from "./sessions.ts";
 
 export interface BlobIdsOptions {
   readonly db: Database;
@@ -26,6 +32,16 @@ interface Session {
   readonly id: number;
   nextSingle: number;
   nextRun: number;
+  /** I4: the first counters of the open runs. */
+  readonly open: Set<number>;
+  /** I5: the open runs that wait for the fence. */
+  readonly inDoubt: Set<number>;
+}
+
+/** I4. Returns a test for whether a blob, given by its counter, can no longer get its first name. */
+export function settledIn({ nextSingle, nextRun, open }: SessionProgress): (counter: number) => boolean {
+  const runs = new Set(open);
+  return (counter) => counter < (counter < FIRST_RUN ? nextSingle : nextRun) && !runs.has(runStart(counter));
 }
 
 /** I2. */
@@ -36,7 +52,9 @@ const CHECK_MS = 5_000;
 export class BlobIds {
   readonly #options: BlobIdsOptions;
   #session: Promise<Session> | undefined;
-  #last: number | undefined;
+  /** The newest session that this process has made, after the one before it. */
+  #recent: readonly Session[] = [];
+  #needsAudit = false;
   #beganMs = 0;
   #checkedMs = 0;
 
@@ -53,15 +71,56 @@ export class BlobIds {
       this.#checkedMs = nowMs;
       void this.#check(pending, session.id);
     }
-    if (size === "single") return { session: session.id, counter: session.nextSingle++ };
-    const counter = session.nextRun;
-    session.nextRun += RUN_BLOBS;
+    const counter = size === "single" ? session.nextSingle++ : session.nextRun;
+    if (size === "large") session.nextRun += RUN_BLOBS;
+    session.open.add(counter);
     return { session: session.id, counter };
   }
 
-  /** I2 for a node that does not write, and the end of the sessions of its earlier processes. Fails as transactions do. */
+  /** I4, I5. Blobs of other processes, and runs that are closed already, are ignored. */
+  settle({ session: id, first, count }: BlobRun, outcome: "certain" | "unknown"): void {
+    const session = this.#recent.find((one) => one.id === id);
+    for (let start = runStart(first); session !== undefined && start < first + count; start += RUN_BLOBS) {
+      if (outcome === "certain") session.open.delete(start);
+      else session.inDoubt.add(start);
+    }
+  }
+
+  /** Some node may have blobs that no row names. The next `renew` makes all nodes audit their disks. */
+  requestAudit(): void {
+    this.#needsAudit = true;
+  }
+
+  /** I4 */
+  progress(): readonly SessionProgress[] {
+    return this.#recent.map(({ id, nextSingle, nextRun, open }) => ({
+      session: id,
+      nextSingle,
+      nextRun,
+      open: [...open],
+    }));
+  }
+
+  /**
+   * I2 for a node that does not write, the end of the sessions of its earlier processes, I5, and the requested audit.
+   * Fails as transactions do; the next call does what is left.
+   */
   async renew(): Promise<void> {
-    await this.#current(this.#options.clock.monotonicMs());
+    const { db, clock } = this.#options;
+    await this.#current(clock.monotonicMs());
+    for (const { id, open, inDoubt } of this.#recent) {
+      const fenced = [...inDoubt]; // a later transaction may have read the new row
+      if (fenced.length === 0) continue;
+      await fenceSession(db, id);
+      for (const start of fenced) for (const runs of [open, inDoubt]) runs.delete(start);
+      this.#needsAudit = true;
+    }
+    if (!this.#needsAudit) return;
+    this.#needsAudit = false;
+    await announceAudit(db).catch((error: unknown) => {
+      this.#needsAudit = true;
+      throw error;
+    });
   }
 
   #current(nowMs: number): Promise<Session> {
@@ -71,9 +130,10 @@ export class BlobIds {
 
   #begin(nowMs: number): Promise<Session> {
     const { db, random, node } = this.#options;
-    const begun = beginSession(db, random, { node, kept: this.#last }).then((id): Session => {
-      this.#last = id;
-      return { id, nextSingle: 0, nextRun: FIRST_RUN };
+    const begun = beginSession(db, random, { node, kept: this.#recent.at(-1)?.id }).then((id) => {
+      const session: Session = { id, nextSingle: 0, nextRun: FIRST_RUN, open: new Set(), inDoubt: new Set() };
+      this.#recent = [...this.#recent.slice(-1), session];
+      return session;
     });
     this.#beganMs = nowMs;
     this.#checkedMs = nowMs;

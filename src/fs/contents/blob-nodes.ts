@@ -30,6 +30,14 @@ export interface BlobRun {
   readonly count: number;
 }
 
+/** I4 of `blob-ids.ts`. The blobs of a session that can still get their first name: open runs, and ids that are not given out yet. */
+export interface SessionProgress {
+  readonly session: number;
+  readonly nextSingle: number;
+  readonly nextRun: number;
+  readonly open: readonly number[];
+}
+
 export interface BlobPlacement {
   /** The nodes that should have the blobs of a slot, the first one first. Empty: the cluster has no slot table yet. */
   owners(slot: number): readonly NodeId[];

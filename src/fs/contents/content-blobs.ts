@@ -17,8 +17,14 @@ export const RUN_BLOBS = 65_536;
 
 /** The same text for all blobs that were written in one run. */
 export function runOf({ session, counter }: BlobId): string {
-  return `${session}-${counter < FIRST_RUN ? counter : counter - (counter % RUN_BLOBS)}`;
+  return `${session}-${runStart(counter)}`;
 }
+
+/** The counter of the first blob of a run. */
+export const runStart = (counter: number): number => (counter < FIRST_RUN ? counter : counter - (counter % RUN_BLOBS));
+
+export const bytesIn = (extents: readonly Extent[]): number =>
+  extents.reduce((sum, { byteCount }) => sum + byteCount, 0);
 
 /** Bytes `from` up to `to` of a blob. */
 export interface BlobPart {

@@ -56,6 +56,13 @@ export interface ContentStore {
    * node stops before that, the next audit finds them.
    */
   release(contents: readonly Content[]): void;
+  /**
+   * The last transaction that may name these new contents has ended. Every finished content is settled, released or
+   * abandoned; until then audits leave its blobs alone. After `unknown`, an audit deletes them unless a row names them.
+   */
+  settle(contents: readonly Content[], outcome: "committed" | "unknown"): void;
+  /** A transaction with an unknown outcome may have removed the last reference to some blobs. */
+  requestAudit(): void;
 }
 
 export interface ContentWriter {

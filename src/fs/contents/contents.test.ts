@@ -117,7 +117,11 @@ function open(bodies: BodyBuffers, uploadBytesMax = 1_000_000): ReplicatedConten
     ports: fakePorts({ clock }),
     nodes,
     placement,
-    newId: async (size) => ({ session: 7, counter: size === "single" ? single++ : (run += RUN_BLOBS) }),
+    ids: {
+      newId: async (size) => ({ session: 7, counter: size === "single" ? single++ : (run += RUN_BLOBS) }),
+      settle: () => undefined,
+      requestAudit: () => undefined,
+    },
     putHere: (blob) => nodes.put(nodes.self, blob, new AbortController().signal),
     report: async () => ({ isHealthy: true, nodes: [], problems: [] }),
     bodies,

@@ -1,11 +1,12 @@
 /**
  * Deletes the blobs of contents that no metadata name any more.
  * Owns    waiting for readers, and telling all nodes.
- * Leaves  what it cannot finish to the next audit (`fs/upkeep/`): after a restart, for dead nodes, and beyond `RELEASES_MAX`.
+ * Leaves  what it cannot finish to an audit (`fs/upkeep/`): after a restart, for dead nodes, and beyond `RELEASES_MAX`.
  *
  * E1. A blob is deleted only after the transaction that removed its last name has committed. The caller sees to that.
  * E2. A client that was reading the content goes on to the end, unless that takes longer than `READERS_MS`.
  * E3. Nothing that had a name is deleted while a backup holds the blobs (`upkeep/holds.ts`), or while nobody can tell.
+ * E4. A deletion that a node has missed leads to an audit as soon as that node is connected again.
  *
  * Example: node 1 deletes a film that a client of node 3 has half received.
  *     1. Node 1 waits a moment: a read may have got the film's extents before the deletion, and begin only now.
@@ -17,11 +18,12 @@ import type { NodeId } from "../../base/ids.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { type BlobNodes, type BlobPlacement, type BlobRun, BLOBS_A_REQUEST } from "./blob-nodes.ts";
-import { blobRun } from "./content-blobs.ts";
+import { blobRun, bytesIn } from "./content-blobs.ts";
 import type { Extent } from "./content-store.ts";
 
 interface Release {
   readonly runs: readonly BlobRun[];
+  readonly bytes: number;
   /** From then on nobody waits for readers. */
   readonly untilMs: number;
   /** When readers are asked for. */
@@ -49,15 +51,25 @@ export class Releases {
   /** In the order of `atMs`, as long as the delays are equal; those that wait for readers are in `#busy`. */
   #waiting: Release[] = [];
   #isWorking = false;
+  #bytes = 0;
+  /** E4 */
+  readonly #missed = new Set<NodeId>();
   readonly #closing = new AbortController();
 
   constructor(options: ReleasesOptions) {
     this.#options = options;
   }
 
-  /** Contents whose blobs are not deleted yet. */
-  get count(): number {
-    return this.#waiting.length;
+  /** The size of the contents whose blobs are not deleted yet. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** E4. Returns whether an audit is needed now, once for each missed deletion. */
+  takeMissed(isConnected: (node: NodeId) => boolean): boolean {
+    const back = [...this.#missed].filter((node) => node === this.#options.nodes.self || isConnected(node));
+    for (const node of back) this.#missed.delete(node);
+    return back.length > 0;
   }
 
   /** `wasNamed: false`: no metadata ever named them, so nobody reads them. */
@@ -66,11 +78,15 @@ export class Releases {
     const { clock, observer, blobBytes } = this.#options;
     if (this.#waiting.length >= RELEASES_MAX) {
       observer.observe({ type: "releases-full", level: "info" });
+      this.#missed.add(this.#options.nodes.self);
       return;
     }
     const nowMs = clock.monotonicMs();
     const atMs = wasNamed ? nowMs + FIRST_MS : nowMs;
+    const bytes = bytesIn(extents);
+    this.#bytes += bytes;
     this.#waiting.push({
+      bytes,
       runs: extents.map((extent) => blobRun(extent, blobBytes)),
       atMs,
       wasNamed,
@@ -103,7 +119,9 @@ export class Releases {
       const free = held.length === 0 ? due : due.filter(({ wasNamed }) => !wasNamed);
       const busy = await this.#withReaders(free, nowMs);
       for (const release of [...held, ...busy]) this.#waiting.push({ ...release, atMs: nowMs + AGAIN_MS }); // E2, E3
-      await this.#delete(free.filter((release) => !busy.has(release)).flatMap(({ runs }) => runs));
+      const unused = free.filter((release) => !busy.has(release));
+      await this.#delete(unused.flatMap(({ runs }) => runs));
+      for (const { bytes } of unused) this.#bytes -= bytes;
     }
     this.#isWorking = false;
   }
@@ -137,17 +155,20 @@ export class Releases {
   async #delete(runs: readonly BlobRun[]): Promise<void> {
     for (let from = 0; from < runs.length; from += BLOBS_A_REQUEST) {
       const some = runs.slice(from, from + BLOBS_A_REQUEST);
-      await this.#tellAll((node) => this.#options.nodes.delete(node, some));
+      for (const node of await this.#tellAll((to) => this.#options.nodes.delete(to, some))) this.#missed.add(node);
     }
   }
 
-  /** A node that does not answer is left out. If it has blobs, its next audit deletes them. */
-  async #tellAll(tell: (node: NodeId) => Promise<void>): Promise<void> {
+  /** Returns the nodes that did not respond. */
+  async #tellAll(tell: (node: NodeId) => Promise<void>): Promise<readonly NodeId[]> {
+    const silent: NodeId[] = [];
     const told = this.#options.placement.everybody.map((node) =>
       tell(node).catch((error: unknown) => {
         if (!(error instanceof AlthingError)) throw error;
+        silent.push(node);
       }),
     );
     await Promise.all(told);
+    return silent;
   }
 }

@@ -10,12 +10,13 @@ import { BLOB_BYTES_MAX, BLOCK_BYTES } from "../../storage/blobs/blob-format.ts"
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
+import type { BlobIds } from "./blob-ids.ts";
 import { type BlobNodes, type BlobPlacement, READ_BYTES_MAX } from "./blob-nodes.ts";
 import type { BodyBuffers } from "./body-buffers.ts";
 import { BodyMemory } from "./body-memory.ts";
-import { slotRanges } from "./content-blobs.ts";
+import { blobRun, slotRanges } from "./content-blobs.ts";
 import { ContentReader } from "./content-reader.ts";
-import type { Content, ContentStore, ContentWriter, LocatedRange } from "./content-store.ts";
+import type { Content, ContentStore, ContentWriter, Extent, LocatedRange } from "./content-store.ts";
 import { BlobContentWriter, inlineLimit } from "./content-writer.ts";
 import { CopyFetcher } from "./copy-fetcher.ts";
 import { CopyWriter } from "./copy-writer.ts";
@@ -27,7 +28,7 @@ export interface ReplicatedContentsOptions {
   readonly ports: Pick<Ports, "clock" | "observer" | "kernels">;
   readonly nodes: BlobNodes;
   readonly placement: BlobPlacement;
-  readonly newId: (size: "single" | "large") => Promise<BlobId>;
+  readonly ids: Pick<BlobIds, "newId" | "settle" | "requestAudit">;
   readonly bodies: BodyBuffers;
   readonly report: () => Promise<FilesReport>;
   /** E3 of `releases.ts`. */
@@ -48,11 +49,11 @@ const UPLOAD_BYTES_MAX: number = 128 * 1024 * 1024;
 export class ReplicatedContents implements ContentStore {
   readonly openReads: OpenReads = new OpenReads();
   readonly fetcher: CopyFetcher;
+  readonly releases: Releases;
   readonly #options: ReplicatedContentsOptions;
   readonly #copies: CopyWriter;
   readonly #reader: ContentReader;
   readonly #owed: OwedCopies;
-  readonly #releases: Releases;
   readonly #blobBytes: number;
   readonly #memory: BodyMemory;
 
@@ -68,7 +69,7 @@ export class ReplicatedContents implements ContentStore {
     this.#copies = new CopyWriter({ clock, nodes, placement, owe });
     const reader = new ContentReader({ clock, nodes, placement, openReads: this.openReads, owe, blobBytes });
     this.#reader = reader;
-    this.#releases = new Releases({ clock, observer, nodes, placement, blobBytes, isHeld: options.isHeld });
+    this.releases = new Releases({ clock, observer, nodes, placement, blobBytes, isHeld: options.isHeld });
     const readPart: ContentReader["readPart"] = (part, except) => reader.readPart(part, except);
     this.fetcher = new CopyFetcher({ clock, observer, self: nodes.self, readPart, put });
   }
@@ -79,8 +80,11 @@ export class ReplicatedContents implements ContentStore {
       copies: this.#copies,
       memory: this.#memory,
       crc32: bodies.pageBytes === BLOCK_BYTES ? (bytes, seed) => ports.kernels.crc32(bytes, seed) : undefined,
-      newId: this.#options.newId,
-      discard: (extents) => this.#releases.add(extents, { wasNamed: false }),
+      newId: (size) => this.#options.ids.newId(size),
+      discard: (extents) => {
+        this.#settle(extents, "certain");
+        this.releases.add(extents, { wasNamed: false });
+      },
       inlineBytesMax: inlineLimit(options),
       blobBytes: this.#blobBytes,
     });
@@ -118,12 +122,28 @@ export class ReplicatedContents implements ContentStore {
   }
 
   release(contents: readonly Content[]): void {
-    this.#releases.add(contents.flatMap((content) => (content.type === "blobs" ? content.extents : [])));
+    const extents = contents.flatMap((content) => (content.type === "blobs" ? content.extents : []));
+    this.#settle(extents, "certain");
+    this.releases.add(extents);
+  }
+
+  settle(contents: readonly Content[], outcome: "committed" | "unknown"): void {
+    for (const content of contents) {
+      if (content.type === "blobs") this.#settle(content.extents, outcome === "unknown" ? outcome : "certain");
+    }
+  }
+
+  requestAudit(): void {
+    this.#options.ids.requestAudit();
+  }
+
+  #settle(extents: readonly Extent[], outcome: "certain" | "unknown"): void {
+    for (const extent of extents) this.#options.ids.settle(blobRun(extent, this.#blobBytes), outcome);
   }
 
   close(): void {
     this.#owed.close();
     this.fetcher.close();
-    this.#releases.close();
+    this.releases.close();
   }
 }

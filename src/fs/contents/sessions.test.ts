@@ -20,7 +20,7 @@ beforeEach(() => {
 const begin = (node: number): Promise<number> =>
   cluster.until(beginSession(cluster.db, random, { node, kept: undefined }));
 const live = (members = [1, 2]): Promise<ReadonlySet<number>> =>
-  cluster.until(liveSessions(cluster.db, (node) => members.includes(node)));
+  cluster.until(liveSessions(cluster.db, (node) => members.includes(node))).then((found) => new Set(found.keys()));
 const idsOf = (node: number): BlobIds =>
   new BlobIds({ db: cluster.db, clock: { monotonicMs: () => nowMs }, random, node });
 
@@ -89,6 +89,38 @@ describe("BlobIds", () => {
     }
     await cluster.until(ids.renew());
     expect(await live()).not.toContain(session);
+  });
+
+  it("I4: a run is open until it is settled, also one that follows another in the same extent", async () => {
+    const ids = idsOf(1);
+    const sizes = ["single", "single", "large", "large", "large"] as const;
+    const [{ session } = { session: 0 }] = await cluster.until(Promise.all(sizes.map((size) => ids.newId(size))));
+    ids.settle({ session, first: 0, count: 1 }, "certain");
+    ids.settle({ session: session + 1, first: 1, count: 1 }, "certain");
+    ids.settle({ session, first: FIRST_RUN + 5, count: 2 * RUN_BLOBS - 5 }, "certain");
+    const last = FIRST_RUN + 2 * RUN_BLOBS;
+    expect(ids.progress()).toEqual([{ session, nextSingle: 2, nextRun: last + RUN_BLOBS, open: [1, last] }]);
+  });
+
+  it("I5, Z4: a run with an unknown outcome is closed only when its transaction can no longer commit", async () => {
+    const ids = idsOf(1);
+    const { session, counter } = await cluster.until(ids.newId("single"));
+    const before = await cluster.until(sessionCount(cluster.db));
+    let runs = 0;
+    await cluster.until(
+      cluster.db.transaction(async (tx) => {
+        await demandSession(tx, [session]);
+        tx.put("file", "named");
+        if (++runs > 1) return;
+        ids.settle({ session, first: counter, count: 1 }, "unknown");
+        expect(ids.progress()[0]?.open).toEqual([counter]);
+        await ids.renew();
+        expect([ids.progress()[0]?.open, await cluster.db.get("file")]).toEqual([[], undefined]);
+      }),
+    );
+    expect(runs).toBe(2); // the first commit was rejected
+    await cluster.until(ids.renew());
+    expect(await cluster.until(sessionCount(cluster.db))).toBe(before + 1); // one audit was announced
   });
 
   it("I3: makes a new session when somebody else has ended it", async () => {

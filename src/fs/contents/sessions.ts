@@ -7,6 +7,8 @@
  * Z2. A process that makes its first session ends all earlier ones of its node in the same transaction.
  * Z3. A session's number is never used again. Its upper part counts; its lower part is random, because after the restore of a backup the count
  *     goes on from an earlier number, while blobs of later sessions may still be on the disks.
+ * Z4. Changing the row of a session fences its transactions: one that has read the old row has either committed before
+ *     the change, or never will.
  *
  * Example for Z1: node 2 has written blobs for a file, and hangs. It is started again, makes session 9, and so removes session 8. The audit finds
  * blobs of session 8 without a name and deletes them. The hanging process wakes up and commits: the row of session 8 is gone, so the
@@ -20,6 +22,8 @@ import type { Random } from "../../ports/random.ts";
 
 interface SessionRow {
   readonly node: number;
+  /** Z4 */
+  readonly fence?: number;
 }
 
 const SESSIONS = ["fs", "w"] as const;
@@ -70,24 +74,44 @@ export async function beginSession(
   });
 }
 
+/** Z4. Fails as transactions do. */
+export async function fenceSession(db: Database, session: number): Promise<void> {
+  await db.transaction(async (tx) => {
+    const sessions = tx.withValues(rows);
+    const row = await sessions.get([...SESSIONS, session]);
+    if (row !== undefined) sessions.put([...SESSIONS, session], { ...row, fence: (row.fence ?? 0) + 1 });
+  });
+}
+
+/** Makes every node audit its disk, as a new session does (K1 of `upkeep/upkeep.ts`). Fails as transactions do. */
+export async function announceAudit(db: Database): Promise<void> {
+  await db.transaction(async (tx) => {
+    const made = tx.withValues(counts);
+    made.put(COUNT, ((await made.get(COUNT)) ?? 0) + 1);
+  });
+}
+
 export async function isLive(db: Database, session: number): Promise<boolean> {
   return (await db.get([...SESSIONS, session])) !== undefined;
 }
 
-/** The number of sessions that were ever made. 0: no file has blobs. */
+/** The number of sessions that were ever made, and of audits that were announced. 0: no file has blobs. */
 export async function sessionCount(db: Database): Promise<number> {
   return (await db.withValues(counts).get(COUNT)) ?? 0;
 }
 
 /**
- * The sessions whose writers can still commit. Ends those of nodes that left the cluster. If this node has not heard of a new member yet, that
+ * The sessions whose writers can still commit, each with its node. Ends those of nodes that left the cluster. If this node has not heard of a new member yet, that
  * one has to make another session, and nothing else happens.
  */
-export async function liveSessions(db: Database, isMember: (node: number) => boolean): Promise<ReadonlySet<number>> {
+export async function liveSessions(
+  db: Database,
+  isMember: (node: number) => boolean,
+): Promise<ReadonlyMap<number, number>> {
   const sessions = db.withValues(rows);
-  const live = new Set<number>();
+  const live = new Map<number, number>();
   for await (const [key, { node }] of sessions.scan({ prefix: [...SESSIONS] })) {
-    if (isMember(node)) live.add(Number(key.at(-1)));
+    if (isMember(node)) live.set(Number(key.at(-1)), node);
     else await sessions.delete(key);
   }
   return live;

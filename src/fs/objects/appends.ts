@@ -21,7 +21,7 @@ import type { Work } from "./change-queue.ts";
 import { numberedTokenKey, tokenKey } from "./object-keys.ts";
 import type { ObjectName } from "./object-store.ts";
 import { type FoundObject, NO_ATTRIBUTES, type Target, targetIn } from "./object-versions.ts";
-import { asBlobs, owning } from "./owned-content.ts";
+import { asBlobs, giveUp } from "./owned-content.ts";
 import { etagOfParts } from "./part-checksums.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { byteCountOf, type StoredContent } from "./stored-content.ts";
@@ -56,31 +56,31 @@ export async function append(
 ): Promise<Appended> {
   let content = added;
   let head: Head | undefined;
-  for (;;) {
-    const contents: readonly Content[] = head === undefined ? [content] : [content, head.content];
-    const tried = { content, head, token };
-    const attempt: Attempt = await owning(parts.contents, contents, () => {
-      checkObjectKey(name.key);
-      if (token !== undefined) checkToken(token);
-      return parts.changes.submit({
+  const unnamed = (): readonly Content[] => (head === undefined ? [content] : [content, head.content]);
+  try {
+    checkObjectKey(name.key);
+    if (token !== undefined) checkToken(token);
+    for (;;) {
+      const tried = { content, head, token };
+      const attempt: Attempt = await parts.changes.submit({
         objects: [name],
-        contents,
+        contents: unnamed(),
         run: (work) => attemptIn(parts, work, name, tried),
       });
-    });
-    if (attempt.type === "done") {
-      joiner.consider(name, attempt.extents);
-      return attempt.result;
+      if (attempt.type === "done") {
+        parts.contents.settle(unnamed(), "committed");
+        joiner.consider(name, attempt.extents);
+        return attempt.result;
+      }
+      if (head !== undefined) parts.contents.release([head.content]);
+      head = undefined;
+      content = await asBlobs(parts.contents, content);
+      const { bytes } = attempt;
+      if (bytes.length > 0) head = { bytes, content: await asBlobs(parts.contents, { type: "inline", bytes }) };
     }
-    if (head !== undefined) parts.contents.release([head.content]);
-    head = undefined;
-    content = await asBlobs(parts.contents, content);
-    const { bytes } = attempt;
-    if (bytes.length === 0) continue;
-    head = {
-      bytes,
-      content: await owning(parts.contents, [content], () => asBlobs(parts.contents, { type: "inline", bytes })),
-    };
+  } catch (error) {
+    giveUp(parts.contents, unnamed(), error);
+    throw error;
   }
 }
 

@@ -12,6 +12,7 @@ import { decodeBucket, trashOf } from "./bucket-table.ts";
 import { allBuckets, KEPT, LAYOUTS, NAMES, UPLOADS, VERSION } from "./object-keys.ts";
 import { decodeObject } from "./object-row.ts";
 import { RowReferences } from "./row-references.ts";
+import { baseOfLayoutRow } from "./stored-content.ts";
 import { keyOfUpload } from "./uploads.ts";
 
 interface Entry {
@@ -27,6 +28,8 @@ export class BlobFinder {
   readonly #folders = new Map<string, Entry>();
   /** Lists of blobs that have it. */
   readonly #layouts = new Set<string>();
+  /** For each list that extends another one, the id of that one. */
+  readonly #bases = new Map<string, string>();
   #upload: Entry | undefined;
   #found: Entry | undefined;
 
@@ -52,6 +55,8 @@ export class BlobFinder {
       const upload = keyOfUpload(value);
       this.#upload = { folder: upload.bucket, name: upload.key };
     }
+    const base = kind === LAYOUTS[1] && key[3] === 0 ? baseOfLayoutRow(value) : undefined;
+    if (base !== undefined) this.#bases.set(first, base);
     const isHere = this.#isNamedBy(key, value);
     if (kind === LAYOUTS[1] && isHere) this.#layouts.add(first);
     else if (kind === NAMES[1] && (isHere || this.#hasLayout(key, value))) {
@@ -81,6 +86,8 @@ export class BlobFinder {
   #hasLayout(key: Tuple, value: Uint8Array): boolean {
     if (this.#layouts.size === 0 || isFolderRow(value) || (key.length > 4 && key[4] !== VERSION)) return false;
     const { content } = decodeObject(value);
-    return content.type === "blobs" && content.layout !== undefined && this.#layouts.has(content.layout.id);
+    let id = content.type === "blobs" ? content.layout?.id : undefined;
+    while (id !== undefined && !this.#layouts.has(id)) id = this.#bases.get(id);
+    return id !== undefined;
   }
 }

@@ -23,7 +23,8 @@ function rig() {
     names: {} as NameTree, // nothing is removed
     load: async (_, needs) => void sizes.push(needs.length),
     demandSessions: async () => undefined,
-    release: () => undefined,
+    contents: { release: () => undefined, requestAudit: () => undefined },
+    removeGarbage: () => undefined,
   });
   /** A client that sends its next change a moment after it has got the result of the last one. */
   const client = async (changes: number, firstMs: number): Promise<void> => {

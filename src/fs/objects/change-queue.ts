@@ -22,11 +22,12 @@ import type { DatabaseTransaction } from "../../database/database-transaction.ts
 import type { GuessedReads } from "../../database/guessed-reads.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Content } from "../contents/content-store.ts";
+import type { Content, ContentStore } from "../contents/content-store.ts";
 import type { KeptPlace, NameTree } from "../name-tree.ts";
 import { TransactionRows } from "../transaction-rows.ts";
 import { Gathering } from "./gathering.ts";
 import { type ObjectName, Refusal } from "./object-store.ts";
+import { mayHaveCommitted } from "./owned-content.ts";
 
 /** What a transaction does besides writing rows. */
 export class Work {
@@ -35,6 +36,8 @@ export class Work {
   readonly emptied: KeptPlace[] = [];
   /** Contents that no row names after the commit. */
   readonly released: Content[] = [];
+  /** The transaction adds an entry for `garbage.ts`. */
+  hasGarbage = false;
 
   constructor(rows: TransactionRows) {
     this.rows = rows;
@@ -63,7 +66,8 @@ export interface ChangeQueueOptions {
   readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<void>;
   /** Fails if one of these sessions has ended, and keeps them from ending before the commit. */
   readonly demandSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
-  readonly release: (contents: readonly Content[]) => void;
+  readonly contents: Pick<ContentStore, "release" | "requestAudit">;
+  readonly removeGarbage: () => void;
   /** Changes in one transaction at most. */
   readonly batchMax?: number;
   /** Changes that may wait. */
@@ -156,16 +160,23 @@ export class ChangeQueue {
     const changes = batch.map(({ change }) => change);
     const arePuts = changes.every(({ isPut }) => isPut === true); // G6
     if (!arePuts) this.#puts.forget();
+    const { contents, removeGarbage } = this.#options;
+    let work: Work | undefined;
     try {
       const runner = arePuts ? this.#puts : this.#options.database;
-      const { outcomes, released } = await runner.transaction((tx) => this.#runAll(tx, changes));
+      const outcomes = await runner.transaction((tx) => {
+        work = new Work(new TransactionRows(tx, tx));
+        return this.#runAll(tx, work, changes);
+      });
       batch.forEach(({ resolve, reject }, i) => {
         const outcome = outcomes[i];
         if (outcome?.type === "done") resolve(outcome.result);
         else reject(outcome?.error);
       });
-      if (released.length > 0) this.#options.release(released); // G2
+      if (work !== undefined && work.released.length > 0) contents.release(work.released); // G2
+      if (work?.hasGarbage === true) removeGarbage();
     } catch (error) {
+      if (work !== undefined && work.released.length > 0 && mayHaveCommitted(error)) contents.requestAudit();
       if (batch.length === 1 || !isAboutContents(error)) {
         for (const { reject } of batch) reject(error);
         return;
@@ -178,10 +189,10 @@ export class ChangeQueue {
 
   async #runAll(
     tx: DatabaseTransaction<Uint8Array>,
+    work: Work,
     changes: readonly Change<unknown>[],
-  ): Promise<{ readonly outcomes: readonly Outcome[]; readonly released: readonly Content[] }> {
+  ): Promise<readonly Outcome[]> {
     const { names, load, demandSessions } = this.#options;
-    const work = new Work(new TransactionRows(tx, tx));
     await load(work.rows, changes); // G6: the first read may guess the most
     const sessions = sessionsOf(changes);
     if (sessions.length > 0) await demandSessions(tx, sessions);
@@ -189,7 +200,7 @@ export class ChangeQueue {
     for (const change of changes) outcomes.push(await attempt(work, change));
     if (work.emptied.length > 0) await names.prune(work.rows, work.emptied);
     work.rows.flush();
-    return { outcomes, released: work.released };
+    return outcomes;
   }
 }
 

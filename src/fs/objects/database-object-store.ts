@@ -32,6 +32,7 @@ import { checkRead, checkWrite } from "./conditions.ts";
 import { copy, rename } from "./copies.ts";
 import { FolderQuotas } from "./folder-quotas.ts";
 import { Garbage } from "./garbage.ts";
+import { addGarbage } from "./garbage-rows.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { allBuckets, bucketKey, countKey, NAMES } from "./object-keys.ts";
 import { loadAround } from "./load-around.ts";
@@ -61,6 +62,7 @@ import {
 import { ObjectVersions, reportedId, resultOf, rowsOf, targetIn } from "./object-versions.ts";
 import { owning } from "./owned-content.ts";
 import { type LoadedObjects, ReadQueue } from "./read-queue.ts";
+import { SharedBlobs } from "./shared-blobs.ts";
 import { DatabaseSnapshots } from "./snapshot-store.ts";
 import { pathsOutsideSnapshots, snapshotAt, sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
@@ -95,6 +97,10 @@ export interface ObjectStoreTuning {
   readonly partBytesMin?: number;
   /** Extents in the row of an object. */
   readonly extentsMax?: number;
+  /** Extents in a row of a layout. */
+  readonly rowExtents?: number;
+  /** Rows that one transaction removes from the trash or as garbage. */
+  readonly stepRows?: number;
   /** Blobs at the end of an object that are joined at once. */
   readonly joinMin?: number;
   /** Objects that the rename of a folder counts for quotas. */
@@ -114,7 +120,9 @@ const PART_BYTES_MIN = 5 * 1024 * 1024;
 export interface OpenObjectStore extends ObjectStore {
   /** From now on this node takes its turn at carrying out lifecycle rules. */
   beginLifecycle(): void;
-  /** Ends that. Requests can go on. */
+  /** Starts removing the rows that this or another node has left, for example when it stopped (`garbage.ts`). */
+  removeGarbage(): void;
+  /** Ends the lifecycle work. Requests are still served. */
   close(): Promise<void>;
 }
 
@@ -140,10 +148,11 @@ class DatabaseObjectStore implements OpenObjectStore {
     const database = options.database.withValues(storedRows);
     const newId = idsOf(random);
     const names = new NameTree(NAMES, newId);
-    const layouts = new Layouts(newId, tuning);
+    const { blobBytes = BLOB_BYTES_MAX } = tuning;
+    const layouts = new Layouts(newId, new SharedBlobs(blobBytes), tuning);
     const load = (rows: TransactionRows, needs: readonly Needs[]): Promise<LoadedObjects | undefined> =>
       this.#load(rows, needs);
-    const release = (released: readonly Content[]): void => contents.release(released);
+    const removeGarbage = (): void => this.removeGarbage();
     const own = {
       ...tuning,
       database,
@@ -155,7 +164,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         this.#changeBuckets(name, change),
     };
     const quotas = new FolderQuotas(own);
-    this.snapshots = new DatabaseSnapshots({ ...own, layouts, garbage: () => this.#garbage });
+    this.snapshots = new DatabaseSnapshots({ ...own, removeGarbage });
     this.#node = node;
     this.#buckets = new BucketTable(database, clock);
     this.#parts = {
@@ -172,7 +181,8 @@ class DatabaseObjectStore implements OpenObjectStore {
         clock,
         names,
         demandSessions,
-        release,
+        contents,
+        removeGarbage,
         load: async (rows, needs) => {
           await this.#load(rows, needs, { counts: true });
           await loadAround(rows, needs, { quotas, names });
@@ -180,18 +190,20 @@ class DatabaseObjectStore implements OpenObjectStore {
       }),
       reads: new ReadQueue({ database, clock, load }),
       newId,
-      blobBytes: tuning.blobBytes ?? BLOB_BYTES_MAX,
+      blobBytes,
       partBytesMin: tuning.partBytesMin ?? PART_BYTES_MIN,
     };
-    this.trash = new DatabaseTrash({ ...this.#parts, node });
+    this.trash = new DatabaseTrash({ ...tuning, ...this.#parts, node });
     this.#joiner = new TailJoiner(this.#parts, tuning);
     this.#garbage = new Garbage({
+      ...tuning,
       changes: this.#parts.changes,
       clock,
-      abortSome: (rows, bucket, limit) => this.#uploads.abortSome(rows, bucket, limit),
-      removeKept: (work, kept, limit) => this.snapshots.removeKept(work, kept, limit),
+      layouts,
+      node,
+      abortSome: (work, bucket, limit) => this.#uploads.abortSome(work, bucket, limit),
     });
-    this.#uploads = new Uploads(this.#parts, this.#garbage);
+    this.#uploads = new Uploads(this.#parts, node);
     this.#lifecycle = new Lifecycle({
       ...tuning,
       parts: this.#parts,
@@ -206,6 +218,10 @@ class DatabaseObjectStore implements OpenObjectStore {
 
   beginLifecycle(): void {
     this.#lifecycle.begin();
+  }
+
+  removeGarbage(): void {
+    this.#garbage.soon();
   }
 
   close(): Promise<void> {
@@ -257,7 +273,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         throw new Refusal("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
       }
       rows.delete(bucketKey(name));
-      this.#garbage.add(rows, id, { type: "bucket" }); // its uploads, and what was counted
+      addGarbage(rows, id, { type: "bucket" }); // its uploads, and what was counted
     });
     this.#garbage.soon();
   }

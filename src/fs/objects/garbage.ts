@@ -1,63 +1,66 @@
 /**
- * Rows that nobody can see any more, removed in small steps: the parts of an upload that has ended, what a deleted bucket leaves, and what was kept for a
- * snapshot that is gone.
- * They have an entry in the database until they are gone, so that the work goes on if this node stops.
+ * Removes rows that are no longer visible, in small steps: the parts of an ended upload, a layout without users, what
+ * a deleted bucket leaves, and what was kept for a removed snapshot. They have an entry in the database until they are
+ * gone (`garbage-rows.ts`), so any node can resume the work.
  *
- * W1. Blobs are released only with the rows that name them, and only those of uploads that were aborted: those of completed ones belong to objects.
+ * W1. References to blobs are dropped in the transaction that removes their row. The parts that a completed upload
+ *     uses have passed their references to the object.
+ * W2. A bucket counts the bytes of unused parts and kept rows until they are removed.
  */
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { TransactionRows } from "../transaction-rows.ts";
-import { trashOf } from "./bucket-table.ts";
+import { type Amount, countChange } from "./bucket-counts.ts";
+import { type BucketRow, decodeBucket, trashOf } from "./bucket-table.ts";
 import type { ChangeQueue, Work } from "./change-queue.ts";
 import { removeSomeQuotas } from "./folder-quotas.ts";
-import { allGarbage, countsOf, garbageKey, partsOf } from "./object-keys.ts";
-import { decodePart, releasable } from "./part-rows.ts";
-
-type GarbageRow =
-  | { readonly type: "parts"; readonly isAborted: boolean }
-  | { readonly type: "bucket" }
-  | ({ readonly type: "snapshot" } & KeptRows);
-
-/** What a snapshot that is gone has kept (`snapshots.ts`). */
-export interface KeptRows {
-  readonly bucket: string;
-  readonly bucketId: string;
-  /** Up to here it is done. */
-  readonly after?: Tuple;
-}
+import {
+  type CountingBucket,
+  decodeGarbage,
+  type EndedUpload,
+  encodeGarbage,
+  type GarbageRow,
+  type KeptRows,
+} from "./garbage-rows.ts";
+import { allGarbage, bucketKey, countsOf, garbageKey, partsOf } from "./object-keys.ts";
+import { countedBucket } from "./object-versions.ts";
+import { decodePart } from "./part-rows.ts";
+import { removeKept } from "./snapshots.ts";
+import type { Layouts } from "./stored-content.ts";
 
 /** Rows that one transaction removes. */
 const STEP_ROWS = 500;
-const STEP_UPLOADS = 50;
-const STEP_QUOTAS = 50;
+/** Uploads and quotas have several rows each. */
+const ROWS_PER_ENTRY = 10;
+/** A step of parts also ends after this many extents for each row that it may remove. */
+const EXTENTS_PER_ROW = 4;
 
 export interface GarbageOptions {
   readonly changes: ChangeQueue;
   readonly clock: Clock;
+  readonly layouts: Layouts;
+  readonly node: string;
   /** Aborts some uploads of a bucket that is gone. Returns whether there may be more. */
-  readonly abortSome: (rows: TransactionRows, bucket: string, limit: number) => Promise<boolean>;
-  /** Removes some of the rows that only a removed snapshot had. Returns how far it got; undefined: to the end. */
-  readonly removeKept: (work: Work, kept: KeptRows, limit: number) => Promise<Tuple | undefined>;
+  readonly abortSome: (work: Work, bucket: string, limit: number) => Promise<boolean>;
+  /** Default `STEP_ROWS`. */
+  readonly stepRows?: number;
 }
 
 export class Garbage {
   readonly #options: GarbageOptions;
+  readonly #stepRows: number;
   #isRunning = false;
+  /** An entry may have been added after the last step took its snapshot. */
+  #isRequested = false;
 
   constructor(options: GarbageOptions) {
     this.#options = options;
+    this.#stepRows = options.stepRows ?? STEP_ROWS;
   }
 
-  add(rows: TransactionRows, id: string, row: GarbageRow): void {
-    rows.noteAbsent(garbageKey(id));
-    rows.put(garbageKey(id), utf8(JSON.stringify(row)));
-  }
-
-  /** Begins to remove what there is, unless that is under way. What fails is left to the next call, or to another node. */
+  /** Starts removing all garbage. What fails is left to the next call; every node calls this about once a minute. */
   soon(): void {
+    this.#isRequested = true;
     if (this.#isRunning) return;
     this.#isRunning = true;
     this.#options.clock.laterTurn(() => void this.#removeSoon());
@@ -65,7 +68,10 @@ export class Garbage {
 
   async #removeSoon(): Promise<void> {
     try {
-      await this.removeAll();
+      while (this.#isRequested) {
+        this.#isRequested = false;
+        await this.removeAll();
+      }
     } catch (error) {
       if (!(error instanceof AlthingError)) throw error;
     } finally {
@@ -82,36 +88,78 @@ export class Garbage {
     return this.#options.changes.alone({
       objects: [],
       run: async (work) => {
-        const { rows, released } = work;
-        for await (const [key, value] of rows.scan({ ...allGarbage, limit: 1 })) {
+        for await (const [key, value] of work.rows.scan({ ...allGarbage, limit: 1 })) {
           const id = key.at(-1) as string; // `garbageKey` ends in it
-          const row = JSON.parse(fromUtf8(value)) as GarbageRow; // written by `add`
-          if (row.type === "bucket") {
-            for (const counted of [id, trashOf(id)]) {
-              for await (const [count] of rows.scan(countsOf(counted))) rows.delete(count);
-            }
-            const hasQuotas = await removeSomeQuotas(rows, id, STEP_QUOTAS);
-            if (!(await this.#options.abortSome(rows, id, STEP_UPLOADS)) && !hasQuotas) rows.delete(key);
-            return true;
-          }
-          if (row.type === "snapshot") {
-            const after = await this.#options.removeKept(work, row, STEP_ROWS);
-            if (after === undefined) rows.delete(key);
-            else rows.put(key, utf8(JSON.stringify({ ...row, after })));
-            return true;
-          }
-          let removed = 0;
-          for await (const [part, stored] of rows.scan({ ...partsOf(id), limit: STEP_ROWS })) {
-            const found = decodePart(part.at(-1) as number, stored); // `partKey` ends in it
-            if (row.isAborted) released.push(...releasable([found])); // W1
-            rows.delete(part);
-            removed++;
-          }
-          if (removed < STEP_ROWS) rows.delete(key);
+          if (!(await this.#removeSome(work, id, decodeGarbage(value)))) work.rows.delete(key);
           return true;
         }
         return false;
       },
     });
   }
+
+  /** Returns whether the entry may have more rows. So do the methods below. */
+  #removeSome(work: Work, id: string, row: GarbageRow): Promise<boolean> {
+    switch (row.type) {
+      case "bucket":
+        return this.#ofBucket(work, id);
+      case "layout":
+        return this.#options.layouts.removeRow(work, id);
+      case "parts":
+        return this.#ofUpload(work, id, row);
+      case "snapshot":
+        return this.#ofSnapshot(work, id, row);
+    }
+  }
+
+  async #ofBucket(work: Work, id: string): Promise<boolean> {
+    const { rows } = work;
+    for (const counted of [id, trashOf(id)]) {
+      for await (const [count] of rows.scan(countsOf(counted))) rows.delete(count);
+    }
+    const limit = Math.ceil(this.#stepRows / ROWS_PER_ENTRY);
+    const hasQuotas = await removeSomeQuotas(rows, id, limit);
+    return (await this.#options.abortSome(work, id, limit)) || hasQuotas;
+  }
+
+  async #ofUpload(work: Work, id: string, upload: EndedUpload): Promise<boolean> {
+    const { rows } = work;
+    const unused = upload.unused === undefined ? undefined : new Set(upload.unused);
+    let [removed, extents, bytes] = [0, 0, 0];
+    const isFull = (): boolean => removed >= this.#stepRows || extents >= EXTENTS_PER_ROW * this.#stepRows;
+    for await (const [key, stored] of rows.scan({ ...partsOf(id), limit: this.#stepRows })) {
+      const part = decodePart(key.at(-1) as number, stored); // `partKey` ends in it
+      if (unused?.has(part.partNumber) ?? true) {
+        await this.#options.layouts.blobs.drop(work, part.extents, part.isShared); // W1
+        extents += part.extents.length;
+        bytes += part.byteCount;
+      }
+      rows.delete(key);
+      removed++;
+      if (isFull()) break;
+    }
+    if (bytes > 0) await this.#count(rows, await bucketOf(rows, upload), { bytes: -bytes, objects: 0 });
+    return isFull();
+  }
+
+  async #ofSnapshot(work: Work, id: string, kept: KeptRows): Promise<boolean> {
+    const bucket = await bucketOf(work.rows, kept);
+    const step = { bucket: kept.bucketId, all: bucket?.snapshots ?? [], after: kept.after, limit: this.#stepRows };
+    const { next, counted } = await removeKept(work, this.#options.layouts, step);
+    await this.#count(work.rows, bucket, counted);
+    if (next !== undefined) work.rows.put(garbageKey(id), encodeGarbage({ ...kept, type: "snapshot", after: next }));
+    return next !== undefined;
+  }
+
+  /** W2 */
+  async #count(rows: TransactionRows, bucket: BucketRow | undefined, change: Amount): Promise<void> {
+    if (bucket !== undefined) await countChange(rows, countedBucket(bucket), this.#options.node, change);
+  }
+}
+
+/** Undefined: the bucket was deleted. Another one may have its name. */
+async function bucketOf(rows: TransactionRows, { bucket, bucketId }: CountingBucket): Promise<BucketRow | undefined> {
+  const stored = await rows.get(bucketKey(bucket));
+  const row = stored === undefined ? undefined : decodeBucket(stored);
+  return row?.id === bucketId ? row : undefined;
 }

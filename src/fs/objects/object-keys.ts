@@ -4,6 +4,7 @@
  *     ["fs", "b", name]                        a bucket
  *     ["fs", "c", bucket, node]                what a node has counted in a bucket, or in a folder with a quota
  *     ["fs", "d", lineage]                     what snapshots share with a file (`lineages.ts`)
+ *     ["fs", "e", session, blob]               the extra references to shared blobs (`shared-blobs.ts`)
  *     ["fs", "k", bucket, path]                the quota of a folder (`folder-quotas.ts`)
  *     ["fs", "n", folder, name]                the newest version of an object, or a folder (`name-tree.ts`)
  *     ["fs", "n", folder, name, 1, n]          an older version, the newest of them first
@@ -15,10 +16,10 @@
  *     ["fs", "p", folder, name, 1, upload]     an upload in parts that was begun for a key
  *     ["fs", "u", upload]                      the same upload
  *     ["fs", "u", upload, part]                one of its parts
- *     ["fs", "g", id]                          rows of an upload or a bucket that has ended, which have to be removed
+ *     ["fs", "g", id]                          rows of an ended upload, bucket, snapshot or layout, which have to be removed
  *     ["fs", "h", node, hold]                  a backup, during which no blob is deleted (`upkeep/holds.ts`)
  *     ["fs", "w", session]                     a session of a writer (`contents/sessions.ts`)
- *     ["fs", "x"]                              the number of sessions that were made
+ *     ["fs", "x"]                              the number of sessions that were made and audits that were requested
  *     ["fs", "y"]                              the node that carries out lifecycle rules (`lifecycle.ts`)
  *
  * `bucket` and `folder` are ids; the root folder of a bucket has the bucket's id. An object's rows lie together, so that one tablet has
@@ -50,6 +51,8 @@ export const countsOf = (bucket: string): RowSpan => ({
 });
 
 export const lineageKey = (lineage: string): Tuple => [SPACE, "d", lineage];
+
+export const sharedKey = (session: number, counter: number): Tuple => [SPACE, "e", session, counter];
 
 const QUOTAS: Tuple = [SPACE, "k"];
 export const quotaKey = (bucket: string, folder: string): Tuple => [...QUOTAS, bucket, folder];

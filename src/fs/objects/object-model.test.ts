@@ -6,6 +6,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { comparePaths } from "../name-order.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import { PlainObjects, type PlainPage, type PlainVersion } from "../testing/plain-objects.ts";
+import type { ObjectStoreTuning } from "./database-object-store.ts";
 import { Refusal, type VersionPage } from "./object-store.ts";
 import { references } from "./references.ts";
 
@@ -121,6 +122,15 @@ function stepsWith(keys: readonly string[]): fc.Arbitrary<readonly Step[]> {
 
 const run = fc.array(anyKey, { minLength: 1, maxLength: 5, size: "max" }).chain(stepsWith);
 
+const size = fc.constantFrom(1, 2, 3, 6);
+const anySizes = fc.record({
+  batchMax: size,
+  extentsMax: size,
+  rowExtents: size,
+  stepRows: size,
+  joinMin: fc.constantFrom(2, 3, 6),
+});
+
 const outcomeOf = async <R>(work: Promise<R>): Promise<R | string> =>
   await work.catch((error: unknown) => {
     if (error instanceof Refusal) return error.reason;
@@ -128,10 +138,8 @@ const outcomeOf = async <R>(work: Promise<R>): Promise<R | string> =>
   });
 
 class Pair {
-  readonly world = new ObjectWorld();
+  readonly world: ObjectWorld;
   readonly plain = new PlainObjects();
-  /** Only the audit can delete blobs that two rows had. */
-  #hasCopies = false;
   #tokens = 0;
   /** Folders that have one. */
   #quotas = new Set<string>();
@@ -142,6 +150,10 @@ class Pair {
   /** What was deleted, the last one first. */
   readonly #trash = new Map<string, readonly PlainVersion[]>();
 
+  constructor(sizes: ObjectStoreTuning) {
+    this.world = new ObjectWorld({ tuning: { ...sizes, blobBytes: 4, partBytesMin: 5 } });
+  }
+
   async run(one: Step): Promise<void> {
     if (one.type === "changes") {
       // All at once: they travel together, and have the effect of one after the other.
@@ -150,7 +162,6 @@ class Pair {
       for (const { check } of checks) await check();
     } else if (one.type === "versioning") {
       const versioning = one.to;
-      if (this.#snapshots.size > 0) this.#hasCopies = true; // older versions and snapshots have blobs in common
       await this.world.until(this.world.store.changeBucket("photos", (settings) => ({ ...settings, versioning })));
       this.plain.versioning = versioning;
     } else if (one.type === "quota") {
@@ -183,7 +194,6 @@ class Pair {
   async #snapshot(folder: string): Promise<void> {
     const { plain } = this;
     const name = `s${++this.#snapshotCount}`;
-    if (plain.versioning !== "never") this.#hasCopies = true;
     const made = await this.world.until(
       outcomeOf(this.world.store.snapshots.make("photos", folder, name).then(() => undefined)),
     );
@@ -237,7 +247,6 @@ class Pair {
     if (there !== undefined && !replace) return expect(result).toBe("precondition-failed");
     expect(result).toBeUndefined();
     const isTrashed = there !== undefined && this.#hasTrash && this.plain.versioning === "never";
-    if (this.#snapshots.size > 0) this.#hasCopies = true;
     this.#trash.set(key, isTrashed ? [there, ...others] : others);
     this.plain.put(key, { ...last, id: await this.#newestId(key) });
   }
@@ -295,7 +304,6 @@ class Pair {
     const result = await append();
     expect(result.offset).toBe(old?.body.length ?? 0);
     if (isRepeated) expect(await append()).toEqual(result);
-    if (this.#snapshots.size > 0) this.#hasCopies = true;
     const id = await this.#newestId(key);
     if (old === undefined) this.plain.put(key, { id, isMarker: false, body, tags: {}, isAppended: true });
     else this.plain.replace(key, { ...old, body: old.body + body, isAppended: true });
@@ -324,10 +332,8 @@ class Pair {
     const isRefused = object === undefined || (from !== to && plain.newest(to) !== undefined && !replace);
     expect(result instanceof AlthingError).toBe(isRefused);
     if (isRefused || from === to) return;
-    if (this.#snapshots.size > 0) this.#hasCopies = true;
     if (plain.versioning === "never") plain.remove(from, null);
     else {
-      this.#hasCopies = true;
       plain.put(from, { id: await this.#newestId(from), isMarker: true, body: "", tags: {} });
     }
     plain.put(to, { ...object, id: await this.#newestId(to) });
@@ -372,7 +378,6 @@ class Pair {
         check: async () => {
           const version = plain.version(one.key, versionId ?? null);
           const result = await done;
-          if (this.#snapshots.size > 0) this.#hasCopies = true;
           if (version === undefined) return expect(result).toBe("no-such-version");
           if (version.isMarker) return expect(result).toBe("is-delete-marker");
           const all = plain.objects.get(one.key) ?? [];
@@ -393,7 +398,6 @@ class Pair {
           expect(result).toEqual({ versionId: undefined, isDeleteMarker: false });
           const old = plain.newest(one.key);
           if (this.#hasTrash && old !== undefined) {
-            if (this.#snapshots.size > 0) this.#hasCopies = true;
             this.#trash.set(one.key, [old, ...(this.#trash.get(one.key) ?? [])]);
           }
           plain.remove(one.key, null);
@@ -411,7 +415,6 @@ class Pair {
     const versionId = nth === undefined ? undefined : (versions[nth % Math.max(1, versions.length)]?.id ?? null);
     const source = { ...world.nameOf(from), ...(versionId !== undefined && { versionId }) };
     const done = outcomeOf(world.store.copy(source, world.nameOf(key), {}));
-    this.#hasCopies = true;
     return {
       done,
       check: async () => {
@@ -496,17 +499,16 @@ class Pair {
     expect(new Set(quotas.map(({ folder }) => folder))).toEqual(this.#quotas);
   }
 
-  /** N1: the rows name all blobs that are needed, and without copies no others are left. */
+  /** N1: the rows name all blobs that are needed, and no others are left. */
   async audit(): Promise<void> {
     const { contents, cluster } = this.world;
-    await cluster.pass(100); // garbage is removed in the background
+    await cluster.pass(5_000); // garbage is removed in the background
     const named = new Set<string>();
     for (const page of await cluster.collect(references(cluster.db, cluster.link.clock))) {
       for (const extent of page) for (const name of contents.namesOf(extent)) named.add(name);
     }
-    const orphans = [...contents.blobs.keys()].filter((name) => !named.has(name));
-    if (!this.#hasCopies) expect(orphans).toEqual([]);
-    for (const name of orphans) contents.blobs.delete(name);
+    expect(new Set(contents.blobs.keys())).toEqual(named);
+    expect([...contents.unsettled]).toEqual([]);
   }
 }
 
@@ -521,19 +523,19 @@ function refusalOf(condition: string | undefined, newest: PlainVersion | undefin
 
 test("objects, versions and lists are those of flat lists, after any requests", async () => {
   await fc.assert(
-    fc.asyncProperty(run, async (steps) => {
-      const pair = new Pair();
+    fc.asyncProperty(run, anySizes, async (steps, sizes) => {
+      const pair = new Pair(sizes);
       await pair.world.bucket();
       for (const one of steps) await pair.run(one);
       await pair.compareSnapshots();
-      await pair.compareAll();
       await pair.audit();
+      await pair.compareAll();
       await pair.compareSnapshots();
       await pair.dropSnapshots();
       await pair.world.cluster.pass(1_000);
       await pair.audit();
       await pair.compareAll();
     }),
-    { numRuns: 25, seed: 11, endOnFailure: true },
+    { numRuns: process.env["ALTHING_LONG"] === "1" ? 500 : 25, seed: 11, endOnFailure: true },
   );
 });

@@ -3,9 +3,10 @@
  * the head are short, because there may be a billion of these rows.
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES, fromUtf8, varintSize } from "../../base/bytes.ts";
+import { bytesIn } from "../contents/content-blobs.ts";
 import { beginFile, decodeFile, sinceOf } from "../tree-rows.ts";
 import type { Checksum, ObjectAttributes, ObjectInfo } from "./object-store.ts";
-import { byteCountOf, bytesIn, type ExtentNumbers, extentOf, numbersOf, type StoredContent } from "./stored-content.ts";
+import { byteCountOf, type ExtentNumbers, extentOf, numbersOf, type StoredContent } from "./stored-content.ts";
 
 export interface ObjectRow {
   /** 1 for the first version of an object, and one more for each further one. */
@@ -18,7 +19,7 @@ export interface ObjectRow {
   readonly attributes: ObjectAttributes;
   readonly content: StoredContent;
   readonly partSizes?: readonly number[];
-  /** Blobs that this row names belong to other rows too. Only the audit may delete them. */
+  /** Other rows may name the same blobs (C2 of `shared-blobs.ts`). */
   readonly isShared: boolean;
   /** The upload that this object was made from, so that its completion can be repeated. */
   readonly uploadId?: string;

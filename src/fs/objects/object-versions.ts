@@ -10,7 +10,7 @@
  *     remove the marker:                 photo = 2                older: 1
  *
  * O1. An object has at most one version whose id is `null`. A new one replaces it, wherever it is.
- * O2. Contents are released only if no other row can name their blobs. Shared ones are left to the audit.
+ * O2. A version that is removed drops its references to its blobs, unless an heir or a snapshot takes them over.
  * O3. Before the newest version is replaced or removed, the snapshots that have it get a row of their own (`snapshots.ts`).
  */
 import { assert } from "../../base/assert.ts";
@@ -192,7 +192,7 @@ export class ObjectVersions {
   async grow(work: Work, target: Target, found: FoundObject, row: ObjectRow): Promise<boolean> {
     const { isShared, since, lineage } = await this.#renewed(work, target, found);
     const grown = { ...row, isShared: isShared || row.isShared, lineage, ...(since !== undefined && { since }) };
-    const stored = await this.layouts.store(work.rows, grown, grown.isShared);
+    const stored = await this.layouts.store(work.rows, grown);
     await this.#names.put(work.rows, found.place, encodeObject({ ...grown, ...stored }));
     const bytes = byteCountOf(row.content) - byteCountOf(found.newest.content);
     await this.#count(work, target, { bytes, objects: 0 });
@@ -278,7 +278,7 @@ export class ObjectVersions {
       nullNumber = undefined;
     }
     const { content, partSizes } =
-      version.content.type === "inline" ? version : await this.layouts.store(rows, version, isShared);
+      version.content.type === "inline" ? version : await this.layouts.store(rows, version);
     const { etag, attributes, modifiedMs, checksum, uploadId, untilMs } = version;
     // Assigned for the same reason as in `decodeObjectValue`.
     const own: Mutable<ObjectRow> = {
@@ -304,7 +304,7 @@ export class ObjectVersions {
 
   async #removeOlder(work: Work, target: Target, place: Place, row: ObjectRow): Promise<void> {
     work.rows.delete(versionKey(place.key, row.number));
-    work.released.push(...(await this.layouts.drop(work.rows, row.content, row.isShared)));
+    await this.layouts.drop(work, row.content, row.isShared);
     await this.#countGone(work, target, row);
   }
 
@@ -318,7 +318,7 @@ export class ObjectVersions {
     const lineage =
       isKept && !isAlone ? await joinLineage(work.rows, newest, { newId: this.#newId, isCounted }) : newest.lineage;
     if (isKept) this.#keep(work, target, place, { ...newest, isShared, lineage, isCounted: isAlone }, snapshots);
-    else if (heir === "none") work.released.push(...(await this.layouts.drop(work.rows, newest.content, isShared)));
+    else if (heir === "none") await this.layouts.drop(work, newest.content, isShared);
     if (heir === "object") await this.#countVersion(work, target, newest, -1);
     else if (heir === "none" && !isKept) await this.#countGone(work, target, newest);
     else await this.#quotas.count(work.rows, target, { bytes: -byteCountOf(newest.content), objects: -1 });

@@ -2,16 +2,27 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
 
-/** If nothing was stored, the contents are given up. If that is not certain, the audit finds out. */
+export const mayHaveCommitted = (error: unknown): boolean =>
+  !(error instanceof AlthingError) || error.retry === "unsafe";
+
+/** Runs the last transaction that may name the contents. If it fails, they are released or left to an audit. */
 export async function owning<R>(store: ContentStore, contents: readonly Content[], work: () => Promise<R>): Promise<R> {
   try {
-    return await work();
+    const result = await work();
+    store.settle(contents, "committed");
+    return result;
   } catch (error) {
-    const isCertain = error instanceof AlthingError && error.retry !== "unsafe";
-    const blobs = contents.filter(({ type }) => type === "blobs");
-    if (isCertain && blobs.length > 0) store.release(blobs);
+    giveUp(store, contents, error);
     throw error;
   }
+}
+
+/** After the failure of a call that may have named the contents. No later transaction may name them. */
+export function giveUp(store: ContentStore, contents: readonly Content[], error: unknown): void {
+  const blobs = contents.filter(({ type }) => type === "blobs");
+  if (blobs.length === 0) return;
+  if (mayHaveCommitted(error)) store.settle(blobs, "unknown");
+  else store.release(blobs);
 }
 
 /** The same bytes as blobs, for a content that will be a part of a larger one. */

@@ -1,8 +1,9 @@
 /** The parts of an upload as rows of the database. */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import type { Content, Extent } from "../contents/content-store.ts";
+import { bytesIn } from "../contents/content-blobs.ts";
+import type { Extent } from "../contents/content-store.ts";
 import type { Checksum, PartInfo } from "./object-store.ts";
-import { bytesIn, type ExtentNumbers, extentOf, numbersOf } from "./stored-content.ts";
+import { type ExtentNumbers, extentOf, numbersOf } from "./stored-content.ts";
 
 interface PartRow {
   readonly etag: string;
@@ -33,9 +34,3 @@ export function decodePart(partNumber: number, bytes: Uint8Array): StoredPart {
   const extents = numbers.map(extentOf);
   return { ...row, partNumber, byteCount: bytesIn(extents), extents, isShared: isShared === true };
 }
-
-/** The parts of uploads that will not become a part of an object. */
-export const releasable = (parts: readonly StoredPart[]): readonly Content[] =>
-  parts
-    .filter(({ isShared, extents }) => !isShared && extents.length > 0)
-    .map(({ byteCount, extents }) => ({ type: "blobs", byteCount, extents }));

@@ -4,7 +4,7 @@
  * N1. All rows are read at one snapshot, and the end is reached only if none was left out. An error ends the audit: nothing may be deleted after it.
  *
  * The snapshot is what makes this safe without a clock. A blob that nothing names in it can only be named later by its writer, and the audit
- * looks at blobs of ended sessions (`contents/sessions.ts`).
+ * looks only at blobs whose writers have finished (U1 of `upkeep/audit.ts`).
  */
 import type { Database } from "../../database/database.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";

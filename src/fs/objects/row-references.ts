@@ -8,7 +8,7 @@ import { decodeKept } from "../tree-snapshots.ts";
 import { KEPT, LAYOUTS, NAMES, UPLOADS, VERSION } from "./object-keys.ts";
 import { decodeObject } from "./object-row.ts";
 import { decodePart } from "./part-rows.ts";
-import { extentsOfLayoutRow, isSharedLayout } from "./stored-content.ts";
+import { extentsOfLayoutRow } from "./stored-content.ts";
 
 export interface RowBlobs {
   readonly extents: readonly Extent[];
@@ -28,14 +28,11 @@ function blobsOf(row: Uint8Array): RowBlobs {
 export class RowReferences {
   /** The last upload whose own row was there. Parts of others belong to nobody. */
   #upload: unknown;
-  #isSharedLayout = false;
 
   of(key: Tuple, value: Uint8Array): RowBlobs {
     switch (key[1]) {
       case LAYOUTS[1]:
-        if (key.length === 4) return { extents: extentsOfLayoutRow(value), isShared: this.#isSharedLayout };
-        this.#isSharedLayout = isSharedLayout(value);
-        return NOTHING;
+        return key.length === 4 ? { extents: extentsOfLayoutRow(value), isShared: true } : NOTHING;
       case UPLOADS[1]:
         if (key.length === 3) this.#upload = key[2];
         return key.length === 3 || key[2] !== this.#upload ? NOTHING : decodePart(0, value);

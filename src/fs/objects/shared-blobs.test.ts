@@ -1,114 +1,143 @@
 /**
- * Everything that lets rows share blobs, at once and through several nodes, while messages to the database get lost. At the end every version of every
- * object can be read, and nothing was ever released twice.
+ * Everything that lets rows share blobs, concurrently and through two nodes, with drawn batch and row sizes. In half of
+ * the runs messages to the database are lost. At the end the blobs are exactly those that rows name.
  */
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import { sleep } from "../../ports/clock.ts";
+import { FIRST_RUN } from "../contents/content-blobs.ts";
+import { MemoryContents } from "../testing/memory-contents.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
-import type { BucketSettings, ObjectStore } from "./object-store.ts";
+import { RandomRequests } from "../testing/random-requests.ts";
+import { referenceCounts } from "../testing/reference-counts.ts";
+import type { BucketSettings } from "./object-store.ts";
+import { GROUP_BLOBS } from "./shared-blobs.ts";
 
-const SEEDS = Number(process.env["ALTHING_LONG"] === "1" ? 300 : 6);
-const KEYS = ["a", "b", "d/a", "d/b"];
+const SEEDS = process.env["ALTHING_LONG"] === "1" ? 600 : 16;
+const BLOB_BYTES = 4;
 const NO_ATTRIBUTES = { headers: {}, metadata: {}, tags: {}, owner: "ada" };
-const kinds: readonly BucketSettings["versioning"][] = ["never", "enabled", "suspended"];
+const kinds: readonly Partial<BucketSettings>[] = [
+  {},
+  { versioning: "enabled" },
+  { versioning: "suspended" },
+  { trashDays: 1 },
+];
 
-test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))("seed %d: no row names a blob that is gone", async (seed) => {
-  const world = new ObjectWorld();
-  const prng = new Prng(seed);
-  const versioning = kinds[seed % 3] ?? "never";
-  await world.bucket();
-  if (versioning !== "never") {
-    const set = (to: BucketSettings["versioning"]) =>
-      world.until(world.store.changeBucket("photos", (old) => ({ ...old, versioning: to })));
-    await set("enabled");
-    await world.until(world.put("a", "an old version of a"));
-    await set(versioning);
-  }
-  const stores = [world.store, world.open()];
-  const wrong: unknown[] = [];
-  const { release } = world.contents;
-  world.contents.release = (contents) => {
-    try {
-      release.call(world.contents, contents);
-    } catch (error) {
-      wrong.push(error);
-    }
-  };
-  const pick = <T>(all: readonly T[]): T => all[prng.below(all.length)] as T;
-  const name = () => world.nameOf(pick(KEYS));
-  const text = (): string => `${prng.below(100)} ${"·".repeat(prng.below(12))}`;
-  const upload = async (store: ObjectStore): Promise<void> => {
-    const target = name();
-    const uploadId = await store.startUpload(target, NO_ATTRIBUTES);
-    const parts: { partNumber: number; etag: string }[] = [];
-    for (let partNumber = 1; partNumber <= 1 + prng.below(8); partNumber++) {
-      if (prng.below(2) === 0) {
-        const { etag } = await store.copyPart(name(), { ...target, uploadId, partNumber });
-        parts.push({ partNumber, etag });
-      } else {
-        const content = world.contents.store(utf8(`part ${text()}`), false);
-        await store.putPart({ ...target, uploadId }, { partNumber, content, etag: `${partNumber}` });
-        parts.push({ partNumber, etag: `${partNumber}` });
-      }
-    }
-    const chosen = parts.filter(() => prng.below(5) > 0);
-    if (prng.below(4) === 0) await store.abortUpload({ ...target, uploadId });
-    else await store.completeUpload({ ...target, uploadId }, chosen);
-  };
-  const work = async (): Promise<void> => {
-    for (let i = 0; i < 14; i++) {
-      const store = pick(stores);
-      const at = name();
+test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
+  "C1, C2: blobs are released with their last reference, seed %d",
+  async (seed) => {
+    const prng = new Prng(seed);
+    const drawn = (): number => prng.pick([1, 2, 3, 7]);
+    const sizes = {
+      batchMax: drawn(),
+      extentsMax: drawn(),
+      rowExtents: drawn(),
+      stepRows: drawn(),
+      joinMin: 1 + drawn(),
+    };
+    const tuning = { ...sizes, blobBytes: BLOB_BYTES, partBytesMin: 1 };
+    const wrong: unknown[] = [];
+    // The blobs of a large content share rows of counts. These contents cross the border of such a row.
+    const contents = new MemoryContents({ first: prng.pick([1, FIRST_RUN + GROUP_BLOBS - 20]) });
+    const { release } = contents;
+    contents.release = (released) => {
       try {
-        switch (prng.below(9)) {
-          case 0:
-          case 1:
-            await store.put(world.objectOf(at.key, text()));
-            break;
-          case 2:
-            await store.delete(at);
-            break;
-          case 3: {
-            const { versions } = await store.listVersions({ bucket: "photos", limit: 50 });
-            if (versions.length > 0) {
-              const { key, versionId } = pick(versions);
-              await store.delete({ bucket: "photos", key }, { versionId });
-            }
-            break;
-          }
-          case 4:
-            await store.copy(at, name(), {});
-            break;
-          case 5:
-            await store.rename("photos", at.key, pick(KEYS), { replace: true });
-            break;
-          case 6:
-            await upload(store);
-            break;
-          default:
-            for (let n = 0; n < 4; n++) await store.append(at, world.contents.store(utf8(text()), prng.below(2) === 0));
-        }
+        release.call(contents, released);
       } catch (error) {
-        if (!(error instanceof AlthingError)) throw error;
+        wrong.push(error);
       }
-      await sleep(world.cluster.link.clock, prng.below(20));
+    };
+    const world = new ObjectWorld({ tuning, contents });
+    const { store, cluster } = world;
+    const stores = [store, world.open({ tuning, contents })];
+    const set = (settings: Partial<BucketSettings> | undefined): Promise<void> =>
+      world.until(store.changeBucket("photos", (old) => ({ ...old, ...settings })));
+    const requests = new RandomRequests({
+      bucket: "photos",
+      below: (bound) => prng.below(bound),
+      write: async (_, inline) => contents.store(utf8(`${prng.below(100)}${"·".repeat(prng.below(12))}`), inline),
+    });
+    const work = async (): Promise<void> => {
+      for (let i = 0; i < 20; i++) {
+        await requests.send(prng.pick(stores));
+        await sleep(cluster.link.clock, prng.below(20));
+      }
+    };
+    const check = async (): Promise<ReadonlySet<unknown>> => {
+      await cluster.pass(30_000);
+      if (isLossy) store.removeGarbage(); // as a node does every minute
+      await cluster.pass(30_000);
+      const { named, problems, kinds: rows } = await world.until(referenceCounts(cluster.db, BLOB_BYTES));
+      expect([...wrong, ...problems, ...contents.unsettled]).toEqual([]);
+      for (const name of contents.blobs.keys())
+        if (contents.needsAudit && !named.has(name)) contents.blobs.delete(name);
+      expect(new Set(contents.blobs.keys())).toEqual(named);
+      contents.needsAudit = false;
+      return rows;
+    };
+
+    await world.bucket();
+    const settings = kinds[seed % kinds.length];
+    if (settings?.versioning === "suspended") {
+      await set({ versioning: "enabled" });
+      await world.until(store.put({ ...world.objectOf("a", ""), content: contents.store(utf8("an old version")) }));
     }
+    await set(settings);
+    const isLossy = seed % 8 >= 4;
+    cluster.link.onSend = () => (isLossy ? (["lost", "lost-answer"] as const)[prng.below(40)] : undefined);
+    await world.until(Promise.all([work(), work(), work()]), 3_600_000);
+    cluster.link.onSend = () => undefined;
+    expect(contents.needsAudit && !isLossy).toBe(false);
+    await check();
+    const { versions } = await world.until(store.listVersions({ bucket: "photos", limit: 1_000 }));
+    for (const { key, versionId, isDeleteMarker, byteCount } of versions) {
+      if (isDeleteMarker) continue;
+      const { content } = await world.until(store.get(world.nameOf(key), { versionId }));
+      expect(contents.bytesOf(content)).toHaveLength(byteCount);
+    }
+
+    await world.until(requests.removeAll(store));
+    expect(await check()).toEqual(new Set(["b", "c"])); // the bucket and its counts
+    expect(await world.until(store.usage("photos"))).toEqual({ bytes: 0, objects: 0 });
+  },
+);
+
+test("deleting the source of a copied range releases all its other blobs at once", async () => {
+  const world = new ObjectWorld();
+  const { store, contents } = world;
+  await world.bucket();
+  await world.until(world.put("source", "0123456789abcdefghij"));
+  const upload = {
+    ...world.nameOf("cut"),
+    uploadId: await world.until(store.startUpload(world.nameOf("cut"), NO_ATTRIBUTES)),
   };
-  world.cluster.link.onSend = () => {
-    const drawn = prng.below(40);
-    return drawn === 0 ? "lost" : drawn === 1 ? "lost-answer" : undefined;
+  const source = { ...world.nameOf("source"), range: { from: 7, to: 12 } };
+  const { etag } = await world.until(store.copyPart(source, { ...upload, partNumber: 1 }));
+  await world.until(store.completeUpload(upload, [{ partNumber: 1, etag }]));
+  await world.until(store.delete(world.nameOf("source")));
+  expect([[...contents.blobs.keys()], await world.text("cut")]).toEqual([["1/2", "1/3"], "789ab"]);
+  await world.until(store.delete(world.nameOf("cut")));
+  expect(contents.blobs.size).toBe(0);
+});
+
+test("U5: parts count in the quota of their bucket until they are removed", async () => {
+  const world = new ObjectWorld();
+  const { store, contents } = world;
+  await world.bucket();
+  await world.until(store.changeBucket("photos", (old) => ({ ...old, quota: { bytes: 20 } })));
+  const upload = {
+    ...world.nameOf("a"),
+    uploadId: await world.until(store.startUpload(world.nameOf("a"), NO_ATTRIBUTES)),
   };
-  await world.until(Promise.all([work(), work(), work()]), 3_600_000);
-  world.cluster.link.onSend = () => undefined;
-  await world.cluster.pass(30_000);
-  expect(wrong).toEqual([]);
-  const { versions } = await world.until(world.store.listVersions({ bucket: "photos", limit: 1_000 }));
-  for (const { key, versionId, isDeleteMarker, byteCount } of versions) {
-    if (isDeleteMarker) continue;
-    const { content } = await world.until(world.store.get(world.nameOf(key), { versionId }));
-    expect(world.contents.bytesOf(content)).toHaveLength(byteCount);
-  }
+  const put = (partNumber: number, bytes: number): Promise<void> =>
+    world.until(store.putPart(upload, { partNumber, content: contents.store(new Uint8Array(bytes)), etag: "e" }));
+  await put(1, 15);
+  await put(1, 12); // replaces it
+  await put(2, 8);
+  await expect(put(3, 1)).rejects.toMatchObject({ reason: "quota-exceeded" });
+  expect(await world.until(store.usage("photos"))).toEqual({ bytes: 20, objects: 0 });
+  await world.until(store.completeUpload(upload, [{ partNumber: 1, etag: "e" }]));
+  await world.cluster.pass(100);
+  expect([await world.until(store.usage("photos")), contents.blobs.size]).toEqual([{ bytes: 12, objects: 1 }, 3]);
 });

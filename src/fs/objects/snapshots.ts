@@ -7,7 +7,7 @@
  *     snapshot of 2024/, named monday     2024/.snapshot/monday/cat.jpg is 2024/cat.jpg as it was
  *
  * H1. The blobs of a file stay as long as a snapshot has it, and are released when the last one is gone. If a present row names some of them too, both
- *     rows say that they are shared, and the audit releases them.
+ *     rows hold a reference (`shared-blobs.ts`).
  * H2. A bucket counts what only its snapshots have until it is released. Folders count only what is in them. What a snapshot shares with a file that was changed in its place
  *     counts once, also when this file is gone (`lineages.ts`).
  */
@@ -164,7 +164,7 @@ export function followFolder(
 
 /** The rows behind `after` that no snapshot has any more go, and with them their blobs (H1). Returns where to go on, and what the bucket lost. */
 export async function removeKept(
-  { rows, released }: Work,
+  work: Work,
   layouts: Layouts,
   {
     bucket,
@@ -179,6 +179,7 @@ export async function removeKept(
     readonly limit: number;
   },
 ): Promise<{ readonly next: Tuple | undefined; readonly counted: Amount }> {
+  const { rows } = work;
   const living = new Set(all.map(({ number }) => number));
   const space = [...KEPT, bucket];
   let last: Tuple | undefined;
@@ -192,7 +193,7 @@ export async function removeKept(
     rows.delete(key);
     if (isFolderRow(row)) continue;
     const object = decodeObject(row);
-    released.push(...(await layouts.drop(rows, object.content, object.isShared)));
+    await layouts.drop(work, object.content, object.isShared);
     counted = difference(counted, await dropKept(rows, object));
   }
   const next = count < limit || last === undefined ? undefined : [...last, null];

@@ -2,14 +2,19 @@
  * Contents as rows name them. A list of blobs that is too long for an object's row is a *layout*: rows of its own, which copies of the object
  * share. So a listing reads little, and a copy of 5 TiB writes two small rows.
  *
- * L1. A layout exists as long as a version has it: its first row counts them.
- * L2. Blobs are released only if no other row can name them: the content is not marked as shared, and its layout had one user.
+ * L1. A layout exists as long as it has a user: a version, or a layout that extends it. Its first row counts them.
+ * L2. A layout holds one reference to each of its blobs (`shared-blobs.ts`), however many users it has. After the last
+ *     user, `garbage.ts` drops them row by row, because there may be more than one transaction can hold.
+ * L3. A layout with several users never changes. A version that grows gets a new layout that extends the old one.
  */
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
 import type { TransactionRows } from "../transaction-rows.ts";
+import type { Work } from "./change-queue.ts";
+import { addGarbage } from "./garbage-rows.ts";
 import { layoutKey } from "./object-keys.ts";
+import type { SharedBlobs } from "./shared-blobs.ts";
 
 export type StoredContent =
   | { readonly type: "inline"; readonly bytes: Uint8Array }
@@ -31,10 +36,11 @@ export type ExtentNumbers = readonly number[];
 
 interface LayoutHead {
   readonly users: number;
-  readonly isShared: boolean;
 }
 
 interface LayoutRow {
+  /** L3. Only in row 0: the layout that this one extends. */
+  readonly b?: Layout;
   readonly x?: readonly ExtentNumbers[];
   /** Sizes of parts. */
   readonly p?: readonly number[];
@@ -67,12 +73,23 @@ export interface Assembled<C> {
 }
 
 export class Layouts {
+  readonly blobs: SharedBlobs;
   readonly #newId: () => string;
   readonly #extentsMax: number;
+  readonly #rowExtents: number;
   readonly #known = new Map<string, Assembled<readonly Extent[]>>();
   #knownExtents = 0;
 
-  constructor(newId: () => string, { extentsMax = EXTENTS_MAX }: { readonly extentsMax?: number } = {}) {
+  constructor(
+    newId: () => string,
+    blobs: SharedBlobs,
+    {
+      extentsMax = EXTENTS_MAX,
+      rowExtents = ROW_EXTENTS,
+    }: { readonly extentsMax?: number; readonly rowExtents?: number } = {},
+  ) {
+    this.blobs = blobs;
+    this.#rowExtents = rowExtents;
     this.#newId = newId;
     this.#extentsMax = extentsMax;
   }
@@ -81,41 +98,30 @@ export class Layouts {
   async store(
     rows: TransactionRows,
     { content, partSizes = [] }: Assembled<StoredContent>,
-    isShared: boolean,
   ): Promise<Assembled<StoredContent>> {
     if (content.type === "inline" || Math.max(content.extents.length, partSizes.length) <= this.#extentsMax) {
       return { content, ...(partSizes.length > 0 && { partSizes }) };
     }
-    const layout = await this.#ownLayout(rows, content.layout, isShared);
+    const layout = await this.#ownLayout(rows, content.layout);
     let { rowCount } = layout;
     const add = (row: LayoutRow): void => {
       const key = layoutKey(layout.id, rowCount++);
       rows.noteAbsent(key);
       rows.put(key, encode(row));
     };
-    for (const part of slices(content.extents)) add({ x: part.map(numbersOf) });
-    for (const part of slices(partSizes)) add({ p: part });
+    if (content.layout !== undefined && content.layout !== layout) add({ b: content.layout }); // it takes over the version's use
+    for (const part of slices(content.extents, this.#rowExtents)) add({ x: part.map(numbersOf) });
+    for (const part of slices(partSizes, this.#rowExtents)) add({ p: part });
     return { content: { ...content, layout: { id: layout.id, rowCount }, extents: [] } };
   }
 
   /** A layout that only this version has, so that it can grow. */
-  async #ownLayout(rows: TransactionRows, layout: Layout | undefined, isShared: boolean): Promise<Layout> {
-    const head = layout === undefined ? undefined : await headOf(rows, layout);
-    if (layout !== undefined && head?.users === 1) {
-      if (isShared) await this.markShared(rows, layout);
-      return layout;
-    }
-    const own = { id: this.#newId(), rowCount: layout?.rowCount ?? 0 };
+  async #ownLayout(rows: TransactionRows, layout: Layout | undefined): Promise<Layout> {
+    if (layout !== undefined && (await headOf(rows, layout)).users === 1) return layout;
+    const own = { id: this.#newId(), rowCount: 0 };
     const key = layoutKey(own.id);
     rows.noteAbsent(key);
-    rows.put(key, encode({ users: 1, isShared: isShared || layout !== undefined }));
-    if (layout === undefined || head === undefined) return own;
-    rows.put(layoutKey(layout.id), encode({ users: head.users - 1, isShared: true }));
-    for (const [i, row] of (await rowsOf(rows, layout)).entries()) {
-      const copy = layoutKey(own.id, i);
-      rows.noteAbsent(copy);
-      rows.put(copy, row);
-    }
+    rows.put(key, encode({ users: 1 }));
     return own;
   }
 
@@ -129,7 +135,7 @@ export class Layouts {
     const name = `${layout.id} ${layout.rowCount}`;
     let known = this.#known.get(name);
     if (known === undefined) {
-      known = assembled(await rowsOf(rows, layout));
+      known = assembled(await chainOf(rows, layout));
       this.#remember(name, known);
     }
     const sizes = partSizes ?? known.partSizes;
@@ -147,37 +153,32 @@ export class Layouts {
   /** L1: another version gets the same content. Returns whether the row of the first one must be marked as shared. */
   async share(rows: TransactionRows, content: StoredContent): Promise<boolean> {
     if (content.type === "inline") return false;
-    if (content.layout === undefined) return true;
-    const head = await headOf(rows, content.layout);
-    rows.put(layoutKey(content.layout.id), encode({ ...head, users: head.users + 1 }));
+    if (content.layout !== undefined) {
+      const { users } = await headOf(rows, content.layout);
+      rows.put(layoutKey(content.layout.id), encode({ users: users + 1 }));
+    }
+    await this.blobs.share(rows, content.extents);
     return content.extents.length > 0;
   }
 
-  /** Another row gets some of the blobs. */
-  async markShared(rows: TransactionRows, layout: Layout): Promise<void> {
-    const head = await headOf(rows, layout);
-    if (!head.isShared) rows.put(layoutKey(layout.id), encode({ ...head, isShared: true }));
+  /** L1: a version is gone. */
+  async drop(work: Work, content: StoredContent, isShared: boolean): Promise<void> {
+    if (content.type === "inline") return;
+    await this.blobs.drop(work, content.extents, isShared);
+    if (content.layout !== undefined) await dropUser(work, content.layout);
   }
 
-  /** L1, L2: a version is gone. Returns what can be released. */
-  async drop(rows: TransactionRows, content: StoredContent, isShared: boolean): Promise<readonly Content[]> {
-    if (content.type === "inline") return [];
-    const { layout, byteCount, extents } = content;
-    if (layout === undefined) return isShared ? [] : [{ type: "blobs", byteCount, extents }];
-    const head = await headOf(rows, layout);
-    const own: readonly Content[] =
-      isShared || extents.length === 0 ? [] : [{ type: "blobs", byteCount: bytesIn(extents), extents }];
-    if (head.users > 1) {
-      rows.put(layoutKey(layout.id), encode({ ...head, users: head.users - 1 }));
-      return own;
+  /** L2. Removes one row of a layout without users. Returns false if there was none. */
+  async removeRow(work: Work, id: string): Promise<boolean> {
+    const span = { from: layoutKey(id, 0), to: layoutKey(id, 2 ** 40), limit: 1 };
+    for await (const [key, stored] of work.rows.scan(span)) {
+      const { b: base, x = [] } = decodeRow(stored);
+      await this.blobs.drop(work, x.map(extentOf), true);
+      if (base !== undefined) await dropUser(work, base);
+      work.rows.delete(key);
+      return true;
     }
-    const all: Extent[] = [];
-    for await (const [key, row] of rows.scan({ from: layoutKey(layout.id, 0), to: layoutKey(layout.id, 2 ** 40) })) {
-      all.push(...assembled([row]).content);
-      rows.delete(key);
-    }
-    rows.delete(layoutKey(layout.id));
-    return head.isShared ? own : [{ type: "blobs", byteCount: bytesIn(all), extents: all }, ...own];
+    return false;
   }
 
   #remember(name: string, layout: Assembled<readonly Extent[]>): void {
@@ -197,6 +198,24 @@ async function headOf(rows: TransactionRows, { id }: Layout): Promise<LayoutHead
   return decodeHead(row);
 }
 
+async function dropUser(work: Work, layout: Layout): Promise<void> {
+  const { users } = await headOf(work.rows, layout);
+  const key = layoutKey(layout.id);
+  if (users > 1) return work.rows.put(key, encode({ users: users - 1 }));
+  work.rows.delete(key);
+  addGarbage(work.rows, layout.id, { type: "layout" });
+  work.hasGarbage = true;
+}
+
+/** L3. The rows of a layout, after those of the layouts that it extends. */
+async function chainOf(rows: TransactionRows, layout: Layout): Promise<readonly LayoutRow[]> {
+  const chain: (readonly LayoutRow[])[] = [];
+  for (let next: Layout | undefined = layout; next !== undefined; next = chain.at(-1)?.[0]?.b) {
+    chain.push((await rowsOf(rows, next)).map(decodeRow));
+  }
+  return chain.reverse().flat();
+}
+
 async function rowsOf(rows: TransactionRows, { id, rowCount }: Layout): Promise<readonly Uint8Array[]> {
   const keys = Array.from({ length: rowCount }, (_, i) => layoutKey(id, i));
   await rows.load(keys);
@@ -209,11 +228,10 @@ async function rowsOf(rows: TransactionRows, { id, rowCount }: Layout): Promise<
   );
 }
 
-function assembled(stored: readonly Uint8Array[]): Assembled<readonly Extent[]> {
+function assembled(stored: readonly LayoutRow[]): Assembled<readonly Extent[]> {
   const content: Extent[] = [];
   const partSizes: number[] = [];
-  for (const bytes of stored) {
-    const { x = [], p = [] } = decodeRow(bytes);
+  for (const { x = [], p = [] } of stored) {
     for (const numbers of x) content.push(extentOf(numbers));
     for (const size of p) partSizes.push(size);
   }
@@ -221,21 +239,13 @@ function assembled(stored: readonly Uint8Array[]): Assembled<readonly Extent[]> 
 }
 
 /** Extents that a row of a layout names. For the audit. */
-export const extentsOfLayoutRow = (bytes: Uint8Array): readonly Extent[] => assembled([bytes]).content;
+export const extentsOfLayoutRow = (bytes: Uint8Array): readonly Extent[] => assembled([decodeRow(bytes)]).content;
 
-/** Whether a copy may name some of a layout's blobs too. `bytes` is the layout's first row. */
-export function isSharedLayout(bytes: Uint8Array): boolean {
-  const { isShared } = decodeHead(bytes);
-  return isShared;
-}
+/** The id of the layout that a row's layout extends. */
+export const baseOfLayoutRow = (bytes: Uint8Array): string | undefined => decodeRow(bytes).b?.id;
 
-export const bytesIn = (extents: readonly Extent[]): number =>
-  extents.reduce((sum, { byteCount }) => sum + byteCount, 0);
-
-function slices<T>(all: readonly T[]): readonly (readonly T[])[] {
-  return Array.from({ length: Math.ceil(all.length / ROW_EXTENTS) }, (_, i) =>
-    all.slice(i * ROW_EXTENTS, (i + 1) * ROW_EXTENTS),
-  );
+function slices<T>(all: readonly T[], size: number): readonly (readonly T[])[] {
+  return Array.from({ length: Math.ceil(all.length / size) }, (_, i) => all.slice(i * size, (i + 1) * size));
 }
 
 /**

@@ -10,12 +10,12 @@
  *     out.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { bytesIn } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
 import type { ObjectName } from "./object-store.ts";
 import { targetIn } from "./object-versions.ts";
 import { owning } from "./owned-content.ts";
 import type { StoreParts } from "./store-parts.ts";
-import { bytesIn } from "./stored-content.ts";
 
 /** So many at least are joined at once. */
 const EXTENTS_MIN = 16;
@@ -84,7 +84,7 @@ export class TailJoiner {
         const extents = content.extents.toSpliced(at, old.extents.length, ...joined.extents);
         const joinedRow = { ...found.newest, content: { ...content, extents } };
         const isShared = await versions.grow(work, target, found, joinedRow);
-        if (!isShared) work.released.push(old);
+        await versions.layouts.blobs.drop(work, old.extents, isShared);
       },
     });
   }

@@ -36,6 +36,8 @@ export interface TrashOptions {
   readonly versions: ObjectVersions;
   readonly changes: ChangeQueue;
   readonly node: string;
+  /** Default `STEP`. */
+  readonly stepRows?: number;
 }
 
 /** The trash as a bucket with versions. */
@@ -117,9 +119,9 @@ export class DatabaseTrash implements TrashStore {
     bucket: string,
     { prefix, next, dueMs = Number.POSITIVE_INFINITY }: Parameters<TrashStore["removeSome"]>[1],
   ): ReturnType<TrashStore["removeSome"]> {
-    const { versions, changes } = this.#options;
+    const { versions, changes, stepRows = STEP } = this.#options;
     const page = await this.list(bucket, {
-      limit: STEP,
+      limit: stepRows,
       ...(prefix !== undefined && { prefix }),
       ...(next !== undefined && { next }),
     });

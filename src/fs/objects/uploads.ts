@@ -10,19 +10,22 @@
  * U3. A part that is copied from an object names the blobs that the object has when the part is stored. Until then they may have been joined with
  *     others, or the object was deleted and put again with the same bytes.
  * U4. The rows of parts go step by step after the upload's own row, because there may be 10,000. They name nothing then.
+ * U5. Parts count in the bytes of their bucket, and so in its quota, until they become an object or are removed.
  */
 import { toBase64 } from "../../base/base64.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { bytesIn } from "../contents/content-blobs.ts";
 import type { Content } from "../contents/content-store.ts";
 import { NameTree } from "../name-tree.ts";
-import type { RowReader, TransactionRows } from "../transaction-rows.ts";
+import type { RowReader } from "../transaction-rows.ts";
 import { listTree } from "../tree-list.ts";
 import { encodeFile } from "../tree-rows.ts";
+import { countChange } from "./bucket-counts.ts";
 import { checkObjectKey } from "./bucket-names.ts";
 import { bucketIn } from "./bucket-table.ts";
 import type { Work } from "./change-queue.ts";
 import { checkRead } from "./conditions.ts";
-import type { Garbage } from "./garbage.ts";
+import { addGarbage, type EndedUpload } from "./garbage-rows.ts";
 import { bucketKey, PENDING, partKey, partsOf, pendingKey, uploadKey } from "./object-keys.ts";
 import { behind } from "./object-lists.ts";
 import {
@@ -37,13 +40,13 @@ import {
   type UploadName,
 } from "./object-store.ts";
 import type { ObjectRow } from "./object-row.ts";
-import { resultOf, targetIn } from "./object-versions.ts";
+import { countedBucket, resultOf, targetIn } from "./object-versions.ts";
 import { asBlobs, owning } from "./owned-content.ts";
 import { checksumOfParts, etagOfParts, startSum } from "./part-checksums.ts";
-import { decodePart, encodePart, releasable, type StoredPart } from "./part-rows.ts";
+import { decodePart, encodePart, type StoredPart } from "./part-rows.ts";
 import { sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
-import { bytesIn, cutExtents } from "./stored-content.ts";
+import { cutExtents } from "./stored-content.ts";
 
 const PARTS_MAX = 10_000;
 const OBJECT_BYTES_MAX = 5 * 1024 ** 4;
@@ -80,12 +83,12 @@ type Named = Parameters<ObjectStore["putPart"]>[1];
 
 export class Uploads {
   readonly #parts: StoreParts;
-  readonly #garbage: Garbage;
+  readonly #node: string;
   readonly #pending: NameTree;
 
-  constructor(parts: StoreParts, garbage: Garbage) {
+  constructor(parts: StoreParts, node: string) {
     this.#parts = parts;
-    this.#garbage = garbage;
+    this.#node = node;
     this.#pending = new NameTree(PENDING, parts.newId);
   }
 
@@ -113,9 +116,9 @@ export class Uploads {
   }
 
   async putPart(upload: UploadName, { content, ...part }: Named): Promise<void> {
-    await owning(this.#parts.contents, [content], async () => {
+    const blobs = await asBlobs(this.#parts.contents, content);
+    await owning(this.#parts.contents, [blobs], async () => {
       checkPartNumber(part.partNumber);
-      const blobs = await asBlobs(this.#parts.contents, content);
       await this.#put(upload, { ...part, content: blobs, isShared: false });
     });
   }
@@ -137,8 +140,10 @@ export class Uploads {
       run: async (work) => {
         await before(work);
         await this.#find(work.rows, upload); // U2
-        const old = await work.rows.get(key);
-        if (old !== undefined) work.released.push(...releasable([decodePart(partNumber, old)]));
+        const stored = await work.rows.get(key);
+        const old = stored === undefined ? undefined : decodePart(partNumber, stored);
+        if (old !== undefined) await this.#parts.versions.layouts.blobs.drop(work, old.extents, old.isShared);
+        await this.#count(work, upload, content.byteCount - (old?.byteCount ?? 0));
         const info = {
           partNumber,
           byteCount: content.byteCount,
@@ -150,6 +155,11 @@ export class Uploads {
         return info;
       },
     });
+  }
+
+  /** U5 */
+  async #count({ rows }: Work, { bucket }: UploadName, bytes: number): Promise<void> {
+    await countChange(rows, countedBucket(await bucketIn(rows, bucket)), this.#node, { bytes, objects: 0 });
   }
 
   async copyPart(
@@ -207,9 +217,7 @@ export class Uploads {
       if (!isSame || areReplaced) {
         throw new Refusal("precondition-failed", `Cannot copy a part of ${source.key}: it has changed`);
       }
-      if (now.content.type === "blobs" && now.content.layout !== undefined) {
-        await versions.layouts.markShared(work.rows, now.content.layout);
-      }
+      await versions.layouts.blobs.share(work.rows, extents);
     });
     return await copied.catch((error: unknown) => {
       if (areReplaced && error instanceof Refusal) return "blobs-replaced";
@@ -235,7 +243,7 @@ export class Uploads {
     { conditions, checksum: announced }: NonNullable<Parameters<ObjectStore["completeUpload"]>[2]> = {},
   ): ReturnType<ObjectStore["completeUpload"]> {
     const { changes, versions, clock, kernels } = this.#parts;
-    const result = await changes.alone({
+    return await changes.alone({
       objects: [upload],
       keys: [uploadKey(upload.uploadId)],
       run: async (work) => {
@@ -255,6 +263,7 @@ export class Uploads {
         const parts = this.#chosenParts(chosen, all);
         const checksum = this.#checkedSum(header, parts, announced);
         const extents = parts.flatMap((part) => part.extents);
+        await this.#count(work, upload, -bytesIn(extents));
         const row = await versions.add(
           work,
           target,
@@ -271,13 +280,10 @@ export class Uploads {
           conditions,
         );
         for (const { partNumber } of parts) all.delete(partNumber);
-        work.released.push(...releasable([...all.values()]));
-        await this.#end(work.rows, upload.uploadId, header, false);
+        await this.#end(work, upload.uploadId, header, { bucket: upload.bucket, unused: [...all.keys()] });
         return { ...resultOf(target.bucket, row), ...checksumIn(row) };
       },
     });
-    this.#garbage.soon();
-    return result;
   }
 
   #chosenParts(chosen: readonly ChosenPart[], all: ReadonlyMap<number, StoredPart>): readonly StoredPart[] {
@@ -326,17 +332,23 @@ export class Uploads {
     await this.#parts.changes.submit({
       objects: [],
       keys: [bucketKey(upload.bucket), uploadKey(upload.uploadId)],
-      run: async ({ rows }) => {
-        await this.#end(rows, upload.uploadId, await this.#find(rows, upload), true);
+      run: async (work) => {
+        await this.#end(work, upload.uploadId, await this.#find(work.rows, upload), { bucket: upload.bucket });
       },
     });
-    this.#garbage.soon();
   }
 
   /** U4. Also for uploads of a bucket that is gone. */
-  async #end(rows: TransactionRows, uploadId: string, { bucket, key }: UploadRow, isAborted: boolean): Promise<void> {
+  async #end(
+    work: Work,
+    uploadId: string,
+    { bucket, key }: UploadRow,
+    ended: Omit<EndedUpload, "bucketId">,
+  ): Promise<void> {
+    const { rows } = work;
     rows.delete(uploadKey(uploadId));
-    this.#garbage.add(rows, uploadId, { type: "parts", isAborted });
+    addGarbage(rows, uploadId, { type: "parts", ...ended, bucketId: bucket });
+    work.hasGarbage = true;
     const place = await this.#pending.find(rows, bucket, key);
     if (place === undefined) return;
     await rows.get(pendingKey(place.key, uploadId));
@@ -345,12 +357,13 @@ export class Uploads {
   }
 
   /** Aborts some uploads of a bucket. Returns whether there may be more. */
-  async abortSome(rows: TransactionRows, bucket: string, limit: number): Promise<boolean> {
+  async abortSome(work: Work, bucket: string, limit: number): Promise<boolean> {
+    const { rows } = work;
     const { files, next } = await listTree(this.#pending, rows, bucket, { limit, everything: {} });
     for (const { further } of files) {
       const uploadId = further[1] as string; // `pendingKey` ends in it
       const stored = await rows.get(uploadKey(uploadId));
-      if (stored !== undefined) await this.#end(rows, uploadId, decodeUpload(stored), true);
+      if (stored !== undefined) await this.#end(work, uploadId, decodeUpload(stored), { bucket: "" }); // no bucket counts it
     }
     return next !== undefined;
   }

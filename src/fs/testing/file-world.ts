@@ -73,6 +73,14 @@ export class PacedContents implements ContentStore {
   release(contents: readonly Content[]): void {
     this.#kept.release(contents);
   }
+
+  settle(contents: readonly Content[], outcome: "committed" | "unknown"): void {
+    this.#kept.settle(contents, outcome);
+  }
+
+  requestAudit(): void {
+    this.#kept.requestAudit();
+  }
 }
 
 export class FileWorld {

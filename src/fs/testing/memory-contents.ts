@@ -13,17 +13,24 @@ export interface MemoryContentsOptions {
   readonly inlineMax?: number;
   /** Tests make it tiny, so that small contents have many blobs. */
   readonly blobBytes?: number;
+  /** The counter of the first blob. */
+  readonly first?: number;
 }
 
 export class MemoryContents implements ContentStore {
   /** By `session/number`. */
   readonly blobs: Map<string, Uint8Array>;
+  /** The blobs of this store's session that are neither settled nor released. */
+  readonly unsettled: Set<string> = new Set();
+  /** Unnamed blobs may be left, because a transaction had an unknown outcome. */
+  needsAudit = false;
   readonly #options: Required<MemoryContentsOptions>;
-  #next = 1;
+  #next: number;
 
   /** `blobs`: those of a cluster that several stores use. */
   constructor(options: MemoryContentsOptions = {}, blobs: Map<string, Uint8Array> = new Map()) {
-    this.#options = { session: 1, inlineMax: 4, blobBytes: 4, ...options };
+    this.#options = { session: 1, inlineMax: 4, blobBytes: 4, first: 1, ...options };
+    this.#next = this.#options.first;
     this.blobs = blobs;
   }
 
@@ -54,6 +61,7 @@ export class MemoryContents implements ContentStore {
     if (inline && bytes.length <= inlineMax) return { type: "inline", bytes };
     const first = this.#next;
     for (let at = 0; at < bytes.length; at += blobBytes) {
+      this.unsettled.add(`${session}/${this.#next}`);
       this.blobs.set(`${session}/${this.#next++}`, bytes.slice(at, at + blobBytes));
     }
     return { type: "blobs", byteCount: bytes.length, extents: [{ session, first, byteCount: bytes.length }] };
@@ -88,15 +96,25 @@ export class MemoryContents implements ContentStore {
     return Array.from({ length: count }, (_, i) => `${session}/${first + i}`);
   }
 
+  settle(contents: readonly Content[], outcome: "committed" | "unknown"): void {
+    for (const name of this.#namesIn(contents)) this.unsettled.delete(name);
+    if (outcome === "unknown") this.requestAudit();
+  }
+
+  requestAudit(): void {
+    this.needsAudit = true;
+  }
+
+  #namesIn(contents: readonly Content[]): readonly string[] {
+    return contents
+      .flatMap((content) => (content.type === "blobs" ? content.extents : []))
+      .flatMap((extent) => this.namesOf(extent));
+  }
+
   release(contents: readonly Content[]): void {
-    for (const content of contents) {
-      if (content.type === "inline") continue;
-      for (const extent of content.extents) {
-        for (const name of this.namesOf(extent)) {
-          if (this.blobs.delete(name)) continue;
-          throw new Error(`Cannot release the blob ${name}: it was released before`);
-        }
-      }
+    for (const name of this.#namesIn(contents)) {
+      this.unsettled.delete(name);
+      if (!this.blobs.delete(name)) throw new Error(`Cannot release the blob ${name}: it was released before`);
     }
   }
 }

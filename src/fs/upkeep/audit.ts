@@ -4,8 +4,9 @@
  * Source  mark and sweep: McCarthy 1960, section 4; garbage collection of a distributed store after an incomplete listing is how JuiceFS 6479
  *         lost data, so any error ends the audit before it deletes.
  *
- * U1. A blob is an orphan only if its session had ended before the scan began, and the scan did not meet it. After the end of a session nobody can
- *     give its blobs a name (Z1 of `contents/sessions.ts`), so it stays an orphan for ever.
+ * U1. A blob is an orphan only if it could no longer get its first name before the scan began, and the scan did not meet
+ *     it. That is so if its session had ended (Z1 of `contents/sessions.ts`), or if its writer had settled it (I4 of
+ *     `contents/blob-ids.ts`). Such a blob stays an orphan.
  * U2. Nothing is deleted unless the scan has seen every reference, at one snapshot, and the slot table is still the same.
  * U3. A session that begins during the audit is not touched: only sessions count that had blobs here before the audit asked which ones live.
  *
@@ -18,7 +19,8 @@ import type { Clock } from "../../ports/clock.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { INDEX_PARTS } from "../../storage/blobs/blob-index.ts";
 import type { BlobStore } from "../../storage/blobs/blob-store.ts";
-import { slotOfBlob } from "../contents/blob-nodes.ts";
+import { settledIn } from "../contents/blob-ids.ts";
+import { type SessionProgress, slotOfBlob } from "../contents/blob-nodes.ts";
 import { blobCount } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
 import { ReferenceFilter } from "./reference-filter.ts";
@@ -29,8 +31,8 @@ export interface AuditOptions {
   readonly store: BlobStore | undefined;
   /** All blobs that metadata name, at one snapshot that begins after the call. It must fail if it cannot tell all. */
   readonly references: () => AsyncIterable<readonly Extent[]>;
-  /** The sessions that can still commit. */
-  readonly liveSessions: () => Promise<ReadonlySet<number>>;
+  /** The sessions that can still commit, each with what its node reports. Undefined: it reports nothing. */
+  readonly liveSessions: () => Promise<ReadonlyMap<number, SessionProgress | undefined>>;
   /** Whether this node should have the blobs of a slot. */
   readonly mustHave: (slot: number) => boolean;
   /** Changes with the slot table. */
@@ -52,6 +54,8 @@ export interface AuditResult {
   readonly isCut: boolean;
   readonly orphans: readonly BlobId[];
   readonly orphanBytes: number;
+  /** The live sessions that have unnamed blobs here, and whose nodes have reported nothing. */
+  readonly undecided: ReadonlySet<number>;
   /** Blobs with a name that other nodes should have instead. */
   readonly surplus: readonly BlobId[];
   /** There are more orphans or surplus copies than fit into their lists. */
@@ -80,6 +84,8 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
     await pace(PART + blobs.length);
   }
   const live = await liveSessions(); // U3: after `before`, and U1: before the scan
+  const settled = new Map([...live].map(([session, progress]) => [session, progress && settledIn(progress)]));
+  const undecided = new Set<number>();
   const filter = new ReferenceFilter(Math.max(FILTER_BLOBS_MIN, 2 * (store?.stats.blobs ?? 0)), options.seed);
   const missing: BlobId[] = [];
   let missingCount = 0;
@@ -111,18 +117,18 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
         if (mustHave(slot)) continue;
         if (surplus.length < listMax) surplus.push(id);
         else hasMore = true;
-      } else if (before.has(id.session) && !live.has(id.session)) {
+      } else if ((before.has(id.session) && !live.has(id.session)) || settled.get(id.session)?.(id.counter) === true) {
         if (orphans.length < listMax) orphans.push(id);
         else hasMore = true;
         orphanBytes += bodyBytes;
-      }
+      } else if (live.has(id.session) && settled.get(id.session) === undefined) undecided.add(id.session);
     }
     await pace(PART + blobs.length);
   }
   if (options.version() !== version) {
     throw new AlthingError("CONFLICT", "Cannot finish the audit: nodes have come or gone meanwhile; it begins again"); // U2
   }
-  return { version, named, missing, isCut: missingCount > listMax, orphans, orphanBytes, surplus, hasMore };
+  return { version, named, missing, isCut: missingCount > listMax, orphans, orphanBytes, undecided, surplus, hasMore };
 }
 
 /** Gives way to other work after every `STEP` blobs. */

@@ -1,11 +1,14 @@
 /** What nodes tell each other, and operators, about the state of their copies. Types only. */
 import type { NodeId } from "../../base/ids.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
+import type { SessionProgress } from "../contents/blob-nodes.ts";
 
 export interface UpkeepNodes {
   /** K2 of `upkeep.ts`. Fails if the node does not answer. */
   keeps(node: NodeId, ids: readonly BlobId[], version: number): Promise<readonly number[]>;
   state(node: NodeId): Promise<UpkeepState>;
+  /** I4 of `contents/blob-ids.ts`. Fails if the node does not respond. */
+  progress(node: NodeId): Promise<readonly SessionProgress[]>;
 }
 
 /** The copies of one node. In a healthy cluster `damaged`, `missing`, `lost`, `orphanBytes` and `surplus` are 0. */
@@ -18,8 +21,13 @@ export interface UpkeepState {
   readonly missing: number;
   /** Blobs that files need and no node has. */
   readonly lost: number;
-  /** What no file needs, and has to wait for a client that still reads it. */
+  /**
+   * Bytes that no file needs and that are not deleted yet, usually because of a reader or a backup: contents that this
+   * node has released, and orphans that its audit has found.
+   */
   readonly orphanBytes: number;
+  /** Bytes of deleted blobs that compaction has not freed yet. */
+  readonly garbageBytes: number;
   /** Copies that other nodes should have instead. */
   readonly surplus: number;
   /** The version of the slot table for which the last audit was complete. 0: there was none. */

@@ -6,6 +6,8 @@ import { fakeKernels, FakeObserver, fakeRandom } from "../../sim/testing/fake-po
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import { BlobWorld, contentOf } from "../../storage/blobs/testing/blob-world.ts";
+import type { SessionProgress } from "../contents/blob-nodes.ts";
+import { FIRST_RUN, RUN_BLOBS } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
 import { CopyFetcher } from "../contents/copy-fetcher.ts";
 import { audit } from "./audit.ts";
@@ -14,6 +16,7 @@ import { Upkeep } from "./upkeep.ts";
 import type { UpkeepState } from "./upkeep-nodes.ts";
 
 const BYTES = 900;
+const WRITER = 4;
 const ids = [1, 2, 3, 4].map(nodeId);
 
 class Site {
@@ -29,6 +32,8 @@ let observer: FakeObserver;
 /** What the rest of the cluster is like. */
 let named: Extent[];
 let live: Set<number>;
+/** What the node of all live sessions reports. */
+let progress: readonly SessionProgress[];
 let owners: readonly number[];
 let version: number;
 let sessions: number;
@@ -53,6 +58,7 @@ beforeEach(async () => {
   [named, live, owners, version, sessions] = [[], new Set<number>(), [1, 2, 3], 1, 1];
   [silent, reading, duringScan] = [new Set<number>(), [], async () => undefined];
   isHeld = false;
+  progress = [];
   lagging = new Set();
   duringSweep = async () => undefined;
   sites = new Map(ids.map((id) => [id, new Site()]));
@@ -94,6 +100,7 @@ function start(self: NodeId, one: Site): void {
       },
       keeps: async (node, blobs, at) => await reach(node).upkeep.keeps(blobs, at),
       state: async (node) => await reach(node).upkeep.state(),
+      progress: async () => progress,
     },
     placement: {
       get version() {
@@ -113,7 +120,9 @@ function start(self: NodeId, one: Site): void {
       await duringScan();
       yield named.slice(1);
     },
-    liveSessions: async () => new Set(live),
+    liveSessions: async () => new Map([...live].map((session) => [session, WRITER])),
+    removeGarbage: () => undefined,
+    releasedBytes: () => 0,
     sessionCount: async () => sessions,
     renewSession: async () => undefined,
     isHeld: async () => isHeld,
@@ -215,6 +224,48 @@ describe("Upkeep", () => {
     expect([blob(1), blob(2), blob(3, 8)].map((id) => placesOf(id).includes(1))).toEqual([true, false, true]);
   });
 
+  it("U1: deletes the settled blobs of a live session, and none that is open or not given out yet", async () => {
+    const [second, third] = [FIRST_RUN + RUN_BLOBS, FIRST_RUN + 2 * RUN_BLOBS];
+    const [settled, unsettled] = [
+      [0, 2, 3, FIRST_RUN, second - 1],
+      [1, 4, second, third - 1, third],
+    ];
+    for (const counter of [...settled, ...unsettled]) await put(1, blob(counter));
+    name(blob(2));
+    live.add(7);
+    progress = [{ session: 7, nextSingle: 4, nextRun: third, open: [1, second] }];
+    await untilAudited();
+    expect(settled.filter((counter) => placesOf(blob(counter)).includes(1))).toEqual([2]);
+    expect(unsettled.filter((counter) => placesOf(blob(counter)).includes(1))).toEqual(unsettled);
+  });
+
+  it("U1: keeps a blob that is named and settled during the scan", async () => {
+    await put(1, blob(0));
+    live.add(7);
+    const report = { session: 7, nextSingle: 1, nextRun: FIRST_RUN };
+    progress = [{ ...report, open: [0] }];
+    duringScan = async () => {
+      name(blob(0)); // too late for the first page of this scan
+      progress = [{ ...report, open: [] }];
+    };
+    await untilAudited();
+    expect(placesOf(blob(0))).toContain(1);
+  });
+
+  it("K7: audits again when a writer is back, and not while it is away", async () => {
+    await put(1, blob(0));
+    live.add(7);
+    progress = [{ session: 7, nextSingle: 1, nextRun: FIRST_RUN, open: [] }];
+    silent.add(WRITER);
+    await untilAudited();
+    const audits = observer.of("files-audited").length;
+    await untilAudited();
+    expect([placesOf(blob(0)), observer.of("files-audited").length]).toEqual([[1], audits]);
+    silent.clear();
+    await untilAudited();
+    expect(placesOf(blob(0))).toEqual([]);
+  });
+
   it("K1: goes on until all garbage and all surplus copies are gone, however many there are", async () => {
     const counters = Array.from({ length: 25 }, (_, i) => i + 1);
     for (const counter of counters) await put(1, blob(counter));
@@ -251,7 +302,7 @@ describe("Upkeep", () => {
         signal: new AbortController().signal,
       },
       references: async function* () {},
-      liveSessions: async () => live,
+      liveSessions: async () => new Map([...live].map((session) => [session, undefined])),
       mustHave: () => true,
       version: () => 1,
     });

@@ -5,7 +5,7 @@
  *
  * K1. An audit runs after the start, and whenever its result could be another one: the slot table has changed (a node has joined, left, was
  *     drained, or has another weight), a connection was lost (a node that restarts forgets which copies others still need), a node is absent
- *     for `absentMs` or is back, a writer has begun a new session, the last one found more garbage than it could note, or a day has passed. Audits take at most a twentieth of the time.
+ *     for `absentMs` or is back, a writer has begun a new session or has requested an audit, the last one found more garbage than it could note, or a day has passed. Audits take at most a twentieth of the time.
  * K2. A copy that is not needed here is deleted only when every owner has the blob, and says so under the same slot table. This node says first
  *     that it will not keep the blob. So of all nodes that delete a copy, the one with the newest table relies on copies that stay.
  *     While a slot has fewer owners than a blob needs copies, as in a cluster that has just got its second node, nobody deletes one.
@@ -13,11 +13,13 @@
  *     it does no harm if two nodes disagree about who is absent.
  *
  * K4. No garbage is deleted while a backup holds the blobs (`holds.ts`). Another audit follows then.
- * K5. A node ends its old sessions also if nobody writes through it any more. Otherwise what its last process left, and the blobs of deleted copies,
+ * K5. A node ends its old sessions also if nobody writes through it any more. Otherwise what its last process left
  *     would stay for ever. An audit does not wait for that, because a full disk refuses the new session.
  * K6. The first audit under a new slot table is followed by another one, `checkMs` later. A file whose blobs went to the old owners may get its name
  *     just after the first one has looked. A node that is stalled or cut off writes to the old owners for longer. So one more audit follows `checkMs`
  *     after all nodes have audited under the new table.
+ * K7. If a node does not report which blobs of its session are settled, and this disk has unnamed ones, the audit is
+ *     repeated as soon as that node reports.
  *
  * Example for K2: blob b moves from A, B, C to B, C, D. A finds that it need not have b, and asks B, C and D.
  *     D has no copy yet: A tells D to fetch it, and keeps its own
@@ -30,7 +32,14 @@ import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { BlobStore } from "../../storage/blobs/blob-store.ts";
-import { type BlobNodes, type BlobPlacement, BLOB_SLOTS, BLOBS_A_REQUEST, slotOfBlob } from "../contents/blob-nodes.ts";
+import {
+  type BlobNodes,
+  type BlobPlacement,
+  BLOB_SLOTS,
+  BLOBS_A_REQUEST,
+  slotOfBlob,
+  type SessionProgress,
+} from "../contents/blob-nodes.ts";
 import type { Extent } from "../contents/content-store.ts";
 import type { CopyFetcher } from "../contents/copy-fetcher.ts";
 import { type AuditResult, audit } from "./audit.ts";
@@ -47,11 +56,16 @@ export interface UpkeepOptions {
   readonly fetcher: Pick<CopyFetcher, "fetch">;
   /** All blobs that metadata name, at one snapshot. */
   readonly references: () => AsyncIterable<readonly Extent[]>;
-  readonly liveSessions: () => Promise<ReadonlySet<number>>;
+  /** The sessions that can still commit, each with its node. */
+  readonly liveSessions: () => Promise<ReadonlyMap<number, number>>;
   /** The number of sessions that were ever made. 0: there are no files with blobs. */
   readonly sessionCount: () => Promise<number>;
   /** K5. */
   readonly renewSession: () => Promise<void>;
+  /** Starts removing rows that a stopped node has left. They hold references to blobs. */
+  readonly removeGarbage: () => void;
+  /** The size of the contents that this node has released and not yet deleted. */
+  readonly releasedBytes: () => number;
   /** K4. To be asked after the audit. */
   readonly isHeld: () => Promise<boolean>;
   readonly blobBytes: number;
@@ -74,6 +88,8 @@ const CHECK_MS = 60_000;
 const FIRST_VERSION = 1;
 /** Looks at the slot table in this time: who drains a node waits for what follows. */
 const LOOKS = 12;
+/** Of `checkMs`: a reader that got its extents just before the deletion has a second to register. */
+const READER_SHARE = 1 / 60;
 const ABSENT_MS: number = 10 * 60_000;
 const AUDIT_EVERY_MS: number = 24 * 60 * 60_000;
 /** K1. */
@@ -94,10 +110,12 @@ export class Upkeep {
   #orphanBytes = 0;
   /** Orphans that were left, to a backup (K4) or to a client that reads them. */
   #hasLeftOrphans = false;
-  /** The last audit could not note all that has to go. */
+  /** The last audit could not note or decide all that has to go. */
   #hasMore = false;
   /** K2: copies that other nodes should have instead. Those that the owners do not have yet are asked for again and again. */
   #surplus: Pick<AuditResult, "surplus" | "version"> = { surplus: [], version: 0 };
+  /** K7: sessions and their nodes. */
+  #undecided: ReadonlyMap<number, number> = new Map();
   /** K6. */
   #needsSecondAudit = false;
   /** K6: the newest table under which all nodes have audited, and when this node learned that. */
@@ -137,7 +155,8 @@ export class Upkeep {
       damaged: stats?.damaged ?? 0,
       missing: this.#missing.size,
       lost: this.#lost,
-      orphanBytes: this.#orphanBytes,
+      orphanBytes: this.#orphanBytes + this.#options.releasedBytes(),
+      garbageBytes: stats === undefined ? 0 : stats.bytes - stats.liveBytes,
       surplus: this.#surplus.surplus.length,
       auditedVersion: this.#audited?.version ?? 0,
       auditedMsAgo: this.#audited === undefined ? -1 : Math.round(clock.monotonicMs() - this.#audited.atMs),
@@ -171,6 +190,9 @@ export class Upkeep {
     if (version === 0) return;
     const sessions = await sessionCount();
     if (sessions === 0) return;
+    this.#options.removeGarbage();
+    const reported = await this.#progressOf(this.#undecided);
+    if ([...reported.values()].some((progress) => progress !== undefined)) this.#hasMore = true; // K7
     const situation = `${version} ${sessions} ${losses()} ${absent.join()}`;
     const nowMs = ports.clock.monotonicMs();
     if (this.#isDue(situation, nowMs)) {
@@ -230,11 +252,15 @@ export class Upkeep {
   async #audit(absent: readonly NodeId[], situation: string): Promise<boolean> {
     const { ports, placement, store, references, liveSessions, blobBytes } = this.#options;
     const slots = Array.from({ length: BLOB_SLOTS }, (_, slot) => this.#mustHave(slot, absent));
+    let live: ReadonlyMap<number, number> = new Map();
     const result = await audit({
       clock: ports.clock,
       store: await store(),
       references,
-      liveSessions,
+      liveSessions: async () => {
+        live = await liveSessions();
+        return await this.#progressOf(live);
+      },
       mustHave: (slot) => slots[slot] === true,
       version: () => placement.version,
       seed: ports.random.below(2 ** 32),
@@ -253,8 +279,18 @@ export class Upkeep {
     ports.observer.observe({ type: "files-audited", level, ...counts, surplus: result.surplus.length, situation });
     this.#surplus = result;
     this.#hasMore = result.hasMore;
+    this.#undecided = new Map([...live].filter(([session]) => result.undecided.has(session)));
     await this.#deleteOrphans(result);
     return isCut;
+  }
+
+  /** What the nodes of these sessions report about them. */
+  async #progressOf(sessions: ReadonlyMap<number, number>): Promise<ReadonlyMap<number, SessionProgress | undefined>> {
+    const { nodes, placement, isConnected } = this.#options;
+    const writers = new Set(sessions.values());
+    const asked = placement.everybody.filter((node) => writers.has(node) && (node === nodes.self || isConnected(node)));
+    const reports = (await Promise.all(asked.map((node) => answerOf(nodes.progress(node))))).flat();
+    return new Map([...sessions.keys()].map((id) => [id, reports.find(({ session }) => session === id)]));
   }
 
   /** K3. */
@@ -286,9 +322,10 @@ export class Upkeep {
 
   /** A client may still read a file that was deleted: its blobs wait for the next audit, which follows soon. */
   async #deleteOrphans({ orphans }: AuditResult): Promise<void> {
-    const { nodes, placement, store, isHeld } = this.#options;
-    this.#hasLeftOrphans = orphans.length > 0 && (await isHeld()); // K4
-    if (this.#hasLeftOrphans) return;
+    const { nodes, placement, store, isHeld, ports, tuning } = this.#options;
+    this.#hasLeftOrphans = orphans.length > 0; // also if the next call fails
+    if (orphans.length === 0 || (await isHeld())) return; // K4
+    await sleep(ports.clock, (tuning?.checkMs ?? CHECK_MS) * READER_SHARE, this.#closing.signal);
     const opened = await store();
     let leftBytes = 0;
     for (let from = 0; opened !== undefined && from < orphans.length; from += BLOBS_A_REQUEST) {
@@ -346,7 +383,7 @@ export class Upkeep {
 }
 
 /** A node that does not answer has said nothing. */
-async function answerOf(answer: Promise<readonly number[]>): Promise<readonly number[]> {
+async function answerOf<T>(answer: Promise<readonly T[]>): Promise<readonly T[]> {
   try {
     return await answer;
   } catch (error) {

@@ -76,6 +76,7 @@ export class MetricsObserver implements Observer {
         this.set("filesLost", number(event["lost"]));
         this.set("filesDamaged", number(event["damaged"]));
         this.set("filesOrphanBytes", number(event["orphanBytes"]));
+        this.set("filesGarbageBytes", number(event["garbageBytes"]));
         break;
       case "disk-stalled":
       case "disk-recovered":

@@ -45,7 +45,8 @@ export type GaugeKey =
   | "filesMissing"
   | "filesLost"
   | "filesDamaged"
-  | "filesOrphanBytes";
+  | "filesOrphanBytes"
+  | "filesGarbageBytes";
 
 export type HistogramKey = "walFlushSeconds";
 
@@ -195,7 +196,12 @@ export const gauges: Readonly<Record<GaugeKey, Metric>> = {
   },
   filesOrphanBytes: {
     name: "althing_files_orphan_bytes",
-    help: "Bytes that no file needs any more and that are not deleted yet, because a client still reads them.",
+    help: "Bytes that no file needs any more and that are not deleted yet, usually because of a reader or a backup.",
+    labels: [],
+  },
+  filesGarbageBytes: {
+    name: "althing_files_garbage_bytes",
+    help: "Bytes of deleted files on this node's disk that compaction has not freed yet.",
     labels: [],
   },
 };

@@ -20,6 +20,7 @@ import {
   decodeBlobHeader,
   decodeRequest,
   encodeIndexes,
+  encodeProgress,
   encodeState,
   ReadAnswer,
 } from "./blob-wire.ts";
@@ -66,6 +67,8 @@ async function answer({ nodes, local }: BlobServerOptions, request: BlobRequest)
       return encodeIndexes(await nodes.keeps(self, request.ids, request.version));
     case "state":
       return encodeState(await nodes.state(self));
+    case "progress":
+      return encodeProgress(await nodes.progress(self));
     case "fetch":
       await nodes.fetch(self, request.ids);
       return EMPTY_BYTES;

@@ -3,7 +3,7 @@
  * Never change a number, because nodes of different versions call each other.
  */
 import { ByteReader, BytesError, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
-import { type BlobRun, BLOBS_A_REQUEST, READ_BYTES_MAX } from "../../fs/contents/blob-nodes.ts";
+import { type BlobRun, BLOBS_A_REQUEST, READ_BYTES_MAX, type SessionProgress } from "../../fs/contents/blob-nodes.ts";
 import type { UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import { BLOB_BYTES_MAX, blockCount } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
@@ -24,12 +24,19 @@ export type BlobRequest =
   | { readonly type: "being-read"; readonly ids: readonly BlobId[] }
   | { readonly type: "fetch"; readonly ids: readonly BlobId[] }
   | { readonly type: "keeps"; readonly version: number; readonly ids: readonly BlobId[] }
-  | { readonly type: "state" };
+  | { readonly type: "state" }
+  | { readonly type: "progress" };
 
-const codes = { put: 1, read: 2, delete: 3, "being-read": 4, fetch: 5, keeps: 6, state: 7 } as const satisfies Record<
-  BlobRequest["type"],
-  number
->;
+const codes = {
+  put: 1,
+  read: 2,
+  delete: 3,
+  "being-read": 4,
+  fetch: 5,
+  keeps: 6,
+  state: 7,
+  progress: 8,
+} as const satisfies Record<BlobRequest["type"], number>;
 
 export function encodeRequest(request: BlobRequest): Uint8Array {
   const out = new ByteWriter(request.type === "put" ? request.header.bodyBytes + 64 : 64).u8(codes[request.type]);
@@ -50,6 +57,7 @@ export function encodeRequest(request: BlobRequest): Uint8Array {
     case "fetch":
       return writeIds(out, request.ids).finish();
     case "state":
+    case "progress":
       return out.finish();
   }
 }
@@ -82,6 +90,8 @@ export function decodeRequest(bytes: Uint8Array): BlobRequest {
       return { type: "keeps", version: input.varint(), ids: readList(input, () => readId(input)) };
     case codes.state:
       return { type: "state" };
+    case codes.progress:
+      return { type: "progress" };
     default:
       throw new BytesError(`an unknown request about blobs: ${code}`);
   }
@@ -110,6 +120,10 @@ export const ReadAnswer = { bytes: 0, damaged: 1 } as const;
 
 export const encodeState = (state: UpkeepState): Uint8Array => utf8(JSON.stringify(state));
 export const decodeState = (bytes: Uint8Array): UpkeepState => JSON.parse(fromUtf8(bytes)) as UpkeepState; // from `encodeState`
+
+export const encodeProgress = (progress: readonly SessionProgress[]): Uint8Array => utf8(JSON.stringify(progress));
+export const decodeProgress = (bytes: Uint8Array): readonly SessionProgress[] =>
+  JSON.parse(fromUtf8(bytes)) as readonly SessionProgress[]; // from `encodeProgress`
 
 export function encodeIndexes(indexes: readonly number[]): Uint8Array {
   const out = new ByteWriter(64).varint(indexes.length);

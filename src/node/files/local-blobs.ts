@@ -11,6 +11,8 @@
  * X3. Reads take at most five eighths of what the disk works on at once, so that the log always finds a thread for its sync. That are 10 of 16 in a node
  *     that `cli/main.ts` starts, and 2 of 4 in a program that embeds one.
  *
+ * X4. On a full disk a blob waits for the compaction that its rejection starts, for a few seconds at most.
+ *
  * A failed disk ends the node, as it does for the log: a later success would prove nothing (`ports/disk.ts`).
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -21,7 +23,7 @@ import { runOf } from "../../fs/contents/content-blobs.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
-import { BlobStore, type NewBlob } from "../../storage/blobs/blob-store.ts";
+import { BlobStore, type BlobStoreOptions, type NewBlob } from "../../storage/blobs/blob-store.ts";
 import { ReadBuffers } from "../../storage/blobs/read-buffers.ts";
 
 export interface LocalBlobsOptions {
@@ -31,6 +33,7 @@ export interface LocalBlobsOptions {
   /** How long the oldest write of the log has waited for the disk. */
   readonly logWaitsMs: () => number;
   readonly fail: (error: unknown) => void;
+  readonly tuning?: Pick<BlobStoreOptions, "segmentBytes" | "copyBytes" | "tidyMs"> | undefined;
 }
 
 /** In the data folder. */
@@ -46,6 +49,10 @@ const LOG_PAUSES = 100;
 /** X3 */
 const READS_SHARE = 5 / 8;
 const OPERATIONS_MAX = 16;
+/** X4. Free space is measured every 20 ms on a full disk, and the attempt that starts a measurement does not see it. */
+const FULL_PAUSE_MS = 50;
+const FULL_PAUSES = 60;
+const PAUSES_AFTER_COMPACTION = 3;
 /** X1. */
 const RELEASED_MAX = 10_000;
 /** Looked up or deleted in one turn. */
@@ -89,6 +96,19 @@ export class LocalBlobs {
   async put(blob: NewBlob): Promise<void> {
     const { ports, logWaitsMs } = this.#options;
     for (let i = 0; i < LOG_PAUSES && logWaitsMs() > LOG_WAITS_MS; i++) await sleep(ports.clock, LOG_PAUSE_MS); // X2
+    for (let pauses = 0, pausesMax = 0; ; pauses++) {
+      try {
+        return await this.#put(blob);
+      } catch (error) {
+        if (!hasCode(error, "DISK_FULL")) throw error;
+        if ((await this.#store)?.isCompacting === true) pausesMax = pauses + PAUSES_AFTER_COMPACTION;
+        if (pauses >= Math.min(pausesMax, FULL_PAUSES)) throw error;
+      }
+      await sleep(ports.clock, FULL_PAUSE_MS); // X4
+    }
+  }
+
+  async #put(blob: NewBlob): Promise<void> {
     await this.#watched(async () => {
       const store = await this.#opened();
       // X1: asked in the turn in which the store hears of the blob. A deletion that comes later waits for it there.
@@ -151,6 +171,7 @@ export class LocalBlobs {
     if (this.#store !== undefined) return this.#store;
     const { ports, hasRoomFor } = this.#options;
     const opened = BlobStore.open(ports, {
+      ...this.#options.tuning,
       folder: BLOBS_FOLDER,
       hasRoomFor,
       failed: (error) => this.#fail(error),

@@ -13,7 +13,7 @@ import { BlobIds } from "../../fs/contents/blob-ids.ts";
 import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { demandSession, liveSessions, sessionCount } from "../../fs/contents/sessions.ts";
-import { openObjectStore } from "../../fs/objects/database-object-store.ts";
+import { type ObjectStoreTuning, openObjectStore } from "../../fs/objects/database-object-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
 import { FilesReporter } from "../../fs/upkeep/files-report.ts";
@@ -28,13 +28,12 @@ import type { BlobStore } from "../../storage/blobs/blob-store.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
-import { LocalBlobs } from "./local-blobs.ts";
+import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
 import { PeerBlobs } from "./peer-blobs.ts";
 
 /** Settings that a node's configuration does not have. */
-export interface FilesTuning {
-  /** Default 8 MiB. */
-  readonly blobBytes?: number;
+export interface FilesTuning extends ObjectStoreTuning {
+  readonly store?: LocalBlobsOptions["tuning"];
   readonly upkeep?: UpkeepTuning;
   /** Default 8 MiB: a disk of 10 TB takes two weeks. */
   readonly scrubBytesPerSecond?: number;
@@ -70,7 +69,13 @@ export class NodeFiles implements BlobExport {
     const { ports, wal } = runtime;
     const fail = (error: unknown): void => runtime.fail(error);
     const hasRoomFor = (bytes: number): boolean => wal.takeRoom(bytes);
-    const local = await LocalBlobs.open({ ports, hasRoomFor, logWaitsMs: () => wal.oldestOpenMs(), fail });
+    const local = await LocalBlobs.open({
+      ports,
+      hasRoomFor,
+      logWaitsMs: () => wal.oldestOpenMs(),
+      fail,
+      tuning: options.tuning.store,
+    });
     return new NodeFiles(options, local);
   }
 
@@ -89,12 +94,17 @@ export class NodeFiles implements BlobExport {
       local,
       calls,
       isConnected: (node: NodeId) => peers.isConnected(node),
-      here: () => ({ openReads: contents.openReads, upkeep, fetch: (ids) => contents.fetcher.add(ids) }),
+      here: () => ({
+        openReads: contents.openReads,
+        upkeep,
+        fetch: (ids) => contents.fetcher.add(ids),
+        progress: () => blobIds.progress(),
+      }),
     });
     const countSessions = (): Promise<number> => sessionCount(database);
     const reporter = new FilesReporter({ nodes, placement, sessionCount: countSessions });
     this.#reporter = reporter;
-    const ids = new BlobIds({
+    const blobIds = new BlobIds({
       db: database,
       clock: ports.clock,
       random: ports.random,
@@ -112,7 +122,7 @@ export class NodeFiles implements BlobExport {
       giveBack: (part) => local.readBuffers.give(part),
       report: () => reporter.report(),
       isHeld,
-      newId: (size) => ids.newId(size),
+      ids: blobIds,
       putHere: (blob) => nodes.put(self, blob, new AbortController().signal),
     });
     scope.own(contents);
@@ -144,7 +154,12 @@ export class NodeFiles implements BlobExport {
       references: () => references(database, ports.clock),
       liveSessions: () => liveSessions(database, (node) => placement.everybody.some((id) => id === node)),
       sessionCount: countSessions,
-      renewSession: () => ids.renew(),
+      renewSession: () => {
+        if (contents.releases.takeMissed(isConnected)) blobIds.requestAudit();
+        return blobIds.renew();
+      },
+      removeGarbage: () => objects.removeGarbage(),
+      releasedBytes: () => contents.releases.bytes,
       isHeld,
       blobBytes,
       ...(tuning.upkeep === undefined ? {} : { tuning: tuning.upkeep }),

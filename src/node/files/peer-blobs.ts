@@ -11,7 +11,7 @@
  */
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
-import type { BlobNodes, BlobRun } from "../../fs/contents/blob-nodes.ts";
+import type { BlobNodes, BlobRun, SessionProgress } from "../../fs/contents/blob-nodes.ts";
 import { ByteGate } from "../../fs/contents/byte-gate.ts";
 import type { OpenReads } from "../../fs/contents/open-reads.ts";
 import type { Upkeep } from "../../fs/upkeep/upkeep.ts";
@@ -26,6 +26,7 @@ import {
   type BlobHeader,
   type BlobRequest,
   decodeIndexes,
+  decodeProgress,
   decodeState,
   encodeBlobHeader,
   encodeRequest,
@@ -46,6 +47,7 @@ export interface LocalAnswers {
   readonly openReads: OpenReads;
   readonly upkeep: Pick<Upkeep, "keeps" | "state">;
   fetch(ids: readonly BlobId[]): void;
+  progress(): readonly SessionProgress[];
 }
 
 /** A blob up to this size travels as one call. */
@@ -105,6 +107,11 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes {
   async state(node: NodeId): Promise<UpkeepState> {
     if (node === this.self) return await this.#options.here().upkeep.state();
     return decodeState(await this.#ask(node, { type: "state" }));
+  }
+
+  async progress(node: NodeId): Promise<readonly SessionProgress[]> {
+    if (node === this.self) return this.#options.here().progress();
+    return decodeProgress(await this.#ask(node, { type: "progress" }));
   }
 
   #ask(node: NodeId, request: BlobRequest, signal?: AbortSignal): Promise<Uint8Array> {

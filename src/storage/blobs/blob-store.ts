@@ -39,6 +39,7 @@ import type { SegmentTable } from "./segment-table.ts";
 
 const SEGMENT_BYTES = 256 * 1024 * 1024;
 const COPY_BYTES = 4 * 1024 * 1024;
+const TIDY_MS = 30_000;
 const OPEN_FILES_MAX = 256;
 /** Bodies that wait for the disk. More would only wait longer. */
 const PENDING_BYTES_MAX = 64 * 1024 * 1024;
@@ -52,6 +53,8 @@ export interface BlobStoreOptions {
   readonly segmentBytes?: number;
   /** How much a compaction copies at once, default 4 MiB. Puts come in between. */
   readonly copyBytes?: number;
+  /** How long after a deletion the open segment is compacted too (`compactor.ts`). Default 30 s. */
+  readonly tidyMs?: number;
   /** Default 64 MiB. Beyond it a put fails with GROUP_OVERLOADED. */
   readonly pendingBytesMax?: number;
   /** For those who give back what `read` returns. */
@@ -123,7 +126,7 @@ export class BlobStore {
       damagedBytes: found.damagedBytes,
       tookMs: ports.clock.monotonicMs() - startMs,
     });
-    store.#compactor.start();
+    store.#compactor.noteGarbage();
     return store;
   }
 
@@ -152,12 +155,13 @@ export class BlobStore {
     this.#marks = new MarkQueue(parts.log, ports.clock);
     this.#marks.onWritten = (segment, marks) => {
       this.#segments.addMarks(segment, marks);
-      this.#compactor.start();
+      this.#compactor.noteGarbage();
     };
     this.#compactor = new Compactor(ports, {
       ...parts,
       marks: this.#marks,
       copyBytes: options.copyBytes ?? COPY_BYTES,
+      tidyMs: options.tidyMs ?? TIDY_MS,
       hasRoom: () => options.hasRoomFor(0),
       damaged: ({ id }) => this.#reportDamage(id),
     });
@@ -171,6 +175,11 @@ export class BlobStore {
       liveBytes: this.#segments.liveBytes,
       damaged: this.#damaged.size,
     };
+  }
+
+  /** True while space is being freed. */
+  get isCompacting(): boolean {
+    return this.#compactor.isWorking;
   }
 
   /** The size and slot of a blob that is durable here. */
@@ -221,6 +230,7 @@ export class BlobStore {
     if (this.#log.pendingBytes > 0 && this.#log.pendingBytes + bodyBytes > pendingMax) {
       throw new AlthingError("GROUP_OVERLOADED", `Cannot store blob ${text}: ${pendingMax} bytes wait for the disk`);
     }
+    this.#compactor.notePut();
     const stored = this.#store(blob, bodyBytes);
     this.#pending.set(text, stored);
     try {
@@ -272,7 +282,7 @@ export class BlobStore {
     }
     // Also if there is nothing to mark: an earlier deletion of the same blobs may not be durable yet.
     const marked = this.#marks.add(places);
-    this.#compactor.start();
+    if (count > 0) this.#compactor.noteGarbage();
     await marked;
     return count;
   }

@@ -82,7 +82,10 @@ test("B3: a deletion during a compaction reaches the copies, whenever it comes",
     const world = await prepared();
     let deleted: Promise<unknown> | undefined;
     const reached = at(world, nth, () => {
-      deleted = world.store.delete(later).then(() => world.disk.losePowerAfter(0));
+      // A disk never calls into the store, so the deletion starts after the disk's method has returned.
+      deleted = microtasks(1)
+        .then(() => world.store.delete(later))
+        .then(() => world.disk.losePowerAfter(0));
     });
     await Promise.all([world.store.delete(first), settle()]);
     happened = reached();

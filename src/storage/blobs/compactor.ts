@@ -9,7 +9,12 @@
  *
  * If the node ends in between, the next start takes the newest record and marks the other one.
  *
- * The segment that is written to is left alone as long as there is room. On a full disk it never becomes full, so then it is retired and compacted too.
+ * Which segments are compacted depends on the load, because most blobs in the open segment of a busy store are deleted
+ * soon, and copying takes bandwidth from puts:
+ *
+ *     at once                                   full segments with 30 % garbage; on a full disk also the open one
+ *     `tidyMs` after a deletion                 also the open segment, which is retired first
+ *     after `tidyMs` without puts and marks     all segments with 10 % garbage
  */
 import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -26,6 +31,8 @@ import type { SegmentTable } from "./segment-table.ts";
 
 /** After a full disk. */
 const RETRY_MS = 1_000;
+/** Less garbage in the open segment is not worth a new file. */
+const RETIRED_BYTES_MIN = 64 * 1024;
 
 export interface CompactorParts {
   readonly files: BlobFiles;
@@ -38,6 +45,7 @@ export interface CompactorParts {
   readonly withGaps: ReadonlySet<number>;
   /** Copied at once. */
   readonly copyBytes: number;
+  readonly tidyMs: number;
   /** False: the disk is nearly full, and the segment with the least to copy comes first. */
   readonly hasRoom: () => boolean;
   readonly damaged: (blob: IndexEntry) => void;
@@ -57,6 +65,14 @@ export class Compactor {
   #retry: Timer | undefined;
   /** A put was refused for want of room, since the last segment was retired. */
   #isShort = false;
+  /** Runs from a deletion until the store has been idle. */
+  #tidyTimer: Timer | undefined;
+  /** No put or mark has come since `#tidyTimer` was set. */
+  #isQuiet = false;
+  /** Set by `#tidyTimer`: the segment that was open then may be retired. */
+  #tidied: number | undefined;
+  /** Set by `#tidyTimer` if the store was quiet, until the next put or mark. */
+  #isIdle = false;
   #closed = false;
 
   constructor(ports: Pick<Ports, "kernels" | "clock" | "observer">, parts: CompactorParts) {
@@ -69,6 +85,35 @@ export class Compactor {
     if (this.#closed || this.#work !== undefined || this.#next() === undefined) return;
     this.#work = this.#run().finally(() => {
       this.#work = undefined;
+    });
+  }
+
+  get isWorking(): boolean {
+    return this.#work !== undefined;
+  }
+
+  /** Records have been marked as garbage, or were found so at the start. */
+  noteGarbage(): void {
+    this.notePut();
+    if (this.#tidyTimer === undefined && !this.#closed) this.#armTidy();
+    this.start();
+  }
+
+  notePut(): void {
+    // An idle compaction that is interrupted resumes after the next quiet period.
+    if (this.#isIdle && this.isWorking && !this.#closed) this.#armTidy();
+    this.#isQuiet = false;
+    this.#isIdle = false;
+  }
+
+  #armTidy(): void {
+    this.#isQuiet = true;
+    this.#tidyTimer = this.#ports.clock.timer(this.#parts.tidyMs, () => {
+      this.#tidyTimer = undefined;
+      this.#tidied = this.#parts.log.activeSegment;
+      this.#isIdle = this.#isQuiet;
+      if (!this.#isIdle) this.#armTidy();
+      this.start();
     });
   }
 
@@ -85,6 +130,7 @@ export class Compactor {
   async close(): Promise<void> {
     this.#closed = true;
     this.#retry?.cancel();
+    this.#tidyTimer?.cancel();
     await this.idle();
   }
 
@@ -106,13 +152,16 @@ export class Compactor {
     const active = log.activeSegment;
     const isRoomy = hasRoom();
     const mayRetire = (segment: number): boolean =>
-      (this.#isShort || !isRoomy) && segments.garbageBytes(segment) >= copyBytes;
+      ((this.#isShort || !isRoomy) && segments.garbageBytes(segment) >= copyBytes) ||
+      (segment === this.#tidied && segments.garbageBytes(segment) >= Math.min(copyBytes, RETIRED_BYTES_MIN));
     const mayGo = (segment: number): boolean =>
       (segment !== active || mayRetire(segment)) &&
       !withGaps.has(segment) &&
       !this.#stuck.has(segment) &&
       (this.#retry === undefined || segments.neededBytes(segment) === 0);
-    return segments.worst(mayGo, { hasRoom: isRoomy, copyBytes });
+    const next = segments.worst(mayGo, { hasRoom: isRoomy, copyBytes, isIdle: this.#isIdle });
+    if (next === undefined && this.#retry === undefined) this.#tidied = undefined;
+    return next;
   }
 
   async #run(): Promise<void> {

@@ -8,6 +8,8 @@ import type { Place } from "./blob-index.ts";
 const MARK_BYTES = 8;
 /** Garbage above this share makes a segment worth copying. */
 const GARBAGE_SHARE = 0.3;
+/** The same for a store that has nothing else to do. */
+const IDLE_GARBAGE_SHARE = 0.1;
 
 interface Segment {
   endBytes: number;
@@ -93,18 +95,23 @@ export class SegmentTable {
    */
   worst(
     mayGo: (segment: number) => boolean,
-    { hasRoom, copyBytes }: { readonly hasRoom: boolean; readonly copyBytes: number },
+    {
+      hasRoom,
+      copyBytes,
+      isIdle = false,
+    }: { readonly hasRoom: boolean; readonly copyBytes: number; readonly isIdle?: boolean },
   ): number | undefined {
     let worst: number | undefined;
     let worstRank = Number.NEGATIVE_INFINITY;
-    for (const segment of this.#sparse) {
+    const shareMin = isIdle ? IDLE_GARBAGE_SHARE : GARBAGE_SHARE;
+    for (const segment of isIdle ? this.#segments.keys() : this.#sparse) {
       if (!mayGo(segment)) continue;
       const { endBytes } = this.#at(segment);
       const neededBytes = this.neededBytes(segment);
       const batchesBytes = SECTOR_BYTES * (2 + neededBytes / copyBytes);
       const share = neededBytes === 0 ? 1 : 1 - (neededBytes + batchesBytes) / endBytes;
       const rank = hasRoom ? share : -neededBytes;
-      if (share < GARBAGE_SHARE || rank <= worstRank) continue;
+      if (share < shareMin || rank <= worstRank) continue;
       worst = segment;
       worstRank = rank;
     }

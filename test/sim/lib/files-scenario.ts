@@ -7,8 +7,7 @@
  * - Puts, renames of folders and appends that meet at the same names are atomic and linearizable (`file-names.ts`).
  * - So are puts of new names on all nodes at once, whose reads are guessed (`file-claims.ts`).
  * - Copies that move to other nodes arrive there, and none is given up before (`file-moves.ts`).
- * - Some time later every node has an intact copy of each blob that it should have, and none of what nobody names any more. Only blobs of
- *   sessions that can still commit may be left.
+ * - Some time later every node has an intact copy of each blob that it should have, and none of what nobody names any more.
  */
 import { crc32 } from "node:zlib";
 import { assert } from "../../../src/base/assert.ts";
@@ -19,10 +18,10 @@ import type { Database } from "../../../src/database/database.ts";
 import { jsonValues } from "../../../src/database/value-codec.ts";
 import { partsOf } from "../../../src/fs/contents/content-blobs.ts";
 import type { Content } from "../../../src/fs/contents/content-store.ts";
-import { liveSessions, sessionCount } from "../../../src/fs/contents/sessions.ts";
+import { sessionCount } from "../../../src/fs/contents/sessions.ts";
 import type { ObjectStore } from "../../../src/fs/objects/object-store.ts";
 import { references } from "../../../src/fs/objects/references.ts";
-import type { NodeFiles } from "../../../src/node/files/node-files.ts";
+import type { FilesTuning, NodeFiles } from "../../../src/node/files/node-files.ts";
 import { AlthingNode } from "../../../src/node/node.ts";
 import type { KeyspaceAdmin } from "../../../src/node/tablets/keyspace-admin.ts";
 import type { Ports } from "../../../src/ports/ports.ts";
@@ -369,9 +368,7 @@ const blobsWithNames = async (node: FilesNode): Promise<readonly BlobId[]> =>
 /** Compares the disks of all nodes with what the rows name, without asking those who should have seen to it. */
 async function wrongCopy(client: Client): Promise<string | undefined> {
   const named = new Map<string, NamedBlob>();
-  const live = new Set<number>();
   const look = async (node: FilesNode): Promise<undefined> => {
-    for (const session of await liveSessions(node.database, () => true)) live.add(session);
     for (const blob of await namedBlobs(node)) named.set(blobIdText(blob.id), blob);
   };
   const compare = async ({ node, files }: FilesNode): Promise<string | undefined> => {
@@ -384,7 +381,7 @@ async function wrongCopy(client: Client): Promise<string | undefined> {
     }
     for (let part = 0; store !== undefined && part < INDEX_PARTS; part++) {
       for (const { id } of store.blobsOf(part)) {
-        const isExpected = live.has(id.session) || named.get(blobIdText(id))?.owners.includes(self) === true;
+        const isExpected = named.get(blobIdText(id))?.owners.includes(self) === true;
         if (!isExpected) {
           const owners = named.get(blobIdText(id))?.owners.join() ?? "nobody";
           return `node ${self} has blob ${blobIdText(id)}, which ${owners} should have`;
@@ -474,7 +471,13 @@ function bytesOf(seed: number, from: number, to: number): Uint8Array {
 
 // ── Nodes ──
 
-async function startNode(ports: Ports, id: number, nodes: number, { consensus }: FilesRunOptions): Promise<FilesNode> {
+export async function startNode(
+  ports: Ports,
+  id: number,
+  nodes: number,
+  { consensus }: FilesRunOptions,
+  tuning: FilesTuning = { blobBytes: BLOB_BYTES, upkeep: { checkMs: 1_500, absentMs: 20_000, restShare: 1 } },
+): Promise<FilesNode> {
   const address = (member: number): string => `node-${member}:7401`;
   const config = {
     ...nodeDefaults,
@@ -493,9 +496,7 @@ async function startNode(ports: Ports, id: number, nodes: number, { consensus }:
     walSegmentBytes: 64 * 1024,
     limits: { ...defaultLimits, diskReserveBytes: 256 * 1024, dirtyBytesMax: 64 * 1024, logBytesKept: 32 * 1024 },
   };
-  const node = await AlthingNode.open(ports, memoryEngineOpener(ports), config, {
-    files: { blobBytes: BLOB_BYTES, upkeep: { checkMs: 1_500, absentMs: 20_000, restShare: 1 } },
-  });
+  const node = await AlthingNode.open(ports, memoryEngineOpener(ports), config, { files: tuning });
   const { files, keyspace } = node;
   assert(files !== undefined && keyspace !== undefined, "a node with files");
   return {

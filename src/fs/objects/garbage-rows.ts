@@ -1,0 +1,37 @@
+/** The entries that tell `garbage.ts` what to remove. */
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import type { Tuple } from "../../keyspace/tuple.ts";
+import type { TransactionRows } from "../transaction-rows.ts";
+import { garbageKey } from "./object-keys.ts";
+
+export type GarbageRow =
+  | ({ readonly type: "parts" } & EndedUpload)
+  | { readonly type: "bucket" }
+  | { readonly type: "layout" }
+  | ({ readonly type: "snapshot" } & KeptRows);
+
+/** The bucket that still counts the garbage, unless it was deleted. */
+export interface CountingBucket {
+  readonly bucket: string;
+  readonly bucketId: string;
+}
+
+export interface EndedUpload extends CountingBucket {
+  /** The numbers of the parts that the completed object does not use. Absent: the upload was aborted. */
+  readonly unused?: readonly number[];
+}
+
+/** What a snapshot that is gone has kept (`snapshots.ts`). */
+export interface KeptRows extends CountingBucket {
+  /** Up to here it is done. */
+  readonly after?: Tuple;
+}
+
+export const encodeGarbage = (row: GarbageRow): Uint8Array => utf8(JSON.stringify(row));
+export const decodeGarbage = (bytes: Uint8Array): GarbageRow => JSON.parse(fromUtf8(bytes)) as GarbageRow; // written above
+
+/** `id` must have no entry yet. After the commit the caller starts the removal, or sets `Work.hasGarbage`. */
+export function addGarbage(rows: TransactionRows, id: string, row: GarbageRow): void {
+  rows.noteAbsent(garbageKey(id));
+  rows.put(garbageKey(id), encodeGarbage(row));
+}

@@ -1,0 +1,112 @@
+/**
+ * Reference counts of blobs that several rows name: copies, copied parts, and rows that snapshots keep (ADR 62).
+ *
+ * A blob has one reference for each extent that covers it, in the row of a version, a layout or a part. Only the
+ * references beyond the first are stored, so an object that is never copied costs no extra row and no extra read.
+ *
+ *     put a                      blobs 40 and 41         no row
+ *     copy blob 41 as a part     41 has 1 extra
+ *     delete a                   40 is released          41 has none, and its row is removed
+ *     abort the upload           41 is released
+ *
+ * C1. A blob is released exactly once, by the transaction that drops its last reference.
+ * C2. Every version or part that names a blob with extra references has `isShared` set. The others skip the lookup.
+ */
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import type { Tuple } from "../../keyspace/tuple.ts";
+import { blobCount, bytesIn, FIRST_RUN } from "../contents/content-blobs.ts";
+import type { Extent } from "../contents/content-store.ts";
+import type { TransactionRows } from "../transaction-rows.ts";
+import type { Work } from "./change-queue.ts";
+import { sharedKey } from "./object-keys.ts";
+
+/**
+ * Blobs of a large content whose counts are in one row: 2 GiB. A content of one blob has its own row, so that copies
+ * of unrelated objects do not conflict.
+ */
+export const GROUP_BLOBS = 256;
+
+/** The blobs of an extent whose counts are in one row. */
+interface Group {
+  readonly key: Tuple;
+  readonly extent: Extent;
+  /** The counter of the row's first blob. */
+  readonly base: number;
+  readonly from: number;
+  readonly to: number;
+}
+
+export class SharedBlobs {
+  readonly #blobBytes: number;
+
+  constructor(blobBytes: number) {
+    this.#blobBytes = blobBytes;
+  }
+
+  /** Adds a reference to each blob of each extent. The caller is responsible for C2. */
+  async share(rows: TransactionRows, extents: readonly Extent[]): Promise<void> {
+    for (const { key, base, from, to } of await this.#load(rows, extents)) {
+      const counts = await read(rows, key);
+      while (counts.length < to - base) counts.push(0);
+      for (let i = from - base; i < to - base; i++) counts[i] = (counts[i] ?? 0) + 1;
+      write(rows, key, counts);
+    }
+  }
+
+  /** C1. Drops a reference to each blob of each extent, and releases the blobs that have none left. */
+  async drop({ rows, released }: Work, extents: readonly Extent[], isShared: boolean): Promise<void> {
+    const unused = isShared ? await this.#dropShared(rows, extents) : extents;
+    if (unused.length > 0) released.push({ type: "blobs", byteCount: bytesIn(unused), extents: unused });
+  }
+
+  async #dropShared(rows: TransactionRows, extents: readonly Extent[]): Promise<readonly Extent[]> {
+    const unused: Extent[] = [];
+    for (const { key, extent, base, from, to } of await this.#load(rows, extents)) {
+      const counts = await read(rows, key);
+      let first = from;
+      for (let counter = from; counter <= to; counter++) {
+        const extra = counts[counter - base] ?? 0;
+        if (counter < to && extra === 0) continue;
+        if (first < counter) unused.push(this.#blobsOf(extent, first, counter));
+        if (counter < to) counts[counter - base] = extra - 1;
+        first = counter + 1;
+      }
+      write(rows, key, counts);
+    }
+    return unused;
+  }
+
+  /** The blobs of an extent with the counters from `from` up to `to`. */
+  #blobsOf({ session, first, skip = 0, byteCount }: Extent, from: number, to: number): Extent {
+    const endBytes = Math.min(skip + byteCount, (to - first) * this.#blobBytes);
+    return { session, first: from, byteCount: endBytes - (from - first) * this.#blobBytes };
+  }
+
+  /** Reads the rows of all groups in one call. */
+  async #load(rows: TransactionRows, extents: readonly Extent[]): Promise<readonly Group[]> {
+    const groups: Group[] = [];
+    for (const extent of extents) {
+      const end = extent.first + blobCount(extent, this.#blobBytes);
+      for (let from = extent.first; from < end; ) {
+        const size = from < FIRST_RUN ? 1 : GROUP_BLOBS;
+        const base = from - (from % size);
+        const to = Math.min(end, base + size);
+        groups.push({ key: sharedKey(extent.session, base), extent, base, from, to });
+        from = to;
+      }
+    }
+    await rows.load(groups.map(({ key }) => key));
+    return groups;
+  }
+}
+
+async function read(rows: TransactionRows, key: Tuple): Promise<number[]> {
+  const stored = await rows.get(key);
+  return stored === undefined ? [] : (JSON.parse(fromUtf8(stored)) as number[]); // written below
+}
+
+function write(rows: TransactionRows, key: Tuple, counts: readonly number[]): void {
+  const length = counts.findLastIndex((extra) => extra > 0) + 1;
+  if (length === 0) rows.delete(key);
+  else rows.put(key, utf8(JSON.stringify(counts.slice(0, length))));
+}
