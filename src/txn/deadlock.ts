@@ -13,6 +13,8 @@
  * D3. Age alone never aborts a transaction.
  * D4. A cycle is found by its oldest member, because probes go only to younger transactions. So in a queue for one key,
  *     where each waits for all before it, a new waiter costs one or two probes and not one for each pair.
+ * D5. If a member of the cycle waits only for requests ahead of it in a queue, no transaction is aborted: that member
+ *     overtakes them. PostgreSQL calls such a wait a soft edge (src/backend/storage/lmgr/README).
  *
  * Example: T1 is older than T2. T1 holds a and wants b; T2 holds b and wants a.
  *
@@ -26,6 +28,11 @@ import { keyName } from "./key-name.ts";
 import type { TransactionId } from "./tablet-protocol.ts";
 import { compareAges, processOf } from "./transaction-id.ts";
 
+interface QueuedRequest {
+  readonly transaction: TransactionId;
+  readonly key: Uint8Array;
+}
+
 export type DeadlockMessage =
   /** From a tablet's leader to the gateway of `transaction`: it waits for `key`. */
   | {
@@ -33,6 +40,8 @@ export type DeadlockMessage =
       readonly transaction: TransactionId;
       readonly key: Uint8Array;
       readonly holders: readonly TransactionId[];
+      /** D5. `holders` are only ahead in the queue. */
+      readonly isQueued?: boolean;
     }
   /**
    * To the gateway of `holder`. The last transaction in `path` waits for it at `key`; the first one started the probe.
@@ -43,6 +52,8 @@ export type DeadlockMessage =
       readonly path: readonly TransactionId[];
       readonly holder: TransactionId;
       readonly key: Uint8Array;
+      /** D5. The first soft edge of the path. */
+      readonly queued?: QueuedRequest;
     }
   /** To the gateway of `transaction`: abort it. */
   | { readonly type: "victim"; readonly transaction: TransactionId; readonly cycle: readonly TransactionId[] };
@@ -72,12 +83,14 @@ export type DeadlockEffect =
   /** To the gateway of `process`, which may be this one. */
   | { readonly type: "message"; readonly process: number; readonly message: DeadlockMessage }
   | { readonly type: "abort"; readonly transaction: TransactionId; readonly cycle: readonly TransactionId[] }
-  /** Send an `unlock` to the tablet that holds the key. */
+  /** Send this request to the tablet that holds the key. */
+  | { readonly type: "overtake"; readonly transaction: TransactionId; readonly key: Uint8Array }
   | { readonly type: "unlock"; readonly transaction: TransactionId; readonly key: Uint8Array };
 
 interface Edge {
   readonly key: Uint8Array;
   readonly holders: readonly TransactionId[];
+  readonly isQueued: boolean;
   readonly heardMs: number;
   /** How often the tablet has reported it. */
   readonly count: number;
@@ -126,24 +139,25 @@ export class DeadlockDetector {
   }
 
   #blocked(
-    { transaction, key, holders }: Extract<DeadlockMessage, { readonly type: "blocked" }>,
+    { transaction, key, holders, isQueued = false }: Extract<DeadlockMessage, { readonly type: "blocked" }>,
     nowMs: number,
   ): readonly DeadlockEffect[] {
     const waits = this.#waits.get(transaction);
     if (waits === undefined) return [{ type: "unlock", transaction, key }];
     const name = keyName(key);
     const count = (waits.get(name)?.count ?? 0) + 1;
-    waits.set(name, { key, holders, heardMs: nowMs, count });
+    waits.set(name, { key, holders, isQueued, heardMs: nowMs, count });
     const round = ++this.#rounds;
     // Each report also checks one holder, whatever its age: it may have ended.
     const asked = holders[count % holders.length];
+    const soft = isQueued ? { queued: { transaction, key } } : {};
     return holders
       .filter((holder) => holder === asked || isYounger(holder, transaction)) // D4
-      .map((holder) => probeTo({ type: "probe", round, path: [transaction], holder, key }));
+      .map((holder) => probeTo({ type: "probe", round, path: [transaction], holder, key, ...soft }));
   }
 
   #probed(
-    { round, path, holder, key }: Extract<DeadlockMessage, { readonly type: "probe" }>,
+    { round, path, holder, key, queued }: Extract<DeadlockMessage, { readonly type: "probe" }>,
     nowMs: number,
   ): readonly DeadlockEffect[] {
     if (!this.#waits.has(holder)) return [{ type: "unlock", transaction: holder, key }];
@@ -151,17 +165,20 @@ export class DeadlockDetector {
     if (edges.length === 0) return NOTHING;
     const [first] = path;
     if (first === undefined) return NOTHING;
+    if (first === holder && queued !== undefined) return [{ type: "overtake", ...queued }]; // D5
     if (first === holder) return this.#foundCycle(path, nowMs);
     // A cycle that does not contain the transaction that started the probe is found by one of its own members.
     if (path.includes(holder) || path.length >= this.#options.pathMax || !this.#isNew(`${round} ${first} ${holder}`)) {
       return NOTHING;
     }
     const longer = [...path, holder];
-    return edges.flatMap((edge) =>
-      edge.holders
+    return edges.flatMap((edge) => {
+      const firstQueued = queued ?? (edge.isQueued ? { transaction: holder, key: edge.key } : undefined);
+      const soft = firstQueued === undefined ? {} : { queued: firstQueued };
+      return edge.holders
         .filter((next) => next === first || isYounger(next, first)) // D4
-        .map((next) => probeTo({ type: "probe", round, path: longer, holder: next, key: edge.key })),
-    );
+        .map((next) => probeTo({ type: "probe", round, path: longer, holder: next, key: edge.key, ...soft }));
+    });
   }
 
   /** D2 */

@@ -48,6 +48,16 @@ export interface LockedKey {
   readonly grant?: number;
 }
 
+/** How often a transaction has released locks without ending (L7 of `tablet/lock-table.ts`). Absent: 0. */
+export type LockEpoch = number;
+
+export interface PartialUnlock {
+  /** Locks that were requested in this epoch or a later one are not affected. */
+  readonly epoch: LockEpoch;
+  /** The locks are downgraded to this strength. undefined: they are released. */
+  readonly keep: LockStrength | undefined;
+}
+
 export type GrantedLock = Required<LockedKey>;
 
 /** A lock, and the newest version of its key. `grant`: a number that no other grant of this tablet ever has, under any leader. */
@@ -123,10 +133,11 @@ export type TabletRequest =
       readonly key: Uint8Array;
       readonly strength: LockStrength;
       readonly waitMs: number;
+      readonly epoch?: LockEpoch;
     }
   /**
-   * Locks `shared` (`key-share`) and those of `keys` that are free, without waiting (`gateway/locked-read.ts`). The answer is `locked-values`, or `done`:
-   * then nothing was locked.
+   * Locks `shared` (`key-share`), and `keys` up to the first one that is not free, without waiting
+   * (`gateway/locked-read.ts`). The answer is `locked-values`, or `done`: then nothing was locked.
    */
   | {
       readonly type: "locked-read";
@@ -138,12 +149,21 @@ export type TabletRequest =
       readonly strength: LockStrength;
       /** Only if this leader has granted this lock, and the transaction still has it. */
       readonly witness: Pick<GrantedLock, "key" | "grant"> | undefined;
+      readonly epoch?: LockEpoch;
     }
   /**
    * Releases a transaction's locks on these keys: after rolling back to a savepoint, or at the end of a transaction
    * that does not commit.
    */
-  | { readonly type: "unlock"; readonly transaction: TransactionId; readonly keys: readonly Uint8Array[] }
+  | {
+      readonly type: "unlock";
+      readonly transaction: TransactionId;
+      readonly keys: readonly Uint8Array[];
+      /** Absent: the transaction has ended. */
+      readonly partial?: PartialUnlock;
+    }
+  /** Grants the transaction's waiting request for this key if no holder conflicts with it (D5 of `deadlock.ts`). */
+  | { readonly type: "overtake"; readonly transaction: TransactionId; readonly key: Uint8Array }
   /**
    * For a tablet that the transaction read or locked, but did not write: everything in `work` still holds at `at`, and
    * the tablet lets no later write change that. Makes no log entry.

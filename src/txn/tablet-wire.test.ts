@@ -91,6 +91,24 @@ const request: fc.Arbitrary<TabletRequest> = fc.oneof(
     witness: optional(fc.record({ key, grant: fc.maxSafeNat() })),
   }),
   fc.record({ type: type("unlock"), transaction: id, keys }),
+  fc.record({
+    type: type("unlock"),
+    transaction: id,
+    keys,
+    partial: fc.record({ epoch: attempt, keep: optional(fc.constantFrom(...lockStrengths)) }),
+  }),
+  fc.record({ type: type("lock"), transaction: id, key, strength: type("share"), waitMs: fc.nat(), epoch: attempt }),
+  fc.record({
+    type: type("locked-read"),
+    transaction: id,
+    guard: fc.record({ key, value }),
+    shared: key,
+    keys,
+    strength: type("update"),
+    witness: fc.constant(undefined),
+    epoch: attempt,
+  }),
+  fc.record({ type: type("overtake"), transaction: id, key }),
   fc.record({ type: type("validate"), transaction: id, at, work }),
   fc.record({ type: type("one-phase-commit"), transaction: id, at, work }),
   fc.record({ type: type("prepare"), transaction: id, attempt, at, anchor: key, work }),
@@ -124,6 +142,15 @@ const answer: fc.Arbitrary<TabletAnswer> = fc.oneof(
 const message: fc.Arbitrary<DeadlockMessage> = fc.oneof(
   fc.record({ type: type("blocked"), transaction: id, key, holders: ids }),
   fc.record({ type: type("probe"), round: fc.nat(), path: ids, holder: id, key }),
+  fc.record({ type: type("blocked"), transaction: id, key, holders: ids, isQueued: fc.constant(true) }),
+  fc.record({
+    type: type("probe"),
+    round: fc.nat(),
+    path: ids,
+    holder: id,
+    key,
+    queued: fc.record({ transaction: id, key }),
+  }),
   fc.record({ type: type("victim"), transaction: id, cycle: ids }),
 );
 

@@ -14,7 +14,7 @@ import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { decodeRange, encodeRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
 import { rankOf } from "./lock-strength.ts";
-import type { LockGrant, TabletAnswer, TabletRequest, VersionedValue } from "./tablet-protocol.ts";
+import type { LockGrant, PartialUnlock, TabletAnswer, TabletRequest, VersionedValue } from "./tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId } from "./transaction-id.ts";
 import {
   putKeys,
@@ -63,6 +63,7 @@ const requestTags = [
   "watch",
   "compute",
   "locked-read",
+  "overtake",
 ] as const satisfies readonly TabletRequest["type"][];
 
 const answerTags = [
@@ -112,17 +113,23 @@ export function encodeRequest(request: TabletRequest): Uint8Array {
       encodeTransactionId(out, request.transaction);
       out.bytes(request.key).u8(rankOf(request.strength));
       out.varint(Math.min(Math.ceil(request.waitMs), Number.MAX_SAFE_INTEGER)); // an infinite wait stays one
+      out.varint(request.epoch ?? 0);
       break;
     case "locked-read":
       encodeTransactionId(out, request.transaction);
       out.bytes(request.guard.key).bytes(request.guard.value).bytes(request.shared).u8(rankOf(request.strength));
-      putKeys(out, request.keys);
+      putKeys(out.varint(request.epoch ?? 0), request.keys);
       putOptional(out, request.witness?.key);
       if (request.witness !== undefined) out.u53(request.witness.grant);
       break;
     case "unlock":
       encodeTransactionId(out, request.transaction);
       putKeys(out, request.keys);
+      putPartialUnlock(out, request.partial);
+      break;
+    case "overtake":
+      encodeTransactionId(out, request.transaction);
+      out.bytes(request.key);
       break;
     case "validate":
     case "one-phase-commit":
@@ -194,19 +201,23 @@ function takeRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
       const transaction = decodeTransactionId(input);
       const key = input.bytes();
       const strength = takeStrength(input);
-      return { type, transaction, key, strength, waitMs: input.varint() };
+      return { type, transaction, key, strength, waitMs: input.varint(), ...takeEpoch(input) };
     }
     case "locked-read": {
       const transaction = decodeTransactionId(input);
       const guard = { key: input.bytes(), value: input.bytes() };
       const shared = input.bytes();
       const strength = takeStrength(input);
+      const epoch = takeEpoch(input);
       const keys = takeKeys(input);
       const key = takeOptional(input);
-      return { type, transaction, guard, shared, keys, strength, witness: key && { key, grant: input.u53() } };
+      const witness = key && { key, grant: input.u53() };
+      return { type, transaction, guard, shared, keys, strength, witness, ...epoch };
     }
     case "unlock":
-      return { type, transaction: decodeTransactionId(input), keys: takeKeys(input) };
+      return { type, transaction: decodeTransactionId(input), keys: takeKeys(input), ...takePartialUnlock(input) };
+    case "overtake":
+      return { type, transaction: decodeTransactionId(input), key: input.bytes() };
     case "validate":
     case "one-phase-commit": {
       const transaction = decodeTransactionId(input);
@@ -405,6 +416,24 @@ function takeGrant(input: ByteReader): LockGrant {
   return { seen: takeTimestamp(input), grant: input.u53(), value: takeOptional(input) };
 }
 
+function takeEpoch(input: ByteReader): { readonly epoch?: number } {
+  const epoch = input.varint();
+  return epoch === 0 ? {} : { epoch };
+}
+
+/** The epoch of a partial unlock is at least 1. */
+function putPartialUnlock(out: ByteWriter, partial: PartialUnlock | undefined): void {
+  out.varint(partial?.epoch ?? 0);
+  if (partial === undefined) return;
+  out.u8(partial.keep === undefined ? 0 : 1);
+  if (partial.keep !== undefined) out.u8(rankOf(partial.keep));
+}
+
+function takePartialUnlock(input: ByteReader): { readonly partial?: PartialUnlock } {
+  const epoch = input.varint();
+  return epoch === 0 ? {} : { partial: { epoch, keep: input.u8() === 0 ? undefined : takeStrength(input) } };
+}
+
 // Deadlock probes
 
 export function encodeDeadlockMessage(message: DeadlockMessage): Uint8Array {
@@ -412,12 +441,13 @@ export function encodeDeadlockMessage(message: DeadlockMessage): Uint8Array {
   switch (message.type) {
     case "blocked":
       encodeTransactionId(out, message.transaction);
-      putTransactions(out.bytes(message.key), message.holders);
+      putTransactions(out.bytes(message.key).u8(message.isQueued === true ? 1 : 0), message.holders);
       break;
     case "probe":
       putTransactions(out.varint(message.round), message.path);
       encodeTransactionId(out, message.holder);
-      out.bytes(message.key);
+      putOptional(out.bytes(message.key), message.queued?.key);
+      if (message.queued !== undefined) encodeTransactionId(out, message.queued.transaction);
       break;
     case "victim":
       encodeTransactionId(out, message.transaction);
@@ -440,13 +470,16 @@ function takeMessage(input: ByteReader, type: DeadlockMessage["type"]): Deadlock
     case "blocked": {
       const transaction = decodeTransactionId(input);
       const key = input.bytes();
-      return { type, transaction, key, holders: takeTransactions(input) };
+      const queued = input.u8() === 0 ? {} : { isQueued: true };
+      return { type, transaction, key, holders: takeTransactions(input), ...queued };
     }
     case "probe": {
       const round = input.varint();
       const path = takeTransactions(input);
       const holder = decodeTransactionId(input);
-      return { type, round, path, holder, key: input.bytes() };
+      const probe = { type, round, path, holder, key: input.bytes() };
+      const key = takeOptional(input);
+      return key === undefined ? probe : { ...probe, queued: { key, transaction: decodeTransactionId(input) } };
     }
     case "victim":
       return { type, transaction: decodeTransactionId(input), cycle: takeTransactions(input) };

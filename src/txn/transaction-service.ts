@@ -162,6 +162,8 @@ export type Statement =
       readonly written?: number;
       readonly isLatest?: boolean;
       readonly lock?: LockStrength;
+      /** If one of the keys has a value, the locks that this read has taken are released. Only in the process of the gateway. */
+      readonly unlocksIfFound?: boolean;
       /** For each lock; default: the transaction's `lockMs`. */
       readonly waitMs?: number;
     }
@@ -214,7 +216,7 @@ export type Statement =
       /** SKIP LOCKED: a row that another transaction has locked is `busy`, and does not fail the statement. */
       readonly skipsLocked: boolean;
       readonly isLatest?: boolean;
-      /** One more key, which is locked `key-share`. Its state comes last. */
+      /** One more key, which is locked `key-share` before the others. Its state comes last. */
       readonly shared?: Uint8Array | undefined;
     }
   /**

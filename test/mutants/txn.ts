@@ -21,8 +21,8 @@ export const txnMutants: readonly Mutant[] = [
     edits: [
       {
         file: leader,
-        find: "if (this.#timestampCache.isReadAt(key, at))",
-        replace: "if (this.#timestampCache.isReadAt(key, at) && at < 0)",
+        find: "if (!this.#timestampCache.isReadAt(key, at)) continue;",
+        replace: "if (!this.#timestampCache.isReadAt(key, at) || at >= 0) continue;",
       },
     ],
     why: "a write is placed at or below a timestamp at which its key was read",
@@ -470,9 +470,9 @@ export const txnMutants: readonly Mutant[] = [
     edits: [
       {
         file: transactionState,
-        find: "return { writes: this.buffer.position, locks: this.locks.count };",
+        find: "return { writes: this.buffer.position, locks: this.locks.position };",
         replace:
-          "return { writes: this.buffer.position, locks: this.locks.count, back: this.#reads.mark() } as Savepoint;",
+          "return { writes: this.buffer.position, locks: this.locks.position, back: this.#reads.mark() } as Savepoint;",
       },
       {
         file: transactionState,

@@ -170,6 +170,7 @@ function keyOf(request: TabletRequest): Uint8Array {
     case "compute":
       return request.range.from;
     case "lock":
+    case "overtake":
       return request.key;
     case "locked-read":
       return request.keys[0] ?? request.shared;

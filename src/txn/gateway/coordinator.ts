@@ -8,8 +8,9 @@
  *
  * C1. Tablets without a write validate first, at the commit timestamp. Only when all have said yes is anything prepared
  *     or staged, because a validation leaves nothing in a log that recovery could ask for (trap 1).
- * C2. A new attempt begins only when every request of the last one has a conclusive answer, and none is a `no`. In the
- *     staged form its record is durable before any of its other prepares is sent (trap 3).
+ * C2. A new attempt begins only when every request of the last one has a conclusive answer, and none is a final `no`.
+ *     In the staged form its record is durable before any of its other prepares is sent (trap 3). In the plain form a
+ *     patient commit needs no conclusive answer: only its own decision commits, and that names the attempt.
  * C3. `committed` is reported when COMMITTED is durable at the anchor, when the only written tablet has said yes, or,
  *     in the staged form, when all have said yes at one timestamp. `retry` is reported only if the transaction can
  *     never be committed. A transaction without writes is committed once it is validated. Everything else is `unknown`
@@ -78,6 +79,11 @@ export interface CoordinatorOptions extends Pace {
    * run again.
    */
   readonly laterMax: number;
+  /**
+   * For clients that do not retry (M8 of `transaction.ts`). Only `commitMs` limits new timestamps, the commit waits a
+   * few seconds for the intents of other transactions, and in the plain form it repeats a prepare without an answer.
+   */
+  readonly isPatient?: boolean;
   readonly heartbeatMs: number;
   /** The client gets an outcome after this time at the latest: whatever is known by then. */
   readonly commitMs: number;
@@ -139,6 +145,8 @@ interface Round {
   readonly unwritten: readonly WorkPart[];
 }
 
+/** Rounds that a patient commit repeats because of intents. Two commits may be waiting for each other's. */
+const INTENT_ROUNDS_MAX = 10;
 const NOTHING: readonly CoordinatorEffect[] = [];
 const ABORTED: Decision = { type: "aborted" };
 const UNAVAILABLE: TransactionOutcome = { type: "retry", why: "unavailable" };
@@ -153,6 +161,7 @@ export class Coordinator {
   /** 0: nothing was prepared, so there is nothing to undo. */
   #attempt: Attempt = 0;
   #laterCount = 0;
+  #intentRounds = 0;
   #pauseMs: number;
   #deadlineMs = 0;
   #heartbeatAtMs = 0;
@@ -319,6 +328,7 @@ export class Coordinator {
     nowMs: number,
   ): readonly CoordinatorEffect[] {
     const { refusal } = tally;
+    if (this.#waitsForIntent(tally)) return this.#pause(nowMs);
     // Another transaction's intent is resolved soon, so trying again helps. But only a transaction without intents of
     // its own may wait here: otherwise two transactions could wait for each other.
     const isInTheWay =
@@ -356,14 +366,25 @@ export class Coordinator {
   #afterRefusal(tally: Tally, nowMs: number): readonly CoordinatorEffect[] {
     const { decision, refusal } = tally;
     if (decision !== undefined) return this.#decided(decision, { type: "retry", why: "forbidden" });
+    if (!tally.isUnknown && this.#waitsForIntent(tally)) return this.#pause(nowMs);
     if (refusal !== undefined) return this.#abort(retryOf(refusal), nowMs);
     if (!tally.isUnknown) return this.#tryAgain(tally, nowMs);
-    return this.#options.form === "plain" ? this.#abort(UNAVAILABLE, nowMs) : this.#recover(nowMs);
+    if (this.#options.form === "staged") return this.#recover(nowMs);
+    return this.#options.isPatient === true ? this.#pause(nowMs) : this.#abort(UNAVAILABLE, nowMs);
+  }
+
+  /**
+   * A row lock is released when its tablet has resolved the holder's intents. Another tablet may still have the intent of
+   * an index entry of that row, which the next holder writes without a lock. The tablet that refuses has written
+   * nothing, as if it were unavailable.
+   */
+  #waitsForIntent({ refusal }: Tally): boolean {
+    return this.#options.isPatient === true && refusal?.type === "intent" && ++this.#intentRounds <= INTENT_ROUNDS_MAX;
   }
 
   /** Takes a newer timestamp, after a pause if a tablet was not available or had moved. */
   #tryAgain(tally: Tally, nowMs: number): readonly CoordinatorEffect[] {
-    if (tally.isLater && ++this.#laterCount > this.#options.laterMax) {
+    if (tally.isLater && this.#options.isPatient !== true && ++this.#laterCount > this.#options.laterMax) {
       return this.#abort({ type: "retry", why: "contention" }, nowMs);
     }
     // Not at the first refusal: the log may be about to give space back.
@@ -387,6 +408,7 @@ export class Coordinator {
     if (answer.type === "unknown") return this.#probe(at, key);
     const tally = tallyOf([]);
     countAnswer(tally, answer);
+    if (this.#waitsForIntent(tally)) return this.#pause(nowMs);
     if (tally.refusal !== undefined) return this.#abort(retryOf(tally.refusal), nowMs);
     return this.#tryAgain(tally, nowMs);
   }

@@ -159,6 +159,8 @@ export class Gateway implements TransactionService {
     let options = this.#defaults[level];
     if (lockMs !== undefined) options = { ...options, lockMs, waitsApart: lockMs > options.statementMs };
     if (commitMs !== undefined) options = { ...options, commit: { ...options.commit, commitMs } };
+    if (level === "read-committed" && options.waitsApart === true)
+      options = { ...options, commit: { ...options.commit, isPatient: true } };
     if (readBefore !== undefined) options = { ...options, readBefore };
     return new GatewayTransaction(this.#gateway, options);
   }
@@ -343,6 +345,9 @@ export class Gateway implements TransactionService {
           break;
         case "abort":
           this.#named.get(effect.transaction)?.deadlock(effect.cycle);
+          break;
+        case "overtake":
+          link.send(effect.key, effect, this.#timeoutMs, ignore);
           break;
         case "unlock": {
           const { transaction, key } = effect;

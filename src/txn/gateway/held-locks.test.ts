@@ -25,6 +25,19 @@ describe("HeldLocks", () => {
     expect(locks.toCheck([], undefined, true)).toEqual([{ key, strength: "update", seen: 10, grant: 1 }]);
   });
 
+  test.each(strengths)(
+    "M2, M8: an upgrade from key-share to %s is checked against the version that it saw",
+    (strength) => {
+      const locks = new HeldLocks();
+      const key = utf8("ä");
+      locks.take(key, "key-share", { seen: timestamp(10), grant: 1 });
+      expect(locks.take(key, strength, { seen: timestamp(15), grant: 1 })).toBe(false); // an update has passed at 15
+      expect(locks.toCheck([], undefined, true)).toEqual([{ key, strength, seen: 15, grant: 1 }]);
+      locks.rollBackTo(1);
+      expect(locks.toCheck([], undefined, true)).toEqual([{ key, strength: "key-share", seen: 15, grant: 1 }]);
+    },
+  );
+
   test("M2: keeps the first grant of each key and its greatest strength, over any mix of grants and savepoints", () => {
     const granted = fc.record({
       type: fc.constant("take" as const),
@@ -43,10 +56,12 @@ describe("HeldLocks", () => {
         const last = new Map<string, Pick<Grant, "seen" | "grant">>();
         for (const step of list) {
           if (step.type === "drop") {
-            const kept = [...new Set(grants.map(({ key }) => key))].slice(0, step.count);
-            const gone = locks.drop(step.count).map(fromUtf8);
-            expect(new Set([...kept, ...gone])).toEqual(new Set(grants.map(({ key }) => key)));
-            grants = grants.filter(({ key }) => kept.includes(key));
+            const changes = grants.filter(({ key, strength }, i) =>
+              grants.slice(0, i).every((one) => one.key !== key || rankOf(one.strength) < rankOf(strength)),
+            );
+            const gone = locks.rollBackTo(step.count).map(fromUtf8);
+            expect(new Set(gone)).toEqual(new Set(changes.slice(step.count).map(({ key }) => key)));
+            grants = changes.slice(0, step.count);
             continue;
           }
           const { key, strength, isLost, isChanged } = step;

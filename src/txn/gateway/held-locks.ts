@@ -4,11 +4,15 @@
  *
  * M2. Each lock remembers the newest version of its key when it was first granted, and the number of that first grant.
  *     The commit checks both. A lock can be lost with its tablet's leader and taken again, and another transaction may
- *     have written the key in between.
+ *     have written the key in between. A later grant with the same number proves that the lock was not lost, and its
+ *     version replaces the first: `key-share` has let the writes in between pass.
  *
  * Example: T1 locks a, whose newest version is 10. The leader of a's tablet dies, and the lock with it. T2 writes a at
  * 15. T1 locks a again, and the grant says 15. T1 keeps 10: its commit finds the version 15 and fails. Had it
  * remembered 15, T2's update would be lost.
+ *
+ * Example of an upgrade: T1 locks a with `key-share` at version 10, and T2 updates a at 15. T1 upgrades to
+ * `no-key-update` under the same number, and reads version 15. Had it kept 10, its commit would fail without a reason.
  */
 import { compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -22,11 +26,17 @@ interface HeldLock {
   readonly name: string;
   strength: LockStrength;
   /** M2 */
-  readonly seen: Timestamp;
+  seen: Timestamp;
   /** The number of the first grant. If the lock was lost and taken again, the tablet knows it by another number. */
   readonly grant: number;
   /** From the first grant that keeps all writers out. */
   shown: ShownVersion | undefined;
+}
+
+/** A new lock, or an upgrade `from` a weaker one. */
+interface LockChange {
+  readonly lock: HeldLock;
+  readonly from: LockStrength | undefined;
 }
 
 /** What a grant has said about its key. */
@@ -39,16 +49,30 @@ export interface ShownVersion {
 type Grant = Pick<HeldLock, "seen" | "grant"> & { readonly value?: Uint8Array | undefined };
 
 export class HeldLocks {
-  readonly #locks: HeldLock[] = [];
+  readonly #changes: LockChange[] = [];
   readonly #byName = new Map<string, HeldLock>();
 
-  /** Also marks a savepoint: see `drop`. */
   get count(): number {
-    return this.#locks.length;
+    return this.#byName.size;
+  }
+
+  /** Marks a savepoint: see `rollBackTo`. */
+  get position(): number {
+    return this.#changes.length;
   }
 
   get keys(): readonly Uint8Array[] {
-    return this.#locks.map(({ key }) => key);
+    return [...this.#byName.values()].map(({ key }) => key);
+  }
+
+  strengthOf(key: Uint8Array): LockStrength | undefined {
+    return this.#byName.get(keyName(key))?.strength;
+  }
+
+  /** True if the key is locked, and a grant has shown a version above `at`. */
+  hasSeenAfter(key: Uint8Array, at: Timestamp): boolean {
+    const lock = this.#byName.get(keyName(key));
+    return lock !== undefined && lock.seen > at;
   }
 
   has(key: Uint8Array): boolean {
@@ -67,32 +91,40 @@ export class HeldLocks {
     return lock !== undefined && rankOf(lock.strength) >= rankOf(strength);
   }
 
-  /** M2. Returns true if the key has changed since it was first locked: then the lock was lost in between. */
+  /** M2. Returns true if the lock was lost since it was first granted, and the key has changed in between. */
   take(key: Uint8Array, strength: LockStrength, { seen, grant, value }: Grant): boolean {
     const shown = strength === "key-share" ? undefined : { key, seen, exists: value !== undefined };
     const name = keyName(key);
     const before = this.#byName.get(name);
     if (before === undefined) {
       const lock: HeldLock = { key, name, strength, seen, grant, shown };
-      this.#locks.push(lock);
+      this.#changes.push({ lock, from: undefined });
       this.#byName.set(name, lock);
       return false;
     }
-    if (rankOf(strength) > rankOf(before.strength)) before.strength = strength;
+    if (grant === before.grant && seen > before.seen) before.seen = seen;
+    if (rankOf(strength) > rankOf(before.strength)) {
+      this.#changes.push({ lock: before, from: before.strength });
+      before.strength = strength;
+    }
     before.shown ??= shown;
     return seen > before.seen;
   }
 
-  /** Of the locks after the first `count`. None of these keys changes unless its lock is lost. */
-  shownAfter(count: number): ShownVersion[] {
-    return this.#locks.slice(count).flatMap(({ shown }) => shown ?? []);
+  /** Of the locks that were taken or upgraded since `position`. None of these keys changes unless its lock is lost. */
+  shownAfter(position: number): ShownVersion[] {
+    return [...new Set(this.#changes.slice(position).flatMap(({ lock }) => lock.shown ?? []))];
   }
 
-  /** Forgets the locks after the first `count`, and returns their keys. */
-  drop(count: number): readonly Uint8Array[] {
-    const dropped = this.#locks.splice(count);
-    for (const { name } of dropped) this.#byName.delete(name);
-    return dropped.map(({ key }) => key);
+  /** Forgets the locks and the upgrades since `position`, and returns their keys. */
+  rollBackTo(position: number): readonly Uint8Array[] {
+    const undone = this.#changes.splice(position);
+    for (const { lock, from } of undone.toReversed()) {
+      if (from === undefined) this.#byName.delete(lock.name);
+      else lock.strength = from;
+      if (from === "key-share") lock.shown = undefined;
+    }
+    return [...new Set(undone.map(({ lock }) => lock.key))];
   }
 
   /**
@@ -101,9 +133,9 @@ export class HeldLocks {
    * checked too: no version came after the snapshot (M3 of `transaction.ts`).
    */
   toCheck(writes: readonly Write[], snapshot: Timestamp | undefined, mustHold: boolean): CommitWork["locks"] {
-    if (this.#locks.length === 0 && snapshot === undefined) return [];
+    if (this.count === 0 && snapshot === undefined) return [];
     const checks = new Map<string, LockedKey>();
-    for (const { name, key, strength, seen, grant } of this.#locks) {
+    for (const { name, key, strength, seen, grant } of this.#byName.values()) {
       checks.set(name, mustHold ? { key, strength, seen, grant } : { key, strength, seen });
     }
     if (snapshot !== undefined) {

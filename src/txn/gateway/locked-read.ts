@@ -26,7 +26,7 @@ export type LockedRead = Extract<Statement, { readonly type: "locked-read" }>;
 
 type Values = readonly (Uint8Array | undefined)[];
 
-/** `busy`: rows that others have locked. */
+/** `busy`: the first row that another transaction has locked, and the rows after it. */
 export type LockedReadEnd = { readonly values: Values } | { readonly busy: readonly Uint8Array[] };
 
 /** All of them are locked and read in one turn of the leader. */
@@ -51,7 +51,16 @@ export function lockedReadRequest(
   }
   const held = witness ?? locks.granted(shared); // U1
   const strength = lock?.strength ?? "update";
-  return { type: "locked-read", transaction, guard, shared, keys: unwritten, strength, witness: held };
+  const request = {
+    type: "locked-read",
+    transaction,
+    guard,
+    shared,
+    keys: unwritten,
+    strength,
+    witness: held,
+  } as const;
+  return state.lockEpoch === 0 ? request : { ...request, epoch: state.lockEpoch };
 }
 
 export function takeLockedValues(

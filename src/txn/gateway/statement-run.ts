@@ -14,11 +14,12 @@
  *   T1 must not return a=1: the program would use a stale value under a valid lock. It scans again at 13, and returns a=2.
  */
 import { assert } from "../../base/assert.ts";
+import { compareBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { type FinalAnswer, RetriedKeysRequest, RetriedRequest, type SendEffect } from "../retried-request.ts";
-import type { LockedReadRequest, LockStrength, TabletAnswer } from "../tablet-protocol.ts";
+import type { LockedReadRequest, LockGrant, LockStrength, TabletAnswer, TabletRequest } from "../tablet-protocol.ts";
 import type {
   AbortReason,
   Row,
@@ -29,6 +30,7 @@ import type {
   WriteStatement,
 } from "../transaction-service.ts";
 import { LockCheck } from "./lock-check.ts";
+import { LockSequence, type WantedLock } from "./lock-sequence.ts";
 import { type LockedRead, lockedReadRequest, proofOf, takeLockedValues } from "./locked-read.ts";
 import { pieceOf, restOf } from "./read-now.ts";
 import { ScanCursor } from "./scan-cursor.ts";
@@ -47,20 +49,16 @@ export type StatementEffect =
 
 type Stage =
   | { readonly type: "timing" }
-  | { readonly type: "locking"; readonly open: LockCall[]; readonly untilMs: number }
+  | { readonly type: "locking"; readonly sequence: LockSequence; readonly untilMs: number }
   | { readonly type: "trying"; readonly id: number; readonly request: LockedReadRequest }
   /** `result`: of a locked read. undefined: the statement has its snapshot, and goes on. */
   | { readonly type: "proving"; readonly call: RetriedRequest; readonly result: StatementResult | undefined }
+  /** The versions that `#passed` has noted are checked. */
+  | { readonly type: "passing"; readonly call: RetriedKeysRequest }
   | { readonly type: "reading"; readonly call: RetriedKeysRequest }
   | { readonly type: "scanning"; readonly scan: ScanCursor }
   /** `id`: of the request. `piece`: the part of `range` that it asks for. */
   | { readonly type: "computing"; readonly id: number; readonly range: KeyRange; readonly piece: KeyRange };
-
-interface LockCall {
-  readonly key: Uint8Array;
-  readonly strength: LockStrength;
-  readonly call: RetriedRequest;
-}
 
 const NOTHING: readonly StatementEffect[] = [];
 const NOT_COMPUTED: StatementResult = { type: "computed", page: undefined };
@@ -90,6 +88,10 @@ export class StatementRun {
   #refusedAtMs = Number.NEGATIVE_INFINITY;
   /** `lock-rows`: what happened to keys that are not simply locked, by key name. */
   #rowStates: Map<string, RowLockState> | undefined;
+  /** REPEATABLE READ: keys under `key-share` that were written after the snapshot. */
+  #passed: Uint8Array[] | undefined;
+  /** Of the transaction's locks, before this statement. */
+  readonly #lockPosition: number;
   /** M7: the key that exists, while the locks are checked. */
   #duplicate: { readonly key: Uint8Array; readonly check: LockCheck } | undefined;
 
@@ -97,6 +99,7 @@ export class StatementRun {
     this.id = id;
     this.#statement = statement;
     this.#state = state;
+    this.#lockPosition = state.locks.position;
     this.#untilMs = nowMs + state.options.statementMs;
   }
 
@@ -116,6 +119,10 @@ export class StatementRun {
     return this.#state.options.level === "read-committed" || this.#readsLatest;
   }
 
+  get #unlocksIfFound(): boolean {
+    return this.#statement.type === "read" && this.#statement.unlocksIfFound === true;
+  }
+
   get #waitsApart(): boolean {
     return this.#state.options.waitsApart === true;
   }
@@ -124,11 +131,11 @@ export class StatementRun {
     return this.#stage.type;
   }
 
-  /** Keys whose locks are requested and not answered. */
+  /** Keys whose locks are requested, and not yet among those of the transaction. */
   get wantedLocks(): readonly Uint8Array[] {
     const stage = this.#stage;
     if (stage.type === "trying") return [stage.request.shared, ...stage.request.keys];
-    return stage.type === "locking" ? stage.open.map(({ key }) => key) : [];
+    return stage.type === "locking" ? stage.sequence.keys : [];
   }
 
   /** M1 */
@@ -173,10 +180,12 @@ export class StatementRun {
     // The timestamp of a transaction's first call was taken before its waits for locks.
     if (check !== undefined) return this.#snapshot < check.newest ? [{ type: "timestamp" }] : this.#wasRead();
     const statement = this.#statement;
+    // After a restart it has its locks. New grants of `key-share` could show newer versions again and again.
+    if (this.#restarts > 0 && statement.type === "read") return this.#locked();
     switch (statement.type) {
       case "read":
         if (statement.lock === undefined) return this.#read(this.#unwritten(statement.keys));
-        return this.#lock(this.#unlocked(statement.keys, statement.lock), statement.lock, nowMs);
+        return this.#lock(each(this.#unlocked(statement.keys, statement.lock), statement.lock), nowMs);
       case "scan":
         return this.#scan(statement);
       case "compute":
@@ -186,20 +195,23 @@ export class StatementRun {
       case "lock": {
         const { keys, strength } = statement;
         const wanted = keys.filter((key) => !this.#isLocked({ key, strength }));
-        return this.#lock(distinct(wanted), strength, nowMs);
+        return this.#lock(each(distinct(wanted), strength), nowMs);
       }
       case "lock-rows": {
         const { keys, strength, shared } = statement;
         const { locks } = this.#state;
         const wanted = keys.filter((key) => !locks.covers(key, strength));
-        const isShared = shared === undefined || locks.covers(shared, "key-share");
-        return this.#lock(distinct(wanted), strength, nowMs, isShared ? undefined : shared);
+        const first = shared === undefined || locks.covers(shared, "key-share") ? [] : each([shared], "key-share");
+        return this.#lock([...first, ...each(distinct(wanted), strength)], nowMs);
       }
       case "write": {
         const locked = statement.writes.filter((write) => write.locks === true && !this.#isLocked(write));
-        if (locked.length === 0) return this.#locked();
-        const update = locked.some(({ strength }) => strength !== "no-key-update");
-        return this.#lock(distinct(locked.map(({ key }) => key)), update ? "update" : "no-key-update", nowMs);
+        const wanted = new Map<string, WantedLock>();
+        for (const { key, strength = "update" } of locked) {
+          const name = keyName(key);
+          if (wanted.get(name)?.strength !== "update") wanted.set(name, { key, strength });
+        }
+        return this.#lock([...wanted.values()], nowMs);
       }
     }
   }
@@ -234,40 +246,38 @@ export class StatementRun {
 
   // Locks
 
-  #lock(
-    keys: readonly Uint8Array[],
-    strength: LockStrength,
-    nowMs: number,
-    shared?: Uint8Array,
-  ): readonly StatementEffect[] {
-    if (keys.length === 0 && shared === undefined) return this.#locked();
-    const { id, ids, options } = this.#state;
-    const longestMs = ("waitMs" in this.#statement ? this.#statement.waitMs : undefined) ?? options.lockMs;
-    const waitMs = this.#waitsApart ? longestMs : Math.max(0, Math.min(longestMs, this.#untilMs - nowMs));
-    const newCall = (key: Uint8Array, wanted: LockStrength): LockCall => {
-      const request = { type: "lock", transaction: id, key, strength: wanted, waitMs } as const;
-      return { key, strength: wanted, call: new RetriedRequest({ key, request }, ids, options) };
-    };
-    const open = keys.map((key) => newCall(key, strength));
-    if (shared !== undefined) open.push(newCall(shared, "key-share"));
-    // SKIP LOCKED does not wait for others, but for a new leader it does.
-    const graceMs = this.#waitsApart ? options.statementMs : GRACE_MS;
-    this.#stage = { type: "locking", open, untilMs: nowMs + waitMs + graceMs };
-    return open.map(({ call }) => call.send());
+  #lock(wanted: readonly WantedLock[], nowMs: number): readonly StatementEffect[] {
+    return wanted.length === 0 ? this.#locked() : this.#lockRound(new LockSequence(this.#state, wanted), nowMs);
   }
 
-  #granted({ key, strength }: LockCall, answer: Extract<TabletAnswer, { readonly type: "locked" }>): void {
+  #lockRound(sequence: LockSequence, nowMs: number): readonly StatementEffect[] {
+    const { options } = this.#state;
+    const longestMs = ("waitMs" in this.#statement ? this.#statement.waitMs : undefined) ?? options.lockMs;
+    const waitMs = this.#waitsApart ? longestMs : Math.max(0, Math.min(longestMs, this.#untilMs - nowMs));
+    // SKIP LOCKED does not wait for others, but for a new leader it does.
+    const graceMs = this.#waitsApart ? options.statementMs : GRACE_MS;
+    this.#stage = { type: "locking", sequence, untilMs: nowMs + waitMs + graceMs };
+    return sequence.startRound(waitMs);
+  }
+
+  #granted({ key, strength }: WantedLock, answer: LockGrant): void {
     const { seen, value } = answer;
     const { locks, usesLockedValues } = this.#state;
+    const { level } = this.#state.options;
     const snapshot = this.#snapshot;
     const wasLost = locks.take(key, strength, answer);
     // Only READ COMMITTED may use the value that the grant carries (M6), and not under `key-share`: such a lock may be
     // granted while another transaction's write of the key is being committed. The higher levels read the key at their snapshot, because only a read
     // raises the timestamp cache. Without it a write could be placed below the snapshot once the lock is released (G4
     // of `tablet-leader.ts`).
-    if (strength !== "key-share" && usesLockedValues && this.#statement.type !== "lock-rows")
+    const isKept = value === undefined || !this.#unlocksIfFound;
+    if (strength !== "key-share" && usesLockedValues && isKept && this.#statement.type !== "lock-rows")
       this.#found.set(keyName(key), value);
     const isLater = seen > snapshot && snapshot !== TIMESTAMP_ZERO;
+    if (isLater && !wasLost && strength === "key-share" && level === "repeatable-read" && !this.#readsLatest) {
+      (this.#passed ??= []).push(key);
+      return;
+    }
     if (isLater) (this.#rowStates ??= new Map()).set(keyName(key), "changed");
     // READ COMMITTED does not start again for a lost lock: a newer snapshot does not undo the loss, and the commit
     // detects it.
@@ -281,6 +291,7 @@ export class StatementRun {
     // M3. And a key that changed since it was first locked shows that the lock was lost: the commit would fail (M2 of
     //     `held-locks.ts`).
     if (this.#isOutdated && !this.#mayRestart) return fail({ type: "retry", why: "changed" });
+    if (this.#passed !== undefined) return this.#checkPassed(this.#passed);
     switch (statement.type) {
       case "read": {
         const keys = this.#unwritten(statement.keys).filter((key) => !this.#found.has(keyName(key)));
@@ -296,7 +307,11 @@ export class StatementRun {
         return done({ type: "locked" });
       case "lock-rows": {
         const { keys, shared } = statement;
-        const stateOf = (key: Uint8Array): RowLockState => this.#rowStates?.get(keyName(key)) ?? "locked";
+        // An earlier call of the same SQL statement may have taken the lock, after the snapshot.
+        const isChanged = (key: Uint8Array): boolean =>
+          this.#mayRestart && this.#state.locks.hasSeenAfter(key, this.#snapshot);
+        const stateOf = (key: Uint8Array): RowLockState =>
+          this.#rowStates?.get(keyName(key)) ?? (isChanged(key) ? "changed" : "locked");
         const states = keys.map(stateOf);
         if (shared !== undefined) states.push(stateOf(shared));
         return done({ type: "row-locks", states });
@@ -309,6 +324,24 @@ export class StatementRun {
         return this.#isOutdated && keys.length > 0 ? this.#restart() : this.#read(keys);
       }
     }
+  }
+
+  /** As in PostgreSQL, `key-share` at REPEATABLE READ accepts later versions if all have strength `no-key-update`. */
+  #checkPassed(keys: readonly Uint8Array[]): readonly StatementEffect[] {
+    const { id: transaction, snapshot, routing, ids, options } = this.#state;
+    const request = (part: readonly Uint8Array[]): TabletRequest => {
+      const locks = part.toSorted(compareBytes).map((key) => ({ key, strength: "key-share", seen: snapshot }) as const);
+      return {
+        type: "validate",
+        transaction,
+        at: snapshot,
+        work: { writes: [], locks, absent: [], reads: [], snapshot },
+      };
+    };
+    const call = new RetriedKeysRequest({ keys, request }, routing, ids, options);
+    this.#passed = undefined;
+    this.#stage = { type: "passing", call };
+    return call.send();
   }
 
   /** One request, which is not repeated: the usual way knows what to do about each answer. */
@@ -324,7 +357,7 @@ export class StatementRun {
     const statement = this.#statement;
     if (statement.type !== "locked-read" || answer.type !== "locked-values") return done(DECLINED);
     const end = takeLockedValues(statement, request, answer, this.#state);
-    if ("busy" in end) return this.#lock(end.busy, request.strength, nowMs);
+    if ("busy" in end) return this.#lock(each(end.busy, request.strength), nowMs);
     const result = { type: "values", values: end.values } as const;
     return (statement.isShown ? this.#prove(result) : undefined) ?? done(result);
   }
@@ -430,7 +463,7 @@ export class StatementRun {
     this.#isOutdated = false;
     this.#rows = scan.rows;
     const keys = scan.rows.map(([key]) => key);
-    return this.#lock(this.#unlocked(keys, statement.lock), statement.lock, nowMs);
+    return this.#lock(each(this.#unlocked(keys, statement.lock), statement.lock), nowMs);
   }
 
   /**
@@ -449,11 +482,10 @@ export class StatementRun {
     const statement = this.#statement;
     if (statement.type === "scan") return done(this.#rowsAt(this.#rows));
     assert(statement.type === "read", "only reads and scans end here");
-    return done({
-      type: "values",
-      values: statement.keys.map((key) => this.#valueOf(key)),
-      ...this.#seen(),
-    });
+    const values = statement.keys.map((key) => this.#valueOf(key));
+    const end = done({ type: "values", values, ...this.#seen() });
+    if (!this.#unlocksIfFound || values.every((value) => value === undefined)) return end;
+    return [...this.#state.dropLocks(this.#lockPosition), ...end];
   }
 
   /** For the next calls of the same statement of SQL. */
@@ -476,7 +508,7 @@ export class StatementRun {
       case "timing":
         return NOTHING;
       case "locking":
-        return this.#lockAnswer(stage.open, id, answer, nowMs);
+        return this.#lockAnswer(stage.sequence, id, answer, nowMs);
       case "trying":
         return id === stage.id ? this.#tried(stage.request, answer, nowMs) : NOTHING;
       case "proving": {
@@ -485,6 +517,11 @@ export class StatementRun {
         if (final.type !== "yes") return fail({ type: "retry", why: "changed" });
         this.#state.isUnproved = false;
         return stage.result === undefined ? this.#timed(nowMs) : done(stage.result);
+      }
+      case "passing": {
+        const { answer: final, sends } = stage.call.take(id, answer, nowMs);
+        if (final !== undefined && final.type !== "yes") return fail({ type: "retry", why: "changed" });
+        return stage.call.isDone ? this.#locked() : sends;
       }
       case "reading": {
         const { answer: final, keys, sends } = stage.call.take(id, answer, nowMs);
@@ -511,30 +548,31 @@ export class StatementRun {
     }
   }
 
-  #lockAnswer(open: LockCall[], id: number, answer: TabletAnswer, nowMs: number): readonly StatementEffect[] {
-    const at = open.findIndex(({ call }) => call.has(id));
-    const lock = open[at];
+  #lockAnswer(sequence: LockSequence, id: number, answer: TabletAnswer, nowMs: number): readonly StatementEffect[] {
+    const lock = sequence.open.find(({ call }) => call.has(id));
     if (lock === undefined) return NOTHING;
     const final = lock.call.take(id, answer, nowMs);
     if (final === undefined) return this.#noLock(answer, nowMs);
     const unblocked: StatementEffect = { type: "unblocked", key: lock.key };
     if (final.type === "no") return [unblocked, ...fail({ type: "retry", why: final.refusal.type })];
-    if (final.type === "lock-refused") {
+    const mayBeBusy = sequence.isTrial || (this.#statement.type === "lock-rows" && this.#statement.skipsLocked);
+    if (final.type === "lock-refused" && !(final.why === "timeout" && mayBeBusy)) {
       const { holders } = final;
-      if (final.why === "timeout" && this.#statement.type === "lock-rows" && this.#statement.skipsLocked) {
-        (this.#rowStates ??= new Map()).set(keyName(lock.key), "busy");
-        open.splice(at, 1);
-        return open.length === 0 ? [unblocked, ...this.#locked()] : [unblocked];
-      }
       const why: AbortReason =
         final.why === "timeout" ? { type: "lock-timeout", holders } : { type: "deadlock", with: holders };
       return [unblocked, ...fail({ type: "aborted", why })];
     }
-    assert(final.type === "locked", "a lock request is answered by a lock", { got: final.type });
-    open.splice(at, 1);
+    assert(final.type === "locked" || final.type === "lock-refused", "a lock is granted or refused", final.type);
+    sequence.answered(lock, final.type === "locked" ? final : undefined);
     if (this.#waitsApart) this.#untilMs = nowMs + this.#state.options.statementMs;
-    this.#granted(lock, final);
-    return open.length === 0 ? [unblocked, ...this.#locked()] : [unblocked];
+    if (sequence.open.length > 0) return [unblocked];
+    const { settled, early } = sequence.endRound();
+    for (const one of settled) {
+      if (one.grant === undefined) (this.#rowStates ??= new Map()).set(keyName(one.key), "busy");
+      else this.#granted(one, one.grant);
+    }
+    if (sequence.isDone) return [unblocked, ...this.#locked()];
+    return [unblocked, ...this.#state.restoreLocks(early), ...this.#lockRound(sequence, nowMs)];
   }
 
   /** The tablet has not taken the request. It is sent again, unless this transaction is the reason. */
@@ -562,8 +600,9 @@ export class StatementRun {
       case "computing":
         return NOTHING;
       case "locking":
-        return stage.open.flatMap(({ call }) => call.tick(nowMs));
+        return stage.sequence.open.flatMap(({ call }) => call.tick(nowMs));
       case "proving":
+      case "passing":
       case "reading":
         return stage.call.tick(nowMs);
       case "scanning":
@@ -582,13 +621,15 @@ export class StatementRun {
    */
   withdrawLocks(): readonly (SendEffect | Extract<StatementEffect, { readonly type: "unblocked" }>)[] {
     const keys = this.wantedLocks;
-    const unheld = keys.filter((key) => !this.#state.locks.has(key));
-    return [...keys.map((key) => ({ type: "unblocked", key }) as const), ...this.#state.unlock(unheld)];
+    return [...keys.map((key) => ({ type: "unblocked", key }) as const), ...this.#state.restoreLocks(keys)];
   }
 }
 
 const done = (result: StatementResult): readonly StatementEffect[] => [{ type: "done", result }];
 const fail = (outcome: TransactionOutcome): readonly StatementEffect[] => [{ type: "failed", outcome }];
+
+const each = (keys: readonly Uint8Array[], strength: LockStrength): readonly WantedLock[] =>
+  keys.map((key) => ({ key, strength }));
 
 function distinct(keys: readonly Uint8Array[]): readonly Uint8Array[] {
   if (keys.length < 2) return keys;

@@ -9,7 +9,7 @@ import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { keysByTablet, type Pace, RequestIds, type SendEffect } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
-import type { GrantedLock, TransactionId, Write } from "../tablet-protocol.ts";
+import type { GrantedLock, LockEpoch, PartialUnlock, TransactionId, Write } from "../tablet-protocol.ts";
 import type { IsolationLevel, ReadBefore, WriteStatement } from "../transaction-service.ts";
 import type { CommitWork } from "./commit-work.ts";
 import { HeldLocks } from "./held-locks.ts";
@@ -33,7 +33,7 @@ export interface StatementOptions extends Pace {
   readonly pageRowsMax: number;
   /** Ranges that are validated; when there are more, neighbours are joined. */
   readonly readSpansMax: number;
-  /** How often READ COMMITTED runs one statement again at a newer snapshot. */
+  /** How often READ COMMITTED runs a locking scan again at a newer snapshot. */
   readonly restartsMax: number;
 }
 
@@ -72,6 +72,8 @@ export class TransactionState {
   witness: GrantedLock | undefined;
   /** U2: the leader that has granted the witness has answered a locked read, and has not proved since that it leads. */
   isUnproved = false;
+  /** L7 of `tablet/lock-table.ts`. */
+  lockEpoch: LockEpoch = 0;
 
   constructor(id: TransactionId, routing: Routing, options: StatementOptions) {
     this.id = id;
@@ -114,13 +116,14 @@ export class TransactionState {
    */
   #noteAbsent(key: Uint8Array, position: number): void {
     const name = keyName(key);
-    if (this.buffer.get(key) !== undefined || this.locks.has(key) || this.#absent?.has(name) === true) return;
+    const isGuarded = this.locks.covers(key, "share"); // `key-share` lets an insert pass
+    if (this.buffer.get(key) !== undefined || isGuarded || this.#absent?.has(name) === true) return;
     this.#absent ??= new Map();
     this.#absent.set(name, { key, position });
   }
 
   savepoint(): Savepoint {
-    return { writes: this.buffer.position, locks: this.locks.count };
+    return { writes: this.buffer.position, locks: this.locks.position };
   }
 
   /**
@@ -132,20 +135,32 @@ export class TransactionState {
     for (const [name, { position }] of this.#absent ?? []) if (position >= writes) this.#absent?.delete(name);
   }
 
-  /** Releases the locks that were taken after the first `count`. */
-  dropLocks(count: number): readonly SendEffect[] {
-    const dropped = this.locks.drop(count);
+  /** Undoes the locks and upgrades since `position`. The transaction continues. */
+  dropLocks(position: number): readonly SendEffect[] {
+    const dropped = this.locks.rollBackTo(position);
     for (const key of dropped) this.noteRead(singleKeyRange(key)); // M4: the client may have seen its value
-    return this.unlock(dropped);
+    return this.restoreLocks(dropped);
   }
 
-  unlock(keys: readonly Uint8Array[]): readonly SendEffect[] {
+  /** Reduces the tablets' locks of these keys to what `locks` has. The transaction continues. */
+  restoreLocks(keys: readonly Uint8Array[]): readonly SendEffect[] {
+    if (keys.length === 0) return [];
+    const epoch = ++this.lockEpoch;
+    const byStrength = Map.groupBy(keys, (key) => this.locks.strengthOf(key));
+    return [...byStrength].flatMap(([keep, same]) => this.#unlock(same, { partial: { epoch, keep } }));
+  }
+
+  /** At the end of the transaction. `wanted`: keys whose locks may have been granted without an answer so far. */
+  releaseLocks(wanted: readonly Uint8Array[]): readonly SendEffect[] {
+    return this.#unlock([...wanted.filter((key) => !this.locks.has(key)), ...this.locks.rollBackTo(0)], {});
+  }
+
+  #unlock(keys: readonly Uint8Array[], how: { readonly partial?: PartialUnlock }): readonly SendEffect[] {
     return keysByTablet(keys, this.routing).flatMap((part): readonly SendEffect[] => {
       const key = part[0];
       if (key === undefined) return [];
-      return [
-        { type: "send", id: this.ids.next(), key, request: { type: "unlock", transaction: this.id, keys: part } },
-      ];
+      const request = { type: "unlock", transaction: this.id, keys: part, ...how } as const;
+      return [{ type: "send", id: this.ids.next(), key, request }];
     });
   }
 

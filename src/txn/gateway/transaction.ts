@@ -20,6 +20,8 @@
  *     of leadership.
  * M7. READ COMMITTED says that a key exists, which it has locked for an insert, only after it has read all keys that were
  *     locked since the last savepoint, and none has changed. In SQL that answer is an error, so no commit checks these locks.
+ * M8. READ COMMITTED is never told to run again because of other transactions, if it locks the keys that it writes, waits
+ *     for locks without a limit, and loses none of them. That is how SQL uses it.
  *
  * Without M7: an upsert of T1 locks the primary key 1, which is absent. The lock is lost with its leader, and T2 inserts
  * the row. T1 goes on to insert, finds T2's entry in another unique index, and reports a duplicate instead of running again.
@@ -205,8 +207,11 @@ export class Transaction {
       case "deadlock":
         return this.#deadlock(event.cycle);
       case "tick":
-        if (phase.type === "committing") return this.#coordinated(phase.coordinator.step(event));
-        return this.#tick(event.nowMs);
+        if (phase.type !== "committing") return this.#tick(event.nowMs);
+        // A patient commit may take longer than its tablets keep the locks of a silent transaction.
+        if (this.#options.commit.isPatient !== true || this.#outcome !== undefined)
+          return this.#coordinated(phase.coordinator.step(event));
+        return [...this.#tick(event.nowMs), ...this.#coordinated(phase.coordinator.step(event))];
     }
   }
 
@@ -240,12 +245,12 @@ export class Transaction {
   }
 
   #fail(run: StatementRun, outcome: TransactionOutcome): readonly TransactionEffect[] {
-    const withdrawn = run.withdrawLocks();
     const savepoint = this.#state.savepoints.at(-1);
     const isRecoverable = outcome.type === "aborted" && savepoint !== undefined;
     const result: StatementResult = { type: "failed", outcome, isRecoverable };
     const failed: TransactionEffect = { type: "result", id: run.id, result };
-    if (!isRecoverable) return [...withdrawn, failed, ...this.#end(outcome)];
+    if (!isRecoverable) return [failed, ...this.#end(outcome, run.wantedLocks)];
+    const withdrawn = run.withdrawLocks();
     this.#phase = { type: "failed", outcome };
     return [...withdrawn, failed, ...this.#state.dropLocks(savepoint.locks)];
   }
@@ -306,14 +311,14 @@ export class Transaction {
     const phase = this.#phase;
     if (phase.type === "ended" || phase.type === "committing") return NOTHING;
     if (phase.type === "failed") return this.#end(phase.outcome);
-    const withdrawn = phase.type === "running" ? phase.run.withdrawLocks() : NOTHING;
-    return [...withdrawn, ...this.#end({ type: "aborted", why: { type: "rollback" } })];
+    const wanted = phase.type === "running" ? phase.run.wantedLocks : [];
+    return this.#end({ type: "aborted", why: { type: "rollback" } }, wanted);
   }
 
   /** M5: nothing has changed, so only locks are left to release. */
-  #end(outcome: TransactionOutcome): readonly TransactionEffect[] {
+  #end(outcome: TransactionOutcome, wanted: readonly Uint8Array[] = []): readonly TransactionEffect[] {
     this.#phase = { type: "ended", outcome };
-    return [...this.#state.dropLocks(0), { type: "outcome", outcome }, { type: "ended" }];
+    return [...this.#state.releaseLocks(wanted), { type: "outcome", outcome }, { type: "ended" }];
   }
 
   #placeOf(savepoint: Savepoint): number {

@@ -122,7 +122,7 @@ describe("LockTable", () => {
     rig.ask(B, "share");
     rig.ask(A, "update", "k", { sinceMs: 10 });
     rig.ask(B, "update", "k", { sinceMs: 20 });
-    expect(rig.table.edges(15)).toEqual([{ transaction: A, name: "k", sinceMs: 10, holders: [B] }]);
+    expect(rig.table.edges(15)).toEqual([{ transaction: A, name: "k", sinceMs: 10, holders: [B], isQueued: false }]);
     expect(rig.table.edges(20).map(({ transaction, holders }) => [transaction, ...holders])).toEqual([
       [A, B],
       [B, A],

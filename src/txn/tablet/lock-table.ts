@@ -10,7 +10,7 @@
  * L1. Two transactions never hold conflicting strengths of one key.
  * L2. Nobody overtakes: a request waits if it conflicts with a holder, or with an earlier request that still waits.
  *     Only an upgrade goes before requests of transactions that hold nothing, because these may wait for what the
- *     upgrading transaction holds.
+ *     upgrading transaction holds. The only other exception is `overtake`, which resolves a deadlock.
  * L3. What can be granted is granted: after each step, every waiting request conflicts with a holder or an earlier
  *     request.
  * L4. A pin ends only by `unpin`, whatever happens to the hints of its transaction.
@@ -18,6 +18,8 @@
  *     the number has held the lock without a break.
  * L6. A transaction that asks again for what it waits for takes the place of its first request. Otherwise it would wait for those behind itself, who
  *     wait for it as soon as its first request is granted and nobody hears the answer.
+ * L7. A partial unlock does not affect a lock that its transaction has requested after sending it, in whatever order
+ *     and however often the two messages arrive.
  *
  * Example for L2: T1 holds `share` of a, T2 waits for `update`. T3 asks for `share`, which T1's lock would allow. T3
  * waits behind T2: otherwise a stream of readers could keep T2 waiting for ever. T1 asks for `update`: it goes before
@@ -25,7 +27,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { rankOf, ranksConflict, type StrengthRank } from "../lock-strength.ts";
-import type { LockStrength, TransactionId } from "../tablet-protocol.ts";
+import type { LockEpoch, LockStrength, PartialUnlock, TransactionId } from "../tablet-protocol.ts";
 
 export interface LockTableOptions {
   /** Maximum of hints and waiting requests. Pins are limited by what is written. */
@@ -44,13 +46,17 @@ export interface LockRequest {
   /** When the wait ends, on the leader's monotonic clock. */
   readonly untilMs: number;
   readonly sinceMs: number;
+  readonly epoch?: LockEpoch;
 }
 
 export type LockReply = "granted" | "waiting" | "full";
 
 export interface WaitEdge {
   readonly transaction: TransactionId;
+  /** The conflicting holders or, if there are none, the conflicting requests that are ahead in the queue. */
   readonly holders: readonly TransactionId[];
+  /** No holder conflicts. */
+  readonly isQueued: boolean;
   readonly name: string;
   readonly sinceMs: number;
 }
@@ -63,6 +69,8 @@ interface Holder {
   grant: number;
   hint: MaybeRank;
   pin: MaybeRank;
+  /** L7. Of the latest request that was granted. */
+  epoch: LockEpoch;
 }
 
 interface Waiter extends LockRequest {
@@ -112,14 +120,18 @@ export class LockTable {
     const rank = rankOf(request.strength);
     const lock = this.#locks.get(request.name);
     const own = lock?.holders.get(request.transaction);
-    if (own !== undefined && own.hint >= rank) return "granted";
+    const { epoch = 0 } = request;
+    if (own !== undefined && own.hint >= rank) {
+      own.epoch = Math.max(own.epoch, epoch);
+      return "granted";
+    }
     const first = lock?.waiters.findIndex(
       (waiter) => waiter.transaction === request.transaction && waiter.rank === rank,
     );
     const before = first === undefined ? undefined : lock?.waiters[first];
     if (lock !== undefined && first !== undefined && before !== undefined) {
       const { sinceMs, untilMs } = before;
-      const waiter: Waiter = { ...request, sinceMs, untilMs, rank, lock };
+      const waiter: Waiter = { ...request, sinceMs, untilMs, rank, lock, epoch: Math.max(epoch, before.epoch ?? 0) };
       lock.waiters[first] = waiter;
       this.#waiters.delete(before.id);
       this.#waiters.set(request.id, waiter);
@@ -128,12 +140,12 @@ export class LockTable {
     }
     if (this.entries >= this.#entriesMax && (own === undefined || own.hint < 0)) return "full";
     if (lock === undefined) {
-      this.#hold(this.#lock(request.name), request.transaction, rank);
+      this.#hold(this.#lock(request.name), request.transaction, rank, epoch);
       return "granted";
     }
     const place = own === undefined ? lock.waiters.length : firstWithoutHold(lock);
     if (this.#isFree(lock, request.transaction, rank, place)) {
-      this.#hold(lock, request.transaction, rank);
+      this.#hold(lock, request.transaction, rank, epoch);
       return "granted";
     }
     const waiter: Waiter = { ...request, rank, lock };
@@ -143,29 +155,52 @@ export class LockTable {
   }
 
   /** As `acquire`, if the transaction has the lock, or nobody waits for the key and no holder conflicts. False: nothing was done. */
-  acquireIfFree(transaction: TransactionId, name: string, strength: LockStrength): boolean {
+  acquireIfFree(transaction: TransactionId, name: string, strength: LockStrength, epoch: LockEpoch = 0): boolean {
     const rank = rankOf(strength);
     const lock = this.#locks.get(name);
-    if ((lock?.holders.get(transaction)?.hint ?? -1) >= rank) return true;
+    const own = lock?.holders.get(transaction);
+    if (own !== undefined && own.hint >= rank) {
+      own.epoch = Math.max(own.epoch, epoch);
+      return true;
+    }
     if (this.entries >= this.#entriesMax) return false;
     if (lock !== undefined && (lock.waiters.length > 0 || !this.#isFree(lock, transaction, rank, 0))) return false;
-    this.#hold(lock ?? this.#lock(name), transaction, rank);
+    this.#hold(lock ?? this.#lock(name), transaction, rank, epoch);
     return true;
   }
 
   /**
-   * Releases a hint, and removes the transaction's own waiting requests for the key (`dropped`). Returns the requests
+   * Releases or downgrades a hint, and removes the transaction's own waiting requests for the key (`dropped`). Returns the requests
    * that are granted by it.
    */
-  release(transaction: TransactionId, name: string, dropped: number[] = []): readonly number[] {
+  release(
+    transaction: TransactionId,
+    name: string,
+    dropped: number[] = [],
+    partial?: PartialUnlock,
+  ): readonly number[] {
     const lock = this.#locks.get(name);
     if (lock === undefined) return NONE;
-    this.#dropHint(lock, transaction);
-    for (const waiter of lock.waiters.filter((each) => each.transaction === transaction)) {
+    const isEarlier = (epoch: LockEpoch = 0): boolean => partial === undefined || epoch < partial.epoch; // L7
+    const own = lock.holders.get(transaction);
+    if (own !== undefined && isEarlier(own.epoch)) {
+      if (partial?.keep === undefined) this.#dropHint(lock, transaction);
+      else if (own.hint > rankOf(partial.keep)) own.hint = rankOf(partial.keep);
+    }
+    for (const waiter of lock.waiters.filter((each) => each.transaction === transaction && isEarlier(each.epoch))) {
       this.#removeWaiter(waiter);
       dropped.push(waiter.id);
     }
     return this.#serve(lock);
+  }
+
+  /** Grants the transaction's waiting request ahead of its turn, unless a holder conflicts. Returns the request. */
+  overtake(transaction: TransactionId, name: string): readonly number[] {
+    const waiter = this.#locks.get(name)?.waiters.find((each) => each.transaction === transaction);
+    if (waiter === undefined || !this.#isFree(waiter.lock, transaction, waiter.rank, 0)) return NONE;
+    this.#removeWaiter(waiter);
+    this.#hold(waiter.lock, transaction, waiter.rank, waiter.epoch);
+    return [waiter.id, ...this.#serve(waiter.lock)];
   }
 
   /** Releases all hints of a transaction. Returns the requests that are granted by it. */
@@ -304,8 +339,13 @@ export class LockTable {
     const edges: WaitEdge[] = [];
     for (const waiter of this.#waiters.values()) {
       if (waiter.sinceMs > sinceMs) continue;
-      const { transaction, name } = waiter;
-      edges.push({ transaction, name, sinceMs: waiter.sinceMs, holders: this.blockers(waiter.id) });
+      const { transaction, name, lock, rank } = waiter;
+      const holding = [...lock.holders]
+        .filter(([other, holder]) => other !== transaction && ranksConflict(held(holder), rank))
+        .map(([other]) => other);
+      const isQueued = holding.length === 0;
+      const holders = isQueued ? this.blockers(waiter.id) : holding;
+      edges.push({ transaction, name, sinceMs: waiter.sinceMs, holders, isQueued });
     }
     return edges;
   }
@@ -373,7 +413,7 @@ export class LockTable {
         continue;
       }
       this.#removeWaiter(waiter);
-      this.#hold(lock, waiter.transaction, waiter.rank);
+      this.#hold(lock, waiter.transaction, waiter.rank, waiter.epoch);
       granted ??= [];
       granted.push(waiter.id);
     }
@@ -393,7 +433,7 @@ export class LockTable {
   #holder(lock: Lock, transaction: TransactionId): Holder {
     let holder = lock.holders.get(transaction);
     if (holder === undefined) {
-      holder = { grant: 0, hint: -1, pin: -1 };
+      holder = { grant: 0, hint: -1, pin: -1, epoch: 0 };
       lock.holders.set(transaction, holder);
       const locks = this.#held.get(transaction);
       if (locks === undefined) this.#held.set(transaction, new Set([lock]));
@@ -402,13 +442,14 @@ export class LockTable {
     return holder;
   }
 
-  #hold(lock: Lock, transaction: TransactionId, rank: StrengthRank): void {
+  #hold(lock: Lock, transaction: TransactionId, rank: StrengthRank, epoch: LockEpoch = 0): void {
     const holder = this.#holder(lock, transaction);
     if (holder.hint < 0) {
       this.#hints++;
       holder.grant = this.#nextGrant++;
     }
     if (holder.hint < rank) holder.hint = rank;
+    holder.epoch = Math.max(holder.epoch, epoch);
   }
 
   #dropHint(lock: Lock, transaction: TransactionId): void {

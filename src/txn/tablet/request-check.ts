@@ -24,6 +24,7 @@ export function faultOf(request: TabletRequest, limits: TxnLimits): string | und
       if (isLong(request.range.from) || (request.range.to !== undefined && isLong(request.range.to))) return LONG_KEY;
       return Number.isSafeInteger(request.limit) && request.limit >= 1 ? undefined : "its limit is no positive number";
     case "lock":
+    case "overtake":
       return isLong(request.key) ? LONG_KEY : undefined;
     case "locked-read":
       return isLong(request.guard.key) || isLong(request.shared) || request.keys.some(isLong) ? LONG_KEY : undefined;

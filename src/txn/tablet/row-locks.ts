@@ -24,7 +24,9 @@ import type { TabletState, Version } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
 import type {
   Guard,
+  LockEpoch,
   LockedReadRequest,
+  PartialUnlock,
   Refusal,
   RowLockRequest,
   TabletAnswer,
@@ -55,7 +57,9 @@ export interface RowLocksPort {
   blocked(id: number, transaction: TransactionId, by: readonly Blocker[]): void;
 }
 
-type WantedLock = Pick<RowLockRequest, "transaction" | "key" | "strength">;
+type WantedLock = Pick<RowLockRequest, "transaction" | "key" | "strength"> & {
+  readonly epoch?: LockEpoch | undefined;
+};
 type Locked = Extract<TabletAnswer, { readonly type: "locked" }>;
 
 const NOT_DONE: TabletAnswer = { type: "done" };
@@ -107,17 +111,17 @@ export class RowLocks {
   }
 
   /** The grant, if nobody has to be waited for; undefined: the transaction has no more than before. */
-  requestNow({ transaction, key, strength }: WantedLock, nowMs: number): Locked | undefined {
+  requestNow({ transaction, key, strength, epoch }: WantedLock, nowMs: number): Locked | undefined {
     const name = this.#port.latin1(key);
     this.#pinWriter(key, name);
-    if (!this.#table.acquireIfFree(transaction, name, strength)) return undefined;
+    if (!this.#table.acquireIfFree(transaction, name, strength, epoch)) return undefined;
     this.#heartbeats.heard(transaction, nowMs);
     return this.#lockedAnswer(transaction, key, name);
   }
 
   /** U1 and U3 of `gateway/locked-read.ts`. Never waits. */
   lockAndRead(request: LockedReadRequest, nowMs: number): TabletAnswer {
-    const { transaction, guard, shared, keys, strength, witness } = request;
+    const { transaction, guard, shared, keys, strength, witness, epoch } = request;
     const { state, latin1 } = this.#port;
     if (!containsKey(state.range, shared) || !this.#holds(guard)) return NOT_DONE;
     if (witness !== undefined && this.#table.grantOf(transaction, latin1(witness.key)) !== witness.grant)
@@ -128,12 +132,13 @@ export class RowLocks {
       if (newest?.value === undefined) return NOT_DONE;
       found.push(newest);
     }
-    const first = this.requestNow({ transaction, key: shared, strength: "key-share" }, nowMs);
+    const first = this.requestNow({ transaction, key: shared, strength: "key-share", epoch }, nowMs);
     if (first === undefined) return NOT_DONE;
+    let isFree = true; // M9 of `gateway/lock-sequence.ts`
     const rows = keys.map((key, i) => {
       const name = latin1(key);
       this.#pinWriter(key, name);
-      const isFree = this.#table.acquireIfFree(transaction, name, strength);
+      isFree &&= this.#table.acquireIfFree(transaction, name, strength, epoch);
       return isFree ? this.#lockedAnswer(transaction, key, name, found[i]) : undefined;
     });
     return { type: "locked-values", shared: first, rows, isProved: false };
@@ -149,12 +154,12 @@ export class RowLocks {
   }
 
   request(id: number, request: RowLockRequest, nowMs: number): void {
-    const { transaction, key, strength, waitMs } = request;
+    const { transaction, key, strength, waitMs, epoch = 0 } = request;
     this.#heartbeats.heard(transaction, nowMs);
     const name = this.#port.latin1(key);
     this.#pinWriter(key, name);
     const replaced: number[] = [];
-    const wanted = { id, transaction, name, strength, sinceMs: nowMs, untilMs: nowMs + waitMs };
+    const wanted = { id, transaction, name, strength, sinceMs: nowMs, untilMs: nowMs + waitMs, epoch };
     const reply = this.#table.acquire(wanted, replaced);
     // Its sender has given it up, or has got this answer before it asked again.
     for (const each of replaced) if (this.#waiting.delete(each)) this.#port.answer(each, { type: "unknown" });
@@ -169,13 +174,17 @@ export class RowLocks {
     this.#port.blocked(id, transaction, by);
   }
 
-  unlock(transaction: TransactionId, keys: readonly Uint8Array[]): void {
+  unlock(transaction: TransactionId, keys: readonly Uint8Array[], partial?: PartialUnlock): void {
     for (const key of keys) {
       const dropped: number[] = [];
-      const granted = this.#table.release(transaction, this.#port.latin1(key), dropped);
+      const granted = this.#table.release(transaction, this.#port.latin1(key), dropped, partial);
       for (const each of dropped) this.#answerRefused(each, "timeout", []);
       this.#granted(granted);
     }
+  }
+
+  overtake(transaction: TransactionId, key: Uint8Array): void {
+    this.#granted(this.#table.overtake(transaction, this.#port.latin1(key)));
   }
 
   /** The answer is no longer needed. */

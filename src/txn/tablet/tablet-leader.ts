@@ -53,6 +53,7 @@ import type {
   Write,
 } from "../tablet-protocol.ts";
 import type { TxnLimits } from "../txn-limits.ts";
+import { CommitPriority } from "./commit-priority.ts";
 import { DeletedRanges } from "./deleted-ranges.ts";
 import { type InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
 import { KeyWatches } from "./key-watches.ts";
@@ -105,6 +106,7 @@ const NO_CHANGE: TabletAnswer = { type: "changed", keys: [] };
 const FORBIDDEN: TabletAnswer = { type: "no", refusal: { type: "forbidden" } };
 const STOPPED: TabletAnswer = { type: "unavailable", why: "this node does not lead the tablet any more" };
 const BUSY: TabletAnswer = { type: "unavailable", why: "too many requests wait in this tablet" };
+const YIELDING: TabletAnswer = { type: "unavailable", why: "a commit that was overtaken by reads has priority" };
 const SEALED: TabletAnswer = { type: "unavailable", why: "the tablet is being merged into its neighbour" };
 const STALE_TERM: TabletAnswer = { type: "unavailable", why: "the tablet's leader has changed" };
 
@@ -124,6 +126,7 @@ export class TabletLeader {
   readonly #pending = new Map<number, Pending>();
   /** G3. How many entries in flight decide or resolve each transaction. */
   readonly #endsInFlight = new Map<TransactionId, number>();
+  readonly #priority = new CommitPriority();
   #proposals = 0;
   /** G7. */
   #phase: RightMerge["type"];
@@ -225,6 +228,7 @@ export class TabletLeader {
     const fault = faultOf(request, this.#limits);
     if (fault !== undefined) return this.#answer(id, { type: "unavailable", why: `malformed: ${fault}` });
     if (this.#phase !== "open") return this.#refuse(id, request, this.#closedAnswer());
+    if (!this.#priority.admits(request, nowMs)) return this.#refuse(id, request, YIELDING);
     switch (request.type) {
       case "read":
       case "scan":
@@ -240,7 +244,10 @@ export class TabletLeader {
       case "locked-read":
         return this.#answer(id, this.#locks.lockAndRead(request, nowMs));
       case "unlock":
-        this.#locks.unlock(request.transaction, request.keys);
+        this.#locks.unlock(request.transaction, request.keys, request.partial);
+        return this.#answer(id, DONE);
+      case "overtake":
+        this.#locks.overtake(request.transaction, request.key);
         return this.#answer(id, DONE);
       case "decide":
         if (!containsKey(this.#state.range, request.anchor)) return this.#answer(id, this.#elsewhere());
@@ -288,6 +295,7 @@ export class TabletLeader {
 
   /** The answer to a read that need not wait for anybody; undefined: it has to. */
   readNow(request: ReadRequest): TabletAnswer | undefined {
+    if (this.#priority.isGranted) return undefined;
     if (this.#phase !== "open" || faultOf(request, this.#limits) !== undefined) return undefined;
     const found = request.type === "read" ? this.#valuesOf(request) : this.#rowsOf(request);
     return isBlocked(found) ? undefined : found;
@@ -419,8 +427,9 @@ export class TabletLeader {
       const refusal = this.#locks.refusalOf(transaction, work) ?? this.#locks.refusalOfWrites(transaction, writes);
       if (refusal !== undefined) return this.#refuseOrWait(id, request, refusal);
       for (const { key } of writes) {
-        if (this.#timestampCache.isReadAt(key, at))
-          return this.#refuse(id, request, { type: "later", after: this.#timestampCache.readAt(key) }); // G1
+        if (!this.#timestampCache.isReadAt(key, at)) continue;
+        this.#priority.overtaken(request);
+        return this.#refuse(id, request, { type: "later", after: this.#timestampCache.readAt(key) }); // G1
       }
     }
     this.#recordReads(work, at);

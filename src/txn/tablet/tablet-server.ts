@@ -488,8 +488,14 @@ export class TabletServer {
     if (nowMs - this.#reportedMs < REPORT_MS) return;
     this.#reportedMs = nowMs;
     const { link } = this.#options;
-    for (const { transaction, holders, name } of leader.lockWaits(nowMs - BLOCKED_MS)) {
-      link.tell(processOf(transaction), { type: "blocked", transaction, key: keyOfName(name), holders });
+    for (const { transaction, holders, name, isQueued } of leader.lockWaits(nowMs - BLOCKED_MS)) {
+      link.tell(processOf(transaction), {
+        type: "blocked",
+        transaction,
+        key: keyOfName(name),
+        holders,
+        ...(isQueued ? { isQueued } : {}),
+      });
     }
   }
 

@@ -180,9 +180,9 @@ export class MemoryLink implements TabletLink {
       const nowMs = this.clock.monotonicMs();
       for (const tablet of this.#tablets.values()) {
         tablet.tick(nowMs);
-        for (const { transaction, holders, name } of tablet.leader.lockWaits(nowMs - BLOCKED_MS)) {
+        for (const { transaction, holders, name, isQueued } of tablet.leader.lockWaits(nowMs - BLOCKED_MS)) {
           const key = keyOfName(name);
-          this.tell(processOf(transaction), { type: "blocked", transaction, key, holders });
+          this.tell(processOf(transaction), { type: "blocked", transaction, key, holders, isQueued });
         }
       }
       this.#survey();

@@ -147,6 +147,9 @@ export class WorldGateway {
           this.#runEffects(running, running.transaction.step({ type: "deadlock", cycle: effect.cycle }));
           break;
         }
+        case "overtake":
+          send(this.world, this.#map, { type: "send", id: 0, key: effect.key, request: effect }, () => {});
+          break;
         case "unlock": {
           const { transaction, key } = effect;
           const request = { type: "unlock", transaction, keys: [key] } as const;

@@ -233,9 +233,9 @@ export class WorldTablet {
     this.#runEffects(leader, leader.step({ type: "tick", nowMs }));
     this.#merge();
     if (ticks % 5 === 0) {
-      for (const { transaction, holders, name } of leader.lockWaits(nowMs - BLOCKED_MS)) {
+      for (const { transaction, holders, name, isQueued } of leader.lockWaits(nowMs - BLOCKED_MS)) {
         const key = keyOfName(name);
-        world.deliver(processOf(transaction), { type: "blocked", transaction, key, holders });
+        world.deliver(processOf(transaction), { type: "blocked", transaction, key, holders, isQueued });
       }
       for (const [process, sinceMs] of world.deadProcesses) {
         if (nowMs - sinceMs < GONE_MS || nowMs - sinceMs > 10_000) continue;

@@ -1,0 +1,49 @@
+/**
+ * Keeps readers from starving a writer. A commit whose timestamp is below a read of one of its keys has to take a new
+ * one (G1 of `tablet-leader.ts`). If a key is read more often than once per round trip, every attempt fails that way.
+ * Source  cyclic restarts in timestamp ordering: Bernstein & Goodman 1981, section 4.
+ *
+ * G9. After reads have overtaken a commit `OVERTAKEN_MAX` times, the leader rejects the requests of other transactions
+ *     that raise the timestamp cache, until the next attempt arrives or `PRIORITY_MS` have passed.
+ *
+ * That covers all keys of the tablet, because keys share slots of the timestamp cache. A rejected request has done
+ * nothing, and its gateway retries it. Safety does not depend on any of this.
+ */
+import type { TabletRequest, TransactionId } from "../tablet-protocol.ts";
+
+export const OVERTAKEN_MAX = 4;
+export const PRIORITY_MS = 500;
+/** Transactions whose count is remembered. */
+const COUNTS_MAX = 1_024;
+
+type CommitRequest = Extract<TabletRequest, { readonly type: "one-phase-commit" | "prepare" | "stage" }>;
+
+export class CommitPriority {
+  readonly #counts = new Map<TransactionId, number>();
+  /** `untilMs` is set by the first request that is rejected. */
+  #granted: { readonly transaction: TransactionId; untilMs?: number } | undefined;
+
+  get isGranted(): boolean {
+    return this.#granted !== undefined;
+  }
+
+  overtaken({ type, transaction, work }: CommitRequest): void {
+    // If such a transaction gave up, no message would tell this tablet.
+    if (type === "one-phase-commit" && work.locks.length === 0) return;
+    const count = (this.#counts.get(transaction) ?? 0) + 1;
+    if (count === 1 && this.#counts.size >= COUNTS_MAX) this.#counts.clear();
+    this.#counts.set(transaction, count);
+    if (count >= OVERTAKEN_MAX) this.#granted ??= { transaction };
+  }
+
+  admits(request: TabletRequest, nowMs: number): boolean {
+    const granted = this.#granted;
+    if (granted === undefined || request.type === "watch" || request.type === "heartbeat") return true;
+    const isOwn = request.transaction === granted.transaction;
+    if (isOwn || nowMs >= (granted.untilMs ??= nowMs + PRIORITY_MS)) {
+      this.#granted = undefined;
+      return true;
+    }
+    return !("work" in request || request.type === "read" || request.type === "scan" || request.type === "compute");
+  }
+}
