@@ -125,8 +125,8 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/change/lock-targets.ts",
-        find: 'if (states.includes("changed"))',
-        replace: 'if (states.includes("busy"))',
+        find: 'isOutdated ||= states.includes("changed")',
+        replace: 'isOutdated ||= states.includes("busy")',
       },
     ],
     why: "an UPDATE that has waited for another one writes what it computed from the old row",
@@ -139,7 +139,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/change/references.ts",
-        find: 'context.writes.getLocked(keys, "key-share")',
+        find: "lockParents(wanted, context.writes)",
         replace: "context.writes.get(keys)",
       },
     ],
@@ -223,7 +223,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/catalog/catalog-change.ts",
-        find: 'await this.statement.getLocked([key], "update");',
+        find: "await this.#lock(this.statement, key);",
         replace: "await this.statement.get([key]);",
       },
     ],

@@ -22,6 +22,7 @@ import {
   objectKey,
 } from "./catalog-store.ts";
 import type { CatalogChange as Change, CatalogVersion } from "./catalog-version.ts";
+import { type DdlLock, waitingLock } from "./ddl-locks.ts";
 import type { CatalogObject, Oid, Table } from "./relation.ts";
 
 const BOOL = 16;
@@ -40,6 +41,7 @@ export class CatalogChange {
   readonly database: Oid;
   readonly store: CatalogStore;
   readonly statement: SqlStatement;
+  readonly #lock: DdlLock;
   #catalog: CatalogVersion;
   #nextOid: Oid;
   readonly #committedVersion: number;
@@ -52,7 +54,12 @@ export class CatalogChange {
   readonly #busy = new Map<number, string>();
 
   private constructor(
-    context: { readonly database: Oid; readonly store: CatalogStore; readonly statement: SqlStatement },
+    context: {
+      readonly database: Oid;
+      readonly store: CatalogStore;
+      readonly statement: SqlStatement;
+      readonly lock: DdlLock;
+    },
     draft: CatalogDraft,
     hadDraft: boolean,
   ) {
@@ -60,6 +67,7 @@ export class CatalogChange {
     this.database = context.database;
     this.store = context.store;
     this.statement = context.statement;
+    this.#lock = context.lock;
     this.#catalog = draft.catalog;
     this.#nextOid = draft.nextOid;
     this.#committedVersion = draft.committedVersion;
@@ -72,10 +80,11 @@ export class CatalogChange {
     store: CatalogStore,
     statement: SqlStatement,
     draft: CatalogDraft | undefined,
+    lock: DdlLock = waitingLock,
   ): Promise<CatalogChange> {
-    const context = { database, store, statement };
+    const context = { database, store, statement, lock };
     if (draft !== undefined) return new CatalogChange(context, draft, true);
-    const [bytes] = await statement.getLocked([headerKey(database)], "update");
+    const bytes = await lock(statement, headerKey(database));
     assert(bytes !== undefined, "a database has a catalog as long as sessions use it", { database });
     const { version, nextOid } = decodeHeader(bytes);
     // The statement has no snapshot yet, so it takes one now, under the lock: nothing newer can come.
@@ -164,7 +173,7 @@ export class CatalogChange {
   /** The same for a table that stays as it is, so its own checks may be open. */
   async keepWritersOut({ storage }: { readonly storage: number }): Promise<void> {
     const key = storagePrefix(storage);
-    await this.statement.getLocked([key], "update");
+    await this.#lock(this.statement, key);
     this.statement.remove(key); // nothing is there; what counts is the version
   }
 

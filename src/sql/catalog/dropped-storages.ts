@@ -45,12 +45,18 @@ export async function claimStorages(
   const known = await noting.get(all);
   const keys = all.filter((_, i) => known[i] === undefined);
   if (keys.length === 0) return note.rollBack();
-  for (const key of keys) noting.update(key, encodeCatalogValue({}));
-  await noting.finish();
-  await note.commit();
+  try {
+    // This lock lets the note pass, and keeps cleaners from removing it before the upgrade.
+    await statement.getLocked(keys, "key-share");
+    for (const key of keys) noting.update(key, encodeCatalogValue({}), "no-key-update");
+    await noting.finish();
+    await note.commit();
+  } finally {
+    note.rollBack();
+  }
   const entries = await statement.getLocked(keys, "update");
   for (const key of keys) statement.remove(key);
-  // A cleaner came between the two transactions, and has found the storages empty.
+  // The lock was lost, and a cleaner has found the storages empty.
   if (entries.includes(undefined)) throw new SqlError("40001", "could not serialize access due to concurrent update");
 }
 

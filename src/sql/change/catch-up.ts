@@ -14,7 +14,7 @@
  * Why G3: rows 1 and 2 swap the values a and b of a unique column, and are in different portions. If row 1 got b before row 2 had lost it, the statement would
  * fail for a duplicate that never was.
  */
-import { BLOCKED_MS } from "../../txn/deadlock.ts";
+import { FURTHER_LOCK_MS, LOCK_ATTEMPTS_MAX } from "../catalog/ddl-locks.ts";
 import { SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -48,11 +48,6 @@ export interface CatchUpOptions {
   /** Between parts of long work. Fails if the client has cancelled. */
   readonly pause: () => Promise<void>;
 }
-
-/** For a further lock. Shorter than it takes to find a deadlock, whose victim would be a writer. */
-const FURTHER_LOCK_MS = BLOCKED_MS / 2;
-/** Then it waits for all locks, come what may. */
-const LOCK_ATTEMPTS_MAX = 8;
 
 export class CatchUp {
   readonly #options: CatchUpOptions;

@@ -10,11 +10,12 @@ import type { ChangeRun } from "./planned-change.ts";
 /**
  * `change` gives the row as RETURNING sees it.
  * The run fails with RowChanged if a row has changed since the statement has read it: the session runs it again.
+ * It locks the remaining rows first, so that none of them can cause a further attempt.
  * A row that another part of the statement has changed is left out: `WITH u AS (UPDATE t …) UPDATE t …` changes each row once.
  */
 export function changeLocked(
   targets: TargetRows,
-  strength: LockStrength,
+  strength: LockStrength | ((row: SqlRow) => LockStrength),
   change: (row: SqlRow, execution: ChangeExecution) => Soon<SqlRow>,
 ): ChangeRun {
   const { table, returning } = targets;
@@ -23,17 +24,20 @@ export function changeLocked(
     const { session, writes } = execution;
     const source = targets.run(execution);
     let count = 0;
+    let isOutdated = false;
     try {
       for (;;) {
         const next = source.next();
         const rows = next instanceof Promise ? await next : next;
+        if (rows === undefined && isOutdated) throw rowChanged;
         if (rows === undefined) return count;
-        const keys = rows.map((row) => row[0] as Uint8Array); // the first column of target rows
-        const locked = session.lockRows(table, keys, strength);
-        const states = locked instanceof Promise ? await locked : locked;
-        if (states.includes("changed")) throw rowChanged;
+        for (const run of runsOf(rows, strength)) {
+          const locked = session.lockRows(table, run.keys, run.strength);
+          const states = locked instanceof Promise ? await locked : locked;
+          isOutdated ||= states.includes("changed");
+        }
         const results: SqlRow[] = [];
-        for (const row of rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
+        for (const row of isOutdated ? [] : rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
           if (execution.environment.budget.isDue) await runtimeOf(execution).spend(0);
           const changed = change(row, execution);
           const after = changed instanceof Promise ? await changed : changed;
@@ -50,4 +54,20 @@ export function changeLocked(
       if (closed !== undefined) await closed;
     }
   };
+}
+
+/** The keys of the rows, in their order, divided where the strength changes. */
+function runsOf(
+  rows: readonly SqlRow[],
+  strengthOf: LockStrength | ((row: SqlRow) => LockStrength),
+): readonly { readonly strength: LockStrength; readonly keys: readonly Uint8Array[] }[] {
+  const runs: { readonly strength: LockStrength; readonly keys: Uint8Array[] }[] = [];
+  for (const row of rows) {
+    const key = row[0] as Uint8Array; // the first column of target rows
+    const strength = typeof strengthOf === "string" ? strengthOf : strengthOf(row);
+    const last = runs.at(-1);
+    if (last?.strength === strength) last.keys.push(key);
+    else runs.push({ strength, keys: [key] });
+  }
+  return runs;
 }

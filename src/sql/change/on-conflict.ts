@@ -1,19 +1,24 @@
 /**
- * ON CONFLICT: the keys of new rows are locked before anything is written, whether they exist or not, so nobody else can insert them meanwhile.
+ * ON CONFLICT. A key that does not exist is locked, so that no other transaction can insert it meanwhile. If it exists,
+ * DO NOTHING keeps no lock, and DO UPDATE locks only the row: UPDATE and DELETE lock a row before its index entries, so
+ * waiting for the row while holding an entry could deadlock.
  * Source  PostgreSQL 15, infer_arbiter_indexes() in src/backend/optimizer/util/plancat.c, and its documentation of INSERT.
  */
 import type { InferClause, OnConflictClause, RangeVar } from "@pgsql/types";
+import { equalBytes } from "../../base/bytes.ts";
 import { keyName } from "../../txn/key-name.ts";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { Index, Table } from "../catalog/relation.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { SqlError } from "../sql-error.ts";
 import { rowOfEntry } from "../storage/table-entries.ts";
+import type { RowReader } from "../values/row-codec.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { tableFields } from "./change-work.ts";
-import { assignments } from "./plan-update.ts";
-import { isKey, type TableWriter } from "./table-writer.ts";
+import { assignedKeys, assignments } from "./plan-update.ts";
+import { type Entry, isKey, type TableWriter } from "./table-writer.ts";
 
 /** Writes the rows, and returns those that were inserted or updated, as they are now. An updated one has its `xmax` behind its columns. */
 export type ConflictRun = (rows: readonly SqlRow[], execution: ChangeExecution) => Promise<readonly SqlRow[]>;
@@ -31,7 +36,8 @@ export function planConflict(
     return async (rows, execution) => {
       const written: SqlRow[] = [];
       for (const row of rows) {
-        if ((await existing(row, arbiters, writer, execution)) !== undefined) continue;
+        const entries = await arbiterEntries(row, arbiters, writer, execution);
+        if (entries === "own" || (await findConflict(entries, table, execution)) !== undefined) continue;
         await writer.insert(row, execution);
         written.push(row);
       }
@@ -40,24 +46,18 @@ export function planConflict(
   }
   const update = change.conflict(clause, relation, table);
   const assign = assignments(writer, update.assigned, context);
-  const reader = writer.reader();
+  const strength = assignedKeys(writer, update.assigned).length > 0 ? "update" : "no-key-update";
+  const target: ConflictTarget = { writer, reader: writer.reader(), strength };
   return async (rows, execution) => {
     const written: SqlRow[] = [];
     for (const row of rows) {
-      const key = await existing(row, arbiters, writer, execution);
-      if (key === undefined) {
+      const found = await lockExisting(await arbiterEntries(row, arbiters, writer, execution), target, execution);
+      if (found === undefined) {
         execution.work.touched.add(keyName(await writer.insert(row, execution)));
         written.push(row);
         continue;
       }
-      if (key === "own" || execution.work.touched.has(keyName(key)) || execution.writes.hasReplaced(key)) {
-        throw new SqlError("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time", {
-          hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
-        });
-      }
-      const [stored] = await execution.writes.getLocked([key], "update");
-      if (stored === undefined) throw new SqlError("40001", "could not serialize access due to concurrent delete");
-      const before = reader.open(stored).values();
+      const { key, before } = found;
       const values = await update.evaluate([...before, ...row], execution);
       if (values === undefined) continue; // WHERE says no
       const after = await assign(before, values, execution);
@@ -73,36 +73,81 @@ export function planConflict(
 const transactionId = ({ environment }: ChangeExecution): number =>
   Math.max(1, Number(BigInt.asUintN(31, environment.transactionTimestamp)));
 
-/** The key of the row that is in the way. `own`: this statement has just inserted it. */
-async function existing(
+/** The entries that the row would have in the arbiter indexes. `own`: this statement has just inserted one of them. */
+async function arbiterEntries(
   row: SqlRow,
   arbiters: readonly Index[],
   writer: TableWriter,
   execution: ChangeExecution,
-): Promise<Uint8Array | "own" | undefined> {
-  const { table } = writer;
+): Promise<readonly Entry[] | "own"> {
   const deferrable = arbiters.find(({ isDeferrable }) => isDeferrable === true);
   if (deferrable !== undefined) {
     const message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
     throw new SqlError("55000", message, {
-      ...tableFields(table, execution.environment.types),
+      ...tableFields(writer.table, execution.environment.types),
       constraint: deferrable.name,
     });
   }
   const entries = await writer.everything(row, execution);
   const wanted = entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid));
-  if (wanted.some(({ key }) => execution.work.hasInserted(key))) return "own";
-  const found = await execution.writes.getLocked(
-    wanted.map(({ key }) => key),
-    "update",
-  );
-  for (const [i, { key, index }] of wanted.entries()) {
-    const value = found[i];
-    if (value === undefined || execution.writes.hasRemoved(key)) continue;
-    return index.storage === table.rows.storage ? key : rowOfEntry(table.rows, value);
+  return wanted.some(({ key }) => execution.work.hasInserted(key)) ? "own" : wanted;
+}
+
+/** The first of the entries that exists, and the key of its row. undefined: none does, and all are locked. */
+async function findConflict(
+  entries: readonly Entry[],
+  { rows }: Table,
+  { writes }: ChangeExecution,
+): Promise<{ readonly entry: Uint8Array; readonly key: Uint8Array } | undefined> {
+  const keys = entries.map(({ key }) => key).filter((key) => !writes.hasRemoved(key));
+  const found = await writes.reserve(keys);
+  for (const { key: entry, index } of entries) {
+    const value = found[keys.indexOf(entry)];
+    if (value !== undefined) return { entry, key: index.storage === rows.storage ? entry : rowOfEntry(rows, value) };
   }
   return undefined;
 }
+
+interface ConflictTarget {
+  readonly writer: TableWriter;
+  readonly reader: RowReader;
+  readonly strength: LockStrength;
+}
+
+/** Locks the row that has one of the entries. undefined: there is none, and the entries are locked instead. */
+async function lockExisting(
+  entries: readonly Entry[] | "own",
+  { writer, reader, strength }: ConflictTarget,
+  execution: ChangeExecution,
+): Promise<{ readonly key: Uint8Array; readonly before: SqlRow } | undefined> {
+  if (entries === "own") throw affectedTwice();
+  const { table } = writer;
+  const { writes, work } = execution;
+  const [first] = entries;
+  // The entry of the primary key is the row, so one lock is enough whether it exists or not.
+  const isRow = entries.length === 1 && first?.index.storage === table.rows.storage && !writes.hasRemoved(first.key);
+  for (let last: Uint8Array | undefined; ; ) {
+    const conflict = isRow ? { entry: first.key, key: first.key } : await findConflict(entries, table, execution);
+    if (conflict === undefined) return undefined;
+    const { entry, key } = conflict;
+    if (work.touched.has(keyName(key)) || writes.hasReplaced(key)) throw affectedTwice();
+    // A row changes its entries only under its lock, which this transaction must have lost.
+    if (last !== undefined && equalBytes(last, key))
+      throw new SqlError("40001", "could not serialize access due to concurrent update");
+    const [stored] = await writes.getLocked([key], strength);
+    const before = stored && reader.open(stored).values();
+    if (isRow) return before && { key, before };
+    const now = before === undefined ? [] : await writer.entriesOf(before, key, execution);
+    const hasEntry = equalBytes(entry, key) || now.some((one) => equalBytes(one.key, entry));
+    if (before !== undefined && hasEntry) return { key, before };
+    last = key;
+  }
+}
+
+const affectedTwice = (): SqlError =>
+  new SqlError("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time", {
+    hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
+  });
 
 function arbitersOf(
   { infer, action }: OnConflictClause,

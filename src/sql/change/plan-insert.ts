@@ -5,7 +5,7 @@
 import type { InsertStmt } from "@pgsql/types";
 import type { Column, Table } from "../catalog/relation.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
-import { DEFAULT_VALUE, type PlanContext, type QueryRows, RowChanged } from "../query/query-plan.ts";
+import { DEFAULT_VALUE, type PlanContext, type QueryRows } from "../query/query-plan.ts";
 import { runtimeOf } from "../query/run/runtime.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { follow, type Soon } from "../soon.ts";
@@ -34,13 +34,16 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
     statement.returningClause === undefined
       ? undefined
       : change.returning(statement.returningClause.exprs ?? [], relation);
+  // What foreign keys have to check would fill the memory. A statement that locks rows may have to run again, which a
+  // load cannot (R1 of `session/statement-runner.ts`).
+  const mayLoad = referencesOf(table).length === 0 && !change.binding.locksRows;
   const allDefaults = columns.map(() => DEFAULT_VALUE);
   return {
     columns: returning?.columns,
     shown: { title: `Insert on ${table.name}`, source: source?.shown },
     run: async (plain, give) => {
       const execution = changing(plain);
-      const sink = conflict === undefined ? new RowSink(writer, execution) : undefined;
+      const sink = conflict === undefined ? new RowSink(writer, execution, mayLoad) : undefined;
       if (sink === undefined) await execution.session.lockForWrites(table);
       const given: QueryRows = source?.run(execution) ?? onlyOnce([allDefaults]);
       let count = 0;
@@ -76,8 +79,6 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
           const pause = execution.session.spend(rows.length);
           if (pause !== undefined) await pause;
         }
-      } catch (error) {
-        throw sink?.failure(error) ?? error;
       } finally {
         const closed = given.close();
         if (closed !== undefined) await closed;
@@ -97,11 +98,10 @@ class RowSink {
   /** The first rows, while there may be few. */
   #waiting: SqlRow[] = [];
 
-  constructor(writer: TableWriter, execution: ChangeExecution) {
+  constructor(writer: TableWriter, execution: ChangeExecution, mayLoad: boolean) {
     this.#writer = writer;
     this.#execution = execution;
-    // What foreign keys have to look at would fill the memory: they are checked when the statement ends.
-    const service = referencesOf(writer.table).length === 0 ? execution.session.loadsInto(writer.table) : undefined;
+    const service = mayLoad ? execution.session.loadsInto(writer.table) : undefined;
     this.#load = service && new PrivateLoad(writer, execution, service);
   }
 
@@ -136,12 +136,6 @@ class RowSink {
 
   finish(): Soon<void> {
     return this.#load?.hasBegun === true ? this.#load.finish() : this.#insert(this.#waiting);
-  }
-
-  /** The statement must not run again once rows of it are in the table (R1 of `session/statement-runner.ts`). */
-  failure(error: unknown): unknown {
-    if (this.#load?.hasBegun !== true || !(error instanceof RowChanged)) return error;
-    return new SqlError("40001", "could not serialize access due to concurrent update", { cause: error });
   }
 }
 

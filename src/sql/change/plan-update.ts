@@ -1,5 +1,6 @@
 /** UPDATE. */
 import type { UpdateStmt } from "@pgsql/types";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { Assigned, PlanContext } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
@@ -10,7 +11,8 @@ import type { ChangeExecution } from "./change-execution.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
 import { changeLocked } from "./lock-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
-import { isKey, TableWriter } from "./table-writer.ts";
+import { isSame } from "./same-value.ts";
+import { TableWriter } from "./table-writer.ts";
 
 export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
   const targets = change.update(statement);
@@ -18,13 +20,25 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
   const writer = new TableWriter(context, table);
   const assign = assignments(writer, assigned, context);
   const width = table.columns.length;
-  const keys = new Set(table.indexes.filter(isKey).flatMap(({ key }) => key.map(({ column }) => column)));
-  const changesKeys = assigned.some(({ column }) => keys.has(column)) || keys.has(undefined);
-  const strength = changesKeys ? "update" : "no-key-update";
+  // As in PostgreSQL the values decide, because many applications assign every column.
+  const keys = assignedKeys(writer, assigned);
+  const strengthOf = (row: SqlRow): LockStrength =>
+    keys.some(
+      ({ position, at }) =>
+        !isSame(writer.columnTypes[position], row[2 + position] ?? null, row[assignedAt + at] ?? null),
+    )
+      ? "update"
+      : "no-key-update";
+  const strength =
+    keys.length === 0
+      ? "no-key-update"
+      : keys.some(({ at }) => assigned[at]?.isDefault === true)
+        ? "update"
+        : strengthOf;
   return {
     columns: returning?.columns,
     shown: { title: `Update on ${table.name}`, source: targets.shown },
-    byKey: targets.isByKey ? { table, strength } : undefined,
+    byKey: targets.isByKey && typeof strength === "string" ? { table, strength } : undefined,
     run: changeLocked(targets, strength, (row, execution) => {
       const before = row.slice(2, 2 + width);
       return follow(assign(before, row.slice(assignedAt), execution), (after) =>
@@ -34,6 +48,16 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
       );
     }),
   };
+}
+
+/** The assigned columns that a foreign key could refer to: their `position` in the row, and their index `at` in SET. */
+export function assignedKeys(
+  { table, referablePositions }: TableWriter,
+  assigned: readonly Assigned[],
+): readonly { readonly position: number; readonly at: number }[] {
+  return assigned
+    .map(({ column }, at) => ({ position: table.columns.findIndex(({ number }) => number === column), at }))
+    .filter(({ position }) => referablePositions.includes(position));
 }
 
 /** The row after SET, complete and checked. */

@@ -3,13 +3,15 @@
  * The actions of a reference are statements of their own, as in PostgreSQL: they lock, check and cascade like any other.
  */
 import { assert } from "../../base/assert.ts";
+import { equalBytes } from "../../base/bytes.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { ForeignKey, Table } from "../catalog/relation.ts";
 import { findCast } from "../functions/casts.ts";
 import { SqlError } from "../sql-error.ts";
-import type { StatementReads, StatementWrites } from "../storage/statement-reads.ts";
-import { indexEntry, rowKey } from "../storage/table-entries.ts";
+import { PREFIX_BYTES, storagePrefix } from "../storage/row-keys.ts";
+import type { StatementReads, StatementWrites, StoredValues } from "../storage/statement-reads.ts";
+import { indexEntry, rowKey, rowOfEntry } from "../storage/table-entries.ts";
 import { encodeKey } from "../values/key-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -40,7 +42,7 @@ const actionOf = ({ reference, to }: ParentCheck): ForeignKey["onDelete"] =>
   to === undefined ? reference.onDelete : reference.onUpdate;
 
 /** How many parents are locked in one call. */
-const AT_ONCE = 500;
+export const PARENTS_AT_ONCE = 500;
 
 /** Fails with 23503. */
 export async function checkReferences(checks: readonly ReferenceCheck[], context: ReferenceContext): Promise<void> {
@@ -54,7 +56,8 @@ export async function checkReferences(checks: readonly ReferenceCheck[], context
     else parents.set(nameOfKey(check, check.from, context), check);
   }
   for (const check of inOrder(parents, context)) await checkParent(check, context);
-  for (let at = 0; at < children.length; at += AT_ONCE) await checkChildren(children.slice(at, at + AT_ONCE), context);
+  for (let at = 0; at < children.length; at += PARENTS_AT_ONCE)
+    await checkChildren(children.slice(at, at + PARENTS_AT_ONCE), context);
 }
 
 /** The same for equal values, and only for those. */
@@ -133,7 +136,7 @@ export async function checkChildren(
       : [];
   });
   const keys = wanted.flatMap(({ key }) => key ?? []);
-  const values = await (stored?.parents?.get(keys) ?? context.writes.getLocked(keys, "key-share"));
+  const values = await (stored?.parents?.get(keys) ?? lockParents(wanted, context.writes));
   const found = new Set(keys.filter((_, i) => values[i] !== undefined));
   for (const { check, parent, key } of wanted) {
     if (key !== undefined && found.has(key)) continue;
@@ -155,6 +158,30 @@ export async function checkChildren(
       },
     );
   }
+}
+
+/**
+ * The values of the keys, under `key-share`. The row of an index entry is locked before the entry, in the order of
+ * UPDATE and DELETE.
+ */
+async function lockParents(
+  wanted: readonly { readonly parent: Table; readonly key: Uint8Array | undefined }[],
+  writes: StatementWrites,
+): Promise<StoredValues> {
+  const parents = wanted.flatMap(({ parent: { rows }, key }) => (key === undefined ? [] : { rows, key }));
+  const keys = parents.map(({ key }) => key);
+  const entries = parents.filter(
+    ({ rows, key }) => !equalBytes(key.subarray(0, PREFIX_BYTES), storagePrefix(rows.storage)),
+  );
+  if (entries.length === 0) return await writes.getLocked(keys, "key-share");
+  const found = await writes.get(entries.map(({ key }) => key));
+  const values = new Map(entries.map(({ key }, i) => [key, found[i]]));
+  const rowKeys = parents.flatMap(({ rows, key }) => {
+    const value = values.get(key);
+    return values.has(key) ? (value === undefined ? [] : [rowOfEntry(rows, value)]) : [key];
+  });
+  await writes.lock(rowKeys, "key-share", "wait");
+  return await writes.getLocked(keys, "key-share");
 }
 
 /** The key of the parent's row, or of its entry in the unique index that the reference names. undefined: no parent can have such a value. */

@@ -46,6 +46,8 @@ export class TableWriter {
   readonly table: Table;
   readonly columnTypes: readonly SqlType[];
   readonly storedColumns: readonly StoredColumn[];
+  /** Positions of the columns that a foreign key could refer to. Changing one takes the row lock `update`. */
+  readonly referablePositions: readonly number[];
   readonly #types: SqlTypes;
   readonly #keyPositions: readonly number[];
   readonly #primary: Index;
@@ -67,6 +69,11 @@ export class TableWriter {
     const places = new Map(table.columns.map(({ number }, i) => [number, i]));
     const placeOf = (number: number): number => places.get(number) ?? -1;
     this.#keyPositions = table.rows.key.map((part) => placeOf(part.column ?? 0));
+    this.referablePositions = table.indexes
+      .filter(
+        (index) => isKey(index) && index.where === undefined && index.key.every((part) => part.column !== undefined),
+      )
+      .flatMap(({ key }) => key.map((part) => placeOf(part.column ?? 0)));
     this.#primary = rowsAsIndex(table);
     this.#indexes = table.indexes
       .filter((index) => index.storage !== table.rows.storage)
@@ -209,10 +216,13 @@ export class TableWriter {
     const isMoved = !equalBytes(key, newKey);
     if (isMoved) {
       this.#noteUnique(newKey, this.#primary, after, execution);
-      writes.remove(key);
+      writes.remove(key, true);
       if (!writes.insert(newKey, bytes)) throw work.duplicateOf(newKey);
-    } else if (!writes.update(key, bytes, this.#changesKeys(before, after) ? "update" : "no-key-update")) {
-      throw work.duplicateOf(key);
+    } else {
+      // The row's lock is too weak if a generated column has changed a key.
+      const changesKeys = this.#changesKeys(before, after);
+      if (!writes.update(key, bytes, changesKeys ? "update" : "no-key-update", changesKeys))
+        throw work.duplicateOf(key);
     }
     this.#log(key, execution);
     if (isMoved) this.#log(newKey, execution);
@@ -234,7 +244,9 @@ export class TableWriter {
       if (previous !== undefined && equalBytes(previous.key, entry.key)) {
         if (equalBytes(previous.value, entry.value)) continue;
         if (await this.#owns(previous, execution)) {
-          if (!writes.update(entry.key, entry.value)) throw work.duplicateOf(entry.key);
+          // Foreign keys and upserts lock the entries of keys without holding the lock of their row.
+          if (!writes.update(entry.key, entry.value, "no-key-update", isKey(entry.index)))
+            throw work.duplicateOf(entry.key);
         } else if (!equalBytes(key, newKey)) this.#insertEntry(entry, execution); // W3
         continue;
       }
@@ -326,17 +338,8 @@ export class TableWriter {
     execution.work.noteUnique(key, this.table, index, this.#keyValues(values), this);
   }
 
-  /** Whether a column of a unique index changes: then foreign keys have to wait. */
   #changesKeys(before: SqlRow, after: SqlRow): boolean {
-    return this.table.indexes.some(
-      (index) =>
-        isKey(index) &&
-        index.key.some((part) => {
-          if (part.column === undefined) return true;
-          const at = this.table.columns.findIndex(({ number }) => number === part.column);
-          return !isSame(this.columnTypes[at], before[at] ?? null, after[at] ?? null);
-        }),
-    );
+    return this.referablePositions.some((at) => !isSame(this.columnTypes[at], before[at] ?? null, after[at] ?? null));
   }
 
   #entries(values: SqlRow, key: Uint8Array, execution: ChangeExecution): readonly Entry[] | Promise<readonly Entry[]> {

@@ -136,6 +136,11 @@ export class CheckedStatement implements StatementWrites {
     return await this.#inner.getLocked(keys, strength);
   }
 
+  async reserve(keys: readonly Uint8Array[]): Promise<StoredValues> {
+    if (!this.mayWrite) await this.check();
+    return await this.#inner.reserve(keys);
+  }
+
   insert(key: Uint8Array, value: Uint8Array): boolean {
     return this.#inner.insert(key, value);
   }
@@ -144,8 +149,8 @@ export class CheckedStatement implements StatementWrites {
     this.#inner.add(key, value);
   }
 
-  update(key: Uint8Array, value: Uint8Array, strength?: "update" | "no-key-update"): boolean {
-    return this.#inner.update(key, value, strength);
+  update(key: Uint8Array, value: Uint8Array, strength?: "update" | "no-key-update", locks?: boolean): boolean {
+    return this.#inner.update(key, value, strength, locks);
   }
 
   hasReplaced(key: Uint8Array): boolean {
@@ -156,8 +161,8 @@ export class CheckedStatement implements StatementWrites {
     return this.#inner.hasRemoved(key);
   }
 
-  remove(key: Uint8Array, isUnique?: boolean): void {
-    this.#inner.remove(key, isUnique);
+  remove(key: Uint8Array, locks?: boolean): void {
+    this.#inner.remove(key, locks);
   }
 
   /** Fails with CatalogOutdated. */

@@ -10,17 +10,19 @@
  *     portion has locked the row, so the change waits, and then replaces the entry.
  * I2. If it cannot be filled, because two rows have the same key, it is gone. After a cancel, or the death of the node, it stays as it was: it is kept and not
  *     used, and DROP INDEX removes it. PostgreSQL leaves an invalid index then, too.
+ * I3. A portion never waits while it holds a lock of a row or an entry, so it cannot deadlock with a writer. It ends
+ *     before the first busy key, and the next portion begins by waiting for that key.
  */
 import type { IndexStmt } from "@pgsql/types";
 import { equalBytes } from "../../base/bytes.ts";
 import { successor } from "../../keyspace/key-range.ts";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { withdrawIndex } from "../catalog/announced-checks.ts";
 import { duplicateInIndex, tableRange } from "../change/stored-rows.ts";
 import { type Entry, TableWriter } from "../change/table-writer.ts";
 import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes.ts";
-import { type PlanContext, rowChanged } from "../query/query-plan.ts";
+import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
-import type { StoredRow } from "../storage/statement-reads.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SessionContext, SessionExecution } from "./session-context.ts";
 
@@ -30,6 +32,8 @@ export const PORTION_ROWS = 500;
 interface Place {
   readonly storage: number;
   readonly after: Uint8Array | undefined;
+  /** I3 */
+  readonly busy?: { readonly key: Uint8Array; readonly strength: LockStrength };
 }
 
 export async function createIndexOnline(
@@ -84,38 +88,41 @@ async function fill(
   const { storage } = table.rows;
   const after = place.storage === storage ? place.after : undefined;
   await session.lockForWrites(table);
+  if (place.busy !== undefined) await writes.getLocked([place.busy.key], place.busy.strength);
   const { from, to } = tableRange(storage);
-  const rows: StoredRow[] = [];
+  const keys: Uint8Array[] = [];
   for await (const page of reads.scan(
     { from: after === undefined ? from : successor(after), to },
     { limit: portionRows },
   )) {
-    rows.push(...page);
-    if (rows.length >= portionRows) break;
+    keys.push(...page.map(([key]) => key));
+    if (keys.length >= portionRows) break;
   }
-  const last = rows.at(-1);
-  if (last === undefined) return undefined;
-  const states = await writes.lock(
-    rows.map(([key]) => key),
-    "share",
-    "wait",
-  );
-  if (states.includes("changed")) throw rowChanged;
+  if (keys.length === 0) return undefined;
+  const lockPrefix = async (wanted: readonly Uint8Array[], strength: LockStrength): Promise<number> => {
+    const busy = (await writes.lock(wanted, strength, "skip")).indexOf("busy");
+    return busy < 0 ? wanted.length : busy;
+  };
+  const locked = keys.slice(0, await lockPrefix(keys, "share"));
+  const rows = await writes.getLocked(locked, "share"); // they may have changed since the scan
   const writer = new TableWriter(context, table);
   const reader = writer.reader();
-  const entries: Entry[] = [];
-  for (const [key, stored] of rows) {
-    const entry = await writer.entryFor(index, reader.open(stored).values(), key, execution);
-    if (entry !== undefined) entries.push(entry);
+  const entries: (Entry & { readonly row: number })[] = [];
+  for (const [row, key] of locked.entries()) {
+    const stored = rows[row];
+    const entry = stored && (await writer.entryFor(index, reader.open(stored).values(), key, execution));
+    if (entry !== undefined) entries.push({ ...entry, row });
   }
-  const found = await writes.getLocked(
-    entries.map(({ key }) => key),
-    "update",
-  );
-  for (const [i, entry] of entries.entries()) {
+  const entryKeys = entries.map(({ key }) => key);
+  const count = await lockPrefix(entryKeys, "update");
+  const found = await writes.getLocked(entryKeys.slice(0, count), "update");
+  for (const [i, entry] of entries.slice(0, count).entries()) {
     const stored = found[i];
     const isOther = stored === undefined ? !writes.insert(entry.key, entry.value) : !equalBytes(stored, entry.value);
     if (isOther) throw duplicateInIndex(entry, writer, execution);
   }
-  return { storage, after: last[0] };
+  const [busyEntry, busyRow] = [entries[count], keys[locked.length]];
+  const next = { storage, after: keys[(busyEntry?.row ?? locked.length) - 1] ?? after };
+  if (busyEntry !== undefined) return { ...next, busy: { key: busyEntry.key, strength: "update" } };
+  return busyRow === undefined ? next : { ...next, busy: { key: busyRow, strength: "share" } };
 }

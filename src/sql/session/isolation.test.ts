@@ -21,7 +21,7 @@ function scripted(): ScriptedServer {
         run: async (sql) => {
           const [answer = ""] = await session.start(sql);
           // The tag as clients show it.
-          const short = answer.replace(/^INSERT 0 /, "INSERT ").replace(/^(CREATE|ALTER|DROP) .*/, "$1");
+          const short = answer.replace(/^INSERT 0 /, "INSERT ").replace(/^(CREATE|ALTER|DROP|LOCK) .*/, "$1");
           return short === "" ? "no rows" : short.replaceAll("\n", " ");
         },
       };

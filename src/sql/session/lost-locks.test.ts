@@ -20,7 +20,9 @@ test.each(["", "SAVEPOINT s;"])(
       `BEGIN; ${savepoint} INSERT INTO t VALUES (1, 'a', 0) ON CONFLICT (id) DO UPDATE SET n = 1`,
     );
     await link.clock.advance(20); // it has found no row 1, and waits for the name
-    const lock = link.sent.slice(before).find((request) => request.type === "lock" && request.strength === "update");
+    const lock = link.sent
+      .slice(before)
+      .find((request) => request.type === "lock" && request.strength === "no-key-update");
     if (lock?.type !== "lock") return expect.unreachable("the upsert locks its key");
     link.send(lock.key, { type: "unlock", transaction: lock.transaction, keys: [lock.key] }, 1_000, () => undefined);
     expect(await first.run("UPDATE t SET id = 1; COMMIT")).toEqual(["UPDATE 1", "COMMIT"]);
@@ -33,7 +35,7 @@ test("M7: a row that only a deposed leader still has is no duplicate", async () 
   const session = await server.connect();
   await session.run(TABLE);
   server.cluster.link.onSend = (request) =>
-    request.type === "lock" && request.strength === "update"
+    request.type === "lock" && request.strength === "no-key-update"
       ? { type: "locked", seen: timestamp(1), value: Uint8Array.of(1), grant: 1 }
       : undefined;
   expect(await session.run("BEGIN; INSERT INTO t VALUES (1, 'a', 0)")).toEqual(["BEGIN", RUN_AGAIN]);

@@ -15,6 +15,7 @@ import { assert } from "../../base/assert.ts";
 import { withdrawChecks } from "../catalog/announced-checks.ts";
 import { CatalogChange } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
 import type { Table, TableStatistics } from "../catalog/relation.ts";
 import { changesInWith, planChange } from "../change/plan-change.ts";
 import { StoredRows } from "../change/stored-rows.ts";
@@ -60,8 +61,8 @@ import type {
   StatementServices,
 } from "./session-context.ts";
 import { NewSequences } from "./sequence-values.ts";
-import type { DirectAnswer, ParameterReader, SqlRow, StatementDescription } from "./sql-session.ts";
-import { ATTEMPTS_MAX, afterWrites, StatementSetup } from "./statement-setup.ts";
+import type { DirectAnswer, ParameterReader, SqlNotice, SqlRow, StatementDescription } from "./sql-session.ts";
+import { Attempts, afterWrites, StatementSetup } from "./statement-setup.ts";
 import { tell } from "./tell.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
 
@@ -71,6 +72,14 @@ interface KnownPlan {
   readonly catalog: CatalogVersion;
   readonly path: readonly string[];
   readonly parameterTypes: readonly number[];
+}
+
+/** A DDL statement before its writes. */
+interface DdlAttempt<T> {
+  readonly result: T;
+  readonly change: CatalogChange;
+  readonly sequences: NewSequences;
+  readonly execution: SessionExecution;
 }
 
 export class StatementRunner implements StatementServices {
@@ -144,7 +153,7 @@ export class StatementRunner implements StatementServices {
     definition?: Definition,
   ): Promise<StatementRun> {
     const session = this.#session;
-    for (let attempt = 1; ; attempt++) {
+    for (const attempts = new Attempts(); ; ) {
       const block = session.begin();
       block.isUsed = true;
       try {
@@ -153,7 +162,8 @@ export class StatementRunner implements StatementServices {
         if (isAlone && (run.type !== "rows" || run.isComplete === true)) await session.commit();
         return run;
       } catch (error) {
-        if (attempt >= ATTEMPTS_MAX || !this.#mayRunAgain(error, block, isAlone)) throw afterWrites(error);
+        if (!attempts.allowsAnother(error, this.setup.knownCatalog(block)) || !this.#mayRunAgain(error, block, isAlone))
+          throw afterWrites(error);
         if (error instanceof CatalogOutdated) await this.setup.reload(block, await this.setup.catalog(block));
         else if (!(error instanceof RowChanged)) session.rollBack();
         session.check();
@@ -179,7 +189,7 @@ export class StatementRunner implements StatementServices {
 
   async #apart<T>(work: (block: TransactionBlock) => Promise<T>): Promise<T> {
     const session = this.#session;
-    for (let attempt = 1; ; attempt++) {
+    for (const attempts = new Attempts(); ; ) {
       const block = this.setup.newBlock(session.settings, false, "read-committed");
       session.alsoCancel(block.transaction);
       try {
@@ -189,7 +199,7 @@ export class StatementRunner implements StatementServices {
       } catch (error) {
         block.transaction.rollBack();
         const isConflict = error instanceof RowChanged || error instanceof CatalogOutdated || isConflictState(error);
-        if (!isConflict || attempt >= ATTEMPTS_MAX) throw afterWrites(error);
+        if (!isConflict || !attempts.allowsAnother(error, this.setup.knownCatalog(block))) throw afterWrites(error);
         session.check();
       }
     }
@@ -406,7 +416,7 @@ export class StatementRunner implements StatementServices {
     const { query, options } = explained(node);
     const block = this.#session.begin();
     const { placement } = this.#session.parts;
-    for (let attempt = 1; ; attempt++) {
+    for (const attempts = new Attempts(); ; ) {
       try {
         const catalog = await this.setup.current(block);
         const [changes, hasParameters] = [changesInWith(text), given.parameters.length > 0];
@@ -433,7 +443,8 @@ export class StatementRunner implements StatementServices {
         };
         return await explain({ operator, run, places: placesOf(plan.reads, catalog, placement) }, execution, options);
       } catch (error) {
-        if (attempt >= ATTEMPTS_MAX || !this.#mayRunAgain(error, block, false)) throw afterWrites(error);
+        if (!attempts.allowsAnother(error, this.setup.knownCatalog(block)) || !this.#mayRunAgain(error, block, false))
+          throw afterWrites(error);
       }
     }
   }
@@ -501,10 +512,43 @@ export class StatementRunner implements StatementServices {
     isAlone: boolean,
     announced?: number,
   ): Promise<T> {
-    const { parts, database, user } = this.#session;
     if (block.isReadOnly) throw readOnly(nameOfDdl(statement.node));
+    let sent = 0;
+    const attempt = (lock: DdlLock): Promise<DdlAttempt<T>> => {
+      let count = 0;
+      const notice = (one: SqlNotice): void => {
+        if (++count <= sent) return; // an earlier attempt has sent it
+        sent = count;
+        tell(this.#session, one);
+      };
+      return this.#attemptDdl(statement, block, work, { announced, lock, notice });
+    };
+    const { result, change, sequences, execution } = await (block.level === "read-committed"
+      ? withDdlLocks(block.transaction, attempt)
+      : attempt(waitingLock));
+    if (isAlone) sequences.writeWith(change.statement);
+    else await sequences.commit();
+    change.finish();
+    const duplicate = await change.statement.finish();
+    if (duplicate !== undefined) throw execution.work.duplicateOf(duplicate);
+    block.state = { ...block.state, draft: change.draft };
+    await this.constraints.afterStatement(execution.work.takeChecks(), block);
+    return result;
+  }
+
+  async #attemptDdl<T>(
+    statement: ParsedStatement,
+    block: TransactionBlock,
+    work: (ddl: DdlContext) => Promise<T>,
+    {
+      announced,
+      lock,
+      notice,
+    }: { readonly announced: number | undefined; readonly lock: DdlLock; readonly notice: (notice: SqlNotice) => void },
+  ): Promise<DdlAttempt<T>> {
+    const { parts, database, user } = this.#session;
     const plain = block.transaction.statement();
-    const change = await CatalogChange.begin(database.oid, parts.store, plain, block.state.draft);
+    const change = await CatalogChange.begin(database.oid, parts.store, plain, block.state.draft, lock);
     if (block.state.draft === undefined) withdrawChecks(change, announced);
     for (const { table } of block.state.deferredChecks) change.refuse(table);
     const sequences = new NewSequences(parts.sequences, (storage) => change.hasMade(storage));
@@ -532,17 +576,9 @@ export class StatementRunner implements StatementServices {
       userNames: parts.userNames,
       rows,
       execution,
-      notice: (notice) => tell(this.#session, notice),
+      notice,
     });
-    const result = await keepingMeanings(ddl, work);
-    if (isAlone) sequences.writeWith(plain);
-    else await sequences.commit();
-    change.finish();
-    const duplicate = await plain.finish();
-    if (duplicate !== undefined) throw execution.work.duplicateOf(duplicate);
-    block.state = { ...block.state, draft: change.draft };
-    await this.constraints.afterStatement(execution.work.takeChecks(), block);
-    return result;
+    return { result: await keepingMeanings(ddl, work), change, sequences, execution };
   }
 
   /** A statement that belongs to another one. It sees what the other has written so far. */
@@ -557,7 +593,7 @@ export class StatementRunner implements StatementServices {
     const [statement] = parseStatements(sql);
     assert(statement !== undefined, "an inner statement is one");
     let catalog = known;
-    for (let attempt = 1; ; attempt++) {
+    for (const attempts = new Attempts(); ; ) {
       const planned = planStatement(statement, 0, this.setup.context(block, catalog, types), this.#session.parts.plans);
       const execution = this.setup.execution(
         block,
@@ -570,7 +606,7 @@ export class StatementRunner implements StatementServices {
         assert(planned.type === "query", "an inner statement reads or changes rows");
         return await collected(planned.plan.run(execution), execution);
       } catch (error) {
-        if (attempt >= ATTEMPTS_MAX) throw afterWrites(error);
+        if (!attempts.allowsAnother(error, this.setup.knownCatalog(block))) throw afterWrites(error);
         if (error instanceof CatalogOutdated) catalog = await this.setup.current(block);
         else if (!(error instanceof RowChanged) || (block.level !== "read-committed" && !isLatest)) throw error;
       }

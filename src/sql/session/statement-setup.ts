@@ -33,9 +33,26 @@ interface FixedEnvironment extends Pick<SqlEnvironment, "clock" | "types" | "nam
   readonly catalog: CatalogVersion | undefined;
 }
 
-/** So often a statement runs again before it gives up. */
+/** So often a statement runs again before it gives up, not counting the attempts that `Attempts` exempts. */
 export const ATTEMPTS_MAX = 50;
 const PLANNED_ROWS_BYTES = 1_024;
+
+/**
+ * Counts the attempts of a statement. An attempt is free if another transaction has committed a change of a row or of
+ * the catalog: only `statement_timeout` and a cancel limit these, as they limit a wait for a lock.
+ */
+export class Attempts {
+  #count = 0;
+  #version: number | undefined;
+
+  /** `catalog`: the newest one that this node knows. */
+  allowsAnother(error: unknown, catalog: CatalogVersion | undefined): boolean {
+    if (error instanceof RowChanged) return true;
+    const isNewer = error instanceof CatalogOutdated && catalog?.version !== this.#version;
+    this.#version = catalog?.version;
+    return isNewer || ++this.#count < ATTEMPTS_MAX;
+  }
+}
 
 export class StatementSetup {
   readonly #session: SessionContext;
@@ -166,12 +183,12 @@ export class StatementSetup {
 
   /** For statements that are not planned: `work` begins again if the catalog changes before its first read. */
   async withCurrent<T>(block: TransactionBlock, work: (catalog: CatalogVersion) => Promise<T>): Promise<T> {
-    for (let attempt = 1; ; attempt++) {
+    for (const attempts = new Attempts(); ; ) {
       try {
         return await work(await this.current(block));
       } catch (error) {
         if (!(error instanceof CatalogOutdated)) throw error;
-        if (attempt >= ATTEMPTS_MAX) throw afterWrites(error);
+        if (!attempts.allowsAnother(error, this.knownCatalog(block))) throw afterWrites(error);
       }
     }
   }

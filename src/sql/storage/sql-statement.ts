@@ -28,7 +28,9 @@ export const FIRST_PAGE_ROWS = 128;
 const FEW_ROWS = 8;
 const PAGE_ROWS_MAX = 1_024;
 /** Keys that one call locks or writes: other work of the node comes between two calls. */
-const KEYS_AT_ONCE = 256;
+export const KEYS_AT_ONCE = 256;
+/** Conflicts with other writers of the key. If the key exists, an insert must not wait for foreign keys that refer to it. */
+const INSERT_STRENGTH = "no-key-update";
 
 export type Answer = Exclude<StepResult, { readonly type: "failed" | "refused" }>;
 export type LockedReadWish = Pick<Extract<TransactionStep, { readonly type: "locked-read" }>, "lock" | "isShown">;
@@ -199,7 +201,7 @@ export class SqlStatement implements StatementWrites {
     return this.#snapshot !== undefined;
   }
 
-  /** `shared`: one more key, which is locked `key-share` in the same call. Its state comes last. */
+  /** `shared`: one more key, which is locked `key-share` before the others. Its state comes last. */
   lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait, shared?: Uint8Array): Soon<LockStates> {
     if (keys.length === 0) return [];
     const snapshot = this.#snapshot;
@@ -215,11 +217,13 @@ export class SqlStatement implements StatementWrites {
 
   async #lockInParts(...[keys, strength, wait, shared]: Parameters<SqlStatement["lock"]>): Promise<LockStates> {
     const states: RowLockState[] = [];
+    const last: RowLockState[] = [];
     for (const part of partsOf(keys)) {
-      const isLast = states.length + part.length === keys.length;
-      states.push(...(await this.lock(part, strength, wait, isLast ? shared : undefined)));
+      const found = await this.lock(part, strength, wait, states.length === 0 ? shared : undefined);
+      states.push(...found.slice(0, part.length));
+      last.push(...found.slice(part.length));
     }
-    return states;
+    return [...states, ...last];
   }
 
   /** `waitMs`: in place of `lock_timeout`. */
@@ -236,6 +240,13 @@ export class SqlStatement implements StatementWrites {
       values.push(...valuesOf(await this.#context.run({ type: "read", keys: part, lock, waitMs, isLatest })));
     }
     return values;
+  }
+
+  async reserve(keys: readonly Uint8Array[]): Promise<StoredValues> {
+    if (keys.length === 0) return [];
+    const { isLatest, lockMs: waitMs } = this.#context;
+    const lock = INSERT_STRENGTH;
+    return valuesOf(await this.#context.run({ type: "read", keys, lock, unlocksIfFound: true, waitMs, isLatest }));
   }
 
   /**
@@ -307,11 +318,11 @@ export class SqlStatement implements StatementWrites {
     else this.#changes.set(name, { key, value, isReplaced: false, locks: false, strength: "update", isNew: true });
   }
 
-  update(key: Uint8Array, value: Uint8Array, strength: "update" | "no-key-update" = "update"): boolean {
+  update(key: Uint8Array, value: Uint8Array, strength: "update" | "no-key-update" = "update", locks = false): boolean {
     const change = this.#changes.get(keyName(key));
     if (change?.isReplaced === false) return false; // UPDATE t SET id = 2: the first row has come to the key of the second, which stays there
     this.#count(key, value);
-    this.#changes.set(keyName(key), { key, value, isReplaced: true, locks: false, strength });
+    this.#changes.set(keyName(key), { key, value, isReplaced: true, locks, strength });
     return true;
   }
 
@@ -324,12 +335,12 @@ export class SqlStatement implements StatementWrites {
     return change !== undefined && change.value === undefined;
   }
 
-  remove(key: Uint8Array, isUnique = false): void {
+  remove(key: Uint8Array, locks = false): void {
     this.#count(key, undefined);
     const change = this.#changes.get(keyName(key));
     if (change === undefined) {
-      this.#changes.set(keyName(key), { key, value: undefined, isReplaced: true, locks: isUnique, strength: "update" });
-    } else if (change.isReplaced) change.value = undefined;
+      this.#changes.set(keyName(key), { key, value: undefined, isReplaced: true, locks, strength: "update" });
+    } else if (change.isReplaced) Object.assign(change, { value: undefined, strength: "update" });
     else change.isReplaced = true; // a row of this statement takes the key that another one leaves
   }
 
@@ -351,7 +362,8 @@ export class SqlStatement implements StatementWrites {
       const { key, value, strength, isReplaced, locks, isNew } = change;
       if (isNew === true) return change;
       if (isReplaced) return { key, value, strength, locks };
-      return { key, value, ifAbsent: true, locks: locks && ++entries <= this.#context.lockedEntriesMax };
+      const isLocked = locks && ++entries <= this.#context.lockedEntriesMax;
+      return { key, value, strength: INSERT_STRENGTH, ifAbsent: true, locks: isLocked };
     });
     for (const part of partsOf(writes)) {
       if (writes.length > KEYS_AT_ONCE) await this.#context.pause?.(); // all answers may come in one turn

@@ -46,6 +46,12 @@ export interface StatementWrites extends StatementReads {
   /** Locks keys, whether they exist or not, and reads what they hold now: newer than the snapshot at READ COMMITTED. */
   getLocked(keys: readonly Uint8Array[], strength: LockStrength): Promise<readonly (Uint8Array | undefined)[]>;
 
+  /**
+   * Waits for transactions that write these keys, and reads what they hold now. If none has a value, all stay locked for
+   * an insert. Otherwise no new lock is kept.
+   */
+  reserve(keys: readonly Uint8Array[]): Promise<StoredValues>;
+
   // Writes wait for the end of the statement, so their order does not matter: a row may take the key that another row of the statement leaves.
 
   /** A new entry, which must not exist. False: this statement has made the same one already, so it is a duplicate. */
@@ -54,11 +60,11 @@ export interface StatementWrites extends StatementReads {
   add(key: Uint8Array, value: Uint8Array): void;
   /**
    * A new value for an entry that the statement has locked, or that only the holder of another lock may write. False: another row of the statement has
-   * taken this key with `insert`, so it is a duplicate.
+   * taken this key with `insert`, so it is a duplicate. `locks`: the end of the statement takes or upgrades the lock.
    */
-  update(key: Uint8Array, value: Uint8Array, strength?: "update" | "no-key-update"): boolean;
-  /** `isUnique`: an entry that another row may take, so its key is locked too. A transaction that inserts it waits for this one. */
-  remove(key: Uint8Array, isUnique?: boolean): void;
+  update(key: Uint8Array, value: Uint8Array, strength?: "update" | "no-key-update", locks?: boolean): boolean;
+  /** `locks`: as for `update`. For a key that another row may take: a transaction that inserts it waits for this one. */
+  remove(key: Uint8Array, locks?: boolean): void;
   /** Whether the statement has already written over or removed what is stored there: INSERT, UPDATE and DELETE in WITH may meet a row twice. */
   hasReplaced(key: Uint8Array): boolean;
   /** The statement has removed the entry, and added none in its place. Its reads still find the old one. */

@@ -45,6 +45,8 @@ export class Binding {
   readonly parameters: (SqlType | undefined)[];
   readonly reads: Set<Oid> = new Set();
   isWriting = false;
+  /** It has FOR UPDATE or the like, or a change in WITH. */
+  locksRows = false;
   /** False: a constant was computed from settings or from the time, so the plan is good for one run only. */
   isReusable = true;
   readonly #types = new Map<string, SqlType>();

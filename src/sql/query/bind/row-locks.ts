@@ -60,6 +60,7 @@ export function lockedRows(
     if (scope.windows.length > 0) refuse("is not allowed with window functions");
     if (scope.sets.length > 0) refuse("is not allowed with set-returning functions in the target list");
     binding.isWriting = true;
+    binding.locksRows = true;
     const clause: Clause = { strength: own, wait, refuse };
     const found: Scan[] = [];
     if (lockedRels === undefined) from = withKeys(from, { clause, found, only: undefined, isNullable: false });

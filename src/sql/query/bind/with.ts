@@ -97,6 +97,7 @@ function bindChange(
   const { changes } = binding.context;
   if (changes === undefined) throw notSupported("INSERT, UPDATE or DELETE in WITH here");
   binding.isWriting = true;
+  binding.locksRows = true;
   const plan = changes.plan(ctequery as object, { binding, scope });
   const variables = (plan.columns ?? []).map((column) => binding.variable(column.name, column.type, column.typmod));
   const cte: Cte = { name, variables, query: undefined, isRecursive: false, materialized: "always" };

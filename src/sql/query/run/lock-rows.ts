@@ -20,6 +20,8 @@ export function lockRows(
   shown: ShownOperator,
 ): Operator {
   const positions = locks.map(({ key }) => input.variables.findIndex(({ id }) => id === key.id));
+  // Rows of a join are locked one after the other, and not one table after the other.
+  const atOnce = locks.length > 1 ? 1 : lockedAtOnceMax;
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     const { writes, session } = runtime.execution;
     if (writes === undefined)
@@ -27,7 +29,7 @@ export function lockRows(
     let left = limit?.(runtime) ?? Number.POSITIVE_INFINITY;
     for await (const batch of batchesOf(input, runtime)) {
       for (let at = 0; at < batch.length && left > 0; ) {
-        let rows = batch.slice(at, at + Math.min(lockedAtOnceMax, left));
+        let rows = batch.slice(at, at + Math.min(atOnce, left));
         at += rows.length;
         for (const [i, { strength, wait, table }] of locks.entries()) {
           const position = positions[i] as number; // one for each lock

@@ -1,0 +1,62 @@
+/**
+ * The order in which a DDL statement at READ COMMITTED takes the locks of the catalog and of tables (ADR 55).
+ *
+ * L6. The statement waits long for a lock only while it holds no other lock that it has taken itself. If a further lock
+ *     is busy, it releases the others, waits for that one, and runs again.
+ *
+ * Without L6: T1 has written table a. T2 runs ALTER TABLE a, locks the catalog and waits for T1. T1 runs CREATE TABLE b
+ * and waits for the catalog: a deadlock that PostgreSQL, which has no lock of the whole catalog, does not have.
+ */
+import { BLOCKED_MS } from "../../txn/deadlock.ts";
+import { SqlError } from "../sql-error.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
+import type { SqlTransaction } from "../storage/sql-transaction.ts";
+
+/** Shorter than it takes to find a deadlock, whose victim might be a writer. */
+export const FURTHER_LOCK_MS: number = BLOCKED_MS / 2;
+/** The last attempt waits for all its locks. Otherwise the writers of two tables could starve the statement. */
+export const LOCK_ATTEMPTS_MAX = 8;
+
+/** Locks a key with strength `update`, and returns its value. */
+export type DdlLock = (statement: SqlStatement, key: Uint8Array) => Promise<Uint8Array | undefined>;
+
+export const waitingLock: DdlLock = async (statement, key) => (await statement.getLocked([key], "update"))[0];
+
+class LockBusy extends Error {
+  override readonly name = "LockBusy";
+  readonly key: Uint8Array;
+
+  constructor(key: Uint8Array) {
+    super("a further lock of a DDL statement is busy");
+    this.key = key;
+  }
+}
+
+/** L6. `attempt` takes its locks with `lock`, and leaves its writes in a statement that is not finished. */
+export async function withDdlLocks<T>(transaction: SqlTransaction, attempt: (lock: DdlLock) => Promise<T>): Promise<T> {
+  const savepoint = await transaction.savepoint();
+  let busy: Uint8Array | undefined;
+  for (let count = 1; ; count++) {
+    let holdsOne = busy !== undefined;
+    const lock: DdlLock = async (statement, key) => {
+      const mayWait = !holdsOne || count === LOCK_ATTEMPTS_MAX;
+      holdsOne = true;
+      if (mayWait) return await waitingLock(statement, key);
+      try {
+        return (await statement.getLocked([key], "update", FURTHER_LOCK_MS))[0];
+      } catch (error) {
+        throw error instanceof SqlError && error.sqlState === "55P03" ? new LockBusy(key) : error;
+      }
+    };
+    try {
+      if (busy !== undefined) await waitingLock(transaction.statement(), busy);
+      const result = await attempt(lock);
+      await transaction.release(savepoint);
+      return result;
+    } catch (error) {
+      if (!(error instanceof LockBusy)) throw error;
+      await transaction.rollBackTo(savepoint);
+      busy = error.key;
+    }
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Concurrent READ COMMITTED transactions that would neither deadlock nor fail in PostgreSQL: replies to a few posts,
+ * whose counters are updated in many ways. Locks that conflict are taken in the order of keys; `key-share` locks and
+ * ON CONFLICT DO NOTHING come in any order.
+ *
+ * - Without faults no transaction fails (M8 and M9 of `txn/gateway/`).
+ * - With faults a transaction may lose a lock. Then it must not commit (M2), so each counter equals its rows.
+ */
+import { assert } from "../../../src/base/assert.ts";
+import { SqlError } from "../../../src/sql/sql-error.ts";
+import type { SimClient } from "../../../src/sim/sim-client.ts";
+import type { Client, Load } from "./keyspace-loads.ts";
+import type { KeyspaceNode } from "./keyspace-scenario.ts";
+import { inSession, rowsOf } from "./sql-load.ts";
+
+const POSTS = [1, 2, 3];
+const SPLITS = 4;
+
+const schema = `
+  create table if not exists post (id int primary key, slug text not null, replies int, unique (slug) include (replies));
+  create index if not exists by_replies on post (replies);
+  create table if not exists reply (id serial primary key, post int references post, slug text references post (slug));
+  create table if not exists visit (id serial primary key, token text unique, hits int);
+  insert into post select i, 'größe-' || i, 0 from generate_series(1, ${POSTS.length}) i on conflict do nothing`;
+
+const slugOf = (id: number): string => `'größe-${id}'`;
+const upsert = (id: number): string => `insert into post values (${id}, ${slugOf(id)}, 0) on conflict`;
+
+const replies: readonly ((id: number) => string)[] = [
+  (id) => `insert into reply (post) values (${id})`,
+  (id) => `insert into reply (slug) values (${slugOf(id)})`,
+];
+
+/** They conflict with nothing but a concurrent writer of the row, which they may wait for. */
+const ignoredInserts: readonly ((id: number) => string)[] = [
+  (id) => `${upsert(id)} do nothing`,
+  (id) => `${upsert(id)} (slug) do nothing`,
+];
+
+const increments: readonly ((id: number) => string)[] = [
+  (id) => `update post set replies = replies + 1 where id = ${id}`,
+  (id) => `update post set replies = replies + 1 where slug = ${slugOf(id)}`,
+  (id) => `update post set id = ${id}, slug = ${slugOf(id)}, replies = replies + 1 where id = ${id}`,
+  (id) => `${upsert(id)} (id) do update set replies = post.replies + 1`,
+  (id) => `${upsert(id)} (slug) do update set replies = post.replies + 1`,
+  (id) => `select from post where id = ${id} for no key update; update post set replies = replies + 1 where id = ${id}`,
+];
+
+/** On one row, as the last locks of a transaction. */
+const visits = [
+  "insert into visit (token, hits) values ('訪問', 1) on conflict (token) do update set hits = visit.hits + 1",
+  "insert into visit (token, hits) values ('訪問', 1) on conflict do nothing",
+  "delete from visit where token = '訪問'",
+  "update visit set hits = hits + 1 where token = '訪問'",
+];
+
+function statementsOf({ random }: Client): readonly string[] {
+  const ids = POSTS.filter(() => random.chance(0.6));
+  const statements = ["begin", ...random.shuffle([...ids]).map((id) => random.pick(replies)(id))];
+  if (random.chance(0.3)) statements.push(`select from post where id = ${random.pick(POSTS)} for key share`);
+  if (random.chance(0.3)) statements.push(random.pick(ignoredInserts)(random.pick(POSTS)));
+  if (random.chance(0.3))
+    statements.push("savepoint s", random.pick(increments)(random.pick(POSTS)), "rollback to s", "release s");
+  const listed = `id in (${[0, ...ids].join(", ")})`;
+  if (random.chance(0.2)) statements.push(`select from post where ${listed} order by id for no key update`);
+  if (random.chance(0.3)) statements.push(`update post set replies = replies + 1 where ${listed}`);
+  else statements.push(...ids.map((id) => random.pick(increments)(id)));
+  if (random.chance(0.4)) statements.push(random.pick(visits));
+  return [...statements, random.chance(0.1) ? "rollback" : "commit"];
+}
+
+const miscounted = `
+  select id, replies from post p
+  where replies <> (select count(*) from reply r where r.post = p.id or r.slug = p.slug)
+     or not exists (select from post q where q.replies = p.replies and q.id + 0 = p.id)`;
+
+export interface ReadCommittedTally {
+  transactions: number;
+  /** Those that failed with 40001. */
+  lostLocks: number;
+}
+
+/** The client with number 1 reads all the time, so that commits meet reads with newer timestamps. */
+export function readCommittedLoad(hasFaults: boolean): Load & { readonly tally: ReadCommittedTally } {
+  const tally: ReadCommittedTally = { transactions: 0, lostLocks: 0 };
+  let isMade = false;
+
+  const check = async (client: Client, times: number): Promise<boolean> => {
+    const { value = [], end } = await inSession(client, async (session) => {
+      for (let i = 1; i < times; i++) await rowsOf(session, "select from post");
+      return await rowsOf(session, miscounted);
+    });
+    assert(value.length === 0, "M2: no update is lost, and the index has each row", { value });
+    return end === "committed";
+  };
+
+  const make = async (client: Client): Promise<boolean> => {
+    if ((await inSession(client, (session) => rowsOf(session, schema))).end !== "committed") return false;
+    for (let i = 0; i < SPLITS && !hasFaults; i++) {
+      // The scenario of this load has whole nodes.
+      await (client as SimClient<KeyspaceNode>).call(1, async ({ keyspace: { admin } }) => {
+        for (const { tablet } of (await admin.tablets()).slice(-1)) await admin.split(tablet, undefined);
+      });
+    }
+    return true;
+  };
+
+  return {
+    tally,
+    step: async (client) => {
+      if (client.number === 1 && !isMade) isMade = await make(client);
+      if (!isMade) return "aborted";
+      if (client.number === 1) return (await check(client, 20)) ? "committed" : "aborted";
+      const statements = statementsOf(client);
+      let failure: string | undefined;
+      const { end } = await inSession(client, async (session) => {
+        for (const statement of statements) {
+          await rowsOf(session, statement).catch((error: unknown) => {
+            if (error instanceof SqlError) failure = `${error.sqlState} ${error.fields.detail ?? ""} in ${statement}`;
+            throw error;
+          });
+        }
+      });
+      assert(hasFaults || end === "committed", "M8: no transaction fails without a fault", { failure, statements });
+      if (failure?.startsWith("40001") === true) tally.lostLocks++;
+      if (end === "committed") tally.transactions++;
+      return end;
+    },
+    last: async (client) => !isMade || (await check(client, 1)),
+    check: () => undefined,
+  };
+}
