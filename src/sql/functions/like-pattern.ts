@@ -117,28 +117,33 @@ export function similarToRegular(pattern: string, escape: string | null = "\\"):
     throw new SqlError("22025", "invalid escape string", { hint: "Escape string must be empty or one character." });
   }
   let out = "";
-  let isInSet = false;
   let quotes = 0;
-  const characters = Array.from(pattern);
-  for (let i = 0; i < characters.length; i++) {
-    const character = characters[i] ?? "";
-    if (character === escape && escape !== "") {
-      const next = characters[++i];
-      if (next === undefined) throw new SqlError("22025", "invalid escape sequence");
-      // The part between two #" is what substring() returns.
-      if (next === '"')
-        out = quotes++ === 0 ? `(?U:${out})(` : `${out})(?:`; // as little as possible before it
-      else out += /\w/.test(next) ? next : `\\${next}`;
-    } else if (isInSet) {
-      out += character === "\\" ? "\\\\" : character;
-      if (character === "]") isInSet = false;
-    } else if (character === "[") {
-      isInSet = true;
+  let isEscaped = false;
+  /** Where the outermost bracket expression starts in `out`, and how many brackets are open. */
+  let [bracketAt, depth] = [0, 0];
+  for (const character of pattern) {
+    if (isEscaped) {
+      out += character === '"' && depth === 0 ? separator(quotes++) : `\\${character}`;
+      isEscaped = false;
+    } else if (character === escape) isEscaped = true;
+    else if (character === "[") {
+      if (depth++ === 0) bracketAt = out.length;
       out += character;
-    } else if (character === "%") out += ".*";
-    else if (character === "_") out += ".";
-    else if (character === "(") out += "(?:";
-    else out += /[\\.^$]/.test(character) ? `\\${character}` : character;
+    } else if (depth > 0) {
+      const isFirst = out.length === bracketAt + 1 || (out.length === bracketAt + 2 && out.endsWith("^"));
+      if (character === "]" && !isFirst) depth--;
+      out += character === "\\" ? "\\\\" : character;
+    } else out += translations.get(character) ?? character;
   }
-  return quotes === 2 ? `^${out})$` : `^(?:${out})$`;
+  return `^(?:${out})$`;
+}
+
+const translations = new Map(
+  Object.entries({ "%": ".*", _: ".", "(": "(?:", "\\": "\\\\", ".": "\\.", "^": "\\^", $: "\\$" }),
+);
+
+/** substring() returns the part between two separators. What precedes it is as short as possible. */
+function separator(count: number): string {
+  if (count < 2) return count === 0 ? "){1,1}?(" : "){1,1}(?:";
+  throw new SqlError("2200C", "SQL regular expression may not contain more than two escape-double-quote separators");
 }

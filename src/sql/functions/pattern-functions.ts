@@ -1,6 +1,5 @@
 /** LIKE, SIMILAR TO and regular expressions as operators and functions. */
 import { SqlError } from "../sql-error.ts";
-import { withoutPadding } from "../values/comparison.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { characterCount, sliceCharacters } from "../values/text-order.ts";
 import { fn, type FunctionDefinition, operator, setOf } from "./define-function.ts";
@@ -16,13 +15,10 @@ const matchesAnyCase = (text: string, pattern: string): boolean => compilePatter
 const tests = { "~~": isLike, "~~*": isLikeAnyCase, "~": matches, "~*": matchesAnyCase } as const;
 
 const operators = Object.entries(tests).flatMap(([symbol, test]) =>
-  ["text", "name", "bpchar"].flatMap((type) => {
-    const plain = type === "bpchar" && symbol.startsWith("~~") === false ? withoutPadding : (text: string) => text;
-    return [
-      operator(`${type} ${symbol} text bool`, (_, text: string, pattern: string) => test(plain(text), pattern)),
-      operator(`${type} !${symbol} text bool`, (_, text: string, pattern: string) => !test(plain(text), pattern)),
-    ];
-  }),
+  ["text", "name", "bpchar"].flatMap((type) => [
+    operator(`${type} ${symbol} text bool`, (_, text: string, pattern: string) => test(text, pattern)),
+    operator(`${type} !${symbol} text bool`, (_, text: string, pattern: string) => !test(text, pattern)),
+  ]),
 );
 
 /** Flags of a function, without `g`. */
@@ -60,7 +56,7 @@ function firstMatch(text: string, source: string, flags: string): SqlArray | nul
 function expand(replacement: string, { groups }: FoundMatch): string {
   if (!replacement.includes("\\")) return replacement;
   return replacement.replace(/\\([^])/g, (whole, next: string) =>
-    next === "&" ? (groups[0] ?? "") : /\d/.test(next) ? (groups[Number(next)] ?? "") : next === "\\" ? "\\" : whole,
+    next === "&" ? (groups[0] ?? "") : /[1-9]/.test(next) ? (groups[Number(next)] ?? "") : next === "\\" ? "\\" : whole,
   );
 }
 
@@ -78,6 +74,7 @@ function replace(
   { flags = "", start = 1, nth = 1 }: Replacement,
 ): string {
   const pattern = compilePattern(source, flags);
+  if (start > 1 && start - 1 > characterCount(text)) return text;
   let out = "";
   let at = 0;
   let count = 0;
@@ -133,6 +130,10 @@ function nthMatch(
   }
   return undefined;
 }
+
+/** In a pattern without groups, group 1 is the whole match. */
+const groupIndex = (found: FoundMatch | undefined, wanted: number): number =>
+  wanted === 1 && found?.groups.length === 1 ? 0 : wanted;
 
 /** The first group, or the whole match if there is none. */
 function substringBy(text: string, source: string): string | null {
@@ -215,20 +216,23 @@ export const patternFunctions: readonly FunctionDefinition[] = [
   fn(
     "regexp_instr(text, text, int4=, int4=, int4=, text=, int4=) int4",
     (_, value: string, source: string, start, nth, isEnd, flags, group) => {
-      const found = nthMatch(value, source, int(start, 1), int(nth, 1), text(flags), "regexp_instr");
       const end = int(isEnd, 0);
       if (end !== 0 && end !== 1) throw new SqlError("22023", `invalid value for parameter "endoption": ${end}`);
-      if (found === undefined) return 0;
-      const part = found.groups[int(group, 0)];
-      if (part === undefined) return 0;
-      const from = int(group, 0) === 0 ? found.start : value.indexOf(part, found.start);
+      const wanted = positive(int(group, 0), "subexpr", 0);
+      const found = nthMatch(value, source, int(start, 1), int(nth, 1), text(flags), "regexp_instr");
+      const index = groupIndex(found, wanted);
+      const [part, from] = [found?.groups[index], found?.groupStarts[index]];
+      if (part === undefined || from === undefined) return 0;
       return characterCount(value.slice(0, end === 1 ? from + part.length : from)) + 1;
     },
   ),
   fn(
     "regexp_substr(text, text, int4=, int4=, text=, int4=) text",
-    (_, value: string, source: string, start, nth, flags, group) =>
-      nthMatch(value, source, int(start, 1), int(nth, 1), text(flags), "regexp_substr")?.groups[int(group, 0)] ?? null,
+    (_, value: string, source: string, start, nth, flags, group) => {
+      const wanted = positive(int(group, 0), "subexpr", 0);
+      const found = nthMatch(value, source, int(start, 1), int(nth, 1), text(flags), "regexp_substr");
+      return found?.groups[groupIndex(found, wanted)] ?? null;
+    },
   ),
   fn("substring(text, text) text", (_, value: string, source: string) => substringBy(value, source)),
   fn("substring(text, text, text) text", (_, value: string, pattern: string, escape: string) =>

@@ -1,17 +1,20 @@
 /**
- * PostgreSQL's regular expressions, by the library `re2js`, whose time grows with the text and never explodes. This is the only module that imports it.
- * Back references and look-ahead have no such bound, so they are refused.
+ * Matches regular expressions by PostgreSQL's rules (ADR 56). The match starts as early as possible, and is the longest
+ * or the shortest there, as the first quantifier prefers. Only then is it divided among the groups, from left to right.
+ * Source  PostgreSQL 15, section 9.7.3.5.
  *
- * As in PostgreSQL the longest match wins, unless the expression has a quantifier that prefers the shortest (`.*?`).
+ *     'key=abc123' and (.*?)(\d+)   the match is the shortest, key=abc1, so the second group is 1
  */
-import { RE2JS } from "re2js";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { marksOf, scan, type Subject } from "./regex-automaton.ts";
+import { parseRegex } from "./regex-parser.ts";
+import { CAPTURES, type RegexNode, regexNode, SHORTEST, textStart } from "./regex-tree.ts";
 
 export interface FoundMatch {
   readonly start: number;
   readonly end: number;
   /** Undefined for a group that took no part. Group 0 is the whole match. */
   readonly groups: readonly (string | undefined)[];
+  readonly groupStarts: readonly (number | undefined)[];
 }
 
 export interface Pattern {
@@ -21,6 +24,7 @@ export interface Pattern {
   matches(text: string, from?: number): Iterable<FoundMatch>;
 }
 
+const KEPT_LENGTH_MAX = 1_000;
 const KEPT_MAX = 500;
 const kept = new Map<string, Pattern>();
 
@@ -29,157 +33,116 @@ export function compilePattern(source: string, flags = ""): Pattern {
   const key = `${flags}/${source}`;
   const known = kept.get(key);
   if (known !== undefined) return known;
-  const pattern = compile(source, flags);
+  const pattern = new CompiledPattern(source, flags);
+  if (source.length > KEPT_LENGTH_MAX) return pattern;
   if (kept.size >= KEPT_MAX) kept.clear();
   kept.set(key, pattern);
   return pattern;
 }
 
-function compile(source: string, flags: string): Pattern {
-  let options = RE2JS.DOTALL;
-  let [expression, isLiteral, isExpanded] = [source, false, false];
-  const embedded = /^(?:\*\*\*:)?\(\?([a-z]+)\)/.exec(source);
-  let letters = flags;
-  if (embedded !== null) {
-    letters += embedded[1] ?? "";
-    expression = source.slice(embedded[0].length);
-  }
-  if (expression.startsWith("***=")) [expression, isLiteral] = [expression.slice(4), true];
-  for (const letter of letters) {
-    if (letter === "i") options |= RE2JS.CASE_INSENSITIVE;
-    else if (letter === "c") options &= ~RE2JS.CASE_INSENSITIVE;
-    else if (letter === "n" || letter === "m") options = (options & ~RE2JS.DOTALL) | RE2JS.MULTILINE;
-    else if (letter === "p") options &= ~RE2JS.DOTALL;
-    else if (letter === "w") options |= RE2JS.MULTILINE;
-    else if (letter === "s") options = (options | RE2JS.DOTALL) & ~RE2JS.MULTILINE;
-    else if (letter === "q") isLiteral = true;
-    else if (letter === "x") isExpanded = true;
-    else if (letter !== "t" && letter !== "e") {
-      throw new SqlError("22023", `invalid regular expression option: "${letter}"`);
-    }
-  }
-  const translated = isLiteral ? RE2JS.quote(expression) : translate(expression, isExpanded);
-  const hasShortest = /(?:[*+?]|\{[\d,]+\})\?|\(\?U/.test(expression.replaceAll(/\\./g, ""));
-  if (!isLiteral && !hasShortest) options |= RE2JS.LONGEST_MATCH;
-  let compiled: RE2JS;
-  try {
-    compiled = RE2JS.compile(translated, options);
-  } catch (cause) {
-    throw invalid(expression, cause);
-  }
-  return new CompiledPattern(compiled);
-}
-
 class CompiledPattern implements Pattern {
-  readonly #compiled: RE2JS;
+  readonly groupCount: number;
+  readonly #root: RegexNode;
+  readonly #isAnchored: boolean;
 
-  constructor(compiled: RE2JS) {
-    this.#compiled = compiled;
-  }
-
-  get groupCount(): number {
-    return this.#compiled.groupCount();
+  constructor(source: string, flags: string) {
+    ({ root: this.#root, groupCount: this.groupCount } = parseRegex(source, flags));
+    this.#isAnchored = isAnchored(this.#root);
   }
 
   test(text: string): boolean {
-    return this.#compiled.matcher(text).find();
+    return scan(this.#root, { text }, { from: 0, to: text.length, isFloating: !this.#isAnchored }, () => true);
   }
 
   *matches(text: string, from = 0): Iterable<FoundMatch> {
-    const matcher = this.#compiled.matcher(text);
-    let isFound = from === 0 ? matcher.find() : matcher.find(from);
-    while (isFound) {
-      const groups: (string | undefined)[] = [];
-      for (let i = 0; i <= this.groupCount; i++) groups.push(matcher.group(i) ?? undefined);
-      yield { start: matcher.start(), end: matcher.end(), groups };
-      isFound = matcher.find();
+    const root = this.#root;
+    const subject = { text };
+    const starts = this.#isAnchored
+      ? Uint8Array.of(from === 0 ? 1 : 0)
+      : marksOf(root, subject, { from: text.length, to: from, isBackward: true, isFloating: true });
+    for (let offset = starts.indexOf(1); offset >= 0; ) {
+      const start = from + offset;
+      const end = preferredEnd(root, subject, start, text.length, () => true);
+      if (end < 0) return;
+      const groups = new Array<string | undefined>(this.groupCount + 1).fill(undefined);
+      const found = { start, end, groups: groups.with(0, text.slice(start, end)), groupStarts: [start] };
+      capture(root, subject, start, end, found);
+      yield found;
+      offset = starts.indexOf(1, Math.max(end, start + 1) - from);
     }
   }
 }
 
-/** What PostgreSQL writes in another way: word boundaries, and the end of the text. */
-const escapes: Readonly<Record<string, string>> = {
-  y: "\\b",
-  Y: "\\B",
-  m: "\\b",
-  M: "\\b",
-  Z: "\\z",
-  b: "\\x08",
-  B: "\\\\",
-  e: "\\x1b",
-};
+function isAnchored(node: RegexNode | undefined): boolean {
+  if (node?.type === "sequence") return isAnchored(node.items[0]);
+  return node?.type === "group" ? isAnchored(node.item) : node === textStart;
+}
 
-/** In a UTF-8 locale `é` is a letter too. Each stands in a set. */
-const classes: Readonly<Record<string, string>> = {
-  "[:alpha:]": "\\pL",
-  "[:alnum:]": "\\pL\\d",
-  "[:word:]": "\\pL\\d_",
-  "[:upper:]": "\\p{Lu}",
-  "[:lower:]": "\\p{Ll}",
-};
-const WORD = classes["[:word:]"] ?? "";
+/** The last end of a match of `node` that `isAllowed` accepts, or the first if the node prefers that. -1: none. */
+function preferredEnd(
+  node: RegexNode,
+  subject: Subject,
+  from: number,
+  to: number,
+  isAllowed: (at: number) => boolean,
+): number {
+  let end = -1;
+  scan(node, subject, { from, to }, (at) => {
+    if (!isAllowed(at)) return false;
+    end = at;
+    return (node.flags & SHORTEST) !== 0;
+  });
+  return end;
+}
 
-function translate(expression: string, isExpanded: boolean): string {
-  if (!/[\\([]|#|\s/.test(expression)) return expression;
-  let out = "";
-  let isInSet = false;
-  for (let i = 0; i < expression.length; i++) {
-    const character = expression.charAt(i);
-    if (character === "\\") {
-      const next = expression.charAt(++i);
-      if (next === "") throw new SqlError("2201B", "invalid regular expression: invalid escape \\ sequence");
-      if (/[1-9]/.test(next) && !isInSet) throw notSupported("a back reference in a regular expression");
-      if (!isInSet) checkBoundary(next, expression.slice(0, i - 1), expression.slice(i + 1));
-      const code = next === "u" ? /^[\da-f]{4}/i.exec(expression.slice(i + 1))?.[0] : undefined;
-      if (code !== undefined) {
-        out += `\\x{${code}}`;
-        i += code.length;
-      } else if (next === "w") out += isInSet ? WORD : `[${WORD}]`;
-      else if (next === "W" && !isInSet) out += `[^${WORD}]`;
-      else out += escapes[next] ?? `\\${next}`;
-    } else if (isInSet) {
-      const named = /^\[(:\w+:|=.=|\..\.)\]/.exec(expression.slice(i));
-      if (named !== null) {
-        out += named[0].startsWith("[:") ? (classes[named[0]] ?? named[0]) : RE2JS.quote(named[0].charAt(2));
-        i += named[0].length - 1;
-        continue;
-      }
-      out += character === "[" ? "\\[" : character;
-      if (character === "]") isInSet = false;
-    } else if (character === "[") {
-      isInSet = true;
-      const start = /^\[\^?\]?/.exec(expression.slice(i))?.[0] ?? "["; // a ] at the beginning belongs to the set
-      out += start.replace("]", "\\]");
-      i += start.length - 1;
-    } else if (character === "(" && /^\(\?<?[=!]/.test(expression.slice(i, i + 4))) {
-      throw notSupported("look-ahead and look-behind in a regular expression");
-    } else if (isExpanded && /\s/.test(character)) continue;
-    else if (isExpanded && character === "#") {
-      const end = expression.indexOf("\n", i);
-      i = end < 0 ? expression.length : end;
-    } else out += character;
+const matchesExactly = (node: RegexNode, subject: Subject, from: number, to: number): boolean =>
+  scan(node, subject, { from, to }, (at) => at === to);
+
+/** Whether `node` matches from a position up to `to`. */
+function reaching(node: RegexNode, subject: Subject, from: number, to: number): (at: number) => boolean {
+  const marks = marksOf(node, subject, { from: to, to: from, isBackward: true });
+  return (at) => marks[at - from] === 1;
+}
+
+interface Captures {
+  readonly groups: (string | undefined)[];
+  readonly groupStarts: (number | undefined)[];
+}
+
+/** Records the groups in `node`, which matches exactly from `from` to `to`. */
+function capture(node: RegexNode, subject: Subject, from: number, to: number, found: Captures): void {
+  if ((node.flags & CAPTURES) === 0) return;
+  if (node.type === "group") {
+    found.groups[node.index] = subject.text.slice(from, to);
+    found.groupStarts[node.index] = from;
+    capture(node.item, subject, from, to, found);
+  } else if (node.type === "choice") {
+    const branch = node.items.find((item) => matchesExactly(item, subject, from, to));
+    if (branch !== undefined) capture(branch, subject, from, to, found);
+  } else if (node.type === "sequence") {
+    const [left, right] = node.items as readonly [RegexNode, RegexNode]; // a sequence that captures has two items
+    const middle = preferredEnd(left, subject, from, to, reaching(right, subject, from, to));
+    capture(left, subject, from, middle, found);
+    capture(right, subject, middle, to, found);
+  } else if (node.type === "repeat") {
+    const { item } = node;
+    if (from < to) capture(item, subject, lastIteration(node, subject, from, to), to, found);
+    else if ((item.flags & SHORTEST) === 0 && matchesExactly(item, subject, to, to)) {
+      capture(item, subject, to, to, found);
+    }
   }
-  return out;
 }
 
-/** The library has one boundary for both ends of a word. It means the same as `\m` before a word, and as `\M` behind one. */
-function checkBoundary(letter: string, before: string, after: string): void {
-  if (letter === "m" && !/^(?:[\w([]|\\[wd])/.test(after)) throw notSupported("\\m before anything but a word");
-  if (letter === "M" && !/[\w)\]+}]$/.test(before.slice(-1))) throw notSupported("\\M behind anything but a word");
-}
-
-function invalid(expression: string, cause: unknown): SqlError {
-  const text = cause instanceof Error ? cause.message : String(cause);
-  const why = /parenthes|closing \)|unexpected \)/i.test(text)
-    ? "parentheses () not balanced"
-    : /bracket|closing ]|character class|range/i.test(text)
-      ? /range/i.test(text)
-        ? "invalid character range"
-        : "brackets [] not balanced"
-      : /repeat|repetition/i.test(text)
-        ? /\{/.test(expression) && !/(^|[(|])[*+?]/.test(expression)
-          ? "invalid repetition count(s)"
-          : "quantifier operand invalid"
-        : text;
-  return new SqlError("2201B", `invalid regular expression: ${why}`, { cause });
+/** Where the last iteration starts. Each one is as long or as short as its item prefers, and none is empty. */
+function lastIteration(node: RegexNode & { type: "repeat" }, subject: Subject, from: number, to: number): number {
+  const unbounded = Number.isFinite(node.max) ? undefined : reaching(node, subject, from, to);
+  let start = from;
+  for (let max = node.max - 1; max > 0; max--) {
+    const first = start;
+    const canFinish = unbounded ?? reaching(regexNode({ ...node, max }), subject, first, to);
+    const end = preferredEnd(node.item, subject, first, to, (at) => at > first && canFinish(at));
+    if (end === to) break;
+    start = end;
+  }
+  return start;
 }
