@@ -23,14 +23,16 @@ export interface ColumnResult {
 }
 
 /** int2, int4, int8. */
-const serials: Readonly<Record<string, number>> = {
-  smallserial: 21,
-  serial2: 21,
-  serial: 23,
-  serial4: 23,
-  bigserial: 20,
-  serial8: 20,
-};
+const serials: ReadonlyMap<string, number> = new Map(
+  Object.entries({
+    smallserial: 21,
+    serial2: 21,
+    serial: 23,
+    serial4: 23,
+    bigserial: 20,
+    serial8: 20,
+  }),
+);
 
 interface Draft {
   isNotNull: boolean;
@@ -54,7 +56,7 @@ export async function defineColumn(
     throw ddl.error("42701", `column name "${name}" conflicts with a system column name`, location);
   }
   const names = namesOf(typeName?.names);
-  const serial = names.length === 1 && typeName?.arrayBounds === undefined ? serials[names[0] ?? ""] : undefined;
+  const serial = names.length === 1 && typeName?.arrayBounds === undefined ? serials.get(names[0] ?? "") : undefined;
   const { type, typmod } =
     serial === undefined ? ddl.type(typeName) : { type: ddl.binding().type(serialNames.get(serial) ?? ""), typmod: -1 };
   if (type.kind === "pseudo") throw ddl.error("42P16", `column "${name}" has pseudo-type ${type.sqlName}`, location);

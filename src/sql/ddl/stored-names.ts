@@ -10,6 +10,7 @@ import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
+import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
 /** `column`: the one that gets the value of the expression. */
@@ -128,7 +129,7 @@ function relationTextIn(node: Node): { sval?: string } | undefined {
 function partsOf(text: string): readonly string[] {
   const parts = text.match(/"(?:[^"]|"")*"|[^".]+/g) ?? [];
   return parts
-    .map((part) => (part.startsWith('"') ? part.slice(1, -1).replaceAll('""', '"') : part.trim().toLowerCase()))
+    .map((part) => (part.startsWith('"') ? part.slice(1, -1).replaceAll('""', '"') : asciiLower(trimSpaces(part))))
     .toReversed();
 }
 

@@ -102,12 +102,18 @@ const extremes: readonly FunctionDefinition[] = [
       aggregate(`min(${type}) ${type}`, () => smaller),
       aggregate(`max(${type}) ${type}`, () => greater),
     ]),
-  ..."float4 float8 numeric text bpchar interval timetz anyarray anyenum"
-    .split(" ")
-    .flatMap((type) => [
-      aggregate(`min(${type}) ${type}`, ({ typeOf }) => folding((a, b) => (typeOf(0).compare(b, a) < 0 ? b : a))),
-      aggregate(`max(${type}) ${type}`, ({ typeOf }) => folding((a, b) => (typeOf(0).compare(b, a) > 0 ? b : a))),
-    ]),
+  ..."float4 float8 numeric text bpchar interval timetz anyarray anyenum".split(" ").flatMap((type) => {
+    // Of equal values such as 1.0 and 1.00, PostgreSQL returns the last, but the first of strings with padding.
+    const isLastKept = type !== "bpchar";
+    const extreme = (name: string, sign: 1 | -1): FunctionDefinition =>
+      aggregate(`${name}(${type}) ${type}`, ({ typeOf }) =>
+        folding((a, b) => {
+          const order = sign * typeOf(0).compare(b, a);
+          return order > 0 || (order === 0 && isLastKept) ? b : a;
+        }),
+      );
+    return [extreme("min", -1), extreme("max", 1)];
+  }),
 ];
 
 const bits = {

@@ -1,7 +1,7 @@
 /** Functions and operators of arrays. */
 import { checkItemCount, checkLength, joinChecked, sizeOf } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
-import { checkDimensions } from "../values/array-text.ts";
+import { boundTooLarge, checkDimensions } from "../values/array-text.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { type CallTypes, fn, type FunctionDefinition, generic, genericOperator, setOf } from "./define-function.ts";
@@ -35,7 +35,10 @@ function concatenate(a: SqlArray, b: SqlArray): SqlArray {
   }
   const [outer, inner] = difference >= 0 ? [a, b] : [b, a];
   const innerLengths = difference === 0 ? inner.lengths.slice(1) : inner.lengths;
-  if (outer.lengths.slice(1).some((length, i) => length !== innerLengths[i])) {
+  const innerBounds = inner.lowerBounds.slice(difference === 0 ? 1 : 0);
+  const differs = (length: number, i: number): boolean =>
+    length !== innerLengths[i] || outer.lowerBounds[i + 1] !== innerBounds[i];
+  if (outer.lengths.slice(1).some(differs)) {
     throw incompatible(
       difference === 0
         ? "Arrays with differing element dimensions are not compatible for concatenation."
@@ -53,8 +56,10 @@ function checkFlat({ lengths }: SqlArray, what: string): void {
   if (lengths.length > 1) throw new SqlError("0A000", `${what} multidimensional arrays is not supported`);
 }
 
-function positionOf(array: SqlArray, item: SqlValue, from: number, element: SqlType): number | null {
+function positionOf(array: SqlArray, item: SqlValue, from: number | null, element: SqlType): number | null {
   checkFlat(array, "searching for elements in");
+  if (array.items.length === 0 || (item === null && !array.items.includes(null))) return null;
+  if (from === null) throw new SqlError("22004", "initial position must not be null");
   const first = array.lowerBounds[0] ?? 1;
   for (let i = Math.max(0, from - first); i < array.items.length; i++) {
     if (isSame(array.items[i] ?? null, item, element)) return i + first;
@@ -75,8 +80,10 @@ function fill(value: SqlValue, lengths: SqlArray | null, bounds?: SqlArray | nul
   if (lengths === null || bounds === null) {
     throw new SqlError("22004", "dimension array or low bound array cannot be null");
   }
-  if (lengths.items.includes(null) || bounds?.items.includes(null) === true)
-    throw new SqlError("22004", "dimension values cannot be null");
+  for (const list of bounds === undefined ? [lengths] : [lengths, bounds]) {
+    if (list.lengths.length > 1) throw new SqlError("2202E", "wrong number of array subscripts");
+    if (list.items.includes(null)) throw new SqlError("22004", "dimension values cannot be null");
+  }
   const sizes = lengths.items.map(Number);
   checkDimensions(sizes.length);
   if (bounds !== undefined && bounds.items.length !== sizes.length)
@@ -84,6 +91,8 @@ function fill(value: SqlValue, lengths: SqlArray | null, bounds?: SqlArray | nul
   const count = sizes.length === 0 ? 0 : sizes.reduce((product, size) => product * size, 1);
   checkItemCount(sizes.some((size) => size < 0) ? Number.POSITIVE_INFINITY : count);
   checkLength(count * sizeOf(value));
+  const tooLarge = bounds?.items.find((bound, i) => Number(bound) + (sizes[i] ?? 0) > 2_147_483_647);
+  if (tooLarge !== undefined) throw boundTooLarge(Number(tooLarge));
   if (count === 0) return new SqlArray([]);
   return new SqlArray(new Array<SqlValue>(count).fill(value), sizes, bounds?.items.map(Number));
 }
@@ -160,7 +169,7 @@ export const arrayFunctions: readonly FunctionDefinition[] = [
           : positionOf(
               array as SqlArray,
               item,
-              (from as number | undefined) ?? -2_147_483_648,
+              from === undefined ? -2_147_483_648 : (from as number | null),
               typeOf(0).element as SqlType,
             ),
     lax,
@@ -215,16 +224,14 @@ export const arrayFunctions: readonly FunctionDefinition[] = [
     (_, value, lengths, bounds) => fill(value, lengths as SqlArray | null, bounds as SqlArray | null | undefined),
     lax,
   ),
-  fn("trim_array(anyarray, int4) anyarray", (_, { items, lengths, lowerBounds }: SqlArray, count: number) => {
+  fn("trim_array(anyarray, int4) anyarray", (_, { items, lengths }: SqlArray, count: number) => {
     const length = lengths[0] ?? 0;
     if (count < 0 || count > length) {
       throw new SqlError("2202E", `number of elements to trim must be between 0 and ${length}`);
     }
     const size = length === 0 ? 0 : items.length / length;
     const left = length - count;
-    return left === 0
-      ? new SqlArray([])
-      : new SqlArray(items.slice(0, left * size), [left, ...lengths.slice(1)], lowerBounds);
+    return left === 0 ? new SqlArray([]) : new SqlArray(items.slice(0, left * size), [left, ...lengths.slice(1)]);
   }),
   generic(
     "array_to_string(anyarray, text, text=) text",

@@ -2,8 +2,7 @@
 import { BytesError, concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
-import { byteaType, escapeBytes, parseHex, textOfBytes, uuidOfHex } from "../values/text-types.ts";
-import type { SqlValue } from "../values/sql-value.ts";
+import { escapeBytes, parseEscapedBytes, parseHex, textOfBytes, uuidOfHex } from "../values/text-types.ts";
 import { fn, type FunctionDefinition, operator } from "./define-function.ts";
 
 function encode(bytes: Uint8Array, encoding: string): string {
@@ -11,7 +10,7 @@ function encode(bytes: Uint8Array, encoding: string): string {
     case "hex":
       return hexOf(bytes);
     case "base64":
-      return toBase64(bytes).replace(/(.{76})(?=.)/g, "$1\n"); // lines, as in MIME
+      return toBase64(bytes).replace(/(.{75}[^=])/gy, "$1\n"); // lines, as in MIME
     case "escape":
       return Array.from(bytes, (byte) =>
         (byte >= 0x20 && byte < 0x80 && byte !== 0x5c) || (byte > 0 && byte < 0x20) || byte === 0x7f
@@ -25,14 +24,14 @@ function encode(bytes: Uint8Array, encoding: string): string {
 
 const unknownEncoding = (encoding: string): SqlError => new SqlError("22023", `unrecognized encoding: "${encoding}"`);
 
-function decode(text: string, encoding: string, parse: (text: string) => SqlValue): SqlValue {
+function decode(text: string, encoding: string): Uint8Array {
   switch (encoding.toLowerCase()) {
     case "hex":
       return parseHex(text);
     case "base64":
       return decodeBase64(text.replace(/[ \t\r\n]+/g, ""));
     case "escape":
-      return parse(text.startsWith("\\x") ? `\\\\${text.slice(1)}` : text);
+      return parseEscapedBytes(text);
     default:
       throw unknownEncoding(encoding);
   }
@@ -94,9 +93,7 @@ export const byteaFunctions: readonly FunctionDefinition[] = [
   ...["length", "octet_length"].map((name) => fn(`${name}(bytea) int4`, (_, bytes: Uint8Array) => bytes.length)),
   fn("bit_length(bytea) int4", (_, bytes: Uint8Array) => bytes.length * 8),
   fn("encode(bytea, text) text", (_, bytes: Uint8Array, encoding: string) => encode(bytes, encoding)),
-  fn("decode(text, text) bytea", (env, text: string, encoding: string) =>
-    decode(text, encoding, (escaped) => byteaType.parse(escaped, -1, env)),
-  ),
+  fn("decode(text, text) bytea", (_, text: string, encoding: string) => decode(text, encoding)),
   fn("md5(bytea) text", ({ kernels }, bytes: Uint8Array) => {
     const digest = kernels.md5();
     digest.update(bytes);

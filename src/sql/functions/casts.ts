@@ -5,14 +5,16 @@
 import { meteredCast } from "../budget/metered-calls.ts";
 import { SqlError } from "../sql-error.ts";
 import {
-  splitTimestamp,
-  timestampOfDate,
-  isFiniteTimestamp,
+  checkedOrInfinite,
   DATE_INFINITY,
   DATE_NEGATIVE_INFINITY,
+  isFiniteTimestamp,
+  splitTimestamp,
   TIMESTAMP_INFINITY,
+  timestampOfDate,
 } from "../values/date-time.ts";
 import { instantOf, localOf } from "../values/date-types.ts";
+import { nearestFloat4 } from "../values/float-text.ts";
 import { parseJson } from "../values/json-parser.ts";
 import { isNumber, jsonbText } from "../values/jsonb-text.ts";
 import { INT_RANGES } from "../values/number-types.ts";
@@ -206,11 +208,11 @@ function conversion(from: SqlType, to: SqlType): Step {
     case "date timestamp":
       return (_, value) => timestampOfDate(value as number);
     case "date timestamptz":
-      return (environment, value) => instantOf(timestampOfDate(value as number), environment);
+      return (environment, value) => checkedOrInfinite(instantOf(timestampOfDate(value as number), environment));
     case "timestamp timestamptz":
-      return (environment, value) => instantOf(value as bigint, environment);
+      return (environment, value) => checkedOrInfinite(instantOf(value as bigint, environment));
     case "timestamptz timestamp":
-      return (environment, value) => localOf(value as bigint, environment);
+      return (environment, value) => checkedOrInfinite(localOf(value as bigint, environment));
     case "timestamp date":
       return (_, value) => dateOf(value as bigint);
     case "timestamptz date":
@@ -223,14 +225,14 @@ function conversion(from: SqlType, to: SqlType): Step {
       return (environment, value) => {
         const local = localOf(value as bigint, environment);
         const time = timeOf(local);
-        return time === null ? null : new TimeWithZone(time, -Number((local - (value as bigint)) / 1_000_000n));
+        return time === null ? null : new TimeWithZone(time, 0 - Number((local - (value as bigint)) / 1_000_000n));
       };
     case "time interval":
       return (_, value) => new Interval(0, 0, BigInt(value as number));
     case "time timetz":
       return (environment, value) => {
         const now = environment.transactionTimestamp;
-        return new TimeWithZone(value as number, -Number((localOf(now, environment) - now) / 1_000_000n));
+        return new TimeWithZone(value as number, 0 - Number((localOf(now, environment) - now) / 1_000_000n));
       };
     case "timetz time":
       return (_, value) => (value as TimeWithZone).micros;
@@ -300,16 +302,20 @@ function numberConversion(from: SqlType, to: SqlType): Step {
       const widen = from.representation === "numeric" ? (value: SqlValue) => floatOfNumeric(value as Numeric) : Number;
       return (_, value) => {
         const wide = widen(value);
-        const result = isSingle ? Math.fround(wide) : wide;
+        const result = isSingle ? nearestFloat4(wide, () => exactOf(value)) : wide;
         const isLost =
           !Number.isFinite(result) && (Number.isFinite(wide) || (value instanceof Numeric && value.kind === "finite"));
         if (isLost) throw new SqlError("22003", "value out of range: overflow");
-        if (result === 0 && wide !== 0) throw new SqlError("22003", "value out of range: underflow");
+        if (result === 0 && (value instanceof Numeric ? value.coefficient !== 0n : wide !== 0))
+          throw new SqlError("22003", "value out of range: underflow");
         return result;
       };
     }
   }
 }
+
+const exactOf = (value: SqlValue): Numeric | undefined =>
+  value instanceof Numeric ? value : typeof value === "bigint" ? numericOf(value) : undefined;
 
 /** A number in jsonb as a number of SQL, `true` as a boolean. */
 function jsonbConversion(to: SqlType): Step {

@@ -1,6 +1,6 @@
 /** =, <>, <, >, <= and >= for all types. Numbers, text and times of the usual types have code of their own, because every filter runs it. */
 import { orders } from "../values/comparison.ts";
-import { timestampOfDate } from "../values/date-time.ts";
+import { isFiniteDate, joinTimestamp, splitTimestamp, TIMESTAMP_END, timestampOfDate } from "../values/date-time.ts";
 import { instantOf } from "../values/date-types.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -67,9 +67,14 @@ const polymorphic = (name: string): readonly FunctionDefinition[] =>
     }),
   );
 
+/** A week after the last timestamp: later than all of them in any zone, but earlier than infinity. */
+const LATE_DATE = splitTimestamp(TIMESTAMP_END).days + 7;
+const midnightOf = (date: number): bigint =>
+  isFiniteDate(date) ? joinTimestamp(Math.min(date, LATE_DATE), 0) : timestampOfDate(date);
+
 /** A date is its midnight, and a time without a zone is one in the session's zone. */
 const instant = (type: string, value: SqlValue, environment: SqlEnvironment): bigint => {
-  const local = type === "date" ? timestampOfDate(value as number) : (value as bigint); // its type says so
+  const local = type === "date" ? midnightOf(value as number) : (value as bigint); // its type says so
   return type === "timestamptz" ? local : instantOf(local, environment);
 };
 const times = ["date", "timestamp", "timestamptz"].flatMap((left, _, names) =>
@@ -82,7 +87,7 @@ const times = ["date", "timestamp", "timestamptz"].flatMap((left, _, names) =>
           hasZone
             ? instant(type, value, environment)
             : type === "date"
-              ? timestampOfDate(value as number)
+              ? midnightOf(value as number)
               : (value as bigint); // as above
         const [from, to] = [local(left, a), local(right, b)];
         return from < to ? -1 : from > to ? 1 : 0;

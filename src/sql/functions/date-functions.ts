@@ -1,8 +1,10 @@
 /** Functions and operators of dates, times and intervals. */
 import { daysInMonth, daysOfCivil } from "../../base/civil-days.ts";
 import { SqlError } from "../sql-error.ts";
+import { TimeFailure, zoneOffsetOf } from "../values/date-time-tokens.ts";
 import {
   checkedDate,
+  checkedOrInfinite,
   checkedTimestamp,
   isFiniteDate,
   isFiniteTimestamp,
@@ -19,7 +21,7 @@ import { floatOfNumeric } from "../values/numeric-arithmetic.ts";
 import { roundEven } from "../values/round-even.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { Interval, type SqlValue } from "../values/sql-value.ts";
-import { fixedZone, offsetOfAbbreviation, zoneOf } from "../values/time-zone.ts";
+import { findAbbreviation, fixedZone, type Zone, zoneOf } from "../values/time-zone.ts";
 import { fn, type FunctionDefinition, operator } from "./define-function.ts";
 import {
   addIntervals,
@@ -30,14 +32,17 @@ import {
   binOf,
   checkedInterval,
   divideInterval,
+  intervalOutOfRange,
   justify,
   negateInterval,
+  opposite,
   scaleInterval,
   subtractTimestamps,
 } from "./interval-arithmetic.ts";
 import {
   isLongUnit,
   partOfClock,
+  partOfDate,
   partOfInterval,
   partOfTimestamp,
   truncateInterval,
@@ -61,12 +66,19 @@ function daysBetween(a: number, b: number): number {
 const offsetAt = (at: bigint, environment: SqlEnvironment): number =>
   isFiniteTimestamp(at) ? Number((localOf(at, environment) - at) / 1_000_000n) : 0;
 
-function inZone(environment: SqlEnvironment, text: string): SqlEnvironment {
-  const known = offsetOfAbbreviation(text);
-  const zone = known === undefined ? zoneOf(environment.timeZones, text) : fixedZone(known, text, text);
-  if (known === undefined) return { ...environment, settings: { ...environment.settings, timeZone: text } };
-  const timeZones = { nameOf: () => text, at: () => ({ ...zone.at(0) }) };
-  return { ...environment, timeZones };
+const namedZone = ({ timeZones }: SqlEnvironment, text: string): Zone =>
+  findAbbreviation(timeZones, text) ?? zoneOf(timeZones, text);
+
+/** For make_timestamptz, where `+02` is an ISO 8601 offset. Everywhere else it is POSIX notation. */
+function offsetOrNamedZone(environment: SqlEnvironment, text: string): Zone {
+  if (/^\d/.test(text)) throw new SqlError("22023", `invalid input syntax for type numeric time zone: "${text}"`);
+  try {
+    return fixedZone(zoneOffsetOf(text));
+  } catch (error) {
+    if (!(error instanceof TimeFailure)) throw error;
+    if (error.failure === "syntax") return namedZone(environment, text);
+    throw new SqlError("22023", `numeric time zone "${text}" out of range`);
+  }
 }
 
 const zoneOfInterval = ({ months, days, micros }: Interval): bigint => {
@@ -101,6 +113,12 @@ function instantOfSeconds(seconds: number): bigint {
   const micros = roundEven((seconds - 946_684_800) * 1_000_000);
   if (Math.abs(micros) > 9.3e18) throw new SqlError("22008", `timestamp out of range: "${seconds}"`);
   return checkedTimestamp(BigInt(micros));
+}
+
+function microsOfSeconds(seconds: number): bigint {
+  const micros = roundEven(seconds * 1_000_000);
+  if (!Number.isFinite(micros)) throw intervalOutOfRange();
+  return BigInt(micros);
 }
 
 const int = (value: SqlValue | undefined): number => (value as number | undefined) ?? 0; // declared as a number
@@ -141,7 +159,9 @@ const parts: readonly FunctionDefinition[] = (["extract", "date_part"] as const)
     part === null || name === "extract" ? part : floatOfNumeric(part);
   return [
     fn(`${name}(text, date) ${result}`, (_, unit: string, date: number) =>
-      shown(partOfTimestamp(unit, timestampOfDate(date), "date", { isDate: true })),
+      name === "extract"
+        ? partOfDate(unit, date)
+        : shown(partOfTimestamp(unit, timestampOfDate(date), "timestamp without time zone")),
     ),
     fn(`${name}(text, timestamp) ${result}`, (_, unit: string, at: bigint) =>
       shown(partOfTimestamp(unit, at, "timestamp without time zone")),
@@ -163,10 +183,10 @@ const parts: readonly FunctionDefinition[] = (["extract", "date_part"] as const)
 const today = (env: SqlEnvironment): bigint =>
   joinTimestamp(splitTimestamp(localOf(env.transactionTimestamp, env)).days, 0);
 
-function truncateInstant(unit: string, at: bigint, environment: SqlEnvironment): bigint {
-  const local = localOf(at, environment);
+function truncateInstant(unit: string, at: bigint, environment: SqlEnvironment, zone?: Zone): bigint {
+  const local = localOf(at, environment, zone);
   const cut = truncateTimestamp(unit, local, "timestamp with time zone");
-  return isLongUnit(unit) ? instantOf(cut, environment) : at - (local - cut);
+  return checkedOrInfinite(isLongUnit(unit) ? instantOf(cut, environment, zone) : at - (local - cut));
 }
 
 /** CURRENT_TIMESTAMP and its relatives, which the grammar has instead of functions. */
@@ -207,18 +227,18 @@ const operators: readonly FunctionDefinition[] = [
   operator("date - date int4", (_, a: number, b: number) => daysBetween(a, b)),
   operator("date + interval timestamp", (_, date: number, by: Interval) => addToDate(date, by)),
   operator("interval + date timestamp", (_, by: Interval, date: number) => addToDate(date, by)),
-  operator("date - interval timestamp", (_, date: number, by: Interval) => addToDate(date, negateInterval(by))),
+  operator("date - interval timestamp", (_, date: number, by: Interval) => addToDate(date, opposite(by))),
   operator("date + time timestamp", (_, date: number, time: number) => dateAndTime(date, time)),
   operator("time + date timestamp", (_, time: number, date: number) => dateAndTime(date, time)),
   operator("timestamp + interval timestamp", (_, at: bigint, by: Interval) => addToTimestamp(at, by)),
   operator("interval + timestamp timestamp", (_, by: Interval, at: bigint) => addToTimestamp(at, by)),
-  operator("timestamp - interval timestamp", (_, at: bigint, by: Interval) => addToTimestamp(at, negateInterval(by))),
+  operator("timestamp - interval timestamp", (_, at: bigint, by: Interval) => addToTimestamp(at, opposite(by))),
   operator("timestamp - timestamp interval", (_, a: bigint, b: bigint) => subtractTimestamps(a, b)),
   operator("timestamptz + interval timestamptz", (env, at: bigint, by: Interval) => addToInstant(at, by, env), stable),
   operator("interval + timestamptz timestamptz", (env, by: Interval, at: bigint) => addToInstant(at, by, env), stable),
   operator(
     "timestamptz - interval timestamptz",
-    (env, at: bigint, by: Interval) => addToInstant(at, negateInterval(by), env),
+    (env, at: bigint, by: Interval) => addToInstant(at, opposite(by), env),
     stable,
   ),
   operator("timestamptz - timestamptz interval", (_, a: bigint, b: bigint) => subtractTimestamps(a, b)),
@@ -242,13 +262,17 @@ function dateAndTime(date: number, time: number): bigint {
 }
 
 const zones: readonly FunctionDefinition[] = [
-  fn("timezone(text, timestamptz) timestamp", (env, zone: string, at: bigint) => localOf(at, inZone(env, zone))),
-  fn("timezone(text, timestamp) timestamptz", (env, zone: string, at: bigint) => instantOf(at, inZone(env, zone))),
+  fn("timezone(text, timestamptz) timestamp", (env, zone: string, at: bigint) =>
+    isFiniteTimestamp(at) ? checkedTimestamp(localOf(at, env, namedZone(env, zone))) : at,
+  ),
+  fn("timezone(text, timestamp) timestamptz", (env, zone: string, at: bigint) =>
+    isFiniteTimestamp(at) ? checkedTimestamp(instantOf(at, env, namedZone(env, zone))) : at,
+  ),
   fn("timezone(interval, timestamptz) timestamp", (_, zone: Interval, at: bigint) =>
-    isFiniteTimestamp(at) ? at + zoneOfInterval(zone) : at,
+    isFiniteTimestamp(at) ? checkedTimestamp(at + zoneOfInterval(zone)) : at,
   ),
   fn("timezone(interval, timestamp) timestamptz", (_, zone: Interval, at: bigint) =>
-    isFiniteTimestamp(at) ? at - zoneOfInterval(zone) : at,
+    isFiniteTimestamp(at) ? checkedTimestamp(at - zoneOfInterval(zone)) : at,
   ),
 ];
 
@@ -258,7 +282,7 @@ export const dateFunctions: readonly FunctionDefinition[] = [
   ...zones,
   ...parts,
   fn("date_trunc(text, timestamp) timestamp", (_, unit: string, at: bigint) =>
-    truncateTimestamp(unit, at, "timestamp without time zone"),
+    checkedOrInfinite(truncateTimestamp(unit, at, "timestamp without time zone")),
   ),
   fn(
     "date_trunc(text, timestamptz) timestamptz",
@@ -267,7 +291,8 @@ export const dateFunctions: readonly FunctionDefinition[] = [
   ),
   fn(
     "date_trunc(text, timestamptz, text) timestamptz",
-    (env, unit: string, at: bigint, zone: string) => truncateInstant(unit, at, inZone(env, zone)),
+    (env, unit: string, at: bigint, zone: string) =>
+      isFiniteTimestamp(at) ? truncateInstant(unit, at, env, namedZone(env, zone)) : at,
     stable,
   ),
   fn("date_trunc(text, interval) interval", (_, unit: string, interval: Interval) => truncateInterval(unit, interval)),
@@ -303,10 +328,13 @@ export const dateFunctions: readonly FunctionDefinition[] = [
   fn(
     "make_timestamptz(year int4, month int4, mday int4, hour int4, min int4, sec float8, timezone text=) timestamptz",
     (env, year: number, month: number, day: number, hour: number, minute: number, second: number, zone) =>
-      instantOf(
-        joinTimestamp(makeDate(year, month, day), makeTime(hour, minute, second)),
-        zone === undefined ? env : inZone(env, zone as string),
-      ), // declared as text
+      checkedTimestamp(
+        instantOf(
+          checkedTimestamp(joinTimestamp(makeDate(year, month, day), makeTime(hour, minute, second))),
+          env,
+          typeof zone === "string" ? offsetOrNamedZone(env, zone) : undefined,
+        ),
+      ),
     stable,
   ),
   fn(
@@ -315,9 +343,7 @@ export const dateFunctions: readonly FunctionDefinition[] = [
       checkedInterval(
         int(years) * 12 + int(months),
         int(weeks) * 7 + int(days),
-        BigInt(int(hours)) * 3_600_000_000n +
-          BigInt(int(minutes)) * 60_000_000n +
-          BigInt(roundEven(int(seconds) * 1_000_000)),
+        BigInt(int(hours)) * 3_600_000_000n + BigInt(int(minutes)) * 60_000_000n + microsOfSeconds(int(seconds)),
       ),
   ),
   fn("to_timestamp(float8) timestamptz", (_, seconds: number) => instantOfSeconds(seconds)),

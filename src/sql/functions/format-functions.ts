@@ -4,15 +4,16 @@ import {
   checkedTimestamp,
   isFiniteTimestamp,
   joinTimestamp,
-  splitTimestamp,
+  roundMicros,
+  secondsOfTimestamp,
 } from "../values/date-time.ts";
-import { instantOf, localOf } from "../values/date-types.ts";
+import { instantOf, localOf, sessionZone } from "../values/date-types.ts";
 import type { Numeric } from "../values/numeric.ts";
-import { numericOf, numericOfFloat } from "../values/numeric-arithmetic.ts";
 import type { Interval } from "../values/sql-value.ts";
-import { zoneOf } from "../values/time-zone.ts";
+import { fixedZone } from "../values/time-zone.ts";
 import { fn, type FunctionDefinition } from "./define-function.ts";
-import { floatRounding, formatNumber, parseFormattedNumber } from "./number-format.ts";
+import { formatFloat, formatInteger, formatNumeric } from "./number-format.ts";
+import { parseFormattedNumber } from "./number-format-parser.ts";
 import { formatInterval, formatTimestamp } from "./time-format.ts";
 import { readFormattedTime } from "./time-format-parser.ts";
 
@@ -29,8 +30,7 @@ export const formatFunctions: readonly FunctionDefinition[] = [
     "to_char(timestamptz, text) text",
     (env, at: bigint, pattern: string) => {
       if (pattern === "" || !isFiniteTimestamp(at)) return null;
-      const { days, micros } = splitTimestamp(at);
-      const zone = zoneOf(env.timeZones, env.settings.timeZone).at(days * 86_400 + Math.floor(micros / 1_000_000));
+      const zone = sessionZone(env).at(secondsOfTimestamp(at));
       return formatTimestamp(localOf(at, env), pattern, zone);
     },
     stable,
@@ -40,27 +40,11 @@ export const formatFunctions: readonly FunctionDefinition[] = [
     (_, value: Interval, pattern: string) => (pattern === "" ? null : formatInterval(value, pattern)),
     stable,
   ),
-  fn("to_char(numeric, text) text", (_, value: Numeric, pattern: string) => formatNumber(value, pattern), stable),
-  fn(
-    "to_char(int4, text) text",
-    (_, value: number, pattern: string) => formatNumber(numericOf(value), pattern, floatRounding),
-    stable,
-  ),
-  fn(
-    "to_char(int8, text) text",
-    (_, value: bigint, pattern: string) => formatNumber(numericOf(value), pattern, floatRounding),
-    stable,
-  ),
-  fn(
-    "to_char(float4, text) text",
-    (_, value: number, pattern: string) => formatNumber(numericOfFloat(value, 6), pattern, floatRounding),
-    stable,
-  ),
-  fn(
-    "to_char(float8, text) text",
-    (_, value: number, pattern: string) => formatNumber(numericOfFloat(value, 15), pattern, floatRounding),
-    stable,
-  ),
+  fn("to_char(numeric, text) text", (_, value: Numeric, pattern: string) => formatNumeric(value, pattern), stable),
+  fn("to_char(int4, text) text", (_, value: number, pattern: string) => formatInteger(value, pattern), stable),
+  fn("to_char(int8, text) text", (_, value: bigint, pattern: string) => formatInteger(value, pattern), stable),
+  fn("to_char(float4, text) text", (_, value: number, pattern: string) => formatFloat(value, pattern, 6), stable),
+  fn("to_char(float8, text) text", (_, value: number, pattern: string) => formatFloat(value, pattern, 15), stable),
   fn(
     "to_date(text, text) date",
     (_, text: string, pattern: string) => checkedDate(readFormattedTime(text, pattern).days),
@@ -69,9 +53,9 @@ export const formatFunctions: readonly FunctionDefinition[] = [
   fn(
     "to_timestamp(text, text) timestamptz",
     (env, text: string, pattern: string) => {
-      const { days, micros, eastSeconds } = readFormattedTime(text, pattern);
-      const zone = eastSeconds === undefined ? undefined : { eastSeconds };
-      return checkedTimestamp(instantOf(joinTimestamp(days, micros), env, zone));
+      const { days, micros, eastSeconds, precision } = readFormattedTime(text, pattern);
+      const zone = eastSeconds === undefined ? undefined : fixedZone(eastSeconds);
+      return roundMicros(checkedTimestamp(instantOf(joinTimestamp(days, micros), env, zone)), precision);
     },
     stable,
   ),

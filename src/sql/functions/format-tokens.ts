@@ -3,19 +3,26 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/formatting.c, parse_format() and DCH_keywords.
  */
 
-export type FormatToken =
-  | { readonly type: "text"; readonly text: string; readonly isQuoted: boolean }
-  | {
-      readonly type: "field";
-      /** In upper case: `YYYY`, `MONTH`. */
-      readonly field: string;
-      /** How it was written, which decides between MONDAY, Monday and monday. */
-      readonly written: string;
-      /** FM: without padding. */
-      readonly isShort: boolean;
-      /** TH and th: an ordinal. */
-      readonly ordinal: "TH" | "th" | undefined;
-    };
+export type FormatToken = FieldToken | { readonly type: "text" | "separator"; readonly text: string };
+
+export interface FieldToken {
+  readonly type: "field";
+  /** In upper case: `YYYY`, `MONTH`. */
+  readonly field: string;
+  /** How it was written, which decides between MONDAY, Monday and monday. */
+  readonly written: string;
+  /** FM: without padding. */
+  readonly isShort: boolean;
+  /** TM: a translated name, which is not padded either. */
+  readonly isTranslated: boolean;
+  /** TH and th: an ordinal. */
+  readonly ordinal: "TH" | "th" | undefined;
+}
+
+export const romanMonths: readonly string[] = "i ii iii iv v vi vii viii ix x xi xii".split(" ");
+
+/** ASCII white space and punctuation. */
+export const isSeparator = (character: string): boolean => /^[\t-\r -/:-@[-`{-~]$/.test(character);
 
 /** The longer before the shorter. */
 const fields = [
@@ -37,42 +44,30 @@ export function formatTokens(pattern: string): readonly FormatToken[] {
   return tokens;
 }
 
+/** A field is all upper case or all lower case, except for these. */
+const capitalized = ["Month", "Mon", "Day", "Dy"];
+const fieldNames = [...capitalized, ...fields, ...fields.map((name) => name.toLowerCase())].join("|");
+const tokenPattern = new RegExp(
+  `(FM|fm|TM|tm)?(?:(${fieldNames.replaceAll(".", "\\.")})(TH|th|SP)?|"((?:[^"\\\\]|\\\\.?)*)"?|\\\\(")|(.)|$)`,
+  "gsu",
+);
+
 function cut(pattern: string): readonly FormatToken[] {
   const tokens: FormatToken[] = [];
-  let at = 0;
-  const text = (part: string, isQuoted = false): void => {
-    tokens.push({ type: "text", text: part, isQuoted });
-  };
-  while (at < pattern.length) {
-    const prefix = /^(?:FM|TM)*/i.exec(pattern.slice(at))?.[0] ?? "";
-    const rest = pattern.slice(at + prefix.length);
-    const upper = rest.slice(0, 5).toUpperCase();
-    const field = fields.find((name) => upper.startsWith(name));
-    if (field !== undefined) {
-      const suffix = /^(TH|th|SP|sp)/.exec(rest.slice(field.length))?.[0];
-      const ordinal = suffix === "TH" || suffix === "th" ? suffix : undefined;
+  for (const [, prefix = "", written, suffix, quoted, quote, character = quote] of pattern.matchAll(tokenPattern)) {
+    if (written !== undefined) {
       tokens.push({
         type: "field",
-        field,
-        written: rest.slice(0, field.length),
-        isShort: /FM/i.test(prefix),
-        ordinal,
+        field: written.toUpperCase(),
+        written,
+        isShort: prefix.toUpperCase() === "FM",
+        isTranslated: prefix.toUpperCase() === "TM",
+        ordinal: suffix === "TH" || suffix === "th" ? suffix : undefined,
       });
-      at += prefix.length + field.length + (suffix?.length ?? 0);
-      continue;
-    }
-    at += prefix.length;
-    const quoted = /^"((?:[^"\\]|\\[^])*)"?/.exec(rest);
-    if (quoted !== null) {
-      text((quoted[1] ?? "").replace(/\\([^])/g, "$1"), true);
-      at += quoted[0].length;
-    } else if (rest.startsWith('\\"')) {
-      text('"');
-      at += 2;
-    } else if (rest !== "") {
-      const [character = ""] = rest;
-      text(character);
-      at += character.length;
+    } else if (quoted !== undefined) {
+      for (const text of quoted.replace(/\\(.)/gs, "$1")) tokens.push({ type: "text", text });
+    } else if (character !== undefined) {
+      tokens.push({ type: isSeparator(character) ? "separator" : "text", text: character });
     }
   }
   return tokens;

@@ -18,7 +18,6 @@ import { roundEven } from "../values/round-even.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { Interval } from "../values/sql-value.ts";
 
-const INT4_MAX = 2_147_483_647;
 const DAY = 86_400_000_000n;
 
 export function intervalOutOfRange(): SqlError {
@@ -26,7 +25,7 @@ export function intervalOutOfRange(): SqlError {
 }
 
 export function checkedInterval(months: number, days: number, micros: bigint): Interval {
-  const fits = Math.abs(months) <= INT4_MAX && Math.abs(days) <= INT4_MAX && BigInt.asIntN(64, micros) === micros;
+  const fits = months === (months | 0) && days === (days | 0) && BigInt.asIntN(64, micros) === micros;
   if (!fits) throw intervalOutOfRange();
   return new Interval(months + 0, days + 0, micros);
 }
@@ -50,8 +49,10 @@ export function addToTimestamp(at: bigint, { months, days, micros }: Interval): 
 export function addToInstant(at: bigint, interval: Interval, environment: SqlEnvironment): bigint {
   if (!isFiniteTimestamp(at)) return at;
   const { months, days, micros } = interval;
-  if (months === 0 && days === 0) return checkedTimestamp(at + micros);
-  return checkedTimestamp(instantOf(addDate(localOf(at, environment), months, days), environment) + micros);
+  // Two steps: if the months lead into a gap of daylight saving time, the days count from the shifted time.
+  if (months !== 0) at = instantOf(addDate(localOf(at, environment), months, 0), environment);
+  if (days !== 0) at = instantOf(addDate(localOf(at, environment), 0, days), environment);
+  return checkedTimestamp(at + micros);
 }
 
 export const addToDate = (date: number, interval: Interval): bigint => addToTimestamp(timestampOfDate(date), interval);
@@ -59,6 +60,9 @@ export const addToDate = (date: number, interval: Interval): bigint => addToTime
 export function negateInterval({ months, days, micros }: Interval): Interval {
   return checkedInterval(-months, -days, -micros);
 }
+
+/** For subtraction from a timestamp, which has no use for the limits of an interval. */
+export const opposite = ({ months, days, micros }: Interval): Interval => new Interval(0 - months, 0 - days, -micros);
 
 export function addIntervals(a: Interval, b: Interval): Interval {
   return checkedInterval(a.months + b.months, a.days + b.days, a.micros + b.micros);
@@ -121,7 +125,7 @@ export function ageBetween(a: bigint, b: bigint): Interval {
     micros += MICROS_PER_DAY;
     days--;
   }
-  if (days < 0) {
+  while (days < 0) {
     days += daysInMonth(early.year, early.month);
     months--;
   }
@@ -167,6 +171,7 @@ export function binOf(stride: Interval, at: bigint, origin: bigint): bigint {
   const size = BigInt(stride.days) * DAY + stride.micros;
   if (size <= 0n) throw new SqlError("22008", "stride must be greater than zero");
   const offset = at - origin;
+  if (BigInt.asIntN(64, size) !== size || BigInt.asIntN(64, offset) !== offset) throw intervalOutOfRange();
   const rest = ((offset % size) + size) % size;
   return checkedTimestamp(at - rest);
 }

@@ -16,7 +16,7 @@ import {
   nodeAt,
   withoutNulls,
 } from "./jsonb-changes.ts";
-import { jsonItem, jsonMember, jsonSlices, kindOfJson, plainOfJson } from "./json-slices.ts";
+import { jsonItem, jsonMember, jsonSlices, kindOfJson, plainOfJson, stringOfJson } from "./json-slices.ts";
 import { toJsonKey, toJsonNode, toJsonText } from "./to-json.ts";
 
 const wrap = (node: JsonNode | undefined): Jsonb | null => (node === undefined ? null : new Jsonb(node));
@@ -45,11 +45,15 @@ function flat(path: SqlArray): readonly (string | null)[] {
 }
 
 function textAt(text: string, path: readonly (string | null)[]): string | null {
-  let found: string | null = text;
+  let found: string | null = text.trim();
   for (const step of path) {
     if (found === null || step === null) return null;
     const isArray: boolean = kindOfJson(found) === "array";
-    found = isArray ? (/^\s*[+-]?\d+$/.test(step) ? jsonItem(found, Number(step)) : null) : jsonMember(found, step);
+    found = isArray
+      ? /^[ \t-\r]*[+-]?\d+$/.test(step)
+        ? jsonItem(found, Number(step))
+        : null
+      : jsonMember(found, step);
   }
   return found;
 }
@@ -127,6 +131,7 @@ const changes: readonly FunctionDefinition[] = [
 
 function stripText(text: string): string {
   const kind = kindOfJson(text);
+  if (kind === "string") return jsonString(stringOfJson(text.trim()));
   if (kind !== "object" && kind !== "array") return text.trim();
   const parts = Array.from(jsonSlices(text)).flatMap((slice) => {
     if (slice.key === undefined) return [stripText(slice.text)];
@@ -254,6 +259,10 @@ function pairsOf(name: string, args: readonly SqlValue[], { typeOf }: CallTypes,
 /** Keys and values as text: in one array of both, in an array of pairs, or in two arrays. */
 function textPairs(keys: SqlArray, values: SqlArray | undefined): readonly (readonly [string, string | null])[] {
   const invalid = (why: string): SqlError => new SqlError("2202E", why);
+  const dimensions = keys.lengths.length;
+  if (values === undefined ? dimensions > 2 : dimensions > 1 || dimensions !== values.lengths.length) {
+    throw invalid("wrong number of array subscripts");
+  }
   if (values !== undefined && keys.items.length !== values.items.length) throw invalid("mismatched array dimensions");
   if (values === undefined && keys.lengths.length === 2 && keys.lengths[1] !== 2)
     throw invalid("array must have two columns");

@@ -51,7 +51,7 @@ export type Change =
   | { readonly type: "delete" };
 
 function indexOf(step: string, position: number): number {
-  const index = /^\s*[+-]?\d+$/.test(step) ? Number(step) : Number.NaN;
+  const index = /^[ \t-\r]*[+-]?\d+$/.test(step) ? Number(step) : Number.NaN;
   if (!Number.isInteger(index) || Math.abs(index) > 2_147_483_647) {
     throw new SqlError("22P02", `path element at position ${position} is not an integer: "${step}"`);
   }
@@ -63,7 +63,8 @@ export function changeRoot(root: JsonNode, path: readonly (string | null)[], cha
   if (isScalar(root))
     throw new SqlError("22023", `cannot ${change.type === "delete" ? "delete" : "set"} path in scalar`);
   const addsNothing = change.type === "delete" || (change.type === "set" && !change.isCreated);
-  return addsNothing && isList(root) && root.length === 0 ? root : changeAt(root, path, change);
+  const isEmpty = isObject(root) ? root.size === 0 : isList(root) && root.length === 0;
+  return addsNothing && isEmpty ? root : changeAt(root, path, change);
 }
 
 /** Walks down the path and changes what is at its end. A path that leads nowhere changes nothing. */
@@ -148,7 +149,7 @@ export function nodeAt(node: JsonNode, path: readonly (string | null)[]): JsonNo
   for (const step of path) {
     if (step === null || found === undefined) return undefined;
     if (isObject(found)) found = found.get(step);
-    else if (isList(found)) found = /^\s*[+-]?\d+$/.test(step) ? found.at(Number(step)) : undefined;
+    else if (isList(found)) found = /^[ \t-\r]*[+-]?\d+$/.test(step) ? found.at(Number(step)) : undefined;
     else return undefined;
   }
   return found;

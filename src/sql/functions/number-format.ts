@@ -1,19 +1,21 @@
 /**
- * to_char for numbers: `to_char(1234.5, 'FM9,999.00')`, and to_number.
+ * to_char for numbers: `to_char(1234.5, 'FM9,999.00')`.
  * Source  PostgreSQL 15, src/backend/utils/adt/formatting.c, NUMDesc_prepare(), NUM_processor() and NUM_numpart_to_char(). The names below are those of
  *         its fields, because the rules depend on each other in ways that only that code explains.
  */
 import { SqlError } from "../sql-error.ts";
+import { exactNumeric } from "../values/float-text.ts";
 import { Numeric } from "../values/numeric.ts";
 import { integerOfNumeric, multiplyNumeric, numericOf, roundNumeric } from "../values/numeric-arithmetic.ts";
-import { numericText, parseNumeric } from "../values/numeric-text.ts";
+import { numericText } from "../values/numeric-text.ts";
 import { tenTo } from "../values/powers-of-ten.ts";
+import { roundEven } from "../values/round-even.ts";
 import { withoutEnd } from "../values/text-order.ts";
 import { checkedInteger } from "./casts.ts";
 import { ordinalOf } from "./time-format.ts";
 
-interface Pattern {
-  readonly tokens: readonly string[];
+export interface Pattern {
+  readonly tokens: readonly Token[];
   /** Digits before and after the point. */
   readonly pre: number;
   readonly post: number;
@@ -23,6 +25,7 @@ interface Pattern {
   readonly zeroStart: number | undefined;
   readonly zeroEnd: number;
   readonly hasPoint: boolean;
+  readonly hasMulti: boolean;
   readonly isFill: boolean;
   readonly hasBracket: boolean;
   readonly hasMinus: boolean;
@@ -33,10 +36,24 @@ interface Pattern {
   readonly isScientific: boolean;
 }
 
-const keyword = /EEEE|FM|MI|PL|PR|RN|SG|SP|TH|[,.09BDGLSV]|"(?:[^"\\]|\\[^])*"?|\\[^]|[^]/gi;
+/** A keyword is all upper case or all lower case. */
+const keyword =
+  /(EEEE|FM|MI|PL|PR|RN|SG|SP|TH|eeee|fm|mi|pl|pr|rn|sg|sp|th|[,.09BCDGLSVbcdglsv])|"((?:[^"\\]|\\.?)*)"?|\\(")|(.)/gsu;
 
-function prepare(text: string): Pattern {
-  const tokens = text.match(keyword) ?? [];
+interface Token {
+  /** In upper case. Empty for literal text. */
+  readonly name: string;
+  readonly text: string;
+}
+
+const tokensOf = (pattern: string): readonly Token[] =>
+  Array.from(pattern.matchAll(keyword), ([, name = "", quoted, quote, other]) => ({
+    name: name.toUpperCase(),
+    text: quoted?.replace(/\\(.)/gs, "$1") ?? quote ?? other ?? name,
+  }));
+
+export function prepare(text: string, isInput = false): Pattern {
+  const tokens = tokensOf(text);
   const invalid = (why: string): SqlError => new SqlError("42601", why);
   let [pre, post, multi, zeroEnd, signAt] = [0, 0, 0, 0, -1];
   let zeroStart: number | undefined;
@@ -50,9 +67,10 @@ function prepare(text: string): Pattern {
     roman: false,
     scientific: false,
     fill: false,
+    blank: false,
   };
-  for (const token of tokens) {
-    const name = token.toUpperCase();
+  for (const { name } of tokens) {
+    if (has.scientific && name !== "") throw invalid('"EEEE" must be the last pattern used');
     if (name === "9" || name === "0") {
       if (has.bracket) throw invalid(`"${name}" must be ahead of "PR"`);
       if (name === "9" && has.v) multi++;
@@ -74,6 +92,7 @@ function prepare(text: string): Pattern {
       signAt = has.point ? -1 : pre;
     } else if (name === "MI" || name === "PL" || name === "SG" || name === "PR") {
       if (sign !== undefined) throw invalid(`cannot use "S" and "${name}" together`);
+      if (name === "PR" && (has.plus || has.minus)) throw invalid('cannot use "PR" and "S"/"PL"/"MI"/"SG" together');
       if (name === "PR") has.bracket = true;
       else {
         has.minus ||= name !== "PL";
@@ -83,9 +102,15 @@ function prepare(text: string): Pattern {
       if (has.point) throw invalid('cannot use "V" and decimal point together');
       has.v = true;
     } else if (name === "RN") has.roman = true;
-    else if (name === "EEEE") has.scientific = true;
+    else if (name === "B") has.blank ||= pre + post === 0;
+    else if (name === "EEEE") {
+      if (sign !== undefined || Object.values({ ...has, point: false }).includes(true)) {
+        throw invalid('"EEEE" is incompatible with other formats');
+      }
+      has.scientific = true;
+    }
   }
-  if (sign === "before" && signAt === pre) sign = "after";
+  if (sign === "before" && signAt === pre && !isInput) sign = "after";
   return {
     tokens,
     pre,
@@ -95,6 +120,7 @@ function prepare(text: string): Pattern {
     zeroEnd,
     sign,
     hasPoint: has.point,
+    hasMulti: has.v,
     isFill: has.fill,
     hasBracket: has.bracket,
     hasMinus: has.minus,
@@ -115,23 +141,49 @@ function roundToEven(value: Numeric, scale: number): Numeric {
   return isHalf && isOdd ? new Numeric(value.coefficient / unit, scale) : rounded;
 }
 
-export type Rounding = typeof roundNumeric;
-/** For float4, float8 and, with EEEE, integers. */
-export const floatRounding: Rounding = roundToEven;
+type Rounding = typeof roundNumeric;
 
-export function formatNumber(value: Numeric, text: string, round: Rounding = roundNumeric): string {
-  const pattern = prepare(text);
-  if (pattern.isRoman) return roman(round(value, 0), pattern);
+export const formatNumeric = (value: Numeric, text: string): string => formatExact(value, prepare(text), roundNumeric);
+
+export const formatInteger = (value: number | bigint, text: string): string =>
+  formatExact(numericOf(value), prepare(text), roundToEven);
+
+function formatExact(value: Numeric, pattern: Pattern, round: Rounding): string {
+  if (pattern.isRoman) return roman(checkedInteger(Number(integerOfNumeric(value, "integer")), "integer"), pattern);
   if (pattern.isScientific) return scientific(value, pattern, round);
-  const pre = pattern.pre + pattern.multi;
   const wide = pattern.multi === 0 ? value : multiplyNumeric(value, numericOf(tenTo(pattern.multi)));
-  const shown = numericText(round(wide, pattern.post));
+  return write(numericText(round(wide, pattern.post)), pattern);
+}
+
+/** Decimals beyond the `precision` of the type are left out. */
+export function formatFloat(value: number, text: string, precision: 6 | 15): string {
+  const pattern = prepare(text);
+  if (pattern.isRoman) return roman(roundEven(value), pattern);
+  const sign = value < 0 || Object.is(value, -0) ? "-" : "";
+  if (pattern.isScientific) {
+    if (!Number.isFinite(value)) return scientific(Numeric.NAN, pattern, roundToEven);
+    return scientific(exactNumeric(Math.abs(value)), pattern, roundToEven).replace(" ", sign === "" ? " " : sign);
+  }
+  const wide = Math.abs(value) * 10 ** pattern.multi;
+  const size = precision === 6 ? Math.fround(wide) : wide;
+  const digits = (scale: number): string =>
+    Number.isFinite(size) ? numericText(roundToEven(exactNumeric(size), scale)) : String(size);
+  const post = Math.max(0, Math.min(pattern.post, precision - digits(0).length));
+  return write(sign + digits(post), { ...pattern, post });
+}
+
+function write(shown: string, pattern: Pattern): string {
+  const pre = pattern.pre + pattern.multi;
   const isNegative = shown.startsWith("-");
   let digits = isNegative ? shown.slice(1) : shown;
   const length = digits.split(".")[0]?.length ?? 0;
   if (length > pre) digits = `${"#".repeat(pre)}.${"#".repeat(pattern.post)}`;
-  return new NumberWriter({ ...pattern, pre }, digits, isNegative ? "-" : "+", Math.max(0, pre - length)).write();
+  const out = new NumberWriter({ ...pattern, pre }, digits, isNegative ? "-" : "+", Math.max(0, pre - length)).write();
+  return out.split(END, 1)[0] ?? "";
 }
+
+/** Marks a place for which there is no digit. The output ends there. */
+const END = "\0";
 
 class NumberWriter {
   readonly #pattern: Pattern;
@@ -169,8 +221,7 @@ class NumberWriter {
 
   write(): string {
     const { isFill } = this.#pattern;
-    for (const token of this.#pattern.tokens) {
-      const name = token.toUpperCase();
+    for (const { name, text } of this.#pattern.tokens) {
       switch (name) {
         case "9":
         case "0":
@@ -194,21 +245,15 @@ class NumberWriter {
           break;
         case "TH":
           if (this.#sign === "+" && !this.#digits.startsWith("#") && !this.#pattern.hasPoint) {
-            this.#out += ordinalOf(this.#digits, token === "TH" ? "TH" : "th");
+            if (!/\d$/.test(this.#digits)) throw new SqlError("22P02", `"${this.#digits}" is not a number`);
+            this.#out += ordinalOf(this.#digits, text === "TH" ? "TH" : "th");
           }
           break;
         case "L":
           this.#out += " ";
           break;
-        case "FM":
-        case "S":
-        case "PR":
-        case "V":
-        case "B":
-        case "SP":
-          break;
         default:
-          this.#out += token.startsWith('"') ? token.replace(/^"|"$/g, "").replace(/\\([^])/g, "$1") : token;
+          if (name === "") this.#out += text;
       }
     }
     return this.#out;
@@ -256,7 +301,7 @@ class NumberWriter {
         if (!isFill) this.#out += " ";
         else if (endsAtPoint) this.#out += "0";
       } else {
-        this.#out += digit;
+        this.#out += digit === "" ? END : digit;
         this.#hasDigit = true;
       }
       if (digit !== "") this.#at++;
@@ -287,10 +332,9 @@ const romanDigits: readonly (readonly [number, string])[] = [
   [1, "I"],
 ];
 
-function roman(value: Numeric, { isFill, tokens }: Pattern): string {
-  let rest = checkedInteger(Number(integerOfNumeric(value, "integer")), "integer");
+function roman(rest: number, { isFill, tokens }: Pattern): string {
   let text = "";
-  if (rest < 1 || rest > 3_999) text = "#".repeat(15);
+  if (!(rest >= 1 && rest <= 3_999)) text = "#".repeat(15);
   else {
     for (const [size, letters] of romanDigits) {
       while (rest >= size) {
@@ -299,7 +343,7 @@ function roman(value: Numeric, { isFill, tokens }: Pattern): string {
       }
     }
   }
-  const isLower = tokens.includes("rn");
+  const isLower = tokens.some((token) => token.name === "RN" && token.text === "rn");
   const shown = isFill ? text : text.padStart(15);
   return isLower ? shown.toLowerCase() : shown;
 }
@@ -311,28 +355,10 @@ function scientific(value: Numeric, { post, pre }: Pattern, round: Rounding): st
   let exponent = value.coefficient === 0n ? 0 : digits.length - value.scale - 1;
   let rounded = round(new Numeric(BigInt(digits), digits.length - 1), post);
   // PostgreSQL leaves 10.00e+02 for numeric.
-  if (round === floatRounding && numericText(rounded).startsWith("10")) {
+  if (round === roundToEven && numericText(rounded).startsWith("10")) {
     exponent++;
     rounded = round(new Numeric(BigInt(digits), digits.length), post);
   }
   const size = String(Math.abs(exponent)).padStart(2, "0");
   return `${isNegative ? "-" : " "}${numericText(rounded)}e${exponent < 0 ? "-" : "+"}${size}`;
-}
-
-/** Reads as many digits as the pattern has places, and passes over what stands between them. */
-export function parseFormattedNumber(text: string, patternText: string): Numeric {
-  const pattern = prepare(patternText);
-  if (pattern.isScientific) throw new SqlError("0A000", '"EEEE" not supported for input');
-  if (pattern.isRoman) throw new SqlError("0A000", '"RN" not supported for input');
-  const isNegative = text.includes("-") || (text.includes("<") && text.lastIndexOf(">") > text.indexOf("<"));
-  const [whole = "", ...rest] = text.split(".");
-  const before = whole.replace(/\D/g, "").slice(0, pattern.pre + pattern.multi);
-  const after = pattern.hasPoint ? rest.join("").replace(/\D/g, "").slice(0, pattern.post) : "";
-  const value = parseNumeric(`${before}${after === "" ? "" : `.${after}`}`);
-  if (value === undefined) throw new SqlError("22P02", 'invalid input syntax for type numeric: " "');
-  const shifted =
-    pattern.multi === 0
-      ? value
-      : roundNumeric(new Numeric(value.coefficient, value.scale + pattern.multi), value.scale + 16);
-  return isNegative ? new Numeric(-shifted.coefficient, shifted.scale) : shifted;
 }

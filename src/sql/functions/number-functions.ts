@@ -128,29 +128,31 @@ const finite =
     return compute(value);
   };
 
-/** Sines of round angles are exact in degrees. */
-function sineOfDegrees(degrees: number): number {
-  const turn = ((degrees % 360) + 360) % 360;
-  const exact: Readonly<Record<number, number>> = {
-    0: 0,
-    30: 0.5,
-    90: 1,
-    150: 0.5,
-    180: 0,
-    210: -0.5,
-    270: -1,
-    330: -0.5,
-  };
-  return exact[turn] ?? Math.sin(turn * RADIANS);
+// In degrees, results are scaled by the value at a round angle, so that they are exact there: sind(30) is 0.5.
+const smallSine = (degrees: number): number => Math.sin(degrees * RADIANS) / Math.sin(30 * RADIANS) / 2;
+const smallCosine = (degrees: number): number =>
+  1 - (1 - Math.cos(degrees * RADIANS)) / (1 - Math.cos(60 * RADIANS)) / 2;
+
+function sineAndCosine(degrees: number): readonly [number, number] {
+  const turn = Math.abs(degrees % 360);
+  const half = turn > 180 ? 360 - turn : turn;
+  const angle = half > 90 ? 180 - half : half;
+  const sine = angle <= 30 ? smallSine(angle) : smallCosine(90 - angle);
+  const cosine = angle <= 60 ? smallCosine(angle) : smallSine(90 - angle);
+  const sign = (degrees % 360 < 0 ? -1 : 1) * (turn > 180 ? -1 : 1);
+  return [sign * (degrees % 360 === 0 ? degrees % 360 : sine), half > 90 ? -cosine : cosine];
 }
-const cosineOfDegrees = (degrees: number): number => sineOfDegrees((degrees % 360) + 90);
-const arcSineInDegrees = (value: number): number => (Math.abs(value) === 0.5 ? 60 * value : Math.asin(value) / RADIANS);
-const tangentOfDegrees = (degrees: number): number =>
-  ((degrees % 180) + 180) % 180 === 45
-    ? 1
-    : ((degrees % 180) + 180) % 180 === 135
-      ? -1
-      : sineOfDegrees(degrees) / cosineOfDegrees(degrees);
+
+function tangentOfDegrees(degrees: number, isInverse: boolean): number {
+  const [sine, cosine] = sineAndCosine(degrees);
+  return (isInverse ? cosine / sine : sine / cosine) + 0;
+}
+
+const smallArcSine = (value: number): number => (Math.asin(value) / Math.asin(0.5)) * 30;
+const smallArcCosine = (value: number): number => (Math.acos(value) / Math.acos(0.5)) * 60;
+const arcSineInDegrees = (value: number): number =>
+  Math.abs(value) <= 0.5 ? smallArcSine(value) : Math.sign(value) * (90 - smallArcCosine(Math.abs(value)));
+const arcTangentInDegrees = (radians: number): number => (radians / Math.atan(1)) * 45;
 
 const oneArgument: Readonly<Record<string, (value: number) => number>> = {
   sin: finite(Math.sin),
@@ -169,13 +171,13 @@ const oneArgument: Readonly<Record<string, (value: number) => number>> = {
     return Math.acosh(value);
   },
   atanh: inUnit(Math.atanh),
-  sind: finite(sineOfDegrees),
-  cosd: finite((value) => cosineOfDegrees(value)),
-  tand: finite(tangentOfDegrees),
-  cotd: finite((value) => 1 / tangentOfDegrees(value)),
+  sind: finite((value) => sineAndCosine(value)[0]),
+  cosd: finite((value) => sineAndCosine(value)[1]),
+  tand: finite((value) => tangentOfDegrees(value, false)),
+  cotd: finite((value) => tangentOfDegrees(value, true)),
   asind: inUnit(arcSineInDegrees),
-  acosd: inUnit((value) => (Math.abs(value) === 0.5 ? 90 - 60 * value : Math.acos(value) / RADIANS)),
-  atand: (value) => Math.atan(value) / RADIANS,
+  acosd: inUnit((value) => (value > 0.5 ? smallArcCosine(value) : 90 - arcSineInDegrees(value))),
+  atand: (value) => arcTangentInDegrees(Math.atan(value)),
   degrees: (value) => divide(value, RADIANS),
   radians: (value) => multiply(value, RADIANS),
   exp: exponential,
@@ -219,7 +221,7 @@ function floatBucketOf(value: number, low: number, high: number, count: number):
   const isRising = low < high;
   if (isRising ? value < low : value > low) return 0;
   if (isRising ? value >= high : value <= high) return checkedInteger(count + 1, "integer");
-  return Math.floor((count * (value - low)) / (high - low)) + 1;
+  return checkedInteger(Math.floor((count * (value - low)) / (high - low)) + 1, "integer");
 }
 
 export const numberFunctions: readonly FunctionDefinition[] = [
@@ -263,9 +265,16 @@ export const numberFunctions: readonly FunctionDefinition[] = [
   generic("width_bucket(anycompatible, anycompatiblearray) int4", ({ typeOf }) => {
     const type = typeOf(0);
     return (_, value, thresholds: SqlArray) => {
-      if (thresholds.items.includes(null)) throw new SqlError("22004", "thresholds array must not contain NULLs");
-      const above = thresholds.items.findIndex((threshold) => type.compare(value, threshold) < 0);
-      return above === -1 ? thresholds.items.length : above;
+      const { items, lengths } = thresholds;
+      if (lengths.length > 1) throw new SqlError("2202E", "thresholds must be one-dimensional array");
+      if (items.includes(null)) throw new SqlError("22004", "thresholds array must not contain NULLs");
+      let [low, high] = [0, items.length];
+      while (low < high) {
+        const middle = (low + high) >> 1;
+        if (type.compare(value, items[middle] ?? null) < 0) high = middle;
+        else low = middle + 1;
+      }
+      return low;
     };
   }),
   ...floatOperators,
@@ -282,7 +291,7 @@ export const numberFunctions: readonly FunctionDefinition[] = [
   fn("power(float8, float8) float8", (_, a: number, b: number) => power(a, b)),
   fn("pow(float8, float8) float8", (_, a: number, b: number) => power(a, b)),
   fn("atan2(float8, float8) float8", (_, y: number, x: number) => Math.atan2(y, x)),
-  fn("atan2d(float8, float8) float8", (_, y: number, x: number) => Math.atan2(y, x) / RADIANS),
+  fn("atan2d(float8, float8) float8", (_, y: number, x: number) => arcTangentInDegrees(Math.atan2(y, x))),
   fn("pi() float8", () => Math.PI),
   fn("random() float8", ({ random }) => random.unit(), { volatility: "volatile" }),
 ];

@@ -8,7 +8,7 @@ const reserved = new Set(
 );
 
 export function quoteIdentifier(name: string): string {
-  return /^[a-z_][a-z\d_$]*$/.test(name) && !reserved.has(name) ? name : `"${name.replaceAll('"', '""')}"`;
+  return /^[a-z_][a-z\d_]*$/.test(name) && !reserved.has(name) ? name : `"${name.replaceAll('"', '""')}"`;
 }
 
 export function quoteLiteral(text: string): string {

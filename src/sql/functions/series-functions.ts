@@ -1,8 +1,9 @@
 /** generate_series: one value after the other, without keeping them. */
 import { SqlError } from "../sql-error.ts";
 import { isFiniteTimestamp } from "../values/date-time.ts";
-import type { Numeric } from "../values/numeric.ts";
-import { addNumeric, compareNumeric, numericOf, signOf } from "../values/numeric-arithmetic.ts";
+import { rescale } from "../values/numeric-text.ts";
+import { Numeric } from "../values/numeric.ts";
+import { compareNumeric, numericOf, signOf } from "../values/numeric-arithmetic.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { Interval, SqlValue } from "../values/sql-value.ts";
 import { intervalMicros } from "../values/comparison.ts";
@@ -28,7 +29,12 @@ function* numerics(from: Numeric, to: Numeric, step: Numeric): Iterable<Numeric>
   }
   const direction = signOf(step);
   if (direction === 0) throw zeroStep();
-  for (let value = from; compareNumeric(value, to) * direction <= 0; value = addNumeric(value, step)) yield value;
+  // The value after the last one may be beyond the limits of numeric, so the sum is not checked.
+  const scale = Math.max(from.scale, step.scale);
+  for (let value = from; compareNumeric(value, to) * direction <= 0; ) {
+    yield value;
+    value = new Numeric(rescale(value, scale) + rescale(step, scale), scale);
+  }
 }
 
 type Add = (at: bigint, step: Interval, environment: SqlEnvironment) => bigint;

@@ -3,16 +3,9 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/float.c (Youngs and Cramer 1971), numeric.c and orderedsetaggs.c.
  */
 import { SqlError } from "../sql-error.ts";
+import { rescale } from "../values/numeric-text.ts";
 import { Numeric } from "../values/numeric.ts";
-import {
-  addNumeric,
-  divideNumeric,
-  multiplyNumeric,
-  numericOf,
-  quotientScale,
-  signOf,
-  subtractNumeric,
-} from "../values/numeric-arithmetic.ts";
+import { divideNumeric, negateNumeric, numericOf, quotientScale, signOf } from "../values/numeric-arithmetic.ts";
 import { rootToScale } from "../values/numeric-roots.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { type Interval, SqlArray, type SqlValue } from "../values/sql-value.ts";
@@ -40,6 +33,15 @@ interface Sums {
   readonly squares: Numeric;
 }
 
+/** Intermediate results may exceed the limits of numeric, so these neither round nor check. */
+const times = (a: Numeric, b: Numeric): Numeric => new Numeric(a.coefficient * b.coefficient, a.scale + b.scale);
+
+function plus(a: Numeric, b: Numeric): Numeric {
+  if (a.kind !== "finite" || b.kind !== "finite") return Numeric.NAN;
+  const scale = Math.max(a.scale, b.scale);
+  return new Numeric(rescale(a, scale) + rescale(b, scale), scale);
+}
+
 /** Exact sums, for integers and numeric. The casts of states hold because `start` makes them, here and below. */
 function exactVariance({ isSample, isRoot }: Measure): AggregateBody {
   return {
@@ -47,17 +49,17 @@ function exactVariance({ isSample, isRoot }: Measure): AggregateBody {
     add(state, _, value) {
       const { count, sum, squares } = state as Sums;
       const x = value instanceof Numeric ? value : numericOf(value as number | bigint);
-      return { count: count + 1, sum: addNumeric(sum, x), squares: addNumeric(squares, multiplyNumeric(x, x)) };
+      return { count: count + 1, sum: plus(sum, x), squares: plus(squares, times(x, x)) };
     },
     merge(left, right) {
       const [a, b] = [left as Sums, right as Sums];
-      return { count: a.count + b.count, sum: addNumeric(a.sum, b.sum), squares: addNumeric(a.squares, b.squares) };
+      return { count: a.count + b.count, sum: plus(a.sum, b.sum), squares: plus(a.squares, b.squares) };
     },
     finish(state) {
       const { count, sum, squares } = state as Sums;
       if (count === 0 || (isSample && count === 1)) return null;
       if (sum.kind !== "finite") return Numeric.NAN;
-      const difference = subtractNumeric(multiplyNumeric(numericOf(count), squares), multiplyNumeric(sum, sum));
+      const difference = plus(times(numericOf(count), squares), negateNumeric(times(sum, sum)));
       if (signOf(difference) <= 0) return Numeric.ZERO;
       const by = numericOf(BigInt(count) * BigInt(isSample ? count - 1 : count));
       const variance = divideNumeric(difference, by);
@@ -220,6 +222,7 @@ export const statisticsAggregates: readonly FunctionDefinition[] = [
   ...Object.entries(pairs).map(([name, finish]) => aggregate(`${name}(float8, float8) float8`, () => moments(finish))),
   aggregate("regr_count(float8, float8) int8", () => ({
     ...moments(() => null),
+    add: (state) => addPoint(state as Moments, 0, 0), // the values could overflow
     finish: (state) => BigInt((state as Moments).count),
   })),
   aggregate("percentile_cont(float8, float8) float8", () => continuous(mixFloats)),

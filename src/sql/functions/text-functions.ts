@@ -3,6 +3,7 @@ import { hexOf, utf8 } from "../../base/bytes.ts";
 import { checkItemCount, checkLength, ITEMS_MAX, joinChecked } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { withoutPadding } from "../values/comparison.ts";
+import { parseInteger } from "../values/number-types.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
@@ -97,7 +98,7 @@ function repeat(text: string, count: number): string {
 
 /** The text of a value as `concat` and `format` have it. */
 export function plainText(value: SqlValue, type: SqlType, environment: SqlEnvironment): string {
-  return typeof value === "string" ? value : type.textOf(value, environment);
+  return type.textOf(value, environment);
 }
 
 /** As a cast to text: `true`, where the output function says `t`. */
@@ -121,7 +122,7 @@ function format(
 ): string {
   let next = 0;
   const take = (position: string | undefined): number => {
-    if (position === "0") {
+    if (position !== undefined && Number(position) === 0) {
       throw new SqlError("22023", "format specifies argument 0, but arguments are numbered from 1");
     }
     const index = position === undefined ? next : Number(position) - 1;
@@ -136,7 +137,8 @@ function format(
     let size = Number(width ?? 0);
     if (width?.startsWith("*") === true) {
       const at = take(width.length > 1 ? width.slice(1, -1) : undefined);
-      size = Number(args[at] ?? 0);
+      const given = args[at] ?? null;
+      size = given === null ? 0 : parseInteger(plainText(given, typeOf(at + 1), environment), "integer");
     }
     if (!"sIL".includes(letter)) {
       throw new SqlError("22023", `unrecognized format() type specifier "${letter}"`, {

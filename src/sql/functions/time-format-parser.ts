@@ -1,12 +1,13 @@
 /**
  * to_date and to_timestamp with a pattern.
- * Source  PostgreSQL 15, src/backend/utils/adt/formatting.c, DCH_from_char() and do_to_timestamp().
+ * Source  PostgreSQL 15, section 9.8, and DCH_from_char() and do_to_timestamp() in src/backend/utils/adt/formatting.c.
  */
-import { daysInMonth, daysOfCivil } from "../../base/civil-days.ts";
+import { type CivilDate, civilOfDays, daysInMonth, daysOfCivil } from "../../base/civil-days.ts";
 import { SqlError } from "../sql-error.ts";
+import { asciiLower, isSpace, skipSpaces } from "../values/ascii.ts";
 import { JULIAN_2000 } from "../values/date-time.ts";
-import { dayNames, monthNames } from "../values/date-time-tokens.ts";
-import { type FormatToken, formatTokens } from "./format-tokens.ts";
+import { dayNames, monthNames, timeError } from "../values/date-time-tokens.ts";
+import { type FieldToken, type FormatToken, formatTokens, isSeparator, romanMonths } from "./format-tokens.ts";
 import { isoYearStart } from "./time-parts.ts";
 
 export interface ReadTime {
@@ -16,198 +17,296 @@ export interface ReadTime {
   readonly micros: number;
   /** Undefined: the session's zone. */
   readonly eastSeconds: number | undefined;
+  /** Fractional digits to keep, from FF1 to FF6; -1 for all. */
+  readonly precision: number;
 }
+
+/** What the fields of a pattern set. As in PostgreSQL, 0 means that the input did not give the value. */
+const noValues = {
+  ...{ year: 0, century: 0, bc: 0, month: 0, day: 0, dayOfYear: 0, weekday: 0, week: 0, weekOfMonth: 0, julian: 0 },
+  ...{ hour: 0, pm: 0, minute: 0, second: 0, secondOfDay: 0, millis: 0, micros: 0, zoneHour: 0, zoneMinute: 0 },
+} as const;
+type Slot = keyof typeof noValues;
+
+/** The value that each numeric field sets, and its width where no separator follows. */
+const numberFields = new Map<string, readonly [Slot | undefined, number]>([
+  ...["YYYY", "YYY", "YY", "Y", "IYYY", "IYY", "IY", "I"].map((name) => [name, ["year", name.length]] as const),
+  ...[1, 2, 3, 4, 5, 6].map((digits) => [`FF${digits}`, ["micros", digits]] as const),
+  ...Object.entries({
+    ...({
+      CC: ["century", 2],
+      MM: ["month", 2],
+      DD: ["day", 2],
+      DDD: ["dayOfYear", 3],
+      IDDD: ["dayOfYear", 3],
+    } as const),
+    ...({ D: ["weekday", 1], ID: ["weekday", 1], WW: ["week", 2], IW: ["week", 2], W: ["weekOfMonth", 1] } as const),
+    ...({ J: ["julian", 1], Q: [undefined, 1], HH: ["hour", 2], HH12: ["hour", 2], HH24: ["hour", 2] } as const),
+    ...({ MI: ["minute", 2], SS: ["second", 2], SSSS: ["secondOfDay", 4], SSSSS: ["secondOfDay", 5] } as const),
+    ...({ MS: ["millis", 3], US: ["micros", 6], TZM: ["zoneMinute", 2] } as const),
+  }),
+]);
+
+const short = (names: readonly string[]): readonly string[] => names.map((name) => name.slice(0, 3));
+
+/** The value that each field of words sets, the words, and the number of the first. */
+const wordFields = new Map<string, readonly [Slot, readonly string[], number]>([
+  ["MONTH", ["month", monthNames, 1]],
+  ["MON", ["month", short(monthNames), 1]],
+  ["RM", ["month", romanMonths, 1]],
+  ["DAY", ["weekday", dayNames, 1]],
+  ["DY", ["weekday", short(dayNames), 1]],
+  ...["AM", "PM"].map((name) => [name, ["pm", ["am", "pm"], 0]] as const),
+  ...["A.M.", "P.M."].map((name) => [name, ["pm", ["a.m.", "p.m."], 0]] as const),
+  ...["AD", "BC"].map((name) => [name, ["bc", ["ad", "bc"], 0]] as const),
+  ...["A.D.", "B.C."].map((name) => [name, ["bc", ["a.d.", "b.c."], 0]] as const),
+]);
+
+const gregorianField = /^(D+|MM|MON|MONTH|RM|W+|Y.*)$/;
+const integer = /[ \t-\r]*[+-]?\d+/y;
 
 const invalid = (value: string, field: string, detail: string): SqlError =>
   new SqlError("22007", `invalid value "${value}" for "${field}"`, { detail });
 
-const widths: Readonly<Record<string, number>> = {
-  "Y,YYY": 5,
-  YYYY: 4,
-  YYY: 3,
-  YY: 2,
-  Y: 1,
-  IYYY: 4,
-  IYY: 3,
-  IY: 2,
-  I: 1,
-  DDD: 3,
-  IDDD: 3,
-  D: 1,
-  ID: 1,
-  Q: 1,
-  W: 1,
-  J: 9,
-  MS: 3,
-  US: 6,
-  SSSS: 5,
-  SSSSS: 5,
-  CC: 2,
-};
-
 export function readFormattedTime(text: string, pattern: string): ReadTime {
-  const tokens = formatTokens(pattern);
-  const values = new Map<string, number>();
-  const words = new Map<string, string>();
-  let at = 0;
-  for (const [i, token] of tokens.entries()) {
-    if (token.type === "text") {
-      at = skipText(text, at, token);
-      continue;
+  const reader = new FormatReader(text);
+  reader.read(formatTokens(pattern));
+  const { values, zoneSign, precision } = reader;
+  const outside = (): SqlError => timeError("overflow", text, "timestamp");
+  const micros = microsOf(reader);
+  const days = daysOf(reader, outside);
+  if (micros === undefined) throw outside();
+  const { zoneHour, zoneMinute } = values;
+  if (zoneHour < 0 || zoneHour > 15 || zoneMinute < 0 || zoneMinute > 59) {
+    throw timeError("zone-overflow", text, "timestamp");
+  }
+  const eastSeconds = zoneSign === undefined ? undefined : zoneSign * (zoneHour * 3_600 + zoneMinute * 60);
+  return { days, micros, eastSeconds, precision };
+}
+
+class FormatReader {
+  readonly values: Record<Slot, number> = { ...noValues };
+  isIsoWeek: boolean | undefined;
+  is12Hour = false;
+  yearDigits = 0;
+  zoneSign: 1 | -1 | undefined;
+  precision = -1;
+  readonly #text: string;
+  #at = 0;
+  /** FX: white space is not skipped, and each character of the pattern takes exactly one of the input. */
+  #isFixed = false;
+  /** Separators skipped in the input since the last field, minus those in the pattern. */
+  #skipped = 0;
+
+  constructor(text: string) {
+    this.#text = text;
+  }
+
+  read(tokens: readonly FormatToken[]): void {
+    for (const [i, token] of tokens.entries()) {
+      if (this.#at >= this.#text.length) return;
+      if (token.type === "field" ? token.field !== "FX" : i === 0) this.#skipSpaces();
+      if (token.type !== "field") {
+        this.#skipLiteral(token.type === "separator");
+        continue;
+      }
+      this.#readField(token, tokens[i + 1]);
+      this.#skipped = 0;
+      this.#skipSpaces();
     }
-    const spaces = /^\s*/.exec(text.slice(at))?.[0].length ?? 0;
-    at += spaces;
-    if (at >= text.length) break;
-    const length = readField(text.slice(at), token, isFollowedByDigits(tokens, i), values, words);
-    at += length;
   }
-  return assemble(values, words, text);
-}
 
-/** A separator in the pattern matches any separator, or none. Letters and quoted text take as many characters as they have. */
-function skipText(text: string, at: number, token: Extract<FormatToken, { readonly type: "text" }>): number {
-  if (token.isQuoted) return Math.min(text.length, at + token.text.length);
-  const isSeparator = /[^\p{L}\p{N}]/u.test(token.text);
-  if (!isSeparator) return Math.min(text.length, at + token.text.length);
-  const next = /^\s*[^\p{L}\p{N}\s+-]?/u.exec(text.slice(at))?.[0] ?? "";
-  if (next.trim() !== "") return at + next.length;
-  return /^\s*-(?=[\p{L}\p{N}\s])/u.test(text.slice(at)) ? at + next.length + 1 : at + next.length;
-}
-
-function isFollowedByDigits(tokens: readonly FormatToken[], i: number): boolean {
-  const next = tokens[i + 1];
-  return (
-    next?.type === "field" && !/^(MONTH|MON|DAY|DY|AM|PM|A\.M\.|P\.M\.|AD|BC|A\.D\.|B\.C\.|TZ|RM)$/.test(next.field)
-  );
-}
-
-function readField(
-  rest: string,
-  token: Extract<FormatToken, { readonly type: "field" }>,
-  isTight: boolean,
-  values: Map<string, number>,
-  words: Map<string, string>,
-): number {
-  const { field, written } = token;
-  const word = (names: readonly string[], key: string, isWhole: boolean): number => {
-    const lower = rest.toLowerCase();
-    const index = names.findIndex((name) => lower.startsWith(isWhole ? name : name.slice(0, 3)));
-    if (index < 0) {
-      throw invalid(
-        rest.split(/\s/)[0] ?? "",
-        written,
-        "The given value did not match any of the allowed values for this field.",
-      );
-    }
-    values.set(key, index + 1);
-    return isWhole ? (names[index] ?? "").length : 3;
-  };
-  if (field === "MONTH") return word(monthNames, "MM", true);
-  if (field === "MON") return word(monthNames, "MM", false);
-  if (field === "DAY") return word(dayNames, "D", true);
-  if (field === "DY") return word(dayNames, "D", false);
-  if (field === "FX") return 0;
-  if (/^(AM|PM|A\.M\.|P\.M\.|AD|BC|A\.D\.|B\.C\.)$/.test(field)) {
-    const isHalf = /M/.test(field);
-    const found = (isHalf ? /^[ap]\.?m\.?/i : /^(?:a\.?d|b\.?c)\.?/i).exec(rest)?.[0];
-    if (found === undefined)
-      throw invalid(
-        rest.slice(0, field.length),
-        written,
-        "The given value did not match any of the allowed values for this field.",
-      );
-    words.set(isHalf ? "half" : "era", found.charAt(0).toLowerCase());
-    return found.length;
+  #skipSpaces(): void {
+    if (this.#isFixed) return;
+    const end = skipSpaces(this.#text, this.#at);
+    this.#skipped += end - this.#at;
+    this.#at = end;
   }
-  if (field === "TZH" || field === "OF" || field === "TZ") {
-    const zone = /^([+-]?)(\d{1,2})(?::?(\d{2}))?/.exec(rest);
-    if (zone === null) throw new SqlError("0A000", `formatting field "${written}" is only supported in to_char`);
-    const size = Number(zone[2]) * 3_600 + Number(field === "TZH" ? 0 : (zone[3] ?? 0)) * 60;
-    values.set("zone", zone[1] === "-" ? -size : size);
-    return field === "TZH" ? (zone[1] ?? "").length + (zone[2] ?? "").length : zone[0].length;
+
+  #skipCharacter(): void {
+    this.#at += (this.#text.codePointAt(this.#at) ?? 0) > 0xffff ? 2 : 1;
   }
-  const width = field.startsWith("FF") ? Number(field.charAt(2)) : (widths[field] ?? 2);
-  const pattern =
-    isTight || token.isShort === false
-      ? new RegExp(`^[+-]?\\d{1,${isTight ? width : field === "YYYY" ? 9 : width}}`)
-      : /^[+-]?\d+/;
-  const digits = (field === "Y,YYY" ? /^\d+,\d{3}/ : pattern).exec(rest)?.[0];
-  if (digits === undefined) throw invalid(rest.slice(0, width), written, "Value must be an integer.");
-  const value = Number(digits.replace(",", ""));
-  if (/^(MS|US|FF\d)$/.test(field)) values.set("micros", Math.round(Number(`0.${digits}`) * 1_000_000));
-  else if (field === "TZM")
-    values.set("zone", (values.get("zone") ?? 0) + Math.sign(values.get("zone") ?? 1) * value * 60);
-  else {
-    const known = values.get(keyOf(field));
-    const meant = yearOf(field, digits, value);
-    if (known !== undefined && known !== meant) {
+
+  /** A separator of the pattern matches any one separator, or none. Other text matches any character. */
+  #skipLiteral(isPatternSeparator: boolean): void {
+    if (this.#isFixed) this.#skipCharacter();
+    else if (isPatternSeparator) {
+      if (isSeparator(this.#text.charAt(this.#at))) this.#at++;
+      else this.#skipped--;
+    } else if (this.#skipped > 0) this.#skipped--;
+    else this.#skipCharacter();
+  }
+
+  #readField(token: FieldToken, next: FormatToken | undefined): void {
+    const { field } = token;
+    if (field.startsWith("I") || gregorianField.test(field)) this.#setConvention(field.startsWith("I"));
+    this.is12Hour ||= field === "HH" || field === "HH12" || wordFields.get(field)?.[0] === "pm";
+    const words = wordFields.get(field);
+    const number = numberFields.get(field);
+    if (words !== undefined) this.#readWord(token, ...words);
+    else if (field === "FX") this.#isFixed = true;
+    else if (field === "TZH") {
+      const sign = this.#text.charAt(this.#at);
+      // In `10:15 -07` read by `HH24:MI TZH`, the pattern's separator may have taken the minus.
+      const wasSkipped = this.#skipped > 0 && this.#text.charAt(this.#at - 1) === "-";
+      const hasSign = sign === "+" || sign === "-" || sign === " ";
+      this.zoneSign = (hasSign ? sign === "-" : wasSkipped) ? -1 : 1;
+      if (hasSign) this.#at++;
+      this.#set("zoneHour", this.#integer(token, next, 2), token);
+    } else if (number !== undefined) this.#readNumber(token, next, ...number);
+    else if (field === "Y,YYY") this.#readYearWithComma(token);
+    else throw new SqlError("0A000", `formatting field "${token.written}" is only supported in to_char`);
+    if (token.ordinal === undefined || words !== undefined || /^(FX|TZ)/.test(field)) return;
+    this.#skipCharacter();
+    this.#skipCharacter();
+  }
+
+  #setConvention(isIsoWeek: boolean): void {
+    this.isIsoWeek ??= isIsoWeek;
+    if (this.isIsoWeek === isIsoWeek) return;
+    throw new SqlError("22007", "invalid combination of date conventions", {
+      hint: "Do not mix Gregorian and ISO week date conventions in a formatting template.",
+    });
+  }
+
+  #set(slot: Slot, value: number, { written }: FieldToken): void {
+    if (this.values[slot] !== 0 && this.values[slot] !== value) {
       throw new SqlError("22007", `conflicting values for "${written}" field in formatting string`, {
         detail: "This value contradicts a previous setting for the same field type.",
       });
     }
-    values.set(keyOf(field), meant);
+    this.values[slot] = value;
   }
-  return digits.length + (token.ordinal === undefined ? 0 : 2);
+
+  #readWord(token: FieldToken, slot: Slot, words: readonly string[], first: number): void {
+    const rest = asciiLower(this.#text.slice(this.#at, this.#at + 9));
+    // The longest word wins: VIII, not V.
+    const word = words.reduce((best, each) => (rest.startsWith(each) && each.length > best.length ? each : best), "");
+    if (word === "") {
+      let end = this.#at;
+      while (end < this.#text.length && !isSpace(this.#text.charCodeAt(end))) end++;
+      const why = "The given value did not match any of the allowed values for this field.";
+      throw invalid(this.#text.slice(this.#at, end), token.written, why);
+    }
+    this.#at += word.length;
+    this.#set(slot, words.indexOf(word) + first, token);
+  }
+
+  #readNumber(token: FieldToken, next: FormatToken | undefined, slot: Slot | undefined, width: number): void {
+    const start = this.#at;
+    const value = this.#integer(token, next, width);
+    const length = this.#at - start;
+    if (slot === undefined) return;
+    this.#set(slot, value, token);
+    if (slot === "millis" || slot === "micros") {
+      this.values[slot] *= 10 ** Math.max(0, (slot === "millis" ? 3 : 6) - length);
+      if (token.field.startsWith("FF")) this.precision = width;
+    } else if (slot === "year") {
+      this.yearDigits = width;
+      if (width < 4 && length < 4) this.values.year = yearNear2020(value);
+    } else if (slot === "zoneMinute") this.zoneSign ??= 1;
+    else if (token.field === "ID") this.values.weekday = value >= 7 ? 1 : value + 1;
+  }
+
+  #readYearWithComma(token: FieldToken): void {
+    const match = /^[ \t-\r]*([+-]?\d+),[ \t-\r]*([+-]\d\d?|\d{1,3})/.exec(this.#text.slice(this.#at));
+    if (match === null) throw new SqlError("22007", 'invalid input string for "Y,YYY"');
+    this.#set("year", Number(match[1]) * 1_000 + Number(match[2]), token);
+    this.yearDigits = 4;
+    this.#at += match[0].length;
+  }
+
+  /** Reads exactly `width` characters if digits follow in the pattern, and otherwise all digits. */
+  #integer({ written, isShort, ordinal }: FieldToken, next: FormatToken | undefined, width: number): number {
+    const areDigitsNext =
+      next?.type === "field" ? numberFields.has(next.field) || next.field === "Y,YYY" : /^\d/.test(next?.text ?? "");
+    const isExact = areDigitsNext && !isShort && ordinal === undefined;
+    this.#at = skipSpaces(this.#text, this.#at);
+    const part = this.#text.slice(this.#at, this.#at + width);
+    if (isExact && part.length < width) {
+      throw new SqlError("22007", `source string too short for "${written}" formatting field`, {
+        detail: `Field requires ${width} characters, but only ${part.length} remain.`,
+        hint: 'If your source string is not fixed-width, try using the "FM" modifier.',
+      });
+    }
+    integer.lastIndex = isExact ? 0 : this.#at;
+    const digits = integer.exec(isExact ? part : this.#text)?.[0];
+    if (digits === undefined) throw invalid(part, written, "Value must be an integer.");
+    if (isExact && digits.length < width) {
+      throw invalid(part, written, `Field requires ${width} characters, but only ${digits.length} could be parsed.`);
+    }
+    this.#at += digits.length;
+    const value = Number(digits);
+    if (value !== (value | 0)) throw new SqlError("22008", `value for "${written}" in source string is out of range`);
+    return value | 0;
+  }
 }
 
-const keyOf = (field: string): string => {
-  if (/^I?Y/.test(field) || field === "I") return field.startsWith("I") ? "IYYY" : "YYYY";
-  if (field === "HH12") return "HH";
-  return field === "SSSSS" ? "SSSS" : field;
-};
-
-/** Two digits are a year near 2020: 70 is 1970, 69 is 2069. */
-function yearOf(field: string, digits: string, value: number): number {
-  if (!/^I?Y+$|^I$/.test(field) || field.endsWith("YYYY") || digits.length >= 4) return value;
+/** 70 is 1970, 69 is 2069, 519 is 2519, and 520 is 1520. */
+function yearNear2020(value: number): number {
   if (value < 70) return value + 2_000;
   if (value < 100) return value + 1_900;
   return value < 520 ? value + 2_000 : value < 1_000 ? value + 1_000 : value;
 }
 
-function assemble(values: ReadonlyMap<string, number>, words: ReadonlyMap<string, string>, text: string): ReadTime {
-  const outside = (): SqlError => new SqlError("22008", `date/time field value out of range: "${text}"`);
-  const get = (key: string, otherwise: number): number => values.get(key) ?? otherwise;
-  let hour = get("HH24", get("HH", 0));
-  if (values.has("HH")) {
+const given = (value: number, otherwise: number): number => (value === 0 ? otherwise : value);
+
+/** Undefined: a field is out of range. */
+function microsOf({ values, is12Hour }: FormatReader): number | undefined {
+  const { secondOfDay } = values;
+  let hour = given(values.hour, Math.trunc(secondOfDay / 3_600));
+  const minute = given(values.minute, Math.trunc(secondOfDay / 60) % 60);
+  const second = given(values.second, secondOfDay % 60);
+  if (is12Hour) {
     if (hour < 1 || hour > 12) {
       throw new SqlError("22007", `hour "${hour}" is invalid for the 12-hour clock`, {
         hint: "Use the 24-hour clock, or give an hour between 1 and 12.",
       });
     }
-    const half = words.get("half");
-    if (half === "p" && hour < 12) hour += 12;
-    else if (half === "a" && hour === 12) hour = 0;
+    hour = (hour % 12) + 12 * values.pm;
   }
-  const seconds = get("SSSS", hour * 3_600 + get("MI", 0) * 60 + get("SS", 0));
-  if (hour > 24 || get("MI", 0) > 59 || get("SS", 0) > 59 || seconds > 86_400) throw outside();
-  const micros = seconds * 1_000_000 + get("micros", 0);
-  return { days: daysOf(values, words, outside), micros, eastSeconds: values.get("zone") };
+  const fraction = values.millis * 1_000 + values.micros;
+  if (Math.min(hour, minute, second, fraction) < 0 || hour > 23 || minute > 59 || second > 59 || fraction > 999_999) {
+    return undefined;
+  }
+  return ((hour * 60 + minute) * 60 + second) * 1_000_000 + fraction;
 }
 
-function daysOf(
-  values: ReadonlyMap<string, number>,
-  words: ReadonlyMap<string, string>,
-  outside: () => SqlError,
-): number {
-  const get = (key: string, otherwise: number): number => values.get(key) ?? otherwise;
-  if (values.has("J")) return get("J", 0) - JULIAN_2000;
-  if (values.has("IYYY")) {
-    const start = isoYearStart(get("IYYY", 1));
-    if (values.has("IDDD")) return start + get("IDDD", 1) - 1;
-    return start + (get("IW", 1) - 1) * 7 + get("ID", 1) - 1;
+/** Year 0 is 1 BC. */
+function yearOf({ values: { year, century: number, bc }, yearDigits }: FormatReader): number {
+  const century = bc === 1 ? -number : number;
+  if (year === 0) return century === 0 ? 0 : (century > 0 ? century - 1 : century) * 100 + 1;
+  if (century === 0 || yearDigits > 2) {
+    const signed = bc === 1 ? -year : year;
+    return signed < 0 ? signed + 1 : signed;
   }
-  let year = get("YYYY", values.has("CC") ? (get("CC", 1) - 1) * 100 + 1 : 0);
-  if (words.get("era") === "b") year = 1 - year;
-  else if (!values.has("YYYY") && !values.has("CC")) year = 0;
-  else if (year < 0) year++;
-  if (values.has("DDD")) {
-    const day = get("DDD", 1);
-    if (day < 1 || day > 366) throw outside();
-    return daysOfCivil(year, 1, 1) + day - 1;
+  const rest = year % 100;
+  if (rest === 0) return century > 0 ? century * 100 : century * 100 + 1;
+  return century > 0 ? (century - 1) * 100 + rest : (century + 1) * 100 - rest + 1;
+}
+
+function daysOf(reader: FormatReader, outside: () => SqlError): number {
+  const { values, isIsoWeek } = reader;
+  if (values.julian < 0) throw outside();
+  let date: CivilDate =
+    values.julian === 0 ? { year: yearOf(reader), month: 1, day: 1 } : civilOfDays(values.julian - JULIAN_2000);
+  let { dayOfYear } = values;
+  if (values.week !== 0 && isIsoWeek === true) {
+    const weekday = values.weekday === 0 ? 0 : values.weekday > 1 ? values.weekday - 2 : 6;
+    date = civilOfDays(isoYearStart(date.year) + (values.week - 1) * 7 + weekday);
+  } else if (values.week !== 0) dayOfYear = (values.week - 1) * 7 + 1;
+  let { year } = date;
+  let month = given(values.month, date.month);
+  let day = values.weekOfMonth === 0 ? given(values.day, date.day) : (values.weekOfMonth - 1) * 7 + 1;
+  if (dayOfYear !== 0 && (month <= 1 || day <= 1)) {
+    if (year === 0 && values.bc === 0) {
+      throw new SqlError("22007", "cannot calculate day of year without year information");
+    }
+    const found = civilOfDays((isIsoWeek === true ? isoYearStart(year) : daysOfCivil(year, 1, 1)) + dayOfYear - 1);
+    if (isIsoWeek === true) ({ year, month, day } = found);
+    else if (found.year !== year) throw outside();
+    else [month, day] = [month <= 1 ? found.month : month, day <= 1 ? found.day : day];
   }
-  if (values.has("WW")) return daysOfCivil(year, 1, 1) + (get("WW", 1) - 1) * 7;
-  const month = get("MM", 1);
-  const day = values.has("W") ? (get("W", 1) - 1) * 7 + 1 : get("DD", 1);
   if (month < 1 || month > 12 || day < 1 || day > daysInMonth(year, month)) throw outside();
   return daysOfCivil(year, month, day);
 }

@@ -7,9 +7,8 @@ import { SqlError } from "../sql-error.ts";
 import { JULIAN_2000, localTimeOf, weekdayOf } from "../values/date-time.ts";
 import { dayNames, monthNames } from "../values/date-time-tokens.ts";
 import type { Interval } from "../values/sql-value.ts";
-import { offsetText } from "../values/time-zone.ts";
 import type { ZoneOffset } from "../../ports/time-zones.ts";
-import { formatTokens } from "./format-tokens.ts";
+import { type FieldToken, formatTokens, romanMonths } from "./format-tokens.ts";
 import { isoWeekOf, isoYearStart, shownYear } from "./time-parts.ts";
 
 /** The parts of a timestamp, or of an interval, which has no place in the calendar. */
@@ -62,9 +61,10 @@ export function formatInterval({ months, days, micros }: Interval, pattern: stri
 function format(pattern: string, parts: Parts): string {
   return formatTokens(pattern)
     .map((token) => {
-      if (token.type === "text") return token.text;
-      const text = fieldText(token.field, token.written, token.isShort, parts);
-      return token.ordinal === undefined ? text : text + ordinalOf(text, token.ordinal);
+      if (token.type !== "field") return token.text;
+      const text = fieldText(token, parts);
+      const isNumber = token.ordinal !== undefined && /\d$/.test(text) && !/^(TZ|OF)/.test(token.field);
+      return isNumber ? text + ordinalOf(text, token.ordinal) : text;
     })
     .join("");
 }
@@ -75,8 +75,6 @@ export function ordinalOf(number: string, style: "TH" | "th"): string {
   const suffix = number.at(-2) === "1" ? "th" : last === "1" ? "st" : last === "2" ? "nd" : last === "3" ? "rd" : "th";
   return style === "TH" ? suffix.toUpperCase() : suffix;
 }
-
-const romanMonths = ["I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII"];
 
 /** As wide as the longest unless FM says otherwise. A sign takes one of the places. */
 const padded = (value: number, width: number, isShort: boolean): string =>
@@ -92,9 +90,11 @@ function inCase(name: string, written: string): string {
   return written.charAt(0) === written.charAt(0).toUpperCase() ? name.charAt(0).toUpperCase() + name.slice(1) : name;
 }
 
-function fieldText(field: string, written: string, isShort: boolean, parts: Parts): string {
+function fieldText({ field, written, isShort, isTranslated }: FieldToken, parts: Parts): string {
   const { year, month, hour, minute, second, micros, days, zone } = parts;
-  const number = (value: number, width: number): string => padded(value, width, isShort);
+  // The sign of a negative interval comes in addition to the width.
+  const number = (value: number, width: number, signed = value): string =>
+    padded(value, signed < 0 ? width + 1 : width, isShort);
   const calendar = (): number => {
     if (days !== undefined) return days;
     throw new SqlError("22007", "invalid format specification for an interval value", {
@@ -103,7 +103,7 @@ function fieldText(field: string, written: string, isShort: boolean, parts: Part
   };
   const name = (names: readonly string[], index: number, length: number | undefined): string => {
     const text = (names[index] ?? "").slice(0, length);
-    return inCase(isShort || length !== undefined ? text : text.padEnd(9), written);
+    return inCase(isShort || isTranslated || length !== undefined ? text : text.padEnd(9), written);
   };
   const shown = days === undefined ? year : shownYear(year) < 0 ? -shownYear(year) : year;
   switch (field) {
@@ -111,7 +111,7 @@ function fieldText(field: string, written: string, isShort: boolean, parts: Part
     case "PM":
     case "A.M.":
     case "P.M.": {
-      const half = ((hour % 24) + 24) % 24 >= 12 ? "pm" : "am";
+      const half = hour % 24 >= 12 ? "pm" : "am";
       const dotted = field.includes(".") ? `${half.charAt(0)}.m.` : half;
       return written === written.toUpperCase() ? dotted.toUpperCase() : dotted;
     }
@@ -126,7 +126,7 @@ function fieldText(field: string, written: string, isShort: boolean, parts: Part
     }
     case "HH":
     case "HH12":
-      return number(hour % 12 === 0 ? 12 : hour % 12, 2);
+      return number(hour % 12 === 0 ? 12 : hour % 12, 2, hour);
     case "HH24":
       return number(hour, 2);
     case "MI":
@@ -150,11 +150,11 @@ function fieldText(field: string, written: string, isShort: boolean, parts: Part
     case "OF": {
       calendar();
       const east = zone?.eastSeconds ?? 0;
-      if (field === "OF") return offsetText(east - (east % 60));
-      const minutes = Math.floor(Math.abs(east) / 60);
-      return field === "TZM"
-        ? padded(minutes % 60, 2, false)
-        : `${east < 0 ? "-" : "+"}${padded(Math.floor(minutes / 60), 2, false)}`;
+      const size = Math.abs(east);
+      const hours = `${east < 0 ? "-" : "+"}${padded(Math.floor(size / 3_600), 2, isShort && field === "OF")}`;
+      const minutes = padded(Math.floor(size / 60) % 60, 2, false);
+      if (field === "TZM") return minutes;
+      return field === "OF" && size % 3_600 !== 0 ? `${hours}:${minutes}` : hours;
     }
     case "MONTH":
       calendar();
@@ -165,18 +165,22 @@ function fieldText(field: string, written: string, isShort: boolean, parts: Part
     case "MM":
       return number(month, 2);
     case "RM": {
-      if (days === undefined && month === 0) return "";
-      const roman = romanMonths[month < 0 ? month + 12 : month - 1] ?? "";
-      return inCase(isShort ? roman.toLowerCase() : roman.toLowerCase().padEnd(4), written);
+      if (month === 0 && year === 0) return "";
+      const roman = romanMonths.at(month > 0 ? month - 1 : month < 0 ? month : year > 0 ? -1 : 0) ?? "";
+      return inCase(isShort ? roman : roman.padEnd(4), written);
     }
     case "DAY":
       return name(dayNames, weekdayOf(calendar()), undefined);
     case "DY":
       return name(dayNames, weekdayOf(calendar()), 3);
     case "DDD":
-      return number(days === undefined ? year * 360 + month * 30 + parts.day : days - daysOfCivil(year, 1, 1) + 1, 3);
+      return number(
+        days === undefined ? year * 360 + month * 30 + parts.day : days - daysOfCivil(year, 1, 1) + 1,
+        3,
+        0,
+      );
     case "DD":
-      return number(parts.day, 2);
+      return number(parts.day, 2, 0);
     case "D":
       return String(weekdayOf(calendar()) + 1);
     case "ID":
@@ -191,11 +195,12 @@ function fieldText(field: string, written: string, isShort: boolean, parts: Part
           (days === undefined ? year * 360 + month * 30 + parts.day - 1 : days - daysOfCivil(year, 1, 1)) / 7,
         ) + 1,
         2,
+        0,
       );
     case "W":
       return String(Math.trunc((parts.day - 1) / 7) + 1);
     case "Q":
-      return month === 0 ? "" : String(Math.floor((month - 1) / 3) + 1);
+      return month === 0 ? "" : String(Math.trunc((month - 1) / 3) + 1);
     case "J":
       return String(calendar() + JULIAN_2000);
     case "CC": {
@@ -205,7 +210,7 @@ function fieldText(field: string, written: string, isShort: boolean, parts: Part
           : year > 0
             ? Math.floor((year - 1) / 100) + 1
             : Math.ceil(year / 100) - 1;
-      return number(century, century < 0 ? 3 : 2);
+      return number(century, 2);
     }
     case "Y,YYY":
       return `${Math.trunc(shown / 1_000)},${padded(shown % 1_000, 3, false)}`;
@@ -219,11 +224,15 @@ function fieldText(field: string, written: string, isShort: boolean, parts: Part
     case "Y": {
       const isIso = field.startsWith("I");
       const full = isIso ? Math.abs(shownYear(isoWeekOf(calendar()).year)) : shown;
-      return field.length === 4 ? number(full, 4) : number(full % 10 ** field.length, field.length);
+      return field.length === 4
+        ? number(full, 4)
+        : number(full % 10 ** field.length, field.length, field.length > 1 ? full : 0);
     }
     case "FX":
       return "";
-    default:
-      return padded(micros, 6, false).slice(0, Number(field.charAt(2))); // FF1 to FF6
+    default: {
+      const digits = Number(field.charAt(2)); // FF1 to FF6
+      return padded(Math.trunc(micros / 10 ** (6 - digits)), digits, false);
+    }
   }
 }

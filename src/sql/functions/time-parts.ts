@@ -4,16 +4,19 @@
  */
 import { civilOfDays, daysOfCivil } from "../../base/civil-days.ts";
 import { SqlError } from "../sql-error.ts";
+import { asciiLower } from "../values/ascii.ts";
 import {
+  isFiniteDate,
   isFiniteTimestamp,
   joinTimestamp,
   JULIAN_2000,
   localTimeOf,
   MICROS_PER_DAY,
   TIMESTAMP_INFINITY,
+  timestampOfDate,
   weekdayOf,
 } from "../values/date-time.ts";
-import { unitOf } from "../values/interval-text.ts";
+import { unitOf } from "../values/interval-parser.ts";
 import { Numeric } from "../values/numeric.ts";
 import { addNumeric, divideNumeric, numericOf } from "../values/numeric-arithmetic.ts";
 import { Interval } from "../values/sql-value.ts";
@@ -79,17 +82,28 @@ const known = new Set([
   "timezone_minute",
 ]);
 
-const canonical = (text: string): string => {
-  const lower = text.toLowerCase();
-  const names: Readonly<Record<string, string>> = {
-    qtr: "quarter",
-    jd: "julian",
-    j: "julian",
-    timezone_h: "timezone_hour",
-    timezone_m: "timezone_minute",
-  };
-  return unitOf(lower) ?? names[lower] ?? lower;
-};
+/** Only the first ten letters of a word count. */
+const otherNames = new Map(
+  Object.entries({ qtr: "quarter", timezone_h: "timezone_hour", timezone_m: "timezone_minute" }),
+);
+/** Words of date and time input that extract knows, and date_trunc does not. */
+const inputWords = new Map(Object.entries({ mm: "minute", j: "julian", jd: "julian" }));
+
+function truncationUnit(text: string): string {
+  const lower = asciiLower(text);
+  return unitOf(lower) ?? otherNames.get(lower.slice(0, 10)) ?? lower;
+}
+
+const canonical = (text: string): string => inputWords.get(asciiLower(text)) ?? truncationUnit(text);
+
+export function partOfDate(unitText: string, date: number): Numeric | null {
+  const unit = canonical(unitText);
+  if (partOfTime(unit, 0) !== undefined || (known.has(unit) && unit.startsWith("timezone"))) {
+    throw unsupportedUnit(unitText.toLowerCase(), "date");
+  }
+  const at = isFiniteDate(date) ? joinTimestamp(date, 0) : timestampOfDate(date);
+  return partOfTimestamp(unitText, at, "date", { isDate: true });
+}
 
 /** `eastSeconds` only for timestamptz, whose zone has parts too. `isDate`: a date has no time, and its epoch no decimals. */
 export function partOfTimestamp(
@@ -106,10 +120,8 @@ export function partOfTimestamp(
     throw unknownUnit(unitText.toLowerCase(), typeName);
   }
   const { year, month, day, days, micros } = localTimeOf(at);
-  if (!isDate) {
-    const part = partOfTime(unit, micros);
-    if (part !== undefined) return part;
-  }
+  const part = partOfTime(unit, micros);
+  if (part !== undefined) return part;
   switch (unit) {
     case "day":
       return numericOf(day);
@@ -149,7 +161,6 @@ export function partOfTimestamp(
       return numericOf(Math.trunc(unit === "timezone_hour" ? eastSeconds / 3_600 : (eastSeconds % 3_600) / 60) + 0);
     }
     default:
-      if (unitOf(unit) !== undefined) throw unsupported();
       throw unknownUnit(unitText.toLowerCase(), typeName);
   }
 }
@@ -217,7 +228,7 @@ export const isLongUnit = (unitText: string): boolean => {
 };
 
 export function truncateTimestamp(unitText: string, at: bigint, typeName: string): bigint {
-  const unit = canonical(unitText);
+  const unit = truncationUnit(unitText);
   if (!isFiniteTimestamp(at)) return at;
   const { year, month, day, days, micros } = localTimeOf(at);
   const start = (y: number, m = 1, d = 1): bigint => joinTimestamp(daysOfCivil(y, m, d), 0);
@@ -262,7 +273,7 @@ export function truncateTimestamp(unitText: string, at: bigint, typeName: string
 }
 
 export function truncateInterval(unitText: string, { months, days, micros }: Interval): Interval {
-  const unit = canonical(unitText);
+  const unit = truncationUnit(unitText);
   const cut = (size: number): Interval => new Interval(months, days, micros - (micros % BigInt(size)));
   switch (unit) {
     case "microsecond":

@@ -44,7 +44,7 @@ function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): 
       value instanceof Numeric ? value.kind === "finite" : typeof value === "bigint" || Number.isFinite(value);
     if (isFinite) return undefined;
   }
-  return typeof value === "string" ? value : type.textOf(value, environment);
+  return type.textOf(value, environment);
 }
 
 export function toJsonText(value: SqlValue, type: SqlType, environment: SqlEnvironment): string {

@@ -1,5 +1,6 @@
 /** Functions that ask about types and values themselves: pg_typeof, enum_range, num_nulls. */
 import { SqlError } from "../sql-error.ts";
+import { asciiLower } from "../values/ascii.ts";
 import type { EnumType } from "../values/enum-type.ts";
 import type { Numeric } from "../values/numeric.ts";
 import { truncateNumeric } from "../values/numeric-arithmetic.ts";
@@ -43,13 +44,13 @@ function prettySize(bytes: bigint): string {
 /** `isStrict`: nothing may stand behind the last name. */
 function identifiersOf(text: string, isStrict: boolean): SqlArray {
   const names: string[] = [];
-  const pattern = /\s*(?:"((?:[^"]|"")+)"|([\p{L}_][\p{L}\p{N}_$]*))\s*(\.|$|)/uy;
+  const pattern = /[ \t\n\r\f]*(?:"((?:[^"]|"")+)"(?!")|([a-zA-Z_\x80-\uffff][\w$\x80-\uffff]*))[ \t\n\r\f]*(\.|$|)/y;
   for (let isLast = false; !isLast; ) {
     const match = pattern.exec(text);
     const isJunk = match !== null && match[3] === "" && pattern.lastIndex < text.length;
     if (match === null || (isJunk && isStrict))
       throw new SqlError("22023", `string is not a valid identifier: "${text}"`);
-    names.push(match[1]?.replaceAll('""', '"') ?? (match[2] ?? "").toLowerCase());
+    names.push(match[1]?.replaceAll('""', '"') ?? asciiLower(match[2] ?? ""));
     isLast = match[3] === "";
   }
   return new SqlArray(names);
@@ -137,6 +138,7 @@ export const typeFunctions: readonly FunctionDefinition[] = [
   ),
   fn("pg_size_pretty(int8) text", (_, bytes: bigint) => prettySize(bytes)),
   fn("pg_size_pretty(numeric) text", (_, size: Numeric) => {
+    if (size.kind !== "finite") return `${numericText(size)} PB`;
     const whole = truncateNumeric(size, 0).coefficient;
     const isSmall = whole < 10_240n && whole > -10_240n;
     return isSmall ? `${numericText(size)} bytes` : prettySize(whole);

@@ -8,6 +8,7 @@
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
+import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import type { ValueSettings } from "../values/value-environment.ts";
 import { zoneSetting } from "./zone-setting.ts";
 
@@ -300,8 +301,6 @@ const onlyValues: ReadonlyMap<string, readonly string[]> = new Map([
 
 const byName: ReadonlyMap<string, Definition> = new Map(definitions.map((it) => [it.name.toLowerCase(), it]));
 
-const aliases: Readonly<Record<string, string>> = { "time zone": "timezone", timezone: "timezone" };
-
 export const reportedSettings: readonly string[] = definitions.flatMap((it) =>
   it.isReported === true ? [it.name] : [],
 );
@@ -511,7 +510,7 @@ export function isolationLevel(text: string): IsolationLevel {
   return text === "repeatable read" ? "repeatable-read" : "read-committed";
 }
 
-const keyOf = (name: string): string => aliases[name.toLowerCase()] ?? name.toLowerCase();
+const keyOf = (name: string): string => (name.toLowerCase() === "time zone" ? "timezone" : name.toLowerCase());
 
 const unknownSetting = (name: string): SqlError =>
   laterSettings.test(keyOf(name))
@@ -524,7 +523,7 @@ function raise(error: Error): never {
 
 /** Any beginning of a word that means only one of them. */
 function booleanOf(value: string): boolean | undefined {
-  const lower = value.trim().toLowerCase();
+  const lower = value.toLowerCase();
   if (lower === "") return undefined;
   if (lower === "1" || lower === "on" || "true".startsWith(lower) || "yes".startsWith(lower)) return true;
   if (
@@ -545,11 +544,11 @@ const units: Readonly<Record<string, Readonly<Record<string, number>>>> = {
 };
 
 function numberWithUnit(value: string, unit: string | undefined): number | undefined {
-  const match = /^([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?)\s*([a-z]*)$/i.exec(value.trim());
+  const match = /^([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?)[ \t-\r]*([a-z]*)$/i.exec(trimSpaces(value));
   if (match === null) return undefined;
   const given = match[2] ?? "";
   const factor = given === "" ? 1 : unit === undefined ? undefined : units[unit]?.[given];
-  return factor === undefined ? undefined : Math.round(Number(match[1]) * factor);
+  return typeof factor !== "number" ? undefined : Math.round(Number(match[1]) * factor);
 }
 
 /** The largest unit that leaves a whole number. */
@@ -560,27 +559,31 @@ function withUnit(value: number, unit: string): string {
   return `${value / factor}${name}`;
 }
 
-const styles: Readonly<Record<string, string>> = { iso: "ISO", sql: "SQL", postgres: "Postgres", german: "German" };
-const orders: Readonly<Record<string, string>> = {
-  mdy: "MDY",
-  us: "MDY",
-  noneuro: "MDY",
-  noneuropean: "MDY",
-  dmy: "DMY",
-  euro: "DMY",
-  european: "DMY",
-  ymd: "YMD",
-};
+const styles: ReadonlyMap<string, string> = new Map(
+  Object.entries({ iso: "ISO", sql: "SQL", postgres: "Postgres", german: "German" }),
+);
+const orders: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    mdy: "MDY",
+    us: "MDY",
+    noneuro: "MDY",
+    noneuropean: "MDY",
+    dmy: "DMY",
+    euro: "DMY",
+    european: "DMY",
+    ymd: "YMD",
+  }),
+);
 
 /** One of both parts may be missing, and stays as it is. */
 function dateStyleOf(value: string, before: string): string | undefined {
   let [style, order] = before.split(", ");
-  for (const word of value.split(",").map((part) => part.trim().toLowerCase())) {
+  for (const word of value.split(",").map((part) => trimSpaces(part).toLowerCase())) {
     if (word === "default") [style, order] = ["ISO", "MDY"];
-    else if (styles[word] !== undefined) {
-      style = styles[word];
+    else if (styles.has(word)) {
+      style = styles.get(word);
       if (word === "german" && !/dmy|mdy|ymd/i.test(value)) order = "DMY";
-    } else if (orders[word] !== undefined) order = orders[word];
+    } else if (orders.has(word)) order = orders.get(word);
     else return undefined;
   }
   return `${style ?? "ISO"}, ${order ?? "MDY"}`;
@@ -589,8 +592,8 @@ function dateStyleOf(value: string, before: string): string | undefined {
 /** Names of a list: `"$user", public`. */
 export function schemasOf(path: string): readonly string[] {
   const names: string[] = [];
-  for (const match of path.matchAll(/"((?:[^"]|"")*)"|[^\s,"]+/g)) {
-    const name = match[1] === undefined ? match[0].toLowerCase() : match[1].replaceAll('""', '"');
+  for (const match of path.matchAll(/"((?:[^"]|"")*)"|[^ \t\n\r\f,"]+/g)) {
+    const name = match[1] === undefined ? asciiLower(match[0]) : match[1].replaceAll('""', '"');
     if (name !== "") names.push(name);
   }
   return names;

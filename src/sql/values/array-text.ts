@@ -4,13 +4,14 @@
  */
 import { checkItemCount } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
+import { isSpace, skipSpaces, trimSpacesEnd } from "./ascii.ts";
 import { SqlArray, type SqlValue } from "./sql-value.ts";
 import { withoutEnd } from "./text-order.ts";
 
 const DIMENSIONS_MAX = 6;
 
 const needsQuotes = (text: string): boolean =>
-  text === "" || /[{}",\\\s]/.test(text) || (text.length === 4 && text.toLowerCase() === "null");
+  text === "" || /[{}",\\ \t-\r]/.test(text) || (text.length === 4 && text.toLowerCase() === "null");
 
 const quoted = (text: string): string => (needsQuotes(text) ? `"${text.replace(/["\\]/g, "\\$&")}"` : text);
 
@@ -42,7 +43,7 @@ interface Item {
 export function parseArray(text: string, parseItem: (text: string) => SqlValue): SqlArray {
   const malformed = (detail: string): SqlError =>
     new SqlError("22P02", `malformed array literal: "${text}"`, { detail });
-  let at = /^\s*/.exec(text)?.[0].length ?? 0;
+  let at = skipSpaces(text);
   const bounds = parseBounds(text.slice(at), malformed);
   at += bounds.length;
   if (text[at] !== "{") {
@@ -53,7 +54,7 @@ export function parseArray(text: string, parseItem: (text: string) => SqlValue):
     );
   }
   const { items, lengths, end } = new ArrayReader(text, at, malformed).read();
-  if (text.slice(end).trim() !== "") throw malformed("Junk after closing right brace.");
+  if (skipSpaces(text, end) < text.length) throw malformed("Junk after closing right brace.");
   if (bounds.length > 0) {
     const isSame =
       lengths.length === bounds.lengths.length && lengths.every((length, i) => length === bounds.lengths[i]);
@@ -74,7 +75,7 @@ interface Bounds {
 
 function parseBounds(text: string, malformed: (detail: string) => SqlError): Bounds {
   if (!text.startsWith("[")) return { length: 0, lengths: [], lowerBounds: [] };
-  const match = /^((?:\s*\[[+-]?\d+(?::[+-]?\d+)?\])+)\s*(=?)\s*/.exec(text);
+  const match = /^((?:[ \t-\r]*\[[+-]?\d+(?::[+-]?\d+)?\])+)[ \t-\r]*(=?)[ \t-\r]*/.exec(text);
   if (match === null) throw malformed('"[" must introduce explicitly-specified array dimensions.');
   if (match[2] === "") throw malformed('Missing "=" after array dimensions.');
   const lengths: number[] = [];
@@ -83,12 +84,16 @@ function parseBounds(text: string, malformed: (detail: string) => SqlError): Bou
     const from = last === undefined ? 1 : Number(first);
     const to = Number(last ?? first);
     if (to < from) throw new SqlError("2202E", "upper bound cannot be less than lower bound");
+    if (from < -2_147_483_648 || to >= 2_147_483_647) throw boundTooLarge(from);
     lengths.push(to - from + 1);
     lowerBounds.push(from);
   }
   checkDimensions(lengths.length);
   return { length: match[0].length, lengths, lowerBounds };
 }
+
+export const boundTooLarge = (lowerBound: number): SqlError =>
+  new SqlError("54000", `array lower bound is too large: ${lowerBound}`);
 
 export function checkDimensions(count: number): void {
   if (count > DIMENSIONS_MAX) {
@@ -161,7 +166,7 @@ class ArrayReader {
   }
 
   #skip(): void {
-    while (/\s/.test(this.#text.charAt(this.#at))) this.#at++;
+    while (isSpace(this.#text.charCodeAt(this.#at))) this.#at++;
   }
 
   #unexpected(character: string): SqlError {
@@ -177,8 +182,8 @@ class ArrayReader {
     this.#at += match[0].length;
     const raw = match[1] ?? "";
     if (!isQuoted && this.#text[this.#at] === '"') throw this.#malformed("Unexpected array element.");
-    if (!raw.includes("\\")) return { text: isQuoted ? raw : raw.trimEnd(), isQuoted };
-    let end = isQuoted ? raw.length : raw.trimEnd().length;
+    if (!raw.includes("\\")) return { text: isQuoted ? raw : trimSpacesEnd(raw), isQuoted };
+    let end = isQuoted ? raw.length : trimSpacesEnd(raw).length;
     const backslashes = end - withoutEnd(raw.slice(0, end), "\\").length;
     if (backslashes % 2 === 1) end++; // a space behind a backslash belongs to the item
     const text = raw.slice(0, end);

@@ -1,445 +1,405 @@
 /**
- * Reads dates, times and timestamps in all the forms that PostgreSQL accepts.
- * Source  PostgreSQL 15, src/backend/utils/adt/datetime.c, DecodeDateTime() and what it calls.
+ * Parses dates, times and timestamps in all the forms that PostgreSQL accepts.
+ * Source  PostgreSQL 15, appendix B.1, and DecodeDateTime() and DecodeTimeOnly() in src/backend/utils/adt/datetime.c.
  *
  *     1999-01-08   January 8, 1999   8-Jan-1999   1/8/1999 (by DateStyle)   19990108   990108   1999.008   J2451187
  *     04:05:06.789   040506   04:05 PM   04:05:06+02   2003-04-12 04:05:06 America/New_York   infinity   now
  */
-import { daysInMonth, daysOfCivil } from "../../base/civil-days.ts";
-import type { TimeZones } from "../../ports/time-zones.ts";
+import { civilOfDays, daysInMonth, daysOfCivil } from "../../base/civil-days.ts";
 import { SqlError } from "../sql-error.ts";
-import { JULIAN_2000 } from "./date-time.ts";
-import { type TimeToken, timeTokens, timeWord } from "./date-time-tokens.ts";
+import { JULIAN_2000, MICROS_PER_DAY, MICROS_PER_SECOND, secondsOfTimestamp, splitTimestamp } from "./date-time.ts";
+import {
+  clockOf,
+  fail,
+  fractionOf,
+  int4Of,
+  TimeFailure,
+  timeError,
+  type TimeToken,
+  timeTokens,
+  type TimeWord,
+  timeWord,
+  zoneOffsetOf,
+} from "./date-time-tokens.ts";
 import { roundEven } from "./round-even.ts";
-import type { ValueSettings } from "./value-environment.ts";
-import { findZone, offsetOfAbbreviation, type Zone } from "./time-zone.ts";
+import { findAbbreviation, findZone, fixedZone, hasOneOffset, type Zone, zoneOf } from "./time-zone.ts";
+import type { ValueEnvironment } from "./value-environment.ts";
 
-/** What a text said, before its zone is applied. */
-export type ParsedTime =
-  | { readonly type: "infinity" | "-infinity" | "epoch" }
-  /** `now`, `today`, `tomorrow` … : the caller knows the time. `days` is added to the day, undefined for `now`. */
-  | {
-      readonly type: "current";
-      readonly days: number | undefined;
-      readonly micros: number;
-      readonly zone: ParsedZone | undefined;
-    }
-  | {
-      readonly type: "fields";
-      /** Days since 2000-01-01; undefined for a time alone. */
-      readonly days: number | undefined;
-      /** Since midnight. A whole day for 24:00. Undefined for a date alone. */
-      readonly micros: number | undefined;
-      readonly zone: ParsedZone | undefined;
-    };
+export type ParsedTime = { readonly type: "infinity" | "-infinity" | "epoch" } | ParsedFields;
 
-export type ParsedZone = { readonly eastSeconds: number } | { readonly zone: Zone };
-
-type Failure = "syntax" | "overflow" | "month-or-day" | "zone-overflow";
-
-class TimeFailure extends Error {
-  readonly failure: Failure;
-  constructor(failure: Failure) {
-    super(failure);
-    this.failure = failure;
-  }
+/** A local time, before its zone is applied. */
+export interface ParsedFields {
+  readonly type: "fields";
+  /** Days since 2000-01-01. For a time without a date, the current day. */
+  readonly days: number;
+  /** Since midnight. A whole day for 24:00. */
+  readonly micros: number;
+  /** Undefined: the session's zone. */
+  readonly zone: Zone | undefined;
 }
-const fail = (failure: Failure): never => {
-  throw new TimeFailure(failure);
-};
 
-/** Throws PostgreSQL's errors. `typeName` is part of them, and decides whether 040506 is a time or a date. */
-export function parseTime(text: string, typeName: string, settings: ValueSettings, zones: TimeZones): ParsedTime {
+/** Parses a date or a timestamp. `typeName` is for error messages. */
+export function parseTimestamp(text: string, typeName: string, environment: ValueEnvironment): ParsedTime {
+  return reporting(text, typeName, () => new TimeParser(text, environment, false).timestamp());
+}
+
+export function parseTimeOfDay(text: string, typeName: string, environment: ValueEnvironment): ParsedFields {
+  return reporting(text, typeName, () => new TimeParser(text, environment, true).timeOfDay());
+}
+
+function reporting<T>(text: string, typeName: string, parse: () => T): T {
   try {
-    const tokens = timeTokens(text);
-    if (tokens === undefined || tokens.length === 0) return fail("syntax");
-    return new TimeParser(settings, zones, typeName.startsWith("time ") || typeName === "time").parse(tokens);
+    return parse();
   } catch (error) {
-    if (error instanceof TimeFailure) throw timeError(error.failure, text, typeName);
-    throw error;
+    throw error instanceof TimeFailure ? timeError(error.failure, text, typeName) : error;
   }
 }
 
-export function timeError(failure: Failure, text: string, typeName: string): SqlError {
-  switch (failure) {
-    case "syntax":
-      return new SqlError("22007", `invalid input syntax for type ${typeName}: "${text}"`);
-    case "overflow":
-      return new SqlError("22008", `date/time field value out of range: "${text}"`);
-    case "month-or-day":
-      return new SqlError("22008", `date/time field value out of range: "${text}"`, {
-        hint: 'Perhaps you need a different "datestyle" setting.',
-      });
-    case "zone-overflow":
-      return new SqlError("22009", `time zone displacement out of range: "${text}"`);
-  }
-}
+// Each field may be given once. These are the bits of `#seen`.
+const YEAR = 1;
+const MONTH = 2;
+const DAY = 4;
+const HOUR = 8;
+const MINUTE = 16;
+const SECOND = 32;
+const ZONE = 64;
+const DAY_OF_YEAR = 128;
+const WEEKDAY = 256;
+const MERIDIEM = 512;
+const ERA = 1_024;
+const SPECIAL = 2_048;
+const DAYLIGHT = 4_096;
+const DATE = YEAR | MONTH | DAY;
+const TIME = HOUR | MINUTE | SECOND;
 
-const digits = /^\d+$/;
+const isDigit = (text: string): boolean => text.charAt(0) >= "0" && text.charAt(0) <= "9";
 
 class TimeParser {
-  readonly #order: ValueSettings["dateOrder"];
-  readonly #zones: TimeZones;
-  #year: number | undefined;
-  #month: number | undefined;
-  #day: number | undefined;
-  #dayOfYear: number | undefined;
-  #julian: number | undefined;
-  #micros: number | undefined;
-  #zone: ParsedZone | undefined;
+  readonly #environment: ValueEnvironment;
+  readonly #tokens: readonly TimeToken[];
+  /** For the types time and timetz: 040506 is a time, not a date. */
+  readonly #isTimeOnly: boolean;
+  #seen = 0;
+  #year = 0;
+  #month = 0;
+  #day = 0;
+  #dayOfYear = 0;
+  #hour = 0;
+  #minute = 0;
+  #second = 0;
+  #fraction = 0;
+  #zone: Zone | undefined;
+  #isZoneName = false;
   #isShortYear = false;
+  /** The year comes from a day number, so BC and the rule for two digits do not apply. */
+  #isYearFinal = false;
   #hasMonthName = false;
   #isBc = false;
   #isAfternoon: boolean | undefined;
-  #expected: "time" | "j" | "y" | "m" | "d" | "h" | "mm" | "s" | undefined;
-  #special: ParsedTime | undefined;
+  /** The word that announced the next number: `J2451187`, `T040506`. */
+  #label: string | undefined;
+  #special: "infinity" | "-infinity" | "epoch" | undefined;
 
-  /** For the type time, which needs no date. */
-  readonly #isTimeOnly: boolean;
-
-  constructor(settings: ValueSettings, zones: TimeZones, isTimeOnly: boolean) {
+  constructor(text: string, environment: ValueEnvironment, isTimeOnly: boolean) {
+    this.#environment = environment;
+    this.#tokens = timeTokens(text) ?? fail("syntax");
     this.#isTimeOnly = isTimeOnly;
-    this.#order = settings.dateOrder;
-    this.#zones = zones;
   }
 
-  parse(tokens: readonly TimeToken[]): ParsedTime {
-    for (const token of tokens) this.#read(token);
-    if (this.#expected !== undefined) fail("syntax");
-    if (this.#special !== undefined) return this.#finishSpecial(this.#special);
-    const days = this.#finishDate();
-    let micros = this.#micros;
-    if (this.#isAfternoon !== undefined) {
-      if (micros === undefined) return fail("syntax");
-      const hour = Math.floor(micros / HOUR);
-      if (hour > 12) fail("overflow");
-      if (this.#isAfternoon && hour !== 12) micros += 12 * HOUR;
-      if (!this.#isAfternoon && hour === 12) micros -= 12 * HOUR;
+  timestamp(): ParsedTime {
+    this.#readAll();
+    if (this.#special !== undefined) return { type: this.#special };
+    if (!this.#has(DATE)) fail("syntax");
+    return this.#fields(daysOfCivil(this.#year, this.#month, this.#day));
+  }
+
+  timeOfDay(): ParsedFields {
+    this.#readAll();
+    this.#checkClock();
+    if (!this.#has(TIME)) fail("syntax");
+    if (this.#has(DATE)) return this.#fields(daysOfCivil(this.#year, this.#month, this.#day));
+    // The offset of a zone with daylight saving time depends on the date.
+    if (this.#zone === undefined ? (this.#seen & DATE) !== 0 : this.#isZoneName && !hasOneOffset(this.#zone)) {
+      fail("syntax");
     }
-    if (days === undefined && micros === undefined) return fail("syntax");
-    return { type: "fields", days, micros, zone: this.#zone };
+    return this.#fields(this.#now().days);
   }
 
-  #finishSpecial(special: ParsedTime): ParsedTime {
-    if (this.#hasDate) return fail("syntax");
-    if (special.type !== "current")
-      return this.#micros === undefined && this.#zone === undefined ? special : fail("syntax");
-    if (special.days === undefined)
-      return this.#micros === undefined && this.#zone === undefined ? special : fail("syntax");
-    return { ...special, micros: this.#micros ?? 0, zone: this.#zone };
+  #fields(days: number): ParsedFields {
+    if (this.#has(DAYLIGHT) && (this.#zone === undefined || this.#isZoneName)) fail("syntax");
+    return { type: "fields", days, micros: this.#micros, zone: this.#zone };
   }
 
-  get #hasDate(): boolean {
-    return (this.#year ?? this.#month ?? this.#day ?? this.#julian ?? this.#dayOfYear) !== undefined;
+  get #micros(): number {
+    return ((this.#hour * 60 + this.#minute) * 60 + this.#second) * MICROS_PER_SECOND + this.#fraction;
   }
 
-  get #isWholeDate(): boolean {
-    return (
-      this.#julian !== undefined ||
-      (this.#year !== undefined &&
-        (this.#dayOfYear !== undefined || (this.#month !== undefined && this.#day !== undefined)))
-    );
+  #has(fields: number): boolean {
+    return (this.#seen & fields) === fields;
   }
 
-  #finishDate(): number | undefined {
-    if (this.#julian !== undefined) return this.#julian - JULIAN_2000;
-    if (!this.#hasDate) return undefined;
-    let year = this.#year;
-    if (year === undefined || !this.#isWholeDate) return fail("syntax");
-    if (this.#isBc) {
-      if (year <= 0) fail("overflow");
-      year = 1 - year;
-    } else if (this.#isShortYear) year += year < 70 ? 2000 : 1900;
-    else if (year <= 0) fail("overflow");
-    if (this.#dayOfYear !== undefined) return daysOfCivil(year, 1, 1) + this.#dayOfYear - 1;
-    const month = this.#month ?? 0;
-    const day = this.#day ?? 0;
-    if (month < 1 || month > 12 || day < 1 || day > 31) fail("month-or-day");
-    if (day > daysInMonth(year, month)) fail("overflow");
-    return daysOfCivil(year, month, day);
+  #mark(fields: number): void {
+    if ((this.#seen & fields) !== 0) fail("syntax");
+    this.#seen |= fields;
   }
 
-  #read({ type, text }: TimeToken): void {
-    switch (type) {
-      case "time":
-        if (this.#expected !== undefined && this.#expected !== "time") fail("syntax");
-        this.#expected = undefined;
-        this.#setTime(timeOf(text));
-        return;
-      case "signed":
-        if (this.#expected !== undefined) fail("syntax");
-        this.#setZone({ eastSeconds: zoneOffsetOf(text) });
-        return;
-      case "date":
-        this.#readDate(text);
-        return;
-      case "number":
-        this.#readNumberToken(text);
-        return;
-      case "word":
-      case "special":
-        this.#readWord(text);
-        return;
+  #readAll(): void {
+    for (const [i, { type, text }] of this.#tokens.entries()) {
+      if (type === "time") this.#readClock(text);
+      else if (type === "date") this.#readDateToken(text, i);
+      else if (type === "number") this.#readNumberToken(text, i);
+      else if (type === "signed") this.#setZone(fixedZone(zoneOffsetOf(text)));
+      else this.#readWord(text, i);
     }
+    this.#checkDate();
+    if (this.#isAfternoon === undefined) return;
+    if (this.#hour > 12) fail("overflow");
+    this.#hour = (this.#hour % 12) + (this.#isAfternoon ? 12 : 0);
   }
 
-  #setTime(micros: number): void {
-    if (this.#micros !== undefined) fail("syntax");
-    this.#micros = micros;
+  #checkDate(): void {
+    if (this.#has(YEAR) && !this.#isYearFinal) {
+      if (this.#isShortYear && !this.#isBc) this.#year += this.#year < 70 ? 2_000 : 1_900;
+      else if (this.#year <= 0) fail("overflow");
+      else if (this.#isBc) this.#year = 1 - this.#year;
+    }
+    if (this.#has(DAY_OF_YEAR)) this.#setDays(daysOfCivil(this.#year, 1, this.#dayOfYear));
+    if (this.#has(MONTH) && (this.#month < 1 || this.#month > 12)) fail("month-or-day");
+    if (this.#has(DAY) && (this.#day < 1 || this.#day > 31)) fail("month-or-day");
+    if (this.#has(DATE) && this.#day > daysInMonth(this.#year, this.#month)) fail("overflow");
   }
 
-  #setZone(zone: ParsedZone): void {
-    if (this.#zone !== undefined) fail("syntax");
+  #checkClock(): void {
+    if (this.#minute > 59 || this.#second > 60 || this.#micros > MICROS_PER_DAY) fail("overflow");
+  }
+
+  #setDays(days: number): void {
+    ({ year: this.#year, month: this.#month, day: this.#day } = civilOfDays(days));
+    this.#isYearFinal = true;
+  }
+
+  #setMicros(micros: number): void {
+    const seconds = Math.floor(micros / MICROS_PER_SECOND);
+    this.#hour = Math.floor(seconds / 3_600);
+    this.#minute = Math.floor(seconds / 60) % 60;
+    this.#second = seconds % 60;
+    this.#fraction = micros % MICROS_PER_SECOND;
+  }
+
+  #setZone(zone: Zone, isName = false): void {
+    this.#mark(ZONE);
     this.#zone = zone;
+    this.#isZoneName = isName;
   }
 
-  #readDate(text: string): void {
-    if (this.#expected === "j") {
-      const [, day = "", zone = ""] = /^(\d+)([+-].*)$/.exec(text) ?? fail("syntax");
-      this.#julian = Number(day);
-      this.#expected = undefined;
-      this.#setZone({ eastSeconds: zoneOffsetOf(zone) });
-      return;
+  #now(): { readonly days: number; readonly micros: number; readonly eastSeconds: number } {
+    const { timeZones, settings, transactionTimestamp: at } = this.#environment;
+    const { eastSeconds } = zoneOf(timeZones, settings.timeZone).at(secondsOfTimestamp(at));
+    return { ...splitTimestamp(at + BigInt(eastSeconds) * 1_000_000n), eastSeconds };
+  }
+
+  #readClock(text: string): void {
+    if (!this.#isTimeOnly) {
+      if (this.#label !== undefined && this.#label !== "t") fail("syntax");
+      this.#label = undefined;
     }
-    const hasDay = this.#julian !== undefined || (this.#month !== undefined && this.#day !== undefined);
-    const hasDate = hasDay || this.#dayOfYear !== undefined || this.#special !== undefined;
-    const isRunTogether = this.#isTimeOnly && /^\d{4,6}(?:\.\d+)?-\d{1,2}$/.test(text); // 040506-08
-    if (this.#expected === "time" || hasDate || isRunTogether) {
-      if (/^\d/.test(text)) {
-        // A time and its zone, run together: 040506-08.
-        const at = text.indexOf("-");
-        if (at < 0 || this.#micros !== undefined) fail("syntax");
-        this.#expected = undefined;
-        this.#setZone({ eastSeconds: zoneOffsetOf(text.slice(at)) });
-        this.#readField(text.slice(0, at), true);
-        return;
-      }
-      const zone = findZone(this.#zones, text);
+    const clock = clockOf(text);
+    this.#hour = int4Of(clock.hours);
+    this.#minute = clock.minutes;
+    this.#second = clock.seconds;
+    this.#fraction = clock.micros;
+    if (!this.#isTimeOnly) this.#checkClock();
+    this.#mark(TIME);
+  }
+
+  /** A token with separators: a date, the name of a zone, or a time with an offset (`040506-08`). */
+  #readDateToken(text: string, i: number): void {
+    const label = this.#isTimeOnly ? undefined : this.#label;
+    const isDate = this.#isTimeOnly
+      ? i === 0 && this.#tokens.length > 1 && (this.#tokens.at(-1)?.type === "date" || this.#tokens[1]?.type === "time")
+      : label === undefined && !this.#has(MONTH | DAY);
+    if (isDate) this.#readDate(text);
+    else if (label === "j") {
+      const digits = /^\d*/.exec(text)?.[0] ?? "";
+      this.#setDays(int4Of(digits) - JULIAN_2000);
+      this.#setZone(fixedZone(zoneOffsetOf(text.slice(digits.length))));
+      this.#mark(DATE | TIME);
+    } else if (label !== undefined || isDigit(text)) {
+      const at = text.indexOf("-");
+      if ((label !== undefined && label !== "t") || at < 0 || this.#has(TIME)) fail("syntax");
+      this.#setZone(fixedZone(zoneOffsetOf(text.slice(at))));
+      this.#readRunTogether(text.slice(0, at), this.#isTimeOnly);
+    } else {
+      const zone = findZone(this.#environment.timeZones, text);
       if (zone === undefined) throw new SqlError("22023", `time zone "${text}" not recognized`);
-      this.#setZone({ zone });
-      return;
+      this.#setZone(zone, true);
     }
-    if (this.#expected !== undefined) fail("syntax");
-    this.#readDateParts(text);
+    if (label !== undefined) this.#label = undefined;
   }
 
-  /** 1999-jan-08 and its relatives: the name of the month first, because it decides what the numbers are. */
-  #readDateParts(text: string): void {
-    const parts = text.split(/[^a-z\d]+/).flatMap((part) => part.match(/[a-z]+|\d+/g) ?? []);
-    const numbers: string[] = [];
+  /** 1999-jan-08 and similar forms. The month name is read first, because it decides what the numbers are. */
+  #readDate(text: string): void {
+    if (/[^a-z\d]{2}$/.test(text)) fail("syntax");
+    const parts = Array.from(text.matchAll(/(\d+|[a-z]+).?/g), ([, part = ""]) => part);
+    let hasMonthName = false;
     for (const part of parts) {
-      if (digits.test(part)) {
-        numbers.push(part);
-        continue;
-      }
+      if (isDigit(part)) continue;
       const word = timeWord(part);
-      if (word?.type === "ignored") continue;
-      if (word?.type !== "month" || this.#hasMonthName) return void fail("syntax");
-      this.#hasMonthName = true;
-      this.#month = word.month;
+      this.#month = word?.type === "month" ? word.month : fail("syntax");
+      this.#mark(MONTH);
+      hasMonthName = true;
     }
-    for (const part of numbers) this.#readNumber(part);
-    if (!this.#isWholeDate) fail("syntax");
+    for (const part of parts) if (isDigit(part)) this.#readDatePart(part, hasMonthName);
+    if ((this.#seen & ~(DAY_OF_YEAR | ZONE)) !== DATE) fail("syntax");
   }
 
-  #readNumberToken(text: string): void {
-    if (this.#expected !== undefined) {
-      this.#readLabelled(this.#expected, text);
-      return;
-    }
-    if (this.#isTimeOnly && !this.#hasDate && /^\d{4}(?:\d\d)?(?:\.\d*)?$/.test(text)) {
-      this.#readField(text, true);
-      return;
-    }
+  #readNumberToken(text: string, i: number): void {
     const point = text.indexOf(".");
-    if (point >= 0 && !this.#isWholeDate) {
-      // 1999.008 is the eighth day of 1999
-      const [whole = "", fraction = ""] = text.split(".");
-      if (point > 2 && point !== 4 && fraction !== "") this.#readField(text);
-      else {
-        this.#readNumber(whole);
-        this.#readNumber(fraction);
-        if (!this.#isWholeDate) fail("syntax");
-      }
-    } else if (point > 2) this.#readField(text);
-    else if (text.length >= 6 && (!this.#isWholeDate || this.#micros === undefined)) this.#readField(text);
-    else this.#readNumber(text);
+    if (this.#label !== undefined) this.#readLabelled(this.#label, text);
+    else if (this.#isTimeOnly) {
+      if (point >= 0 && i === 0 && this.#tokens.at(-1)?.type === "date") this.#readDate(text);
+      else this.#readRunTogether(text, true);
+    } else if (point >= 0 && (this.#seen & DATE) === 0)
+      this.#readDate(text); // 1999.008
+    else if (point > 2 || (text.length >= 6 && ((this.#seen & DATE) === 0 || (this.#seen & TIME) === 0))) {
+      this.#readRunTogether(text, false);
+    } else this.#readDatePart(text, this.#hasMonthName);
   }
 
-  #readLabelled(label: NonNullable<TimeParserLabel>, text: string): void {
-    this.#expected = undefined;
-    if (label === "time") {
-      this.#readField(text, true);
-      return;
-    }
-    const value = Number(text);
-    if (label === "j") {
-      if (this.#hasDate) fail("syntax");
-      this.#julian = Math.floor(value);
-      if (!Number.isInteger(value)) this.#setTime(Math.round((value % 1) * 86_400_000_000));
-      return;
-    }
-    if (!Number.isInteger(value) && label !== "s") fail("syntax");
-    if (label === "y") this.#year = value;
-    else if (label === "m" && this.#month === undefined) this.#month = value;
-    else if (label === "d") this.#day = value;
+  #readLabelled(label: string, text: string): void {
+    this.#label = this.#special = undefined;
+    const [whole = "", decimals] = text.split(".");
+    const value = int4Of(whole);
+    if (decimals !== undefined && !["j", "t", "s"].includes(label)) fail("syntax");
+    const fraction = fractionOf(decimals);
+    if (label === "t") this.#readRunTogether(text, true);
+    else if (label === "j") {
+      this.#mark(decimals === undefined ? DATE : DATE | TIME);
+      this.#setDays(value - JULIAN_2000);
+      if (decimals !== undefined) this.#setMicros(Math.trunc(fraction * MICROS_PER_DAY));
+    } else if (label === "y") this.#setField(YEAR, value);
+    else if (label === "m") this.#setField(this.#has(MONTH | HOUR) ? MINUTE : MONTH, value);
+    else if (label === "d") this.#setField(DAY, value);
+    else if (label === "h") this.#setField(HOUR, value);
+    else if (label === "mm") this.#setField(MINUTE, value);
     else {
-      const unit = label === "h" ? HOUR : label === "s" ? SECOND : MINUTE;
-      this.#micros = (this.#micros ?? 0) + Math.round(value * unit);
+      this.#setField(SECOND, value);
+      this.#fraction = roundEven(fraction * MICROS_PER_SECOND);
     }
   }
 
-  /** Digits run together: a date with at least six of them, or a time. */
-  #readField(text: string, isTime = false): void {
-    const [whole = "", fraction] = text.split(".");
-    if (fraction === undefined && !isTime && !this.#isWholeDate && whole.length >= 6) {
-      if (this.#hasDate) fail("syntax");
-      this.#day = Number(whole.slice(-2));
-      this.#month = Number(whole.slice(-4, -2));
-      this.#year = Number(whole.slice(0, -4));
+  #setField(field: number, value: number): void {
+    this.#mark(field);
+    if (field === YEAR) this.#year = value;
+    else if (field === MONTH) this.#month = value;
+    else if (field === DAY) this.#day = value;
+    else if (field === HOUR) this.#hour = value;
+    else if (field === MINUTE) this.#minute = value;
+    else this.#second = value;
+  }
+
+  /** Digits without separators: a date of at least six digits, or a time of four or six. */
+  #readRunTogether(text: string, isTime: boolean): void {
+    const [whole = "", decimals] = text.split(".");
+    if (!/^\d*$/.test(whole)) fail("syntax");
+    if (decimals === undefined && !isTime && !this.#has(DATE) && whole.length >= 6) {
+      this.#setField(DAY, Number(whole.slice(-2)));
+      this.#setField(MONTH, Number(whole.slice(-4, -2)));
+      this.#setField(YEAR, int4Of(whole.slice(0, -4)));
       this.#isShortYear = whole.length === 6;
       return;
     }
-    if (this.#micros !== undefined || (whole.length !== 6 && whole.length !== 4)) fail("syntax");
-    const seconds = whole.length === 6 ? whole.slice(4) : "00";
-    this.#setTime(
-      timeOf(`${whole.slice(0, 2)}:${whole.slice(2, 4)}:${seconds}${fraction === undefined ? "" : `.${fraction}`}`),
-    );
+    if (whole.length !== 6 && whole.length !== 4) fail("syntax");
+    this.#setField(HOUR, Number(whole.slice(0, 2)));
+    this.#setField(MINUTE, Number(whole.slice(2, 4)));
+    this.#setField(SECOND, Number(whole.slice(4)));
+    if (decimals !== undefined) this.#fraction = roundEven(fractionOf(decimals) * MICROS_PER_SECOND);
   }
 
-  /** One number: which part of the date it is depends on what is known already, on its length and on DateStyle. */
-  #readNumber(text: string): void {
-    if (!digits.test(text)) fail("syntax");
-    const value = Number(text);
+  /** Which field a number is depends on the fields before it, on its length and on DateStyle. */
+  #readDatePart(text: string, hasMonthName: boolean): void {
+    const point = text.indexOf(".");
+    if (point === 0) fail("syntax");
+    const value = int4Of(point < 0 ? text : text.slice(0, point));
+    if (point > 0) this.#fraction = roundEven(fractionOf(text.slice(point + 1)) * MICROS_PER_SECOND);
+    const known = this.#seen & DATE;
+    const { dateOrder } = this.#environment.settings;
     const isLong = text.length >= 3;
-    const [hasYear, hasMonth, hasDay] = [this.#year !== undefined, this.#month !== undefined, this.#day !== undefined];
-    if (text.length === 3 && hasYear && !hasMonth && !hasDay && value >= 1 && value <= 366) {
+    if (known === DATE) this.#readRunTogether(text, true);
+    else if (known === YEAR && text.length === 3 && value >= 1 && value <= 366) {
+      this.#mark(DAY_OF_YEAR | MONTH | DAY);
       this.#dayOfYear = value;
-      return;
+    } else if (known === (YEAR | MONTH) && hasMonthName && isLong && this.#isShortYear) {
+      // 08-jan-1999 where years come first: the first number was the day.
+      this.#setField(DAY, this.#year);
+      this.#year = value;
+      this.#isShortYear = false;
+    } else {
+      const canBeYear = known === 0 || (known === MONTH && hasMonthName);
+      if (known === (MONTH | DAY) || (canBeYear && (isLong || dateOrder === "YMD"))) {
+        this.#setField(YEAR, value);
+        this.#isShortYear = !isLong;
+      } else if (known === 0) this.#setField(dateOrder === "DMY" ? DAY : MONTH, value);
+      else this.#setField(this.#has(MONTH) ? DAY : MONTH, value);
     }
-    if (hasYear && hasMonth && hasDay) this.#readField(text);
-    else if (!hasYear && !hasMonth && !hasDay) {
-      if (isLong || this.#order === "YMD") this.#setYear(text);
-      else if (this.#order === "DMY") this.#day = value;
-      else this.#month = value;
-    } else if (hasYear && !hasMonth && !hasDay) this.#month = value;
-    else if (!hasYear && hasMonth && !hasDay) {
-      if (this.#hasMonthName && (isLong || this.#order === "YMD")) this.#setYear(text);
-      else this.#day = value;
-    } else if (hasYear && hasMonth) {
-      if (this.#hasMonthName && isLong && this.#isShortYear) {
-        // 08-jan-1999 where years come first: what looked like a year was the day.
-        this.#day = this.#year;
-        this.#setYear(text);
-      } else this.#day = value;
-    } else if (!hasYear && !hasMonth) this.#month = value;
-    else if (!hasYear) this.#setYear(text);
-    else fail("syntax");
   }
 
-  #setYear(text: string): void {
-    this.#year = Number(text);
-    this.#isShortYear = text.length <= 2;
-  }
-
-  #readWord(text: string): void {
-    const offset = offsetOfAbbreviation(text);
+  #readWord(text: string, i: number): void {
+    const { timeZones } = this.#environment;
     const word = timeWord(text);
-    if (offset !== undefined && word === undefined) {
-      this.#setZone({ eastSeconds: offset });
-      return;
-    }
     if (word === undefined) {
-      const zone = findZone(this.#zones, text) ?? fail("syntax");
-      this.#setZone({ zone });
-      return;
+      const abbreviation = findAbbreviation(timeZones, text);
+      this.#setZone(abbreviation ?? findZone(timeZones, text) ?? fail("syntax"), abbreviation === undefined);
+    } else if (word.type === "label") {
+      const next = this.#tokens[i + 1]?.type;
+      const isBeforeTime = next === "number" || next === "time" || next === "date";
+      if (word.label === "t" && !(isBeforeTime && (this.#isTimeOnly || this.#has(DATE)))) fail("syntax");
+      this.#label = word.label;
+    } else if (word.type === "half") {
+      this.#mark(MERIDIEM);
+      this.#isAfternoon = word.isAfternoon;
+    } else if (word.type === "era") {
+      this.#mark(ERA);
+      this.#isBc = word.isBc;
+    } else if (word.type === "dst") {
+      this.#mark(DAYLIGHT);
+      this.#zone &&= fixedZone(this.#zone.at(0).eastSeconds + 3_600);
+    } else if (word.type === "allballs") {
+      this.#mark(TIME);
+      this.#setZone(fixedZone(0));
+      this.#special = undefined;
+    } else if (word.type === "now") this.#readNow();
+    else if (word.type !== "ignored") this.#readDateWord(word);
+  }
+
+  #readNow(): void {
+    const { days, micros, eastSeconds } = this.#now();
+    this.#mark(TIME);
+    this.#setMicros(micros);
+    if (this.#isTimeOnly) return;
+    this.#mark(DATE);
+    this.#setDays(days);
+    this.#setZone(fixedZone(eastSeconds));
+    this.#special = undefined;
+  }
+
+  #readDateWord(word: TimeWord): void {
+    if (this.#isTimeOnly) fail("syntax");
+    if (word.type === "weekday") this.#mark(WEEKDAY);
+    else if (word.type === "relative-day") {
+      this.#mark(DATE);
+      this.#setDays(this.#now().days + word.days);
+      this.#special = undefined;
+    } else if (word.type === "month") {
+      // In "8 jan 1999" the 8 was read as a month.
+      const wasDay = this.#has(MONTH) && !this.#hasMonthName && this.#month >= 1 && this.#month <= 31;
+      if (wasDay) this.#setField(DAY, this.#month);
+      else this.#mark(MONTH);
+      this.#month = word.month;
+      this.#hasMonthName = true;
+    } else if (word.type === "special") {
+      this.#mark(SPECIAL);
+      this.#special = word.value;
     }
-    switch (word.type) {
-      case "ignored":
-      case "weekday":
-        return;
-      case "month":
-        this.#readMonthName(word.month);
-        return;
-      case "half":
-        this.#isAfternoon = word.isAfternoon;
-        return;
-      case "era":
-        this.#isBc = word.isBc;
-        return;
-      case "time-follows":
-        if (!(this.#isWholeDate || this.#isTimeOnly) || this.#expected !== undefined) fail("syntax");
-        this.#expected = "time";
-        return;
-      case "label":
-        if (this.#expected !== undefined) fail("syntax");
-        this.#expected = word.label;
-        return;
-      case "allballs":
-        this.#setTime(0);
-        this.#setZone({ eastSeconds: 0 });
-        return;
-      case "now":
-        this.#setSpecial({ type: "current", days: undefined, micros: 0, zone: undefined });
-        return;
-      case "today":
-      case "tomorrow":
-      case "yesterday": {
-        const days = word.type === "today" ? 0 : word.type === "tomorrow" ? 1 : -1;
-        this.#setSpecial({ type: "current", days, micros: 0, zone: undefined });
-        return;
-      }
-      case "epoch":
-      case "infinity":
-      case "-infinity":
-        this.#setSpecial({ type: word.type });
-        return;
-    }
   }
-
-  #readMonthName(month: number): void {
-    // In "8 jan 1999" the 8 was taken for a month.
-    if (this.#month !== undefined && !this.#hasMonthName && this.#day === undefined) this.#day = this.#month;
-    else if (this.#month !== undefined) fail("syntax");
-    this.#hasMonthName = true;
-    this.#month = month;
-  }
-
-  #setSpecial(special: ParsedTime): void {
-    if (this.#special !== undefined) fail("syntax");
-    this.#special = special;
-  }
-}
-
-type TimeParserLabel = "time" | "j" | "y" | "m" | "d" | "h" | "mm" | "s" | undefined;
-
-const SECOND = 1_000_000;
-const MINUTE = 60 * SECOND;
-const HOUR = 60 * MINUTE;
-
-/** 04:05, 04:05:06, 04:05:06.789. */
-function timeOf(text: string): number {
-  const match = /^(\d+):(\d+)(?::(\d+)(?:\.(\d*))?|\.(\d*))?$/.exec(text) ?? fail("syntax");
-  const [, first = "0", second = "0", third, fraction, shortFraction] = match;
-  const isShort = shortFraction !== undefined; // 05:06.789 is minutes and seconds
-  const hours = isShort ? 0 : Number(first);
-  const minutes = isShort ? Number(first) : Number(second);
-  const seconds = isShort ? Number(second) : Number(third ?? "0");
-  const micros = roundEven(Number(`0.${fraction ?? shortFraction ?? ""}0`) * SECOND);
-  if (minutes > 59 || seconds > 60 || hours > 24) fail("overflow");
-  const total = hours * HOUR + minutes * MINUTE + seconds * SECOND + micros;
-  return total <= 24 * HOUR ? total : fail("overflow");
-}
-
-/** +02, -0330, +05:30, -04:56:02: seconds east. */
-export function zoneOffsetOf(text: string): number {
-  const match = /^([+-])(\d+)(?::(\d+)(?::(\d+))?)?$/.exec(text) ?? fail("syntax");
-  const [, sign, first = "", second, third] = match;
-  const isJoined = second === undefined && first.length > 2;
-  const hours = isJoined ? Math.floor(Number(first) / 100) : Number(first);
-  const minutes = isJoined ? Number(first) % 100 : Number(second ?? "0");
-  const seconds = Number(third ?? "0");
-  if (hours > 15 || minutes > 59 || seconds > 59) fail("zone-overflow");
-  const size = hours * 3_600 + minutes * 60 + seconds;
-  return sign === "-" ? -size : size;
 }

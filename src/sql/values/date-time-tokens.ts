@@ -2,6 +2,8 @@
  * Cuts the text of a date, time or interval into fields, and knows the words in them.
  * Source  PostgreSQL 15, src/backend/utils/adt/datetime.c, ParseDateTime() and its tables.
  */
+import { SqlError } from "../sql-error.ts";
+import { roundEven } from "./round-even.ts";
 
 export interface TimeToken {
   /**
@@ -14,10 +16,11 @@ export interface TimeToken {
 }
 
 const FIELDS_MAX = 25;
-const TEXT_MAX = 255;
+/** For all fields together, with one separator each. White space does not count. */
+const LENGTH_MAX = 255;
 
 const wordPattern = /[a-z]+/y;
-const spacePattern = /\s+/y;
+const spacePattern = /[ \t-\r]+/y;
 /** Not part of a field, but may stand between two. */
 const otherPattern = /[!"#$%&'()*,:;<=>?@[\\\]^_`{|}~/]/y;
 const timePattern = /\d+:[\d:.]*/y;
@@ -26,14 +29,15 @@ const dashedPattern = /\d+-\d+(?:-[\d-]*)?/y;
 const slashedPattern = /\d+\/\d+(?:\/[\d/]*)?/y;
 const monthInsidePattern = /\d+([-/.])(?:[a-z\d]|\1)*/y;
 const numberPattern = /\d+|\.\d*/y;
-const signedPattern = /[+-]\s*\d[\d:.-]*/y;
-const specialPattern = /[+-]\s*[a-z]+/y;
+const signedPattern = /[+-][ \t-\r]*\d[\d:.-]*/y;
+const specialPattern = /[+-][ \t-\r]*[a-z]+/y;
 const datePattern = /[a-z]+[a-z\d+\-/_.:]*/y;
 
 /** Undefined: no date or time looks like this. */
 export function timeTokens(input: string): readonly TimeToken[] | undefined {
+  if (/[^\t-~]/.test(input)) return undefined;
   const text = input.toLowerCase();
-  if (text.length > TEXT_MAX) return undefined;
+  let length = 0;
   const tokens: TimeToken[] = [];
   let at = 0;
   const match = (pattern: RegExp): string | undefined => {
@@ -54,7 +58,8 @@ export function timeTokens(input: string): readonly TimeToken[] | undefined {
     }
     at += token.length;
     tokens.push({ type: token.type, text: token.text });
-    if (tokens.length > FIELDS_MAX) return undefined;
+    length += token.text.length + 1;
+    if (tokens.length > FIELDS_MAX || length > LENGTH_MAX) return undefined;
   }
   return tokens;
 }
@@ -114,10 +119,10 @@ export type TimeWord =
   | { readonly type: "weekday" }
   | { readonly type: "half"; readonly isAfternoon: boolean }
   | { readonly type: "era"; readonly isBc: boolean }
-  | { readonly type: "now" | "today" | "tomorrow" | "yesterday" | "epoch" | "infinity" | "-infinity" | "allballs" }
-  | { readonly type: "time-follows" }
-  | { readonly type: "label"; readonly label: "j" | "y" | "m" | "d" | "h" | "mm" | "s" }
-  | { readonly type: "ignored" };
+  | { readonly type: "now" | "allballs" | "dst" | "ignored" }
+  | { readonly type: "relative-day"; readonly days: number }
+  | { readonly type: "special"; readonly value: "epoch" | "infinity" | "-infinity" }
+  | { readonly type: "label"; readonly label: string };
 
 const words = new Map<string, TimeWord>([
   ...monthNames.flatMap((name, i): [string, TimeWord][] => [
@@ -135,24 +140,88 @@ const words = new Map<string, TimeWord>([
   ["ad", { type: "era", isBc: false }],
   ["bc", { type: "era", isBc: true }],
   ["now", { type: "now" }],
-  ["today", { type: "today" }],
-  ["tomorrow", { type: "tomorrow" }],
-  ["yesterday", { type: "yesterday" }],
-  ["epoch", { type: "epoch" }],
-  ["infinity", { type: "infinity" }],
-  ["+infinity", { type: "infinity" }],
-  ["-infinity", { type: "-infinity" }],
+  ["today", { type: "relative-day", days: 0 }],
+  ["tomorrow", { type: "relative-day", days: 1 }],
+  ["yesterday", { type: "relative-day", days: -1 }],
+  ["epoch", { type: "special", value: "epoch" }],
+  ["infinity", { type: "special", value: "infinity" }],
+  ["-infinity", { type: "special", value: "-infinity" }],
   ["allballs", { type: "allballs" }],
-  ["t", { type: "time-follows" }],
+  ["dst", { type: "dst" }],
   ["at", { type: "ignored" }],
   ["on", { type: "ignored" }],
-  ...(["j", "y", "m", "d", "h", "mm", "s"] as const).map((label): [string, TimeWord] => [
-    label,
-    { type: "label", label },
-  ]),
+  ...["j", "t", "y", "m", "d", "h", "mm", "s"].map((label): [string, TimeWord] => [label, { type: "label", label }]),
   ["jd", { type: "label", label: "j" }],
   ["julian", { type: "label", label: "j" }],
 ]);
 
 const isWord = (text: string): boolean => words.has(text);
 export const timeWord = (text: string): TimeWord | undefined => words.get(text);
+
+type Failure = "syntax" | "overflow" | "month-or-day" | "zone-overflow";
+
+/** Thrown inside the parsers, which convert it to an SqlError with the whole input. */
+export class TimeFailure extends Error {
+  readonly failure: Failure;
+  constructor(failure: Failure) {
+    super(failure);
+    this.failure = failure;
+  }
+}
+
+export function fail(failure: Failure): never {
+  throw new TimeFailure(failure);
+}
+
+export function timeError(failure: Failure, text: string, typeName: string): SqlError {
+  switch (failure) {
+    case "syntax":
+      return new SqlError("22007", `invalid input syntax for type ${typeName}: "${text}"`);
+    case "overflow":
+      return new SqlError("22008", `date/time field value out of range: "${text}"`);
+    case "month-or-day":
+      return new SqlError("22008", `date/time field value out of range: "${text}"`, {
+        hint: 'Perhaps you need a different "datestyle" setting.',
+      });
+    case "zone-overflow":
+      return new SqlError("22009", `time zone displacement out of range: "${text}"`);
+  }
+}
+
+export const int4Of = (digits: string): number => (Number(digits) > 2_147_483_647 ? fail("overflow") : Number(digits));
+
+/** The value of the digits after a decimal point. */
+export const fractionOf = (digits: string | undefined): number => (digits === undefined ? 0 : Number(`0.${digits}`));
+
+interface Clock {
+  /** Digits, because an interval can have more hours than a number holds exactly. */
+  readonly hours: string;
+  readonly minutes: number;
+  readonly seconds: number;
+  readonly micros: number;
+}
+
+/** 04:05, 04:05:06 or 04:05:06.789. Two fields are minutes and seconds if they have a fraction: 05:06.789. */
+export function clockOf(text: string, isMinuteToSecond = false): Clock {
+  const [, first = "", second = "", third, decimals] =
+    /^(\d+):(\d*)(?::(\d*))?(?:\.(\d*))?$/.exec(text) ?? fail("syntax");
+  const isShort = third === undefined && (isMinuteToSecond || decimals !== undefined);
+  const minutes = Number(isShort ? first : second);
+  const seconds = Number(isShort ? second : (third ?? 0));
+  if (minutes > 59 || seconds > 60) fail("overflow");
+  return { hours: isShort ? "0" : first, minutes, seconds, micros: roundEven(fractionOf(decimals) * 1_000_000) };
+}
+
+/** +02, -0330, +05:30, -04:56:02: seconds east. */
+export function zoneOffsetOf(text: string): number {
+  const [, sign, first = "", second, third, rest] =
+    /^([+-])(\d*)(?::(-?\d*)(?::(-?\d*))?)?(.*)$/s.exec(text) ?? fail("syntax");
+  const isJoined = second === undefined && rest === "" && first.length > 2;
+  const hours = isJoined ? Math.floor(Number(first) / 100) : Number(first);
+  const minutes = isJoined ? Number(first) % 100 : Number(second ?? 0);
+  const seconds = Number(third ?? 0);
+  if (hours > 15 || minutes < 0 || minutes > 59 || seconds < 0 || seconds > 59) fail("zone-overflow");
+  const size = hours * 3_600 + minutes * 60 + seconds;
+  if (rest !== "" || Number.isNaN(size)) fail("syntax");
+  return sign === "-" ? 0 - size : size;
+}

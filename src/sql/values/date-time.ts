@@ -94,3 +94,12 @@ export function roundMicros(micros: bigint, precision: number): bigint {
   const half = unit / 2n;
   return micros >= 0n ? ((micros + half) / unit) * unit : -((-micros + half) / unit) * unit;
 }
+
+/** Whole seconds since 2000-01-01 of a finite timestamp, rounded down. */
+export function secondsOfTimestamp(at: bigint): number {
+  const { days, micros } = splitTimestamp(at);
+  return days * SECONDS_PER_DAY + Math.floor(micros / MICROS_PER_SECOND);
+}
+
+/** Like `checkedTimestamp`, but the infinities are valid. */
+export const checkedOrInfinite = (at: bigint): bigint => (isFiniteTimestamp(at) ? checkedTimestamp(at) : at);

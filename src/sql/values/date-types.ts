@@ -11,19 +11,19 @@ import {
   joinTimestamp,
   MICROS_PER_DAY,
   roundMicros,
+  secondsOfTimestamp,
   splitTimestamp,
   TIMESTAMP_INFINITY,
   TIMESTAMP_NEGATIVE_INFINITY,
 } from "./date-time.ts";
-import { type ParsedTime, type ParsedZone, parseTime, timeError } from "./date-time-parser.ts";
+import { parseTimeOfDay, parseTimestamp } from "./date-time-parser.ts";
 import { clockText, dateText, timestampText, timestamptzText } from "./date-time-text.ts";
 import { binaryView, defineType, fixedBytes } from "./define-type.ts";
 import { intervalBytes, intervalModifier, intervalTypmod, fitInterval, parseIntervalAs } from "./interval-typmod.ts";
 import { intervalText } from "./interval-text.ts";
-import { roundEven } from "./round-even.ts";
 import type { SqlType } from "./sql-type.ts";
 import { Interval, TimeWithZone } from "./sql-value.ts";
-import { offsetOfLocal, offsetText, zoneOf } from "./time-zone.ts";
+import { offsetOfLocal, offsetText, type Zone, zoneOf } from "./time-zone.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
 
 const PRECISION_MAX = 6;
@@ -38,60 +38,33 @@ const precisionTypmod =
   };
 const precisionText = (typmod: number): string => `(${typmod})`;
 
-/** Seconds since 2000 that the session's clocks show now. */
-function localNow(environment: ValueEnvironment, zone?: ParsedZone): bigint {
-  const at = environment.transactionTimestamp;
-  const { days, micros } = splitTimestamp(at);
-  const seconds = days * 86_400 + Math.floor(micros / 1_000_000);
-  const offset =
-    zone !== undefined && "eastSeconds" in zone
-      ? zone.eastSeconds
-      : (zone?.zone ?? zoneOf(environment.timeZones, environment.settings.timeZone)).at(seconds).eastSeconds;
-  return at + BigInt(offset) * 1_000_000n;
-}
-
 const EPOCH = -946_684_800_000_000n;
+const specials = { infinity: TIMESTAMP_INFINITY, "-infinity": TIMESTAMP_NEGATIVE_INFINITY, epoch: EPOCH } as const;
 
-/** The wall clock's time that a text means: for timestamp, which ignores zones. */
-function localTimestamp(parsed: ParsedTime, environment: ValueEnvironment, fail: () => never): bigint {
-  switch (parsed.type) {
-    case "infinity":
-      return TIMESTAMP_INFINITY;
-    case "-infinity":
-      return TIMESTAMP_NEGATIVE_INFINITY;
-    case "epoch":
-      return EPOCH;
-    case "current": {
-      const now = localNow(environment);
-      if (parsed.days === undefined) return now;
-      return joinTimestamp(splitTimestamp(now).days + parsed.days, parsed.micros);
-    }
-    case "fields":
-      if (parsed.days === undefined) return fail();
-      return joinTimestamp(parsed.days, parsed.micros ?? 0);
-  }
+export const sessionZone = ({ timeZones, settings }: ValueEnvironment): Zone => zoneOf(timeZones, settings.timeZone);
+
+const toInstant = (local: bigint, zone: Zone): bigint =>
+  local - BigInt(offsetOfLocal(zone, secondsOfTimestamp(local))) * 1_000_000n;
+
+/** The instant of a local time in `zone`, by default the session's. The caller checks the range. */
+export function instantOf(local: bigint, environment: ValueEnvironment, zone?: Zone): bigint {
+  return isFiniteTimestamp(local) ? toInstant(local, zone ?? sessionZone(environment)) : local;
 }
 
-/** The instant at which clocks in the session's zone, or in the one that the text names, show a time. */
-export function instantOf(local: bigint, environment: ValueEnvironment, zone?: ParsedZone): bigint {
-  if (!isFiniteTimestamp(local)) return local;
-  if (zone !== undefined && "eastSeconds" in zone) return local - BigInt(zone.eastSeconds) * 1_000_000n;
-  const named = zone?.zone ?? zoneOf(environment.timeZones, environment.settings.timeZone);
-  const { days, micros } = splitTimestamp(local);
-  const offset = offsetOfLocal(named, days * 86_400 + Math.floor(micros / 1_000_000));
-  return local - BigInt(offset) * 1_000_000n;
-}
-
-/** What clocks in the session's zone show at an instant. */
-export function localOf(at: bigint, environment: ValueEnvironment): bigint {
+/** The local time of an instant in `zone`, by default the session's. The caller checks the range. */
+export function localOf(at: bigint, environment: ValueEnvironment, zone?: Zone): bigint {
   if (!isFiniteTimestamp(at)) return at;
-  const { days, micros } = splitTimestamp(at);
-  const zone = zoneOf(environment.timeZones, environment.settings.timeZone);
-  return at + BigInt(zone.at(days * 86_400 + Math.floor(micros / 1_000_000)).eastSeconds) * 1_000_000n;
+  return at + BigInt((zone ?? sessionZone(environment)).at(secondsOfTimestamp(at)).eastSeconds) * 1_000_000n;
 }
 
-const readTime = (text: string, typeName: string, { settings, timeZones }: ValueEnvironment): ParsedTime =>
-  parseTime(text, typeName, settings, timeZones);
+function readTimestamp(text: string, typmod: number, environment: ValueEnvironment, hasZone: boolean): bigint {
+  const parsed = parseTimestamp(text, hasZone ? "timestamp with time zone" : "timestamp", environment);
+  if (parsed.type !== "fields") return specials[parsed.type];
+  const local = joinTimestamp(parsed.days, parsed.micros);
+  const value = hasZone ? toInstant(local, parsed.zone ?? sessionZone(environment)) : local;
+  if (!isTimestampInRange(value)) throw new SqlError("22008", `timestamp out of range: "${text}"`);
+  return fitTimestamp(value, typmod);
+}
 
 export const dateType: SqlType = defineType({
   oid: 1082,
@@ -102,16 +75,10 @@ export const dateType: SqlType = defineType({
   arrayOid: 1182,
   textOf: (value: number, { settings }) => dateText(value, settings),
   parse(text, _typmod, environment) {
-    const parsed = readTime(text, "date", environment);
+    const parsed = parseTimestamp(text, "date", environment);
     if (parsed.type === "infinity") return DATE_INFINITY;
     if (parsed.type === "-infinity") return DATE_NEGATIVE_INFINITY;
-    const local = (): never => {
-      throw timeError("syntax", text, "date");
-    };
-    const days =
-      parsed.type === "fields"
-        ? (parsed.days ?? local())
-        : splitTimestamp(localTimestamp(parsed, environment, local)).days;
+    const { days } = parsed.type === "fields" ? parsed : splitTimestamp(EPOCH);
     if (!isDateInRange(days)) throw new SqlError("22008", `date out of range: "${text}"`);
     return days;
   },
@@ -133,13 +100,7 @@ export const timeType: SqlType = defineType({
   arrayOid: 1183,
   textOf: (value: number) => clockText(value),
   parse(text, typmod, environment) {
-    const parsed = readTime(text, "time", environment);
-    if (parsed.type === "current") {
-      const micros = parsed.days === undefined ? splitTimestamp(localNow(environment)).micros : parsed.micros;
-      return Number(roundMicros(BigInt(micros), typmod));
-    }
-    if (parsed.type !== "fields" || parsed.micros === undefined) throw timeError("syntax", text, "time");
-    return Number(roundMicros(BigInt(parsed.micros), typmod));
+    return Number(roundMicros(BigInt(parseTimeOfDay(text, "time", environment).micros), typmod));
   },
   binaryOf: (value: number) => fixedBytes(8, (view) => view.setBigInt64(0, BigInt(value))),
   readBinary(bytes, typmod) {
@@ -162,16 +123,9 @@ export const timetzType: SqlType = defineType({
   arrayOid: 1270,
   textOf: (value: TimeWithZone) => clockText(value.micros) + offsetText(-value.zoneWest),
   parse(text, typmod, environment) {
-    const parsed = readTime(text, "time with time zone", environment);
-    const now = localNow(environment);
-    const east = Number((now - environment.transactionTimestamp) / 1_000_000n);
-    if (parsed.type === "current" && parsed.days === undefined) {
-      return new TimeWithZone(Number(roundMicros(BigInt(splitTimestamp(now).micros), typmod)), 0 - east);
-    }
-    if (parsed.type !== "fields" || parsed.micros === undefined) throw timeError("syntax", text, "time with time zone");
-    const { zone } = parsed;
-    const local = joinTimestamp(parsed.days ?? splitTimestamp(now).days, parsed.micros);
-    const offset = Number((local - instantOf(local, environment, zone)) / 1_000_000n);
+    const parsed = parseTimeOfDay(text, "time with time zone", environment);
+    const local = secondsOfTimestamp(joinTimestamp(parsed.days, parsed.micros));
+    const offset = offsetOfLocal(parsed.zone ?? sessionZone(environment), local);
     return new TimeWithZone(Number(roundMicros(BigInt(parsed.micros), typmod)), 0 - offset); // never -0
   },
   binaryOf: (value: TimeWithZone) =>
@@ -219,15 +173,7 @@ export const timestampType: SqlType = defineType({
   sqlName: "timestamp without time zone",
   arrayOid: 1115,
   textOf: (value: bigint, { settings }) => timestampText(value, settings),
-  parse(text, typmod, environment) {
-    const value = localTimestamp(readTime(text, "timestamp", environment), environment, () => {
-      throw timeError("syntax", text, "timestamp");
-    });
-    if (isFiniteTimestamp(value) && !isTimestampInRange(value)) {
-      throw new SqlError("22008", `timestamp out of range: "${text}"`);
-    }
-    return fitTimestamp(value, typmod);
-  },
+  parse: (text, typmod, environment) => readTimestamp(text, typmod, environment, false),
 });
 
 export const timestamptzType: SqlType = defineType({
@@ -238,21 +184,7 @@ export const timestamptzType: SqlType = defineType({
   isPreferred: true,
   arrayOid: 1185,
   textOf: (value: bigint, environment) => timestamptzText(value, environment),
-  parse(text, typmod, environment) {
-    const parsed = readTime(text, "timestamp with time zone", environment);
-    if (parsed.type === "current" && parsed.days === undefined)
-      return fitTimestamp(environment.transactionTimestamp, typmod);
-    if (parsed.type === "epoch") return EPOCH;
-    const zone = "zone" in parsed ? parsed.zone : undefined;
-    const local = localTimestamp(parsed, environment, () => {
-      throw timeError("syntax", text, "timestamp with time zone");
-    });
-    const value = instantOf(local, environment, zone);
-    if (isFiniteTimestamp(value) && !isTimestampInRange(value)) {
-      throw new SqlError("22008", `timestamp out of range: "${text}"`);
-    }
-    return fitTimestamp(value, typmod);
-  },
+  parse: (text, typmod, environment) => readTimestamp(text, typmod, environment, true),
 });
 
 export const intervalType: SqlType = defineType({
@@ -274,6 +206,3 @@ export const intervalType: SqlType = defineType({
   typmodOf: intervalTypmod,
   modifierText: intervalModifier,
 });
-
-/** Seconds as a float to microseconds, as C's rint() does it. */
-export const microsOfSeconds = (seconds: number): number => roundEven(seconds * 1_000_000);

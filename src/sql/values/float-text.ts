@@ -3,6 +3,10 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/float.c and src/common/d2s.c, for the form.
  */
 import { SqlError } from "../sql-error.ts";
+import { trimSpaces } from "./ascii.ts";
+import { parseNumeric } from "./numeric-text.ts";
+import { Numeric } from "./numeric.ts";
+import { tenTo } from "./powers-of-ten.ts";
 
 const special = (value: number): string => (Number.isNaN(value) ? "NaN" : value > 0 ? "Infinity" : "-Infinity");
 
@@ -28,15 +32,16 @@ export function float4Text(value: number, extraDigits = 1): string {
 }
 
 /** As toExponential, which rounds a value halfway between two texts up instead of to the even digit. */
-function roundedToEven(value: number, digits: number): string {
+export function roundedToEven(value: number, digits: number): string {
   const text = value.toExponential(digits - 1);
   const [mantissa = "", exponent = "0"] = text.split("e");
   const last = Number(mantissa.at(-1));
-  if (last % 2 === 0) return text;
+  if (last % 2 === 0 || !value.toExponential(digits).includes("5e")) return text;
   const exact = value.toExponential(EXACT_DIGITS).split("e")[0]?.replace(/\D/g, "") ?? "";
-  return /^50*$/.test(exact.slice(digits)) ? `${mantissa.slice(0, -1)}${last - 1}e${exponent}` : text;
+  const isTie = /^50*$/.test(exact.slice(digits)) && exact.charAt(digits - 1) !== "9";
+  return isTie ? `${mantissa.slice(0, -1)}${last - 1}e${exponent}` : text;
 }
-/** A float4 that lies halfway between two short texts has fewer. */
+/** A float that lies halfway between two texts of up to 17 digits has fewer. */
 const EXACT_DIGITS = 40;
 
 function shortest8(value: number): string {
@@ -65,7 +70,7 @@ function isHalfway8(value: number, text: string): boolean {
 
 /** As C's %.*g. */
 function withDigits(value: number, digits: number): string {
-  const [mantissa = "", exponent = "0"] = value.toExponential(digits - 1).split("e");
+  const [mantissa = "", exponent = "0"] = roundedToEven(value, digits).split("e");
   const short = mantissa.includes(".") ? mantissa.replace(/\.?0+$/, "") : mantissa;
   return arrange(`${short}e${exponent}`, digits);
 }
@@ -93,14 +98,35 @@ const infinite = /^([+-]?)inf(?:inity)?$/i;
 export function parseFloatText(text: string, typeName: "double precision" | "real"): number {
   if (finite.test(text)) {
     const exact = Number(text);
-    const value = typeName === "real" ? Math.fround(exact) : exact;
+    const value = typeName === "real" ? nearestFloat4(exact, () => parseNumeric(text)) : exact;
     const isLost = !Number.isFinite(value) || (value === 0 && /[1-9]/.test(text.split(/e/i)[0] ?? ""));
-    if (isLost) throw new SqlError("22003", `"${text.trim()}" is out of range for type ${typeName}`);
+    if (isLost) throw new SqlError("22003", `"${trimSpaces(text)}" is out of range for type ${typeName}`);
     return value;
   }
-  const trimmed = text.trim();
+  const trimmed = trimSpaces(text);
   const infinity = infinite.exec(trimmed);
   if (infinity !== null) return infinity[1] === "-" ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
-  if (trimmed.toLowerCase() === "nan") return Number.NaN;
+  if (/^[+-]?nan$/i.test(trimmed)) return Number.NaN;
   throw new SqlError("22P02", `invalid input syntax for type ${typeName}: "${text}"`);
+}
+
+/** The exact value of a finite float. */
+export function exactNumeric(value: number): Numeric {
+  let scale = 0;
+  for (; !Number.isInteger(value); scale++) value *= 2;
+  return new Numeric(BigInt(value) * 5n ** BigInt(scale), scale);
+}
+
+/**
+ * Rounds a float8 that is itself rounded. If it lies exactly between two float4 values, the number that it was rounded
+ * from decides. `original` returns undefined if there is none.
+ */
+export function nearestFloat4(wide: number, original: () => Numeric | undefined): number {
+  const near = Math.fround(wide);
+  const other = 2 * wide - near;
+  const exact = near !== wide && Number.isFinite(other) && Math.fround(other) === other ? original() : undefined;
+  if (exact === undefined) return near;
+  const middle = exactNumeric(wide);
+  const difference = exact.coefficient * tenTo(middle.scale) - middle.coefficient * tenTo(exact.scale);
+  return difference === 0n ? near : difference > 0n ? Math.max(near, other) : Math.min(near, other);
 }

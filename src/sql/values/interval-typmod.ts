@@ -6,7 +6,7 @@
  */
 import { SqlError } from "../sql-error.ts";
 import { roundMicros } from "./date-time.ts";
-import { parseInterval } from "./interval-text.ts";
+import { parseInterval } from "./interval-parser.ts";
 import type { ValueSettings } from "./value-environment.ts";
 import { Interval } from "./sql-value.ts";
 
@@ -71,7 +71,9 @@ export function parseIntervalAs(text: string, typmod: number, settings: ValueSet
             : (range & MONTH) !== 0
               ? "month"
               : "year";
-  return fitInterval(parseInterval(text, unit, settings), typmod);
+  const isMinuteToSecond = range === (MINUTE | SECOND);
+  const isSqlStandard = settings.intervalStyle === "sql_standard";
+  return fitInterval(parseInterval(text, { defaultUnit: unit, isMinuteToSecond, isSqlStandard }), typmod);
 }
 
 /** Cuts off the fields below the range, and rounds the seconds. Fields above it stay. */
@@ -89,6 +91,7 @@ export function fitInterval(value: Interval, typmod: number): Interval {
     else if ((range & SECOND) === 0) micros -= micros % 60_000_000n;
   }
   if (precision !== FULL_PRECISION) micros = roundMicros(micros, precision);
+  if (BigInt.asIntN(64, micros) !== micros) throw new SqlError("22008", "interval out of range");
   return months === value.months && days === value.days && micros === value.micros
     ? value
     : new Interval(months + 0, days, micros);

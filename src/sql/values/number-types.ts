@@ -1,5 +1,6 @@
 /** boolean and the numbers. */
 import { SqlError } from "../sql-error.ts";
+import { trimSpaces } from "./ascii.ts";
 import { binaryView, defineType, fixedBytes } from "./define-type.ts";
 import { float4Text, float8Text, parseFloatText } from "./float-text.ts";
 import type { Numeric } from "./numeric.ts";
@@ -34,7 +35,7 @@ export const boolType: SqlType = defineType({
 
 /** Any beginning of a word that is no beginning of another. */
 function parseBoolean(text: string): boolean {
-  const word = text.trim().toLowerCase();
+  const word = trimSpaces(text).toLowerCase();
   const begins = (whole: string, least = 1): boolean => word.length >= least && whole.startsWith(word);
   if (begins("true") || begins("yes") || word === "on" || word === "1") return true;
   if (begins("false") || begins("no") || begins("off", 2) || word === "0") return false;

@@ -4,6 +4,7 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/numeric.c, for the scales of results.
  */
 import { SqlError } from "../sql-error.ts";
+import { roundedToEven } from "./float-text.ts";
 import { Numeric } from "./numeric.ts";
 import { checkedNumeric, numericOverflow, parseNumeric, rescale } from "./numeric-text.ts";
 import { digitCount, divideRounded, tenTo } from "./powers-of-ten.ts";
@@ -128,7 +129,7 @@ function boundedScale(wanted: number, ...scales: readonly number[]): number {
 export function truncateQuotient(a: Numeric, b: Numeric): Numeric {
   const special = specialQuotient(a, b);
   if (special !== undefined) return special;
-  return new Numeric(wholeQuotient(a, b), 0);
+  return checkedNumeric(wholeQuotient(a, b), 0);
 }
 
 function wholeQuotient(a: Numeric, b: Numeric): bigint {
@@ -148,7 +149,7 @@ export function remainderNumeric(a: Numeric, b: Numeric): Numeric {
 
 export function roundNumeric(value: Numeric, scale: number): Numeric {
   if (value.kind !== "finite") return value;
-  const to = Math.max(Math.min(scale, 16_383), -131_072);
+  const to = Math.max(Math.min(scale, 16_383), -131_073);
   const coefficient = rescale(value, to);
   return to >= 0 ? checkedNumeric(coefficient, to) : checkedNumeric(coefficient * tenTo(-to), 0);
 }
@@ -182,7 +183,7 @@ export function numericOf(value: bigint | number): Numeric {
 export function numericOfFloat(value: number, digits: 15 | 6): Numeric {
   if (Number.isNaN(value)) return Numeric.NAN;
   if (!Number.isFinite(value)) return infinity(value);
-  const rounded = value.toPrecision(digits);
+  const rounded = roundedToEven(value, digits);
   const parsed = parseNumeric(rounded) ?? Numeric.ZERO; // it is a number's text
   return withoutTrailingZeros(parsed);
 }

@@ -1,5 +1,6 @@
 /** Reads and writes numeric: text, the protocol's binary format, and the modifier of `numeric(p,s)`. */
 import { SqlError } from "../sql-error.ts";
+import { trimSpaces } from "./ascii.ts";
 import { Numeric } from "./numeric.ts";
 import { digitCount, divideRounded, tenTo } from "./powers-of-ten.ts";
 
@@ -28,7 +29,7 @@ const NEGATIVE_LONG = -LONG; // made once: it takes 50 kB
 
 /** Undefined for text that is not a number. */
 export function parseNumeric(text: string): Numeric | undefined {
-  const trimmed = text.trim();
+  const trimmed = trimSpaces(text);
   const match = FINITE.exec(trimmed);
   if (match === null) return parseSpecial(trimmed);
   const [, sign = "", whole = "", fraction = "", exponentText] = match;

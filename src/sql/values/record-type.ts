@@ -24,7 +24,7 @@ export interface CompositeType extends SqlType {
   readonly fields: readonly CompositeField[];
 }
 
-const needsQuotes = /^$|[(),"\\\s]/;
+const needsQuotes = /^$|[(),"\\ \t-\r]/;
 
 function recordText({ fields, typeOids }: SqlRecord, environment: ValueEnvironment, types: SqlTypes): string {
   const texts = fields.map((field, i) => {
@@ -149,13 +149,13 @@ const malformed = (text: string, detail: string): SqlError =>
 
 /** Undefined for an empty field, which is NULL. */
 function fieldTexts(text: string): readonly (string | undefined)[] {
-  const inner = /^\s*\(([^]*)\)\s*$/.exec(text)?.[1];
+  const inner = /^[ \t-\r]*\(([^]*)\)[ \t-\r]*$/.exec(text)?.[1];
   if (inner === undefined) {
-    throw malformed(text, /^\s*\(/.test(text) ? "Unexpected end of input." : "Missing left parenthesis.");
+    throw malformed(text, /^[ \t-\r]*\(/.test(text) ? "Unexpected end of input." : "Missing left parenthesis.");
   }
   const fields: (string | undefined)[] = [];
   // `"a""b"` counts as two quoted parts here: with `""` as a part of one, a forgotten quote would be tried in 2^n ways.
-  const pattern = /((?:"(?:[^"\\]|\\[^])*"|\\[^]|[^",\\])*)(,|$)/y;
+  const pattern = /((?:"(?:[^"\\]|\\[^])*"|\\[^]|[^",)\\])*)(,|$)/y;
   for (let isLast = false; !isLast; ) {
     const match = pattern.exec(inner);
     if (match === null) throw malformed(text, "Unexpected end of input.");

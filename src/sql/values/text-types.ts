@@ -149,7 +149,9 @@ export const nameType: SqlType = defineType({
   parse: (text) => nameOfText(text.slice(0, 4 * NAME_BYTES_MAX)),
 });
 
-/** One byte, for the catalogs: pg_class.relkind. */
+const charOfByte = (byte = 0): string => (byte === 0 ? "" : String.fromCharCode(byte));
+
+/** One byte, kept as the character with that code. For the catalogs: pg_class.relkind. */
 export const charType: SqlType = defineType({
   ...plainText,
   oid: 18,
@@ -158,8 +160,11 @@ export const charType: SqlType = defineType({
   category: "Z",
   length: 1,
   arrayOid: 1002,
+  textOf: (value: string) => (value < "\x80" ? value : `\\${value.charCodeAt(0).toString(8)}`),
   parse: (text) =>
-    /^\\[0-3][0-7]{2}/.test(text) ? String.fromCharCode(Number.parseInt(text.slice(1, 4), 8)) : text.slice(0, 1),
+    charOfByte(/^\\[0-3][0-7]{2}$/.test(text) ? Number.parseInt(text.slice(1), 8) : utf8(text.slice(0, 2))[0]),
+  binaryOf: (value: string) => Uint8Array.of(value.charCodeAt(0)),
+  readBinary: (bytes) => charOfByte(binaryView(bytes, 1).getUint8(0)),
 });
 
 /** A literal whose type is not decided yet: `'abc'`. */
@@ -196,7 +201,10 @@ export const byteaType: SqlType = defineType({
 });
 
 function parseBytes(text: string): Uint8Array {
-  if (text.startsWith("\\x")) return parseHex(text.slice(2));
+  return text.startsWith("\\x") ? parseHex(text.slice(2)) : parseEscapedBytes(text);
+}
+
+export function parseEscapedBytes(text: string): Uint8Array {
   const invalid = (): SqlError => new SqlError("22P02", "invalid input syntax for type bytea");
   if (!text.includes("\\")) return utf8(text);
   const escaped = text.split("\\\\").map((part) => part.split("\\"));
@@ -204,11 +212,9 @@ function parseBytes(text: string): Uint8Array {
   for (const [i, parts] of escaped.entries()) {
     if (i > 0) out.push(0x5c);
     for (const [k, part] of parts.entries()) {
-      if (k === 0) out.push(...utf8(part));
-      else {
-        if (!/^[0-3][0-7]{2}/.test(part)) throw invalid();
-        out.push(Number.parseInt(part.slice(0, 3), 8), ...utf8(part.slice(3)));
-      }
+      if (k > 0 && !/^[0-3][0-7]{2}/.test(part)) throw invalid();
+      if (k > 0) out.push(Number.parseInt(part.slice(0, 3), 8));
+      for (const byte of utf8(k === 0 ? part : part.slice(3))) out.push(byte);
     }
   }
   return Uint8Array.from(out);
@@ -216,7 +222,7 @@ function parseBytes(text: string): Uint8Array {
 
 /** Also for `decode(text, 'hex')`. Spaces between bytes are allowed. */
 export function parseHex(text: string): Uint8Array {
-  const digits = /\s/.test(text) ? text.replace(/[ \n\t\r]+/g, "") : text;
+  const digits = /\s/.test(text) ? text.replace(/[ \n\t\r]+|([^].?)/gs, "$1") : text;
   const wrong = /[^\da-f]/i.exec(digits);
   if (wrong !== null) throw new SqlError("22023", `invalid hexadecimal digit: "${wrong[0]}"`);
   if (digits.length % 2 !== 0) throw new SqlError("22023", "invalid hexadecimal data: odd number of digits");

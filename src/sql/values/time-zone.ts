@@ -6,6 +6,7 @@
  */
 import type { TimeZones, ZoneOffset } from "../../ports/time-zones.ts";
 import { SqlError } from "../sql-error.ts";
+import { asciiUpper } from "./ascii.ts";
 import { parsePosixZone } from "./posix-zone.ts";
 
 /** Seconds from 1970 to 2000. */
@@ -13,6 +14,10 @@ export const UNIX_TO_2000 = 946_684_800;
 const SPAN_SECONDS = 2 ** 20;
 const SPANS_MAX = 4_096;
 const DAY = 86_400;
+/** No zone changes its offset before this. */
+const YEAR_1800 = -73_048 * DAY;
+/** After 400 years the calendar repeats, with its weekdays. */
+const CYCLE = 146_097 * DAY;
 
 /** A time zone in use. Instants are seconds since 2000-01-01 00:00 UTC. */
 export interface Zone {
@@ -37,7 +42,9 @@ class NamedZone implements Zone {
     this.#ask = (seconds) => zones.at(name, seconds + UNIX_TO_2000);
   }
 
-  at(seconds: number): ZoneOffset {
+  at(instant: number): ZoneOffset {
+    // Timestamps have a wider range than the port's dates.
+    const seconds = instant < 2 * CYCLE ? Math.max(instant, YEAR_1800) : CYCLE + (instant % CYCLE);
     const index = Math.floor(seconds / SPAN_SECONDS);
     let span = this.#spans.get(index);
     if (span === undefined) {
@@ -66,10 +73,14 @@ class NamedZone implements Zone {
 /** The abbreviation may take long to find, and hardly ever changes alone. */
 const isSame = (a: ZoneOffset, b: ZoneOffset): boolean => a.eastSeconds === b.eastSeconds;
 
-export function fixedZone(eastSeconds: number, name: string, abbreviation: string): Zone {
-  const offset = { eastSeconds, abbreviation };
-  return { name, at: () => offset };
+export function fixedZone(eastSeconds: number): Zone {
+  const offset = { eastSeconds, abbreviation: "" };
+  return { name: "", at: () => offset };
 }
+
+/** Compares the local mean time of 1800 with a winter and a summer. */
+export const hasOneOffset = (zone: Zone): boolean =>
+  [0, 182 * DAY].every((seconds) => isSame(zone.at(seconds), zone.at(YEAR_1800)));
 
 const zonesOfPort = new WeakMap<TimeZones, Map<string, Zone>>();
 const ZONES_MAX = 2_000;
@@ -96,7 +107,7 @@ export function zoneOf(zones: TimeZones, text: string): Zone {
 }
 
 function posixZone(text: string): Zone | undefined {
-  const name = text.replace(/[a-z]+/g, (letters) => letters.toUpperCase());
+  const name = asciiUpper(text);
   const at = parsePosixZone(name);
   return at === undefined ? undefined : { name, at };
 }
@@ -134,16 +145,46 @@ export function offsetOfLocal(zone: Zone, localSeconds: number): number {
   return Math.min(before, after);
 }
 
-/** Minutes east of Greenwich, as PostgreSQL's default set has them. */
-const abbreviations =
-  "ACDT 630 ACSST 630 ACST 570 ACT -300 ACWST 525 ADT -180 AEDT 660 AESST 660 AEST 600 AFT 270 AKDT -480 AKST -540 ALMST 420 ALMT 360 AMST 240 AMT -240 ANAST 720 ANAT 720 ARST -180 ART -180 AST -240 AWSST 540 AWST 480 AZOST 0 AZOT -60 AZST 240 AZT 240 BDST 120 BDT 360 BNT 480 BORT 480 BOT -240 BRA -180 BRST -120 BRT -180 BST 60 BTT 360 CADT 630 CAST 570 CCT 480 CDT -300 CEST 120 CET 60 CETDST 120 CHADT 825 CHAST 765 CHUT 600 CKT -600 CLST -180 CLT -180 COT -300 CST -360 CXT 420 DAVT 420 DDUT 600 EASST -300 EAST -300 EAT 180 EDT -240 EEST 180 EET 120 EETDST 180 EGST 0 EGT -60 EST -300 FET 180 FJST 780 FJT 720 FKST -180 FKT -180 FNST -60 FNT -120 GALT -360 GAMT -540 GEST 240 GET 240 GFT -180 GILT 720 GMT 0 GYT -240 HKT 480 HST -600 ICT 420 IDT 180 IOT 360 IRKST 480 IRKT 480 IRT 210 IST 120 JAYT 540 JST 540 KDT 600 KGST 360 KGT 360 KOST 660 KRAST 420 KRAT 420 KST 540 LHDT 660 LHST 630 LIGT 600 LINT 840 LKT 330 MAGST 660 MAGT 660 MART -570 MAWT 300 MDT -360 MEST 120 MESZ 120 MET 60 METDST 120 MEZ 60 MHT 720 MMT 390 MPT 600 MSD 240 MSK 180 MST -420 MUST 300 MUT 240 MVT 300 MYT 480 NDT -150 NFT -210 NOVST 420 NOVT 420 NPT 345 NST -210 NUT -660 NZDT 780 NZST 720 NZT 720 OMSST 360 OMST 360 PDT -420 PET -300 PETST 720 PETT 720 PGT 600 PHT 480 PKST 360 PKT 300 PMDT -120 PMST -180 PONT 660 PST -480 PWT 540 PYST -180 PYT -180 RET 240 SADT 630 SAST 120 SCT 240 SGT 480 TAHT -600 TFT 300 TJT 300 TKT 780 TMT 300 TOT 780 TRUT 600 TVT 720 UCT 0 ULAST 540 ULAT 480 UT 0 UTC 0 UYST -120 UYT -180 UZST 360 UZT 300 VET -240 VLAST 600 VLAT 600 VOLT 180 VUT 660 WADT 480 WAKT 720 WAST 420 WAT 60 WDT 540 WET 0 WETDST 60 WFT 720 WGST -120 WGT -180 XJT 360 YAKST 540 YAKT 540 YAPT 600 YEKST 360 YEKT 300 Z 0 ZULU 0";
+/** Minutes east of Greenwich, or the zone to follow where the meaning has changed over time, as in PostgreSQL. */
+const abbreviations = `
+  ACDT=630 ACSST=630 ACST=570 ACT=-300 ACWST=525 ADT=-180 AEDT=660 AESST=660 AEST=600 AFT=270 AKDT=-480 AKST=-540
+  ALMST=420 ALMT=360 AMST=Asia/Yerevan AMT=-240 ANAST=Asia/Anadyr ANAT=Asia/Anadyr ARST=America/Argentina/Buenos_Aires
+  ART=America/Argentina/Buenos_Aires AST=-240 AWSST=540 AWST=480 AZOST=0 AZOT=-60 AZST=Asia/Baku AZT=Asia/Baku
+  BDST=120 BDT=360 BNT=480 BORT=480 BOT=-240 BRA=-180 BRST=-120 BRT=-180 BST=60 BTT=360 CADT=630 CAST=570 CCT=480
+  CDT=-300 CEST=120 CET=60 CETDST=120 CHADT=825 CHAST=765 CHUT=600 CKT=Pacific/Rarotonga CLST=-180
+  CLT=America/Santiago COT=-300 CST=-360 CXT=420 DAVT=Antarctica/Davis DDUT=600 EASST=Pacific/Easter
+  EAST=Pacific/Easter EAT=180 EDT=-240 EEST=180 EET=120 EETDST=180 EGST=0 EGT=-60 EST=-300 FET=180 FJST=780 FJT=720
+  FKST=Atlantic/Stanley FKT=Atlantic/Stanley FNST=-60 FNT=-120 GALT=-360 GAMT=-540 GEST=Asia/Tbilisi GET=Asia/Tbilisi
+  GFT=-180 GILT=720 GMT=0 GYT=America/Guyana HKT=480 HST=-600 ICT=420 IDT=180 IOT=Indian/Chagos IRKST=Asia/Irkutsk
+  IRKT=Asia/Irkutsk IRT=210 IST=120 JAYT=540 JST=540 KDT=600 KGST=360 KGT=Asia/Bishkek KOST=Pacific/Kosrae
+  KRAST=Asia/Krasnoyarsk KRAT=Asia/Krasnoyarsk KST=540 LHDT=Australia/Lord_Howe LHST=630 LIGT=600
+  LINT=Pacific/Kiritimati LKT=Asia/Colombo MAGST=Asia/Magadan MAGT=Asia/Magadan MART=-570 MAWT=Antarctica/Mawson
+  MDT=-360 MEST=120 MESZ=120 MET=60 METDST=120 MEZ=60 MHT=720 MMT=390 MPT=600 MSD=240 MSK=Europe/Moscow MST=-420
+  MUST=300 MUT=240 MVT=300 MYT=480 NDT=-150 NFT=-210 NOVST=Asia/Novosibirsk NOVT=Asia/Novosibirsk NPT=345 NST=-210
+  NUT=Pacific/Niue NZDT=780 NZST=720 NZT=720 OMSST=Asia/Omsk OMST=Asia/Omsk PDT=-420 PET=-300 PETST=Asia/Kamchatka
+  PETT=Asia/Kamchatka PGT=600 PHT=480 PKST=360 PKT=300 PMDT=-120 PMST=-180 PONT=660 PST=-480 PWT=540 PYST=-180
+  PYT=America/Asuncion RET=240 SADT=630 SAST=120 SCT=240 SGT=Asia/Singapore TAHT=-600 TFT=300 TJT=300
+  TKT=Pacific/Fakaofo TMT=Asia/Ashgabat TOT=780 TRUT=600 TVT=720 UCT=0 ULAST=540 ULAT=Asia/Ulaanbaatar UT=0 UTC=0
+  UYST=-120 UYT=-180 UZST=360 UZT=300 VET=America/Caracas VLAST=Asia/Vladivostok VLAT=Asia/Vladivostok
+  VOLT=Europe/Volgograd VUT=660 WADT=480 WAKT=720 WAST=420 WAT=60 WDT=540 WET=0 WETDST=60 WFT=720 WGST=-120 WGT=-180
+  XJT=360 YAKST=Asia/Yakutsk YAKT=Asia/Yakutsk YAPT=600 YEKST=360 YEKT=Asia/Yekaterinburg Z=0 ZULU=0`;
 
-let offsets: ReadonlyMap<string, number> | undefined;
+let meanings: ReadonlyMap<string, string> | undefined;
 
-/** Seconds east of Greenwich for `CET`, `PST`, `Z`. They beat zones of the same name. */
-export function offsetOfAbbreviation(text: string): number | undefined {
-  offsets ??= new Map(
-    [...abbreviations.matchAll(/([A-Z]+) (-?\d+)/g)].map(([, name = "", minutes]) => [name, Number(minutes) * 60]),
+/** From 2011-01-01, Moscow has only had standard time. */
+const MOSCOW_STANDARD_SINCE = 4_018 * DAY;
+
+/** The zone of an abbreviation such as `CET`, `PST` or `Z`. It takes precedence over a zone of the same name. */
+export function findAbbreviation(zones: TimeZones, text: string): Zone | undefined {
+  meanings ??= new Map(
+    Array.from(abbreviations.matchAll(/(\w+)=(\S+)/g), ([, name = "", meaning = ""]) => [name, meaning]),
   );
-  return offsets.get(text.toUpperCase());
+  const name = asciiUpper(text);
+  const meaning = meanings.get(name);
+  if (meaning === undefined) return undefined;
+  if (!meaning.includes("/")) return fixedZone(Number(meaning) * 60);
+  const zone = findZone(zones, meaning);
+  // Moscow's summer time has its own abbreviation, MSD.
+  if (name !== "MSK" || zone === undefined) return zone;
+  return { name, at: (seconds) => zone.at(Math.max(seconds, MOSCOW_STANDARD_SINCE)) };
 }

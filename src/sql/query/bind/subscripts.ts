@@ -5,8 +5,8 @@ import { as, nameOf } from "../../syntax/node-tag.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression, Subscript } from "../bound/bound-tree.ts";
 import type { Binding } from "./binding.ts";
-import { coerce, isUnknown } from "./coercion.ts";
-import { operation } from "./operations.ts";
+import { namedCall } from "./calls.ts";
+import { coerce } from "./coercion.ts";
 import type { Scope } from "./scope.ts";
 
 export function bindSubscripts(
@@ -36,18 +36,18 @@ function subscripted(binding: Binding, scope: Scope, e: Expression, nodes: reado
   const bind = (node: Node | undefined): Expression | undefined =>
     node && binding.binders.expression(binding, scope, node);
   if (e.dataType.name === "jsonb") {
-    return nodes.reduce((at, node) => {
+    const text = binding.type("text");
+    const steps = nodes.map((node) => {
       const { is_slice, uidx } = as(node, "A_Indices") ?? {};
       if (is_slice === true) throw binding.error("42804", "jsonb subscript does not support slices", e.location);
       const key = bind(uidx) as Expression;
-      return operation(
-        binding,
-        "->",
-        at,
-        isUnknown(key) ? (coerce(binding, key, binding.type("text")) ?? key) : key,
-        e.location,
-      );
-    }, e);
+      const isValid = [text, binding.type("int4")].some((type) => coerce(binding, key, type) !== undefined);
+      const step = isValid ? coerce(binding, key, text, { context: "explicit" }) : undefined;
+      if (step !== undefined) return step;
+      throw binding.error("42804", `subscript type ${key.dataType.sqlName} is not supported`, key.location);
+    });
+    // The container decides whether a step is a key or an index: j['1'] and j[1] are the same.
+    return namedCall(binding, scope, "jsonb_extract_path", [e, ...steps], e.location);
   }
   const { element } = e.dataType;
   if (element === undefined) {

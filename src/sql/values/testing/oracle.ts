@@ -18,9 +18,9 @@ export class Oracle {
     this.#client = client;
   }
 
-  static async open(settings: Readonly<Record<string, string>> = {}): Promise<Oracle> {
-    const { url } = await sharedPostgres();
-    const client = new pg.Client({ connectionString: url });
+  /** Without `url`, the database `postgres` of the shared server, which has the locale C. */
+  static async open(settings: Readonly<Record<string, string>> = {}, url?: string): Promise<Oracle> {
+    const client = new pg.Client({ connectionString: url ?? (await sharedPostgres()).url });
     await client.connect();
     await client.query(FUNCTION);
     for (const [name, value] of Object.entries({ timezone: "UTC", ...settings })) {
