@@ -384,3 +384,13 @@ test("job() refuses functions that nobody would wait for", () => {
     }),
   ).toThrow("`reduce` must be a plain function");
 });
+
+test("a function that returns a promise fails the job, also with badRecords", () => {
+  const later = (): unknown => Promise.reject(new Error("late"));
+  for (const max of [0, 5]) {
+    const mapping = job({ input: lines(), map: later, badRecords: { max } });
+    expect(() => runInline(mapping, { input: "a\n" })).toThrow("`map` returned a promise");
+  }
+  const reducing = job({ input: lines(), map: (line, emit) => emit(line, 1), reduce: later });
+  expect(() => runInline(reducing, { input: "a\n" })).toThrow("`reduce` returned a promise");
+});

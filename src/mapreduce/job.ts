@@ -3,6 +3,7 @@
  * program, or the tasks of `althing job run`.
  */
 import { AlthingError } from "../base/errors.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
 import type { Aggregate } from "./aggregates.ts";
 import { type Codec, f64, type KeyCodec, str } from "./codecs.ts";
 import type { Values } from "./engine/groups.ts";
@@ -166,6 +167,7 @@ export function job<R, K = string, V = number>(options: JobOptions<R, K, V>): Jo
       throw invalid(`"${output}" in \`outputs\` cannot be the name of a folder: use letters, digits and "-"`);
     if (path !== undefined) throw invalid(`"${output}" in \`outputs\` has a path, and is in the folder of \`output\``);
   }
+  checkKnownOptions("define the job: badRecords", badRecords, ["max"]);
   if (!(badRecords.max >= 0)) throw invalid("`badRecords.max` must be a number from 0");
   if (
     reduce === undefined &&

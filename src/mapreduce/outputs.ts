@@ -54,7 +54,8 @@ export function csv(path?: string): OutputFormat {
         const cell = textOf(field);
         return /[",\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;
       });
-      putLine(out, cells.join(","));
+      const row = cells.join(",");
+      putLine(out, row === "" ? '""' : row); // readers skip a blank line
     },
   };
 }

@@ -397,4 +397,82 @@ export const mapreduceMutants: readonly Mutant[] = [
     edits: [{ file: "src/mapreduce/master/job-machine.ts", find: "    task.failedOn.add(node);\n", replace: "" }],
     why: "one node with a full disk uses up all attempts of a task",
   },
+  {
+    name: "duplicate-key-at-the-start-of-a-batch",
+    engine: "unit",
+    invariant: "mapreduce Y1",
+    test: "src/mapreduce/row-output.test.ts",
+    edits: [
+      {
+        file: "src/mapreduce/row-output.ts",
+        find: "if (keys.has(name)) throw",
+        replace: "if (keys.has(name) && rows.length < most.rows) throw",
+      },
+    ],
+    why: "a record silently replaces the last row of the previous batch",
+  },
+  {
+    name: "only-one-batch-of-rows-withdrawn",
+    engine: "unit",
+    invariant: "mapreduce Y4",
+    test: "src/mapreduce/row-output.test.ts",
+    edits: [{ file: "src/mapreduce/row-output.ts", find: "prefix, PART.rows + 1)", replace: "prefix, PART.rows)" }],
+    why: "a failed job removes only its first 500 rows",
+  },
+  {
+    name: "run-of-a-map-removed-by-a-deep-merge",
+    engine: "unit",
+    invariant: "mapreduce M1",
+    test: "src/mapreduce/engine/reduce-task.test.ts",
+    edits: [
+      {
+        file: "src/mapreduce/engine/merge.ts",
+        find: "if (isOwned || !inputs.has(run))",
+        replace: "if (isOwned || depth > 0 || !inputs.has(run))",
+      },
+    ],
+    why: "a reduce deletes a map's run, which its next attempt needs",
+  },
+  {
+    name: "only-one-page-skipped-in-a-frame",
+    engine: "unit",
+    invariant: "mapreduce F1",
+    test: "src/client/jobs/record-starts.test.ts",
+    edits: [
+      { file: "src/client/jobs/input-pages.ts", find: "left = Math.max(0, left - page.length);", replace: "left = 0;" },
+    ],
+    why: "a split of a compressed file starts too early and repeats records",
+  },
+  {
+    name: "partition-one-past-the-last",
+    engine: "unit",
+    invariant: "mapreduce P1",
+    test: "src/mapreduce/inline.test.ts",
+    edits: [
+      { file: "src/mapreduce/engine/partitioner.ts", find: "partition < count)", replace: "partition <= count)" },
+    ],
+    why: "records go to a partition that no reduce reads",
+  },
+  {
+    name: "field-ends-stale-after-a-wide-quoted-row",
+    engine: "unit",
+    invariant: "mapreduce F1",
+    test: "src/mapreduce/formats/formats.test.ts",
+    edits: [{ file: "src/mapreduce/formats/byte-csv.ts", find: "          ends = this.#ends;\n", replace: "" }],
+    why: "a row after a wide quoted row gets the field boundaries of that row",
+  },
+  {
+    name: "encoded-records-copied-as-bytes",
+    engine: "unit",
+    invariant: "mapreduce G1",
+    test: "src/mapreduce/engine/reduce-task.test.ts",
+    edits: [
+      {
+        file: "src/mapreduce/engine/reduce-task.ts",
+        find: "(key === bytesCodec || key === slice) && (value === bytesCodec || value === slice)",
+        replace: "key === bytesCodec || key === slice",
+      },
+    ],
+    why: "the fast path writes encoded values that the plain path rejects",
+  },
 ];

@@ -1,5 +1,5 @@
 /** Input that is packed, damaged, or changes while a task reads it. */
-import { appendFile, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { appendFile, mkdir, mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { constants, gzipSync, zstdCompressSync } from "node:zlib";
@@ -58,4 +58,18 @@ test("a local file that changes gives no further page, also before its end", asy
   await appendFile(path, "more");
   await expect(pages.next()).rejects.toThrow("it has changed");
   await rm(folder, { recursive: true });
+});
+
+test("a local directory is listed through symbolic links, and a cycle ends", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "althing-links-"));
+  const at = (name: string): string => join(directory, name);
+  for (const name of ["input/_hidden", "elsewhere"]) await mkdir(at(name), { recursive: true });
+  for (const name of ["input/a", "input/_hidden/b", "elsewhere/ü"]) await writeFile(at(name), "");
+  await symlink(at("elsewhere"), at("input/linked"));
+  await symlink(at("input"), at("elsewhere/back"));
+  for (const path of [at("input"), at("input/**")]) {
+    const files = await new LocalStorage().list(path);
+    expect(files.map((file) => file.path)).toEqual([at("input/a"), at("input/linked/ü")]);
+  }
+  await rm(directory, { recursive: true });
 });

@@ -1,6 +1,6 @@
 /** Files of this machine. Reads are synchronous: a task has nothing else to do, and a page from the cache takes less time than a promise. */
 import { closeSync, createReadStream, fstatSync, openSync, readSync } from "node:fs";
-import { copyFile, mkdir, open, readdir, rename, rm, stat, unlink } from "node:fs/promises";
+import { copyFile, mkdir, open, readdir, realpath, rename, rm, stat, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 import { fixedPart, isHidden, type JobStorage, patternOf, type StoredFile } from "../../mapreduce/job-storage.ts";
@@ -86,12 +86,18 @@ export class LocalStorage implements JobStorage {
   }
 }
 
-async function below(folder: string): Promise<readonly string[]> {
-  const entries = await readdir(folder, { recursive: true, withFileTypes: true });
-  return entries
-    .filter((entry) => !entry.isDirectory())
-    .map((entry) => join(entry.parentPath, entry.name).slice(join(folder, "x").length - 1))
-    .filter((name) => !isHidden(name));
+/** The visible files below a directory, relative to it. Symbolic links are followed, except those that form a cycle. */
+async function below(directory: string, ancestors: readonly string[] = []): Promise<readonly string[]> {
+  const real = await realpath(directory);
+  if (ancestors.includes(real)) return [];
+  const names: string[] = [];
+  for (const entry of await readdir(directory, { withFileTypes: true })) {
+    if (isHidden(entry.name)) continue;
+    const path = join(directory, entry.name);
+    if (!(entry.isSymbolicLink() ? await stat(path) : entry).isDirectory()) names.push(entry.name);
+    else for (const name of await below(path, [...ancestors, real])) names.push(join(entry.name, name));
+  }
+  return names;
 }
 
 async function infos(paths: readonly string[]): Promise<readonly StoredFile[]> {

@@ -20,6 +20,7 @@ import {
   functionError,
   OutputWriter,
   reasonOf,
+  rejectPromise,
   TaskCounters,
   type TaskIdentity,
   taskContext,
@@ -173,11 +174,13 @@ export class MapTask {
       return {
         bad,
         record: (record) => {
+          let result: unknown;
           try {
-            this.#job.map(record, emit, context);
+            result = this.#job.map(record, emit, context);
           } catch (error) {
             bad(reasonOf(error), shown(record), error);
           }
+          if (result !== undefined) rejectPromise("map", result);
           this.#recordCount++;
           pulse?.();
         },
@@ -189,12 +192,14 @@ export class MapTask {
       record: (record) => {
         staged.length = 0;
         stagedNamed.length = 0;
+        let result: unknown;
         try {
-          this.#job.map(record, stage, context);
+          result = this.#job.map(record, stage, context);
         } catch (error) {
           bad(reasonOf(error), shown(record), error);
           return;
         }
+        if (result !== undefined) rejectPromise("map", result);
         this.#guard(`write what the map has emitted for the record at ${offset()} of ${path}`, () => {
           for (let i = 0; i < staged.length; i += 2) emit(staged[i], staged[i + 1]);
           for (const [name, key, value] of stagedNamed) this.#named.write(name, key, value);

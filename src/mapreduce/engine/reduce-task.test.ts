@@ -4,15 +4,15 @@ import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
 import { CRC32_POLYNOMIAL, crc32With } from "../../base/crc.ts";
 import { runToEnd } from "../../base/slices.ts";
-import { bytes } from "../codecs.ts";
+import { bytes, type Codec, str } from "../codecs.ts";
 import { fixed } from "../formats/binary.ts";
 import { identityReduce } from "../identity-reduce.ts";
 import { type AnyJob, job, type Reduce } from "../job.ts";
 import { binary } from "../outputs.ts";
-import { defaultEngineOptions, type EngineOptions } from "./map-output.ts";
+import { defaultEngineOptions, type EngineOptions, MapOutput } from "./map-output.ts";
 import { MapTask } from "./map-task.ts";
 import { hashPartitioner } from "./partitioner.ts";
-import { reduceTask } from "./reduce-task.ts";
+import { openMerge, reduceTask } from "./reduce-task.ts";
 import { MemoryRunStore } from "./run-store.ts";
 import { shufflePlan } from "./shuffle-plan.ts";
 import type { Counters } from "./task.ts";
@@ -60,4 +60,53 @@ test("identityReduce copies records as the function writes them", () => {
       expect(expected.output).toEqual(inOrder.flatMap((one) => [...one]));
     }),
   );
+});
+
+test("identityReduce does not copy a key or value whose codec is not plain bytes", () => {
+  for (const [key, value] of [
+    [str, bytes],
+    [bytes, str],
+  ] as const) {
+    const of = (codec: Codec<string> | Codec<Uint8Array>): unknown => (codec === str ? "é" : Uint8Array.of(1));
+    const copying = job<unknown, unknown, unknown>({
+      input: fixed(1),
+      key,
+      value,
+      map: (_, emit) => emit(of(key), of(value)),
+      reduce: identityReduce,
+      output: binary(),
+    });
+    const plan = shufflePlan(copying);
+    const host = { runs: new MemoryRunStore(), crc32: crc32With(CRC32_POLYNOMIAL) };
+    const target = { append: () => undefined };
+    const destination = { type: "shuffle", plan, partitioner: hashPartitioner(1) } as const;
+    const task = new MapTask(copying, host, destination, target, identity, defaultEngineOptions);
+    task.feed([0], 0);
+    const input = { runs: task.finish().runs, partition: 0 };
+    const reducing = reduceTask(copying, host, plan, input, target, identity, defaultEngineOptions);
+    expect(() => runToEnd(reducing)).toThrow("Cannot write a string as bytes");
+  }
+});
+
+test("a second attempt of a reduce merges the same records, for any number of runs and any fan-in", () => {
+  const sorting = job({ input: fixed(1), key: bytes, map: (record, emit) => emit(record, 1), reduce: identityReduce });
+  const plan = shufflePlan(sorting as unknown as AnyJob);
+  for (const fanIn of [2, 3]) {
+    for (let count = 1; count <= 3 * fanIn ** 2 + 1; count++) {
+      const options = { ...defaultEngineOptions, memoryBytes: 1_000, blockBytes: 50, fanIn };
+      const host = { runs: new MemoryRunStore(), crc32: crc32With(CRC32_POLYNOMIAL) };
+      const runs = Array.from({ length: count }, (_, i) => {
+        const output = new MapOutput(host, plan, hashPartitioner(1), `map-${i}`, options);
+        output.add(Uint8Array.of(count - i), 1);
+        return output.finish();
+      }).flat();
+      for (const attempt of ["first", "second"]) {
+        const { records, close } = openMerge(host, plan, { runs, partition: 0 }, attempt, options);
+        const keys: unknown[] = [];
+        while (records.next()) keys.push(records.bytes[records.keyAt]);
+        close();
+        expect(keys).toEqual(Array.from({ length: count }, (_, i) => i + 1));
+      }
+    }
+  }
 });

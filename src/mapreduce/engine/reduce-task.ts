@@ -19,6 +19,7 @@ import {
   counterNames,
   functionError,
   OutputWriter,
+  rejectPromise,
   TaskCounters,
   type TaskIdentity,
   taskContext,
@@ -121,7 +122,9 @@ function* reduceGroups(
     const key = group.key;
     try {
       if (plan.aggregate === undefined) {
-        (reduce as Exclude<typeof reduce, { readonly tag: string }>)(key, group, emit, context); // it is no aggregate
+        const call: (...args: Parameters<Exclude<typeof reduce, { readonly tag: string }>>) => unknown =
+          reduce as Exclude<typeof reduce, { readonly tag: string }>; // it is no aggregate
+        rejectPromise("reduce", call(key, group, emit, context));
       } else {
         const shownKey = plan.groupBy === undefined ? key : (key as readonly unknown[]).slice(0, plan.groupBy);
         output.write(shownKey, plan.aggregate.finish(mergeAll(plan.aggregate, group)));

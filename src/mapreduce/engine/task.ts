@@ -143,3 +143,10 @@ function frameOf(error: Error): string | undefined {
   }
   return undefined;
 }
+
+/** Fails the job if a function returned a promise: the task does not wait for it, so what it emits later would be lost. */
+export function rejectPromise(name: "map" | "reduce", result: unknown): void {
+  if (!(result instanceof Promise)) return;
+  result.catch(() => undefined); // the job fails below, and an unhandled rejection would hide the reason
+  throw new AlthingError("JOB_FAILED", `Cannot run the job: \`${name}\` returned a promise, and must be synchronous`);
+}

@@ -5,10 +5,12 @@
  * Only the places of separators, quotes and line ends are looked at: `marks` finds them, 16 bytes at a time.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Input } from "../job.ts";
 import { MARKED_BYTES } from "../kernel/key-table.ts";
 import { textWords } from "../kernel/text-words.ts";
 import { Slice } from "../slice.ts";
+import { distinctNames } from "./csv.ts";
 import type { Format, Range, ReadOptions, RecordReader, RecordSink } from "./format.ts";
 import { LineBlocks, type LineTarget } from "./line-blocks.ts";
 
@@ -33,10 +35,9 @@ export interface ByteCsvOptions {
 }
 
 /** Rows as bytes: several times as fast as `csv()`. */
-export function byteCsv(
-  paths: string | readonly string[] = [],
-  { header = true, separator = "," }: ByteCsvOptions = {},
-): Input<ByteRow> {
+export function byteCsv(paths: string | readonly string[] = [], options: ByteCsvOptions = {}): Input<ByteRow> {
+  checkKnownOptions("read CSV", options, ["header", "separator"]);
+  const { header = true, separator = "," } = options;
   if (!/^[\0-\x7f]$/.test(separator) || '"\r\n'.includes(separator)) {
     throw new AlthingError(
       "REQUEST_INVALID",
@@ -47,7 +48,7 @@ export function byteCsv(
     name: "byte-csv",
     canSplit: true,
     headBytes: HEAD_BYTES,
-    open: (range, sink, options) => new ByteCsvReader(range, sink, options, { header, separator }),
+    open: (range, sink, read) => new ByteCsvReader(range, sink, read, { header, separator }),
   };
   return { format, paths: [paths].flat() };
 }
@@ -111,6 +112,8 @@ class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
   }
 
   tooLong(beginning: Uint8Array, length: number, offset: number): void {
+    if (this.#hasNames && this.#width === 0)
+      throw new AlthingError("JOB_FAILED", `Cannot read the header of ${this.#path}: it has ${length} bytes`);
     this.offset = offset;
     this.#sink.bad(`a line of ${length} bytes is too long`, shown(beginning, 0, beginning.length));
   }
@@ -237,10 +240,14 @@ class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
     this.#to = to;
     this.offset = offset;
     if (this.#width === 0) {
+      // A file whose rows end with CR alone would otherwise be read as one header and no rows.
+      if (bytes.subarray(from, to).includes(RETURN))
+        throw new AlthingError("JOB_FAILED", `Cannot read ${this.#path}: its first row contains a CR; use csv()`);
       this.#width = count;
       for (let i = 0; i < count; i++) this.#fields.push(new Slice());
       if (this.#hasNames) {
-        this.#columns = new Map(Array.from({ length: count }, (_, i) => [this.field(i).toString(), i]));
+        const names = distinctNames(Array.from({ length: count }, (_, i) => this.field(i).toString()));
+        this.#columns = new Map(names.map((name, i) => [name, i]));
         return;
       }
     }

@@ -1,8 +1,13 @@
 /**
- * Comma-separated values (RFC 4180). A quoted field may contain line ends, so a large file is read once more before the maps begin: `quoted-rows.ts` says why.
- * With `quotedNewlines: false` it is not, and a quote that is still open at a line's end is an error of that record.
+ * Comma-separated values (RFC 4180), read as Python's `csv` module does in strict mode: a quote is special only at the
+ * start of a field, and a row ends with LF, CR LF or CR. Blank lines are skipped. A quoted field may contain newlines, so
+ * a large file is scanned once before the maps start (`quoted-rows.ts`); `quotedNewlines: false` avoids the scan.
+ *
+ * A malformed row counts as one bad record for each of its lines, because an unmatched quote can enclose many valid rows.
+ * A malformed header fails the job.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Input } from "../job.ts";
 import type { Format, Range, ReadOptions, RecordReader, RecordSink } from "./format.ts";
 import { LineReader } from "./lines.ts";
@@ -18,18 +23,15 @@ export interface CsvOptions {
 
 /** The row of names must be within so many bytes. */
 const HEAD_BYTES = 64 * 1024;
-/** Of a row that is bad so much is shown. */
-const SHOWN_CHARACTERS = 1_000;
 
 export function csv(
   paths: string | readonly string[] | undefined,
   options: CsvOptions & { readonly header: false },
 ): Input<readonly string[]>;
 export function csv(paths?: string | readonly string[], options?: CsvOptions): Input<Readonly<Record<string, string>>>;
-export function csv(
-  paths: string | readonly string[] = [],
-  { header = true, separator = ",", quotedNewlines = true }: CsvOptions = {},
-): Input<unknown> {
+export function csv(paths: string | readonly string[] = [], options: CsvOptions = {}): Input<unknown> {
+  checkKnownOptions("read CSV", options, ["header", "separator", "quotedNewlines"]);
+  const { header = true, separator = ",", quotedNewlines = true } = options;
   if (separator.length !== 1 || '"\r\n'.includes(separator)) {
     throw new AlthingError(
       "REQUEST_INVALID",
@@ -40,8 +42,8 @@ export function csv(
     name: "csv",
     canSplit: true,
     headBytes: header ? HEAD_BYTES : 0,
-    ...(quotedNewlines ? { startsOf: (wanted, bytesMax) => new RowStarts(wanted, bytesMax) } : {}),
-    open: (range, sink, options) => new CsvReader(range, sink, { ...options, header, separator, quotedNewlines }),
+    ...(quotedNewlines ? { startsOf: (wanted, bytesMax) => new RowStarts(wanted, bytesMax, separator) } : {}),
+    open: (range, sink, read) => new CsvReader(range, sink, { ...read, header, separator, quotedNewlines }),
   };
   return { format, paths: [paths].flat() };
 }
@@ -61,12 +63,12 @@ class CsvReader implements RecordReader {
   constructor(range: Range, sink: RecordSink<unknown>, options: CsvReaderOptions) {
     this.#sink = sink;
     this.#options = options;
-    const { recordBytesMax, quotedNewlines, header, head, path } = options;
+    const { recordBytesMax, quotedNewlines, header, head, path, separator } = options;
     const target = {
       record: (row: string) => this.#line(row),
-      bad: (reason: string, raw: string) => sink.bad(reason, raw),
+      bad: (reason: string, raw: string) => this.#reject(reason, raw),
     };
-    this.#lines = new LineReader(range, recordBytesMax, target, quotedNewlines);
+    this.#lines = new LineReader(range, recordBytesMax, target, quotedNewlines ? { path, separator } : undefined);
     if (header && range.start > 0) this.#readNames(head, path);
   }
 
@@ -99,23 +101,49 @@ class CsvReader implements RecordReader {
   }
 
   #line(line: string): void {
-    if (quoteCount(line) % 2 === 0) return this.#row(line.endsWith("\r") ? line.slice(0, -1) : line);
-    const where = this.#options.quotedNewlines ? "file" : "line";
-    this.#sink.bad(`a quoted field is not closed at the end of the ${where}`, line.slice(0, SHOWN_CHARACTERS));
+    const text = line.endsWith("\r") ? line.slice(0, -1) : line;
+    if (text.includes('"') || text.includes("\r"))
+      for (let at = 0; at < text.length; ) at = this.#parseRow(text, at) + 1;
+    else if (text !== "") this.#row(text.split(this.#options.separator), text);
   }
 
-  #row(line: string): void {
-    const row = this.offset === 0 ? line.replace(/^\ufeff/, "") : line;
-    if (row === "") return;
-    const fields = this.#fieldsOf(row);
-    if (fields === undefined) {
-      this.#sink.bad("there is text behind a quoted field", row);
-    } else if (!this.#options.header) {
+  /** Delivers the row that starts at `text[start]`, and returns its end: an unquoted CR, or the end of `text`. */
+  #parseRow(text: string, start: number): number {
+    const { separator, quotedNewlines } = this.#options;
+    const fields: string[] = [];
+    let flaw: string | undefined;
+    let at = start;
+    for (; ; at++) {
+      const isQuoted = text[at] === '"';
+      if (isQuoted) {
+        let quote = text.indexOf('"', at + 1);
+        while (quote !== -1 && text[quote + 1] === '"') quote = text.indexOf('"', quote + 2);
+        if (quote === -1) {
+          const where = quotedNewlines ? "file" : "line";
+          this.#reject(`a quoted field is not closed at the end of the ${where}`, text.slice(start));
+          return text.length;
+        }
+        fields.push(text.slice(at + 1, quote).replaceAll('""', '"'));
+        at = quote + 1;
+      }
+      const from = at;
+      while (at < text.length && text[at] !== separator && text[at] !== "\r") at++;
+      if (!isQuoted) fields.push(text.slice(from, at));
+      else if (at > from) flaw = "there is text behind a quoted field";
+      if (text[at] !== separator) break;
+    }
+    if (flaw !== undefined) this.#reject(flaw, text.slice(start, at));
+    else if (at > start) this.#row(fields, text.slice(start, at));
+    return at;
+  }
+
+  #row(fields: readonly string[], row: string): void {
+    if (!this.#options.header) {
       this.#sink.record(fields);
     } else if (this.#columns === undefined) {
-      this.#columns = fields;
+      this.#columns = distinctNames(fields);
     } else if (fields.length !== this.#columns.length) {
-      this.#sink.bad(`it has ${fields.length} fields, and the header has ${this.#columns.length}`, row);
+      this.#reject(`it has ${fields.length} fields, and the header has ${this.#columns.length}`, row);
     } else {
       const record: Record<string, string> = Object.create(null) as Record<string, string>; // a column may be called __proto__
       for (let i = 0; i < fields.length; i++) record[this.#columns[i] ?? ""] = fields[i] ?? "";
@@ -123,40 +151,22 @@ class CsvReader implements RecordReader {
     }
   }
 
-  /** Undefined: something other than a separator follows a closing quote. */
-  #fieldsOf(row: string): readonly string[] | undefined {
-    const { separator } = this.#options;
-    if (!row.includes('"')) return row.split(separator);
-    const fields: string[] = [];
-    for (let at = 0; ; ) {
-      if (row[at] === '"') {
-        let field = "";
-        let from = at + 1;
-        for (;;) {
-          const quote = row.indexOf('"', from);
-          if (quote === -1) return undefined; // a quote inside of an unquoted field has upset the count
-          field += row.slice(from, quote);
-          at = quote + 1;
-          if (row[at] !== '"') break;
-          field += '"';
-          from = at + 1;
-        }
-        fields.push(field);
-        if (at < row.length && row[at] !== separator) return undefined;
-      } else {
-        const end = row.indexOf(separator, at);
-        fields.push(end === -1 ? row.slice(at) : row.slice(at, end));
-        at = end === -1 ? row.length : end;
-      }
-      if (at >= row.length) return fields;
-      at++;
-      if (at === row.length) return [...fields, ""];
-    }
+  #reject(reason: string, row: string): void {
+    const { header, path } = this.#options;
+    if (header && this.#columns === undefined)
+      throw new AlthingError("JOB_FAILED", `Cannot read the header of ${path}: ${reason}`);
+    for (const [line] of row.matchAll(/[^\r\n]+/g)) this.#sink.bad(reason, line);
   }
 }
 
-function quoteCount(line: string): number {
-  let count = 0;
-  for (let at = line.indexOf('"'); at !== -1; at = line.indexOf('"', at + 1)) count++;
-  return count;
+/** Column names in which a repeated name gets a suffix (`a`, `a_1`, `a_2`), so that no column hides another. */
+export function distinctNames(names: readonly string[]): readonly string[] {
+  const taken = new Set(names);
+  const suffixes = new Map<string, number>();
+  return names.map((name) => {
+    let suffix = suffixes.get(name) ?? 0;
+    while (suffix > 0 && taken.has(`${name}_${suffix}`)) suffix++;
+    suffixes.set(name, suffix + 1);
+    return suffix === 0 ? name : `${name}_${suffix}`;
+  });
 }

@@ -2,71 +2,14 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
-import type { Input } from "../job.ts";
 import { Slice } from "../slice.ts";
+import { read } from "../testing/read-splits.ts";
 import { files, fixed } from "./binary.ts";
 import { type ByteRow, byteCsv } from "./byte-csv.ts";
 import { byteLines } from "./byte-lines.ts";
 import { csv } from "./csv.ts";
 import { jsonl } from "./jsonl.ts";
 import { lines, words } from "./lines.ts";
-
-interface Read {
-  readonly records: unknown[];
-  readonly bad: string[];
-  readonly offsets: number[];
-}
-
-/** Reads a file in splits of `splitBytes`, each in pages of `pageBytes`. */
-function read(
-  input: Input<unknown>,
-  file: Uint8Array,
-  splitBytes: number,
-  pageBytes: number,
-  recordBytesMax = 1_000,
-): Read {
-  const out: Read = { records: [], bad: [], offsets: [] };
-  const { format } = input;
-  const size = format.canSplit ? splitBytes : Math.max(1, file.length);
-  const wanted = Array.from({ length: Math.ceil(file.length / size) }, (_, i) => i * size).slice(1);
-  const finder = format.startsOf?.(wanted, recordBytesMax);
-  for (let at = 0; finder !== undefined && at < file.length; at += pageBytes) {
-    if (!finder.push(file.subarray(at, at + pageBytes))) break;
-  }
-  const starts = [0, ...wanted.map((start, i) => (finder === undefined ? start : (finder.found[i] ?? file.length)))];
-  for (const [i, start] of starts.entries()) {
-    const end = starts[i + 1] ?? Number.POSITIVE_INFINITY;
-    const sink = {
-      record(record: unknown) {
-        out.records.push(kept(record));
-        out.offsets.push(reader.offset);
-      },
-      bad(reason: string) {
-        out.bad.push(reason);
-      },
-    };
-    const head = file.subarray(0, format.headBytes);
-    const reader = format.open({ start, end }, sink, { path: "f", recordBytesMax, head });
-    const page = new Uint8Array(pageBytes); // used again, as real ones are
-    for (let at = reader.from; at < file.length; at += pageBytes) {
-      const piece = file.subarray(at, at + pageBytes);
-      page.set(piece);
-      if (!reader.push(page.subarray(0, piece.length))) break;
-    }
-    reader.end();
-  }
-  return out;
-}
-
-/** What a map may keep: the rest is used again. */
-function kept(record: unknown): unknown {
-  if (record instanceof Uint8Array) return record.slice();
-  if (record instanceof Slice) return record.toString();
-  const isRow = typeof record === "object" && record !== null && "field" in record;
-  return isRow
-    ? { name: String((record as ByteRow).field("name")), n: String((record as ByteRow).field("n")) }
-    : record;
-}
 
 const cut = fc.record({ splitBytes: fc.integer({ min: 1, max: 40 }), pageBytes: fc.integer({ min: 1, max: 40 }) });
 
@@ -146,10 +89,98 @@ test("F1 Q1 csv() gives the same rows and errors however a file with quoted line
     fc.property(fc.string({ unit, maxLength: 50 }), fc.boolean(), cut, (text, header, { splitBytes, pageBytes }) => {
       const file = bytes(`${header ? "name,n\n" : ""}${text}`);
       const input = csv([], { header: header as false });
-      const whole = read(input, file, 1_000, 1_000, 12);
-      expect(read(input, file, splitBytes, pageBytes, 12)).toEqual(whole);
+      const outcome = (split: number, page: number): unknown => {
+        try {
+          return read(input, file, split, page, 12);
+        } catch (error) {
+          return String(error);
+        }
+      };
+      expect(outcome(splitBytes, pageBytes)).toEqual(outcome(1_000, 1_000));
     }),
     { numRuns: 2_000 },
+  );
+});
+
+test("csv() takes a quote inside an unquoted field as data", () => {
+  const file = utf8('item,count\nhose 3" wide,1\nwasher,2\n');
+  expect(read(csv(), file, 7, 3).records).toEqual([
+    { item: 'hose 3" wide', count: "1" },
+    { item: "washer", count: "2" },
+  ]);
+});
+
+test("csv() counts each line that an unmatched quote encloses as a bad record", () => {
+  for (const [rest, lost] of [
+    ["", 4],
+    ['"quoted",5\n', 5],
+    ['3" wide,5\n', 5],
+  ] as const) {
+    const { records, bad } = read(csv(), utf8(`a,b\n"open,1\nx,2\ny,3\nz,4\n${rest}`), 9, 4);
+    expect([records.length, bad.length]).toEqual([0, lost]);
+  }
+  const long = utf8(`a,b\n"open,1\n${"x,2\n".repeat(50)}`);
+  expect(() => read(csv(), long, 1_000, 16, 40)).toThrow(/row at 4 has a quoted field that is not closed within 40/);
+});
+
+test("a malformed header fails the job, and the next row does not replace it", () => {
+  const rows = utf8("\n1,2\n3,4\n");
+  for (const header of [utf8('"a"x,b'), Uint8Array.of(0xe4, 44, 98), utf8("a".repeat(50))]) {
+    const file = Uint8Array.of(...header, ...rows);
+    expect(() => read(csv(), file, 1_000, 8, 40)).toThrow(/^Cannot read the header of f/);
+  }
+  expect(() => read(byteCsv(), Uint8Array.of(...utf8("a".repeat(50)), ...rows), 1_000, 8, 40)).toThrow(/header of f/);
+  expect(() => read(byteCsv(), utf8("name,n\r1,2\r3,4\r"), 1_000, 8)).toThrow(/contains a CR/);
+});
+
+test("a repeated column name gets a suffix", () => {
+  expect(read(csv(), utf8("a,a,a_1,a,,\n1,2,3,4,5,6\n"), 99, 99).records).toEqual([
+    { a: "1", a_2: "2", a_1: "3", a_3: "4", "": "5", _1: "6" },
+  ]);
+  expect(read(byteCsv(), utf8("name,n,n\nx,1,2\n"), 99, 99).records).toEqual([{ name: "x", n: "1" }]);
+});
+
+test("a byte order mark is not part of the first record, and is data elsewhere", () => {
+  for (const pageBytes of [1, 2, 99]) {
+    expect(read(lines(), utf8("\ufeffa\n\ufeffb"), 3, pageBytes).records).toEqual(["a", "\ufeffb"]);
+    expect(read(jsonl(), utf8('\ufeff{"é":1}\n'), 3, pageBytes).records).toEqual([{ é: 1 }]);
+    const headless = csv([], { header: false });
+    expect(read(headless, utf8('\ufeff"a\nb",c\n'), 3, pageBytes).records).toEqual([["a\nb", "c"]]);
+  }
+});
+
+test("the CPU time of a format is linear in text that is not ASCII, also when the map reads each offset", () => {
+  const cpuUs = (input: Parameters<typeof read>[0], first: string): number => {
+    const file = utf8(`"${first}"\n${'"Anna Example"\n'.repeat(20_000)}`);
+    const runs = [0, 1, 2].map(() => {
+      const before = process.threadCpuUsage();
+      read(input, file, file.length, file.length);
+      const { user, system } = process.threadCpuUsage(before);
+      return user + system;
+    });
+    return Math.min(...runs);
+  };
+  // A quadratic reader takes more than 100 times as long.
+  for (const input of [lines(), jsonl(), csv()])
+    expect(cpuUs(input, "René")).toBeLessThan(20 * Math.max(5_000, cpuUs(input, "Rene")));
+});
+
+test("byteCsv() reads rows of any width, with and without quotes, in any order", () => {
+  const widths = fc.constantFrom(1, 2, 62, 63, 64, 65, 127, 128, 129, 300);
+  fc.assert(
+    fc.property(widths, fc.array(fc.boolean(), { minLength: 1, maxLength: 4 }), (width, quoted) => {
+      const rows = quoted.map((_, row) => Array.from({ length: width }, (_, i) => `${"é".repeat(row)}${i}`));
+      const text = rows.map((row, i) => `${quoted[i] === true ? `"${row.join('","')}"` : row.join(",")}\n`);
+      const seen: string[][] = [];
+      const sink = {
+        record: (row: ByteRow) => void seen.push(Array.from({ length: width }, (_, i) => String(row.field(i)))),
+        bad: (why: string) => expect.unreachable(why),
+      };
+      const options = { path: "f", recordBytesMax: 99_999, head: new Uint8Array(0) };
+      const reader = byteCsv([], { header: false }).format.open({ start: 0, end: Infinity }, sink, options);
+      reader.push(utf8(text.join("")));
+      expect(seen).toEqual(rows);
+    }),
   );
 });
 

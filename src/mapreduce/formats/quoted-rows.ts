@@ -1,52 +1,97 @@
 /**
- * Rows of CSV in which quoted fields may contain line ends. From the middle of a file nobody can tell whether a line end is quoted: that depends on all quotes
- * before it. So somebody reads the file from its beginning first, and only counts quotes. `RowStarts` is told where the splits should begin, and says where the
- * first rows behind those places begin.
+ * Row boundaries of CSV whose quoted fields may contain newlines. Whether a newline is quoted depends on all bytes
+ * before it, so one task scans the file before the maps start: `RowStarts` moves each split to the next row.
  *
- * Q1. A row ends at the first line end with an even number of quotes before it in the row. If a row has become longer than a record may be, it ends at the next
- *     line end, so that a single wrong quote does not swallow the file. All readers have this rule from `RowEnds`, so however a file is cut, its rows are the same.
+ * Q1. A row ends at the first newline outside a quoted field. A quote opens a field only as its first character, so the
+ *     quote in `hose 3" wide` is data. A row above the size limit ends at the next newline. All readers take this rule
+ *     from `RowEnds`, so the rows do not depend on how the file is split.
  */
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes, utf8 } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { Range } from "./format.ts";
 import type { LineTarget } from "./line-blocks.ts";
 
 const NEWLINE = 10;
+const RETURN = 13;
 const QUOTE = 34;
+const BYTE_ORDER_MARK = 0xef_bb_bf;
 
 /** Q1 */
-export class RowEnds {
-  /** Where the present row begins in the file. */
+class RowEnds {
+  /** The file offset of the current row. */
   start: number;
+  /** The file offset of the latest newline inside a quoted field. */
+  quotedNewlineAt = -1;
   readonly #bytesMax: number;
+  /** The UTF-8 bytes of the separator as one big-endian number, and the mask of that many bytes. */
+  readonly #separator: number;
+  readonly #separatorMask: number;
   #isOpen = false;
+  /** The file offset after the latest closing quote. A quote there is the second half of an escaped quote. */
+  #closedAt = -1;
+  /** The last three bytes before the current call, big-endian. */
+  #tail = 0;
 
-  constructor(start: number, bytesMax: number) {
+  constructor(start: number, bytesMax: number, separator: string) {
+    const bytes = utf8(separator);
     this.start = start;
     this.#bytesMax = bytesMax;
+    this.#separator = bytes.reduce((all, byte) => (all << 8) | byte, 0);
+    this.#separatorMask = 2 ** (8 * bytes.length) - 1;
   }
 
-  /** Looks at the next bytes of the file, `bytes[from, to)`. Returns where the next row begins, or -1 if there is no end. `offset`: of the first byte of all. */
-  next(bytes: Uint8Array, from: number, to: number, offset: number): number {
+  /**
+   * Scans the next bytes of the file, from `bytes[from]` on. `offset` is the file offset of `bytes[0]`. Returns the
+   * index of the next row, or -1 if the current row does not end in `bytes`.
+   */
+  next(bytes: Uint8Array, from: number, offset: number): number {
     const last = this.start + this.#bytesMax - offset;
     let isOpen = this.#isOpen;
-    for (let i = from; i < to; i++) {
+    for (let i = from; i < bytes.length; i++) {
       const byte = bytes[i] as number; // in range by the loop's bound
       if (byte > QUOTE) continue;
-      if (byte === QUOTE) isOpen = !isOpen;
-      else if (byte === NEWLINE && (!isOpen || i > last)) {
+      if (byte === QUOTE) {
+        if (isOpen) this.#closedAt = offset + i + 1;
+        isOpen = !isOpen && this.#opensField(offset + i, this.#tailBefore(bytes, from, i));
+      } else if (byte === NEWLINE) {
+        if (isOpen) this.quotedNewlineAt = offset + i;
+        if (isOpen && i <= last) continue;
         this.#isOpen = false;
+        this.#tail = 0;
         this.start = offset + i + 1;
         return i + 1;
       }
     }
+    this.#tail = this.#tailBefore(bytes, from, bytes.length);
     this.#isOpen = isOpen;
     return -1;
   }
+
+  #opensField(position: number, tail: number): boolean {
+    if (position === this.start || position === this.#closedAt) return true;
+    if ((tail & this.#separatorMask) === this.#separator || (tail & 0xff) === RETURN) return true;
+    return position === 3 && tail === BYTE_ORDER_MARK;
+  }
+
+  #tailBefore(bytes: Uint8Array, from: number, at: number): number {
+    let tail = this.#tail;
+    for (let i = Math.max(from, at - 3); i < at; i++) tail = (tail << 8) | (bytes[i] as number); // below `at`
+    return tail & 0xff_ff_ff;
+  }
 }
 
-/** The same as `LineBlocks` for such rows. A row begins where the range begins, and where it ends. */
+export interface RowRules {
+  readonly path: string;
+  readonly separator: string;
+}
+
+/**
+ * `LineBlocks` for CSV rows; both ends of the range are row boundaries. A row with a quoted newline is delivered alone,
+ * so in a block each line is a row.
+ */
 export class RowBlocks {
   readonly from: number;
+  readonly #path: string;
   readonly #end: number;
   readonly #ends: RowEnds;
   readonly #target: LineTarget;
@@ -57,11 +102,12 @@ export class RowBlocks {
   /** Where the next bytes stand in the file. */
   #position: number;
 
-  constructor({ start, end }: Range, bytesMax: number, target: LineTarget) {
+  constructor({ start, end }: Range, bytesMax: number, target: LineTarget, { path, separator }: RowRules) {
+    this.#path = path;
     this.from = start;
     this.#position = start;
     this.#end = end;
-    this.#ends = new RowEnds(start, bytesMax);
+    this.#ends = new RowEnds(start, bytesMax, separator);
     this.#bytesMax = bytesMax;
     this.#target = target;
   }
@@ -71,15 +117,15 @@ export class RowBlocks {
     let blockAt = 0;
     let rowAt = 0;
     while (this.#ends.start < this.#end) {
-      const next = this.#ends.next(bytes, rowAt, bytes.length, position);
+      const next = this.#ends.next(bytes, rowAt, position);
       if (next === -1) {
         this.#deliver(bytes, blockAt, rowAt);
         this.#keep(bytes, rowAt, bytes.length);
         this.#position += bytes.length;
         return true;
       }
-      // A row that has begun on another page, or is too long, does not come in a block.
-      if (this.#partBytes > 0 || next - 1 - rowAt > this.#bytesMax) {
+      const isMultiline = this.#ends.quotedNewlineAt >= position + rowAt;
+      if (this.#partBytes > 0 || isMultiline || next - 1 - rowAt > this.#bytesMax) {
         this.#deliver(bytes, blockAt, rowAt);
         this.#keep(bytes, rowAt, next - 1);
         this.#deliverParts(position + next - 1);
@@ -110,8 +156,15 @@ export class RowBlocks {
     const row = concatBytes(this.#parts);
     this.#parts = [];
     this.#partBytes = 0;
-    if (length > this.#bytesMax) this.#target.tooLong(row, length, end - length);
-    else this.#target.line(row, end - length);
+    const start = end - length;
+    if (length <= this.#bytesMax) return this.#target.line(row, start);
+    if (this.#ends.quotedNewlineAt < start) return this.#target.tooLong(row, length, start);
+    // Skipping it as one bad record would drop every row inside it.
+    throw new AlthingError(
+      "JOB_FAILED",
+      `Cannot read ${this.#path}: the row at ${start} has a quoted field that is not closed within ${this.#bytesMax} ` +
+        "bytes. If no field contains a newline, set `quotedNewlines: false`",
+    );
   }
 }
 
@@ -124,13 +177,13 @@ export class RowStarts {
   readonly found: number[] = [];
 
   /** `wanted`: in order. */
-  constructor(wanted: readonly number[], bytesMax: number) {
+  constructor(wanted: readonly number[], bytesMax: number, separator: string) {
     this.#wanted = wanted;
-    this.#ends = new RowEnds(0, bytesMax);
+    this.#ends = new RowEnds(0, bytesMax, separator);
   }
 
   push(bytes: Uint8Array): boolean {
-    for (let at = 0; at !== -1; at = this.#ends.next(bytes, at, bytes.length, this.#position)) {
+    for (let at = 0; at !== -1; at = this.#ends.next(bytes, at, this.#position)) {
       while (this.#ends.start >= (this.#wanted[this.found.length] ?? Number.POSITIVE_INFINITY))
         this.found.push(this.#ends.start);
       if (this.found.length === this.#wanted.length) return false;
