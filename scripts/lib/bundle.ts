@@ -27,7 +27,6 @@ export const bundleEntries: Readonly<Record<string, string>> = {
   "digest-thread": "src/protocols/s3/digest-thread.ts",
   "job-executor": "src/client/jobs/job-executor.ts",
   "worker-process": "src/client/jobs/cluster/worker-process.ts",
-  "exported-job": "src/client/jobs/exported-job.ts",
   "lmdb-check": "src/host/lmdb/lmdb-check.ts",
   "schema-mirror-main": "src/host/schema-mirror-main.ts",
   "statement-parser-main": "src/host/statement-parser-main.ts",
@@ -70,7 +69,9 @@ export async function makeBundle(): Promise<void> {
         builtinsWithoutImport,
         onlyAscii,
         collectPackages(packages),
-        isLocalNode && publicModulesOutside(),
+        isLocalNode && publicModulesOutside(["dist/althing.js", "dist/embedded/node-thread.js"]),
+        name === "main" && publicModulesOutside(["dist/saga/failure.js", "dist/base/errors.js"]), // for `saga run FILE`
+        name === "job-executor" && publicModulesOutside(["dist/mapreduce.js"]),
       ],
       build: {
         ssr: true,
@@ -142,11 +143,11 @@ const builtinsWithoutImport: Plugin = {
 };
 
 /**
- * What `althing` loads as modules for a node in a thread stays outside of the bundle. A second copy would have its own classes, and
- * `error instanceof AlthingError` would be false.
+ * Keeps the modules that `entries` import out of the bundle, because the user's code loads them in the same thread. A
+ * second copy would have its own classes: `error instanceof AlthingError` and `key instanceof Slice` would be false.
  */
-function publicModulesOutside(): Plugin {
-  const loaded = new Set(["dist/althing.js", "dist/embedded/node-thread.js"].map((file) => join(root, file)));
+function publicModulesOutside(entries: readonly string[]): Plugin {
+  const loaded = new Set(entries.map((file) => join(root, file)));
   for (const file of loaded) {
     // tsc writes each import on one line, and leaves out those of types.
     for (const [, path = ""] of readFileSync(file, "utf8").matchAll(/^(?:import|export) [^"\n]*"(\.[^"]+)";$/gm)) {

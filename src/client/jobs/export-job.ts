@@ -1,10 +1,10 @@
 /** Writes a job and the engine that it needs as one file, which runs wherever Node.js does. */
 import { mkdtemp, realpath, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { basename, dirname, join, resolve } from "node:path";
+import { basename, dirname, extname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { AlthingError } from "../../base/errors.ts";
-import { siblingModule } from "../../host/sibling-module.ts";
+import { mapreduceModule } from "./mapreduce-module.ts";
 
 /** The first that has rolldown. `package.json` accepts any, or npm would refuse to install Althing beside an older one. */
 const VITE_MIN = 8;
@@ -17,9 +17,9 @@ export async function exportJob(file: string, output: string): Promise<void> {
   if (Number.parseInt(vite.version, 10) < VITE_MIN) throw noVite(`vite ${vite.version} is too old`);
   const folder = await realpath(await mkdtemp(join(tmpdir(), "althing-export-")));
   try {
-    const exported = fileURLToPath(siblingModule(import.meta.url, "exported-job"));
-    const ending = exported.endsWith(".ts") ? ".ts" : ".js";
-    const own = resolve(dirname(exported), `../../mapreduce${ending}`);
+    // Both come from the modules and not from the command's bundle: the engine compares codecs by identity.
+    const own = fileURLToPath(mapreduceModule);
+    const exported = join(dirname(own), "client/jobs", `exported-job${extname(own)}`);
     const entry = join(folder, "entry.mjs");
     const lines = [
       `import { runExported } from ${JSON.stringify(exported)};`,

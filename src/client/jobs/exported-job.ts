@@ -119,7 +119,7 @@ function map(job: AnyJob, given: string | undefined): Counters {
 function combine(job: AnyJob): void {
   const plan = shufflePlan(job);
   const out = new LineWriter();
-  const records = new LineRecords(plan);
+  const records = new LineRecords(plan, undefined); // combining needs no order
   // Whole keys, as everywhere before the reduce.
   const groups = new GroupReader(records, { key: plan.key, value: plan.value, groupBy: undefined });
   for (let group = groups.next(); group !== undefined; group = groups.next()) {
@@ -132,7 +132,7 @@ function combine(job: AnyJob): void {
 
 function reduce(job: AnyJob): Counters {
   const plan = shufflePlan(job);
-  return runToEnd(reduceRecords(job, plan, new LineRecords(plan), stdout, identityOf(job), {}));
+  return runToEnd(reduceRecords(job, plan, new LineRecords(plan, new KeyOrder()), stdout, identityOf(job), {}));
 }
 
 /** As Hadoop Streaming wants it; in a shell the lines are for people. */
@@ -184,7 +184,33 @@ class LineWriter {
   }
 }
 
-/** The lines of stdin, which somebody has sorted. */
+/**
+ * Checks that the input of a reduce is sorted; otherwise one key would be reduced several times. Hadoop orders lines by
+ * the bytes of the key, and `sort` by those of the whole line. The two differ for keys with bytes below TAB, so either
+ * is accepted if the whole input follows it.
+ */
+class KeyOrder {
+  #last: Buffer | undefined;
+  #isByKey = true;
+  #isByLine = true;
+
+  /** Takes the key of the next group. Throws REQUEST_INVALID if it is out of order. */
+  next(key: string): void {
+    const [last, line] = [this.#last, Buffer.from(`${key}\t`)];
+    this.#last = line;
+    if (last === undefined) return;
+    this.#isByKey &&= last.compare(line, 0, line.length - 1, 0, last.length - 1) <= 0;
+    this.#isByLine &&= last.compare(line) <= 0;
+    if (this.#isByKey || this.#isByLine) return;
+    const keys = `${JSON.stringify(key)} follows ${JSON.stringify(last.toString().slice(0, -1))}`;
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot reduce: the lines are not sorted by key (${keys}). Discard the output, and sort with LC_ALL=C sort`,
+    );
+  }
+}
+
+/** The lines of stdin as records. */
 class LineRecords implements SortedRecords {
   readonly partition = 0;
   bytes: Uint8Array = new Uint8Array(0);
@@ -195,9 +221,11 @@ class LineRecords implements SortedRecords {
   readonly #plan: ShufflePlan;
   readonly #lines: Iterator<string, undefined>;
   readonly #arena = new Arena();
-  #last = { group: "", key: "" };
+  readonly #order: KeyOrder | undefined;
+  #last: { readonly group: string; readonly key: string } | undefined;
 
-  constructor(plan: ShufflePlan) {
+  constructor(plan: ShufflePlan, order: KeyOrder | undefined) {
+    this.#order = order;
     this.#plan = plan;
     this.#lines = stdinLines();
   }
@@ -205,9 +233,12 @@ class LineRecords implements SortedRecords {
   next(): boolean {
     const line = this.#lines.next().value;
     if (line === undefined) return false;
-    const [group = "", second = "", third = ""] = line.split("\t");
+    const fields = line.split("\t");
+    if (fields.length !== (this.#plan.groupBy === undefined ? 2 : 3)) throw foreignLine(line);
+    const [group = "", second = "", third = ""] = fields;
     const [key, value] = this.#plan.groupBy === undefined ? [group, second] : [group + second, third];
-    if (group === this.#last.group && key < this.#last.key) {
+    if (group !== this.#last?.group) this.#order?.next(group);
+    else if (key < this.#last.key) {
       const next = `under Hadoop, add ${GROUP_OPTIONS}`;
       throw new AlthingError(
         "REQUEST_INVALID",
@@ -218,10 +249,10 @@ class LineRecords implements SortedRecords {
     const arena = this.#arena;
     arena.length = 0;
     if (this.#plan.key === str) str.write(arena, key, true);
-    else putHex(arena, key);
+    else putHex(arena, key, line);
     this.keyEnd = arena.length;
-    if (this.#plan.value === f64) f64.write(arena, Number(value), true);
-    else putHex(arena, value);
+    if (this.#plan.value === f64) f64.write(arena, numberOf(value, line), true);
+    else putHex(arena, value, line);
     this.valueEnd = arena.length;
     this.bytes = arena.bytes;
     this.view = arena.view;
@@ -244,8 +275,21 @@ function* stdinLines(): Generator<string, undefined, undefined> {
   return undefined;
 }
 
-function putHex(arena: Arena, text: string): void {
+const foreignLine = (line: string): AlthingError =>
+  new AlthingError(
+    "REQUEST_INVALID",
+    `Cannot read the line ${JSON.stringify(line.slice(0, 200))}: it is not output of this job's map or combine`,
+  );
+
+function numberOf(text: string, line: string): number {
+  const number = Number(text);
+  if (text.trim() === "" || (Number.isNaN(number) && text !== "NaN")) throw foreignLine(line);
+  return number;
+}
+
+function putHex(arena: Arena, text: string, line: string): void {
   const bytes = Buffer.from(text, "hex");
+  if (2 * bytes.length !== text.length) throw foreignLine(line);
   arena.append(bytes, 0, bytes.length);
 }
 

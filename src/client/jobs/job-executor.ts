@@ -51,6 +51,7 @@ import { pagesOf } from "./input-pages.ts";
 import { Pulse } from "./pulse.ts";
 import { recordStarts } from "./record-starts.ts";
 import { gatherRuns, keepRuns, type RunKeeping } from "./kept-runs.ts";
+import { mapreduceModule } from "./mapreduce-module.ts";
 import { hashOf, ImportRecorder, useShipped } from "./shipped-program.ts";
 import { SideFolder } from "./side-files.ts";
 import { Storages } from "./storages.ts";
@@ -123,15 +124,15 @@ class Executor {
     let packed: ReadyReport["packed"];
     let fileHash: string | undefined;
     if (typeof program === "string") {
-      const imports = packs ? new ImportRecorder(ownModule) : undefined;
+      const imports = packs ? new ImportRecorder(mapreduceModule) : undefined;
       this.#stages = await loadStages(program);
       fileHash = hashOf(readFileSync(program, "utf8"));
       packed = imports && packedBy(imports, program);
       flushCompileCache(); // Node.js does it when a process exits, but executors are killed
     } else if ("unpackedIn" in program) {
-      await import(ownModule);
+      await import(mapreduceModule);
       flushCompileCache(); // without the job's modules: each job has its own folder, so nobody would use and remove them
-      this.#stages = await loadStages(useShipped(program, ownModule));
+      this.#stages = await loadStages(useShipped(program, mapreduceModule));
     } else {
       this.#commands = program;
       this.#stages = [streamingJob(program)];
@@ -466,19 +467,11 @@ function report(message: ExecutorReport): void {
   process.send?.(message);
 }
 
-/** `althing/mapreduce` of this program. */
-const ownModule = new URL(
-  import.meta.url.includes("/dist/bundle/")
-    ? "../mapreduce.js"
-    : `../../mapreduce${import.meta.url.endsWith(".ts") ? ".ts" : ".js"}`,
-  import.meta.url,
-).href;
-
 /** A user's file may say `althing/mapreduce` although nobody has installed the package beside it: it gets this program's own. */
 function offerOwnModule(): void {
   registerHooks({
     resolve: (specifier, context, next) =>
-      specifier === "althing/mapreduce" ? { url: ownModule, shortCircuit: true } : next(specifier, context),
+      specifier === "althing/mapreduce" ? { url: mapreduceModule, shortCircuit: true } : next(specifier, context),
   });
 }
 

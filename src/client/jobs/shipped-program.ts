@@ -8,7 +8,7 @@
  */
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { registerHooks } from "node:module";
+import { findPackageJSON, registerHooks } from "node:module";
 import { basename, dirname, extname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { AlthingError } from "../../base/errors.ts";
@@ -22,6 +22,8 @@ export interface ShippedProgram {
 interface ShippedModule {
   readonly name: string;
   readonly source: string;
+  /** The `type` of the module's package, which decides whether a `.js` or `.ts` file is CommonJS or an ES module. */
+  readonly packageType?: string | undefined;
   /** What its imports mean: the number of another module, or null for `althing/mapreduce`. */
   readonly imports: Readonly<Record<string, number | null>>;
 }
@@ -72,10 +74,17 @@ export class ImportRecorder {
           imports[specifier] = urls.indexOf(target);
         }
       }
-      modules.push({ name: basename(file), source, imports });
+      modules.push({ name: basename(file), source, packageType: packageTypeOf(url), imports });
     }
     return JSON.stringify(modules);
   }
+}
+
+function packageTypeOf(url: string): string | undefined {
+  const path = findPackageJSON(url);
+  // Without a package.json above the file, Node.js returns undefined or the file itself.
+  if (path === undefined || basename(path) !== "package.json") return undefined;
+  return (JSON.parse(readFileSync(path, "utf8")) as { readonly type?: string }).type; // Node.js has parsed it already
 }
 
 export const hashOf = (program: string): string => createHash("sha256").update(program).digest("hex");
@@ -87,9 +96,11 @@ export function unpackProgram(text: string, hash: string, folder: string): Shipp
   if ("commands" in modules) return unpackCommands(modules, folder);
   const files = modules.map(({ name }, i) => join(folder, String(i), basename(name)));
   const table: Record<string, Record<string, string | null>> = {};
-  for (const [i, { source, imports }] of modules.entries()) {
+  for (const [i, { source, packageType, imports }] of modules.entries()) {
     const file = files[i] ?? "";
     mkdirSync(dirname(file), { recursive: true });
+    // Without it, a package.json above the node's data directory would decide the format.
+    writeFileSync(join(dirname(file), "package.json"), JSON.stringify({ type: packageType }));
     writeFileSync(file, source);
     table[file] = Object.fromEntries(
       Object.entries(imports).map(([specifier, target]) => [specifier, target === null ? null : (files[target] ?? "")]),
