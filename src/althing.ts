@@ -28,7 +28,12 @@ import { DeleteRangeRequest, PutRequest, RangeRequest } from "./coordination/mes
 import type { Database } from "./database/database.ts";
 import { startNodeWorker } from "./embedded/node-worker.ts";
 import type { ThreadOptions } from "./embedded/served-node.ts";
-import type { CoordinationServices, KeyspaceServices, NodeServices } from "./embedded/services.ts";
+import {
+  type CoordinationServices,
+  checkedCoordination,
+  type KeyspaceServices,
+  type NodeServices,
+} from "./embedded/services.ts";
 import { type Sql, sqlOf } from "./embedded/sql.ts";
 import type { Files } from "./fs/files/files.ts";
 import { closeWriteGate } from "./host/lmdb/write-gate.ts";
@@ -166,7 +171,7 @@ export class EmbeddedNode {
 
   constructor(node: NodeServices) {
     this.#node = node;
-    this.coordination = node.coordination;
+    this.coordination = checkedCoordination(node.coordination);
     this.db = node.db;
     this.files = node.files;
     this.sql = sqlOf(node.sql);

@@ -63,5 +63,6 @@ export async function connect(
   options: ConnectOptions = {},
 ): Promise<Client> {
   const urls = urlsOf(endpoints);
-  return new Client(await openRemoteTransactions(urls), openHttpFiles(urls, options));
+  const files = openHttpFiles(urls, options); // checks the options, and opens no connection yet
+  return new Client(await openRemoteTransactions(urls), files);
 }

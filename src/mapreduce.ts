@@ -17,6 +17,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { AlthingError } from "./base/errors.ts";
+import { checkKnownOptions } from "./base/known-options.ts";
 import type { JobResult, RunJobOptions } from "./client/jobs/run-job.ts";
 import { type InlineOptions, type InlineResult, runInline } from "./mapreduce/inline.ts";
 import type { Job } from "./mapreduce/job.ts";
@@ -67,6 +68,31 @@ export {
 } from "./mapreduce/outputs.ts";
 export { type Slice, slice } from "./mapreduce/slice.ts";
 
+const runOptions: readonly (keyof RunJobOptions)[] = [
+  "input",
+  "output",
+  "pointer",
+  "endpoints",
+  "accessKey",
+  "s3",
+  "sendKey",
+  "fresh",
+  "clusterMayBeDown",
+  "params",
+  "partitions",
+  "splitMb",
+  "executors",
+  "memoryMb",
+  "attempts",
+  "taskTimeoutMs",
+  "where",
+  "priority",
+  "compress",
+  "detach",
+  "signal",
+  "onEvent",
+];
+
 /**
  * Runs a job inside this program, in memory: for tests of its functions, where a debugger sees them. Fails with JOB_FAILED if a function of the job
  * does, and with REQUEST_INVALID if the job cannot run.
@@ -85,11 +111,16 @@ export async function run<R, K, V>(
   options: (InlineOptions<R> & { readonly inline: true }) | RunJobOptions = {},
 ): Promise<InlineResult | JobResult> {
   if (typeof what === "string" || what instanceof URL) {
+    checkKnownOptions("run the job", options, runOptions);
     // Loaded late, because the file of every job imports this module.
     const { runJobFile } = await import("./client/jobs/run-job.ts");
     return await runJobFile(what instanceof URL ? fileURLToPath(what) : what, options as RunJobOptions);
   }
-  if ("inline" in options) return runInline(what, options);
+  if ("inline" in options && options.inline) {
+    checkKnownOptions("run the job inline", options, ["inline", "input", "inputs", "params", "engine"]);
+    checkKnownOptions("run the job inline: engine", options.engine, ["memoryBytes", "blockBytes", "fanIn", "pulse"]);
+    return runInline(what, options);
+  }
   throw new AlthingError(
     "REQUEST_INVALID",
     "Cannot run the job in other processes: give run() the file that exports it, or set `inline`",

@@ -11,6 +11,7 @@
  */
 import { relative } from "node:path";
 import { crc32 } from "node:zlib";
+import { checkKnownOptions } from "./base/known-options.ts";
 import {
   type KillPointOptions,
   type KillPointsResult,
@@ -20,7 +21,7 @@ import { macrotaskHost } from "./sim/macrotask-host.ts";
 import { runScenario, type SimulateOptions, type SimulationScenario } from "./sim/scenario-run.ts";
 import type { SimNode } from "./sim/sim-cluster.ts";
 import { simKernels } from "./sim/sim-kernels.ts";
-import type { SimulationResult } from "./sim/simulate.ts";
+import type { SimulationPlan, SimulationResult } from "./sim/simulate.ts";
 import {
   FAULTS_VARIABLE,
   type RegisterTest,
@@ -111,6 +112,42 @@ export const nodeHost: SimHost = macrotaskHost({
   realMs: () => performance.now(),
 });
 
+const planOptions: readonly (keyof SimulationPlan<SimNode>)[] = [
+  "factory",
+  "nodes",
+  "durationMs",
+  "clients",
+  "client",
+  "clientOptions",
+  "faults",
+  "network",
+  "disk",
+  "kernels",
+  "isReady",
+  "readyWithinMs",
+  "healWithinMs",
+  "isRepaired",
+  "currentVoters",
+  "check",
+  "observe",
+  "tolerates",
+  "startMayFail",
+  "keepFaults",
+  "replayOptions",
+  "replay",
+  "traceEntriesMax",
+  "traceMessages",
+  "describeFrame",
+];
+
+function checkedScenario<TNode extends SimNode>(scenario: SimulationScenario<TNode>): SimulationScenario<TNode> {
+  return (seed) => {
+    const plan = scenario(seed);
+    checkKnownOptions("simulate the scenario", plan, planOptions);
+    return { kernels, ...plan };
+  };
+}
+
 /** Equal in every result to the kernels that the simulator has by itself, and faster. */
 const kernels = { ...simKernels, crc32: (bytes: Uint8Array, seed?: number): number => crc32(bytes, seed) };
 
@@ -118,19 +155,21 @@ const kernels = { ...simKernels, crc32: (bytes: Uint8Array, seed?: number): numb
  * Runs a scenario under one seed. Rejects with `SimulationFailure`: it names the few faults that the failure takes, and how
  * to see it again.
  */
-export function simulate<TNode extends SimNode>(
+export async function simulate<TNode extends SimNode>(
   scenario: SimulationScenario<TNode>,
   options: SimulateOptions,
 ): Promise<SimulationResult> {
-  return runScenario(nodeHost, (seed) => ({ kernels, ...scenario(seed) }), options);
+  checkKnownOptions("simulate", options, ["seed", "keepFaults", "twice", "shrink", "replay"]);
+  return await runScenario(nodeHost, checkedScenario(scenario), options);
 }
 
 /** Runs a scenario once for each change of a node's disk, with the node killed there. Rejects with `SimulationFailure`. */
-export function killAtEveryWrite<TNode extends SimNode>(
+export async function killAtEveryWrite<TNode extends SimNode>(
   scenario: SimulationScenario<TNode>,
   options: KillPointOptions,
 ): Promise<KillPointsResult> {
-  return killAtEvery(nodeHost, (seed) => ({ kernels, ...scenario(seed) }), options);
+  checkKnownOptions("simulate", options, ["seed", "replay", "node", "from", "step", "runsMax", "downMs", "passed"]);
+  return await killAtEvery(nodeHost, checkedScenario(scenario), options);
 }
 
 /** Registers scenarios as tests: give it `test` of vitest or of node:test. */
@@ -138,6 +177,7 @@ export function simulationTests(
   test: RegisterTest,
 ): <TNode extends SimNode>(name: string, scenario: SimulationScenario<TNode>, options: SimulationTestOptions) => void {
   return (name, scenario, options) => {
+    checkKnownOptions("register the test", options, ["seeds", "firstSeed", "twice", "shrink", "timeoutMs", "passed"]);
     registerSimulationTest({ test, run: simulate, environment: testEnvironment }, name, scenario, options);
   };
 }

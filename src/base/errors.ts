@@ -23,6 +23,7 @@ export const errors = {
   ACCESS_DENIED: { retry: "never", text: "the caller may not do this" },
   NOT_FOUND: { retry: "never", text: "it does not exist" },
   CONFLICT: { retry: "safe", text: "another change of it is under way; look at it, then try again" },
+  QUOTA_EXCEEDED: { retry: "never", text: "the write would exceed the quota of a bucket or folder" },
   KEY_EXISTS: { retry: "never", text: "the key exists already" },
   CHECK_FAILED: {
     retry: "never",

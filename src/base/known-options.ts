@@ -24,3 +24,45 @@ export function checkKnownOptions(action: string, options: unknown, known: reado
     });
   }
 }
+
+/** Where a method takes its options, and their names. */
+export interface MethodOptions {
+  /** The position of the options among the arguments. */
+  readonly at: number;
+  readonly known: readonly string[];
+  /** The method returns no promise, so wrong options are thrown. Otherwise the returned promise is rejected. */
+  readonly throws?: boolean;
+}
+
+/**
+ * A view of an internal service for user code, in which the listed methods check their options. Internal callers use
+ * the service itself and do not pay for the check.
+ */
+export function withKnownOptions<T extends object>(
+  service: T,
+  methods: { readonly [Name in keyof T]?: MethodOptions },
+): T {
+  const wrappers = new Map<unknown, unknown>();
+  const wrap = (name: keyof T, method: (...args: readonly unknown[]) => unknown) => {
+    const options = methods[name];
+    if (options === undefined) return method.bind(service);
+    const action = `call ${String(name)}()`;
+    return (...args: readonly unknown[]): unknown => {
+      try {
+        checkKnownOptions(action, args[options.at], options.known);
+      } catch (error) {
+        if (options.throws === true) throw error;
+        return Promise.reject(error);
+      }
+      return Reflect.apply(method, service, args);
+    };
+  };
+  return new Proxy(service, {
+    get(target, name) {
+      const value: unknown = Reflect.get(target, name);
+      if (typeof value !== "function" || name === "constructor") return value;
+      if (!wrappers.has(value)) wrappers.set(value, wrap(name as keyof T, value as () => unknown)); // a method of T
+      return wrappers.get(value);
+    },
+  });
+}

@@ -63,6 +63,7 @@ const exitOfCode: Readonly<Record<ErrorCode, ExitName>> = {
   JOB_FAILED: "failure",
   CONFIG_INVALID: "usage",
   DISK_FULL: "failure",
+  QUOTA_EXCEEDED: "failure",
   DISK_FAILED: "failure",
   DATA_LOCKED: "conflict",
   DATA_NEWER: "conflict",

@@ -13,6 +13,7 @@
  */
 import type { IncomingMessage } from "node:http";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import type {
   FileCallName,
@@ -53,7 +54,9 @@ export interface ConnectOptions {
 }
 
 /** `urls` as in `HttpFilesOptions`. */
-export function openHttpFiles(urls: readonly string[], { accessKey }: ConnectOptions = {}): Files {
+export function openHttpFiles(urls: readonly string[], options: ConnectOptions = {}): Files {
+  checkKnownOptions("connect", options, ["accessKey"]);
+  const { accessKey } = options;
   return new Files(new HttpFiles({ urls, accessKey, clock: new NodeClock({ keepsAlive: true }) }), {
     kernels: nodeKernels,
     random: new NodeRandom(),

@@ -22,10 +22,11 @@
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { Random } from "../ports/random.ts";
-import type { IsolationLevel, PlainWrite, TransactionService } from "../txn/transaction-service.ts";
+import type { PlainWrite, TransactionService } from "../txn/transaction-service.ts";
 import { CallerDeadline, type CallerOptions } from "./caller-deadline.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
 import { errorOf } from "./database-errors.ts";
+import { type IsolationOption, isolationLevelOf } from "./isolation-level.ts";
 import { TransactionCalls } from "./transaction-calls.ts";
 
 export interface RunPorts {
@@ -35,7 +36,7 @@ export interface RunPorts {
 
 export interface RunOptions extends CallerOptions {
   /** Default `serializable`: as if transactions ran one after the other. */
-  readonly isolation?: IsolationLevel;
+  readonly isolation?: IsolationOption;
   /** How often the function may run again after conflicts. Default 20. */
   readonly retries?: number;
   /** Writes are refused. */
@@ -53,7 +54,6 @@ const RETRYING_MS = 30_000;
 
 type Work<R> = (calls: TransactionCalls) => R | Promise<R>;
 
-const levels: readonly IsolationLevel[] = ["serializable", "repeatable-read", "read-committed"];
 /** For a single write: it reads nothing, so it does the same at every isolation level. */
 const SINGLE_WRITE = { level: "serializable" } as const;
 
@@ -99,12 +99,8 @@ export class TransactionRunner {
     caller: CallerDeadline | undefined,
     lockFirst: readonly Uint8Array[] = [],
   ): Promise<R> {
-    const {
-      isolation: level = "serializable",
-      retries = RETRIES_MAX,
-      isReadOnly = false,
-      isSingleRead = false,
-    } = options;
+    const { isolation, retries = RETRIES_MAX, isReadOnly = false, isSingleRead = false } = options;
+    const level = isolation === undefined ? "serializable" : isolationLevelOf(isolation);
     const startMs = this.#ports.clock.monotonicMs();
     let contended = lockFirst;
     for (let run = 1; ; run++) {
@@ -177,10 +173,7 @@ const known = [
 
 function checkRunOptions(options: RunOptions): void {
   checkKnownOptions("run the transaction", options, known);
-  const { isolation, retries, timeoutMs } = options;
-  if (isolation !== undefined && !levels.includes(isolation)) {
-    throw invalid(`isolation must be one of ${levels.join(", ")}, not ${String(isolation)}`);
-  }
+  const { retries, timeoutMs } = options;
   if (retries !== undefined && !(retries >= 0)) throw invalid("retries must be a number from 0");
   if (timeoutMs !== undefined && !(timeoutMs >= 0)) throw invalid("timeoutMs must be a number from 0");
 }

@@ -2,9 +2,11 @@
  * What an application has of the node inside it, whichever thread the node runs in. Types only.
  * `node-thread.ts` gives it from another thread, `local-node.ts` from this one.
  */
+import { withKnownOptions } from "../base/known-options.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import type { Database } from "../database/database.ts";
 import type { Files } from "../fs/files/files.ts";
+import { callOptionNames } from "../group/handle.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import type { KeyspaceAdmin } from "../node/tablets/keyspace-admin.ts";
 import type { SqlService } from "./sql-service.ts";
@@ -42,4 +44,49 @@ export interface NodeServices {
   readonly keyspace: KeyspaceServices;
   status(): Promise<AlthingNodeStatus>;
   close(): Promise<void>;
+}
+
+/** The services as user code gets them: each method rejects unknown options. */
+export function checkedCoordination(services: CoordinationServices): CoordinationServices {
+  const first = { at: 0, known: callOptionNames };
+  const second = { at: 1, known: callOptionNames };
+  return {
+    kv: withKnownOptions(services.kv, {
+      range: second,
+      put: second,
+      deleteRange: second,
+      txn: second,
+      compact: second,
+    }),
+    watches: services.watches,
+    leases: withKnownOptions(services.leases, {
+      grant: second,
+      revoke: second,
+      keepAlive: second,
+      timeToLive: second,
+      list: first,
+    }),
+    locks: withKnownOptions(services.locks, { lock: second, unlock: second }),
+    elections: withKnownOptions(services.elections, {
+      campaign: second,
+      proclaim: second,
+      leader: second,
+      resign: second,
+      observe: { ...second, throws: true },
+    }),
+    cluster: withKnownOptions(services.cluster, {
+      list: second,
+      add: second,
+      remove: second,
+      update: second,
+      promote: second,
+    }),
+    maintenance: withKnownOptions(services.maintenance, {
+      alarm: second,
+      hash: first,
+      hashKv: second,
+      moveLeader: second,
+      snapshot: { ...first, throws: true },
+    }),
+  };
 }

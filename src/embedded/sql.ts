@@ -7,6 +7,9 @@
  *
  * What stands in `${…}` is sent as a parameter, never as text of the statement, so it cannot change what the statement does.
  */
+import { AlthingError } from "../base/errors.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
+import { type IsolationOption, isolationLevelOf } from "../database/isolation-level.ts";
 import { SqlError } from "../sql/sql-error.ts";
 import type { SqlAnswer, SqlService } from "./sql-service.ts";
 import { parameterText, type SqlParameter, valueOf } from "./sql-values.ts";
@@ -38,8 +41,9 @@ export interface Sql {
 
 export interface SqlTransactionOptions {
   /** Default READ COMMITTED, as in PostgreSQL. */
-  readonly isolation?: "read committed" | "repeatable read" | "serializable";
-  readonly isReadOnly?: boolean;
+  readonly isolation?: IsolationOption;
+  /** Writes fail with 25006. Default false. */
+  readonly readOnly?: boolean;
   /** How often it may run again. Default 10. */
   readonly retries?: number;
 }
@@ -52,7 +56,13 @@ export function sqlOf(service: SqlService, session?: number): Sql {
     const { columns, rows, tag } = await service.run({ session, text, parameters: parameters.map(parameterText) });
     const objects = rows.map((row) => {
       const object: Record<string, unknown> = {};
-      for (const [i, column] of columns.entries()) object[column.name] = valueOf(row[i] ?? null, column);
+      for (const [i, column] of columns.entries()) {
+        const value = valueOf(row[i] ?? null, column);
+        // An assignment to `__proto__` would replace the row's prototype.
+        if (column.name !== "__proto__") object[column.name] = value;
+        else
+          Object.defineProperty(object, column.name, { value, enumerable: true, writable: true, configurable: true });
+      }
       return object as Row; // the caller says what the statement returns
     });
     const count = Number(/ (\d+)$/.exec(tag)?.[1] ?? objects.length);
@@ -72,15 +82,18 @@ export function sqlOf(service: SqlService, session?: number): Sql {
   let inner: Promise<unknown> = Promise.resolve();
   const transaction = async <T>(work: (sql: Sql) => Promise<T>, options: SqlTransactionOptions = {}): Promise<T> => {
     if (session !== undefined) {
+      const [name] = Object.entries(options).find(([, value]) => value !== undefined) ?? [];
+      if (name !== undefined) throw invalid(`an inner transaction is a savepoint, and has no option ${name}`);
       // One after the other: a savepoint takes back everything that came after it.
       const result = inner.then(() => savepoint(service, session, work));
       inner = result.catch(() => undefined);
       return await result;
     }
+    const begin = beginStatement(options);
     for (let left = options.retries ?? 10; ; left--) {
       const own = await service.open();
       try {
-        return await inTransaction(service, own, work, options);
+        return await inTransaction(service, own, work, begin);
       } catch (error) {
         if (left <= 0 || !(error instanceof SqlError) || !["40001", "40P01"].includes(error.sqlState)) throw error;
       } finally {
@@ -91,16 +104,27 @@ export function sqlOf(service: SqlService, session?: number): Sql {
   return Object.assign(tagged, { query, transaction });
 }
 
+const invalid = (why: string): AlthingError =>
+  new AlthingError("REQUEST_INVALID", `Cannot run the transaction: ${why}`);
+
+/** Checks the options. Fails with REQUEST_INVALID. */
+function beginStatement(options: SqlTransactionOptions): string {
+  checkKnownOptions("run the transaction", options, ["isolation", "readOnly", "retries"]);
+  const { isolation, readOnly = false, retries = 0 } = options;
+  if (typeof readOnly !== "boolean") throw invalid("readOnly must be true or false");
+  if (typeof retries !== "number" || !(retries >= 0)) throw invalid("retries must be a number from 0");
+  const level = isolation === undefined ? "" : ` ISOLATION LEVEL ${isolationLevelOf(isolation).replace("-", " ")}`;
+  return `BEGIN${level}${readOnly ? " READ ONLY" : ""}`;
+}
+
 async function inTransaction<T>(
   service: SqlService,
   session: number,
   work: (sql: Sql) => Promise<T>,
-  { isolation, isReadOnly }: SqlTransactionOptions,
+  begin: string,
 ): Promise<T> {
   const run = (text: string): Promise<SqlAnswer> => service.run({ session, text, parameters: [] });
-  await run(
-    `BEGIN${isolation === undefined ? "" : ` ISOLATION LEVEL ${isolation}`}${isReadOnly === true ? " READ ONLY" : ""}`,
-  );
+  await run(begin);
   const result = await work(sqlOf(service, session));
   const { tag } = await run("COMMIT");
   if (tag === "COMMIT") return result;

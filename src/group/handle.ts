@@ -26,6 +26,8 @@ export interface CallOptions {
   readonly urgent?: boolean;
 }
 
+export const callOptionNames: readonly (keyof CallOptions)[] = ["signal", "timeoutMs", "urgent"];
+
 export interface ChangeOptions extends CallOptions {
   /** The new quorums (Paxos). Absent: they stay, without the names of members that leave. */
   readonly quorums?: QuorumSpec;

@@ -3,12 +3,13 @@
  * it.
  */
 import { groupId } from "../base/ids.ts";
+import { checkKnownOptions, withKnownOptions } from "../base/known-options.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "../config/limits.ts";
 import { type ConsensusEngine, type InitialMember, type NodeConfig, nodeDefaults } from "../config/node-config.ts";
 import type { Member } from "../consensus/contract/configuration.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
-import type { GroupHandle } from "../group/handle.ts";
+import { callOptionNames, type GroupHandle } from "../group/handle.ts";
 import type { StateMachine } from "../group/state-machine.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
@@ -63,7 +64,17 @@ export class ReplicatedNode<Result, Query, Answer> {
   readonly #close: () => Promise<void>;
 
   constructor(group: GroupHandle<Result, Query, Answer>, failed: Promise<unknown>, close: () => Promise<void>) {
-    this.group = group;
+    const known = callOptionNames;
+    this.group = withKnownOptions(group, {
+      propose: { at: 1, known },
+      submit: { at: 2, known, throws: true },
+      read: { at: 1, known: [...known, "level"] },
+      whenReadable: { at: 2, known, throws: true },
+      changeMembers: { at: 1, known: [...known, "quorums", "repeatable"] },
+      transferLeader: { at: 1, known },
+      callLeader: { at: 1, known },
+      call: { at: 2, known },
+    });
     this.failed = failed;
     this.#close = close;
   }
@@ -72,13 +83,15 @@ export class ReplicatedNode<Result, Query, Answer> {
    * Adds a node as a learner. It becomes a voter by itself once it has caught up. With `acceptor`: as one without
    * state.
    */
-  addMember(peer: PeerOptions): Promise<void> {
-    return this.group.changeMembers((members) => [...members, newMember(peer, true)]);
+  async addMember(peer: PeerOptions): Promise<void> {
+    const member = newMember(peer, true);
+    await this.group.changeMembers((members) => [...members, member]);
   }
 
   /** Adds a node that follows the log and never votes: a replica for reading. */
-  addLearner(peer: PeerOptions): Promise<void> {
-    return this.group.changeMembers((members) => [...members, newMember(peer, false)]);
+  async addLearner(peer: PeerOptions): Promise<void> {
+    const member = newMember(peer, false);
+    await this.group.changeMembers((members) => [...members, member]);
   }
 
   /**
@@ -154,5 +167,6 @@ function toInitial(peer: PeerOptions): InitialMember {
 }
 
 function newMember(peer: PeerOptions, promote: boolean): Member {
+  checkKnownOptions("add a member", peer, ["id", "address", "acceptor"]);
   return { ...bootstrapMember(toInitial(peer)), role: "learner", promote };
 }

@@ -4,6 +4,7 @@
  * Source  Copysets and scatter width: Cidon et al. 2013 (*Copysets*), sections 2 and 3.
  */
 
+import { checkKnownOptions } from "../base/known-options.ts";
 import { chooseIndexes, type Placement, type SpreadOptions } from "./placement.ts";
 import { checkWhole } from "./placement-error.ts";
 import type { RingNode } from "./ring-node.ts";
@@ -59,6 +60,7 @@ export interface Analysis {
 
 /** Fails with `bad-setting`, `not-enough-nodes` or `not-enough-zones`. */
 export function analyze(placement: Placement, options: AnalyzeOptions = {}): Analysis {
+  checkKnownOptions("analyze the placement", options, ["keys", "replicas", "before", "spread", "zonesMin"]);
   const keys = checkWhole("keys", options.keys ?? 65_536, 1, 2 ** 24);
   const replicas = options.replicas ?? (placement instanceof SlotTable ? placement.replicas : 1);
   const { nodes } = placement;

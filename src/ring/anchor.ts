@@ -11,6 +11,7 @@
  * among the 3 others. Keys of the others do not move. Then node e is added: it gets bucket 1, and with it exactly b's
  * old keys.
  */
+import { checkKnownOptions } from "../base/known-options.ts";
 import { hashKey, type Key, rehash } from "./key-hash.ts";
 import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
 import { checkWhole, PlacementError } from "./placement-error.ts";
@@ -60,6 +61,7 @@ export class Anchor implements Placement {
 
   /** Fails with `bad-node`, `bad-weight`, `bad-setting`, and `unsupported` for weights. */
   constructor(options: AnchorOptions, buckets?: Buckets) {
+    checkKnownOptions("create the placement", options, ["nodes", "capacity", "seed"]);
     this.nodes = checkNodesInOrder(options.nodes);
     refuseWeights("anchor", this.nodes);
     const count = this.nodes.length;

@@ -11,6 +11,7 @@
  * Different from the paper: shares depend on weights. And a key that leaves does not pull other keys back, because
  * connections and running jobs cannot move. `assignBounded` places a whole set again, for keys that can move.
  */
+import { checkKnownOptions } from "../base/known-options.ts";
 import type { Key } from "./key-hash.ts";
 import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
 import { checkWhole, PlacementError } from "./placement-error.ts";
@@ -36,6 +37,7 @@ export class BoundedLoads implements Placement {
    * `loads` is the number of keys that each node has now, in the order of the inner placement's nodes.
    */
   constructor(inner: Placement, options: BoundedLoadsOptions = {}, loads?: Uint32Array) {
+    checkKnownOptions("create the placement", options, ["epsilon"]);
     this.inner = inner;
     this.nodes = inner.nodes;
     this.epsilon = checkEpsilon(options.epsilon ?? 0.25);
@@ -158,6 +160,7 @@ export function assignBounded(
   hashes: readonly number[],
   options: BoundedLoadsOptions = {},
 ): Uint16Array {
+  checkKnownOptions("assign keys", options, ["epsilon"]);
   const epsilon = checkEpsilon(options.epsilon ?? 0.25);
   const totalWeight = inner.nodes.reduce((sum, { weight }) => sum + weight, 0);
   const room = inner.nodes.map(({ weight }) => Math.ceil((1 + epsilon) * hashes.length * (weight / totalWeight)));

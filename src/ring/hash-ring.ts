@@ -8,6 +8,7 @@
  *
  * The load of a node deviates by about 1/sqrt(virtualNodes · weight): 8 % with 160 points, 3 % with 1 000.
  */
+import { checkKnownOptions } from "../base/known-options.ts";
 import { hashKey, hashText, type Key } from "./key-hash.ts";
 import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
 import { checkWhole, PlacementError } from "./placement-error.ts";
@@ -35,6 +36,7 @@ export class Ring implements Placement {
 
   /** Fails with `bad-node`, `bad-weight` or `bad-setting`. */
   constructor(options: RingOptions, circle?: TokenCircle) {
+    checkKnownOptions("create the placement", options, ["nodes", "virtualNodes", "seed"]);
     this.nodes = checkNodes(options.nodes);
     this.virtualNodes = checkWhole("virtualNodes", options.virtualNodes ?? 160, 1, 1_000_000);
     this.seed = checkWhole("seed", options.seed ?? 0, 0, 2 ** 32 - 1);

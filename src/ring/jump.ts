@@ -3,6 +3,7 @@
  * bucket to bucket until it would jump past the last one. Nodes have an order, only the last one can be removed, and
  * all have the same weight.
  */
+import { checkKnownOptions } from "../base/known-options.ts";
 import { hashKey, type Key, mix } from "./key-hash.ts";
 import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
 import { checkWhole, PlacementError } from "./placement-error.ts";
@@ -63,6 +64,7 @@ export class Jump implements Placement {
 
   /** Fails with `bad-node`, `bad-weight`, `bad-setting`, and `unsupported` for weights. */
   constructor(options: JumpOptions) {
+    checkKnownOptions("create the placement", options, ["nodes", "seed"]);
     this.nodes = checkNodesInOrder(options.nodes);
     refuseWeights("jump", this.nodes);
     this.seed = checkWhole("seed", options.seed ?? 0, 0, 2 ** 32 - 1);

@@ -7,6 +7,7 @@
  * entry whenever it has collected 1. So the heaviest node fills one in every round, and a node of half its weight in
  * every second round.
  */
+import { checkKnownOptions } from "../base/known-options.ts";
 import { hashKey, hashText, type Key, mix } from "./key-hash.ts";
 import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
 import { checkWhole, PlacementError } from "./placement-error.ts";
@@ -35,6 +36,7 @@ export class Maglev implements Placement {
 
   /** Fails with `bad-node`, `bad-weight` or `bad-setting`. */
   constructor(options: MaglevOptions, table?: Uint16Array) {
+    checkKnownOptions("create the placement", options, ["nodes", "tableSize", "seed"]);
     this.nodes = checkNodes(options.nodes);
     this.tableSize = checkWhole("tableSize", options.tableSize ?? 65_537, 2, 5_000_011);
     this.seed = checkWhole("seed", options.seed ?? 0, 0, 2 ** 32 - 1);

@@ -6,6 +6,7 @@
  * M1. The owner of a key is the smallest pair (distance, node id) over all probes and points. So a new point can only
  *     take keys, and a removed point can only give its own keys away.
  */
+import { checkKnownOptions } from "../base/known-options.ts";
 import { hashKey, hashText, type Key, rehash } from "./key-hash.ts";
 import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
 import { checkWhole, PlacementError } from "./placement-error.ts";
@@ -33,6 +34,7 @@ export class MultiProbe implements Placement {
 
   /** Fails with `bad-node`, `bad-weight` or `bad-setting`. */
   constructor(options: MultiProbeOptions, circle?: TokenCircle) {
+    checkKnownOptions("create the placement", options, ["nodes", "probes", "seed"]);
     this.nodes = checkNodes(options.nodes);
     for (const { id, weight } of this.nodes) {
       if (Number.isInteger(weight) && weight <= WEIGHT_MAX) continue;

@@ -7,6 +7,7 @@
  * P2. Results depend only on the nodes and the settings, not on a clock, a random source or the order in which nodes
  *     were added. (Jump and Anchor depend on the order of nodes and of changes, as in their papers.)
  */
+import { checkKnownOptions } from "../base/known-options.ts";
 import type { Key } from "./key-hash.ts";
 import { PlacementError } from "./placement-error.ts";
 import type { NodeChange, RingNode } from "./ring-node.ts";
@@ -31,6 +32,8 @@ export interface SpreadOptions {
   /** The least number of zones for the copies; with fewer the call fails with `not-enough-zones`. Default 1. */
   readonly zonesMin?: number;
 }
+
+const spreadOptions: readonly (keyof SpreadOptions)[] = ["spread", "zonesMin"];
 
 export interface Placement {
   readonly type: PlacementType;
@@ -59,6 +62,7 @@ export interface Placement {
 
 /** Implements `getN` for every placement. */
 export function chooseN(placement: Placement, key: Key, n: number, options: SpreadOptions = {}): readonly string[] {
+  checkKnownOptions("choose nodes", options, spreadOptions);
   const { nodes } = placement;
   return chooseIndexes(placement, placement.hash(key), n, options).map((index) => (nodes[index] as RingNode).id); // P1
 }

@@ -8,6 +8,7 @@
  *     changed node gains or loses. If all weights are equal, the numbers themselves are compared, which gives the same
  *     order without logarithms.
  */
+import { checkKnownOptions } from "../base/known-options.ts";
 import { hashKey, type Key, mix } from "./key-hash.ts";
 import { lnOfFraction } from "./natural-logarithm.ts";
 import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
@@ -37,6 +38,7 @@ export class Rendezvous implements Placement {
 
   /** Fails with `bad-node`, `bad-weight` or `bad-setting`. */
   constructor(options: RendezvousOptions) {
+    checkKnownOptions("create the placement", options, ["nodes", "seed"]);
     this.nodes = checkNodes(options.nodes);
     this.seed = checkWhole("seed", options.seed ?? 0, 0, 2 ** 32 - 1);
     this.#seeds = Int32Array.from(nodeSeeds(this.nodes, this.seed));

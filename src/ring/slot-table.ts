@@ -10,6 +10,7 @@
  * T3. Of all tables that satisfy T1 and T2, the next table needs the fewest moves.
  * T4. The first table depends only on the nodes and settings; each later table also depends on the one before.
  */
+import { checkKnownOptions } from "../base/known-options.ts";
 import { hashKey, type Key } from "./key-hash.ts";
 import { chooseN, countZones, type Placement, type SpreadOptions } from "./placement.ts";
 import { checkWhole, PlacementError } from "./placement-error.ts";
@@ -77,6 +78,7 @@ export class SlotTable implements Placement {
 
   /** Fails with `bad-node`, `bad-weight`, `bad-setting`, `not-enough-nodes` or `not-enough-zones`. */
   constructor(options: SlotTableOptions, owners?: Uint16Array) {
+    checkKnownOptions("create the placement", options, ["nodes", "slots", "replicas", "zonesMin", "seed"]);
     this.nodes = checkNodes(options.nodes);
     this.#settings = checkSettings(options, this.nodes);
     const { slots, replicas, seed } = this.#settings;

@@ -12,6 +12,7 @@
  * ```
  */
 import { groupId } from "../base/ids.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "../config/limits.ts";
 import { type NodeConfig, nodeDefaults } from "../config/node-config.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
@@ -66,6 +67,7 @@ const SEGMENT_BYTES = 64 * 1024;
 export function replicatedGroup<Result, Query, Answer>(
   options: ReplicatedGroupOptions<Result, Query, Answer>,
 ): GroupPlan<GroupSimNode<Result, Query, Answer>> {
+  checkKnownOptions("plan the group", options, ["nodes", "machine", "consensus", "limits", "timings", "core"]);
   const { nodes = 3 } = options;
   const timings = { ...defaultTimings, ...options.timings };
   return {

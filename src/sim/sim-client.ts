@@ -3,6 +3,7 @@
  * answered, refused, or has an unknown outcome. Clients never crash, because the checks examine what they saw.
  */
 import { AssertionError } from "../base/assert.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
 import type { Prng } from "../base/prng.ts";
 import type { ObservedEvent } from "../ports/observer.ts";
 import type { SimCluster, SimNode } from "./sim-cluster.ts";
@@ -100,6 +101,7 @@ export class SimClient<TNode extends SimNode> {
     run: (instance: TNode) => Promise<T>,
     options: { readonly timeoutMs?: number; readonly what?: string } = {},
   ): Promise<CallResult<T>> {
+    checkKnownOptions("call a node", options, ["timeoutMs", "what"]);
     this.#tell?.({ type: "call", client: this.number, to: node, what: options.what ?? "call" });
     return new Promise((resolve) => {
       const world = this.#world;

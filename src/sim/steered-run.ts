@@ -9,6 +9,7 @@
  * has the same election; a new run without it, up to 2,400 ms, is the world before the stop.
  */
 import { assert } from "../base/assert.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
 import type { Prng } from "../base/prng.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { ObservedEvent } from "../ports/observer.ts";
@@ -105,6 +106,18 @@ export class SteeredRun<TNode extends SimNode> {
       orders = [],
     }: { readonly seed: number; readonly host: SimHost; readonly orders?: readonly TimedOrder[] },
   ) {
+    checkKnownOptions("start the run", plan, [
+      "factory",
+      "nodes",
+      "network",
+      "disk",
+      "kernels",
+      "client",
+      "ask",
+      "mayLose",
+      "delivered",
+      "observe",
+    ]);
     this.#plan = plan;
     this.#orders = [...orders];
     const world = new World(seed, host);

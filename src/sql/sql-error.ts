@@ -34,6 +34,11 @@ export class SqlError extends Error {
     this.fields = fields;
   }
 
+  /** The SQLSTATE, under the name that `pg` and postgres.js use. */
+  get code(): string {
+    return this.sqlState;
+  }
+
   /** The same error with more fields. Fields that it has already win, because they were set closer to the cause. */
   with(fields: SqlErrorFields): SqlError {
     return new SqlError(this.sqlState, this.message, { ...fields, ...this.fields });

@@ -123,7 +123,7 @@ describe("Files", () => {
     await files.setQuota("notes", { bytes: 5 });
     expect(await files.quota("notes")).toEqual({ bytes: 5, files: null });
     await expect(files.write("notes/a", "123456")).rejects.toMatchObject({
-      code: "DISK_FULL",
+      code: "QUOTA_EXCEEDED",
       details: { reason: "quota-exceeded" },
     });
     await files.setQuota("notes", { bytes: null });

@@ -60,7 +60,7 @@ const TOKEN_BYTES = 16;
 const REMOVE_FILES = 1_000;
 
 /**
- * Methods fail with AlthingError: NOT_FOUND, KEY_EXISTS, CHECK_FAILED, DISK_FULL (also a quota), REQUEST_INVALID, and the errors of a cluster
+ * Methods fail with AlthingError: NOT_FOUND, KEY_EXISTS, CHECK_FAILED, QUOTA_EXCEEDED, DISK_FULL, REQUEST_INVALID, and the errors of a cluster
  * that cannot answer. The guide says what to do for each.
  */
 export class Files {
@@ -75,22 +75,22 @@ export class Files {
   // buckets
 
   async buckets(options?: FileCallOptions): Promise<readonly BucketEntry[]> {
-    return (await this.#service.call("buckets", {}, options)).buckets;
+    return (await this.#call("buckets", {}, options)).buckets;
   }
 
   /** Fails with KEY_EXISTS. */
   async createBucket(bucket: string, options?: FileCallOptions): Promise<void> {
-    await this.#service.call("create-bucket", { bucket }, options);
+    await this.#call("create-bucket", { bucket }, options);
   }
 
   /** Fails with CONFLICT while there is something in it. */
   async removeBucket(bucket: string, options?: FileCallOptions): Promise<void> {
-    await this.#service.call("remove-bucket", { bucket }, options);
+    await this.#call("remove-bucket", { bucket }, options);
   }
 
   /** Of a bucket, or of a folder, whose path ends in `/`. Null: no limit. */
   async quota(path: string, options?: FileCallOptions): Promise<Quota> {
-    return await this.#service.call("quota", { path }, options);
+    return await this.#call("quota", { path }, options);
   }
 
   /**
@@ -99,12 +99,12 @@ export class Files {
    */
   async setQuota(path: string, quota: Partial<Quota>, options?: FileCallOptions): Promise<void> {
     checkKnownOptions("set the quota", quota, ["bytes", "files"]);
-    await this.#service.call("quota", { path, ...quota }, options);
+    await this.#call("quota", { path, ...quota }, options);
   }
 
   /** The folders with a quota whose paths begin with `path`, at most 1,000. */
   async folderQuotas(path: string, options?: FileCallOptions): Promise<readonly (Quota & { readonly path: string })[]> {
-    return (await this.#service.call("quotas", { path }, options)).quotas;
+    return (await this.#call("quotas", { path }, options)).quotas;
   }
 
   // what was
@@ -114,32 +114,32 @@ export class Files {
    * there. Fails with KEY_EXISTS.
    */
   async snapshot(path: string, name: string, options?: FileCallOptions): Promise<void> {
-    await this.#service.call("make-snapshot", { path, name }, options);
+    await this.#call("make-snapshot", { path, name }, options);
   }
 
   /** Those of a bucket or folder, and of the folders in it. */
   async snapshots(path: string, options?: FileCallOptions): Promise<readonly SnapshotEntry[]> {
-    return (await this.#service.call("snapshots", { path }, options)).snapshots;
+    return (await this.#call("snapshots", { path }, options)).snapshots;
   }
 
   async removeSnapshot(path: string, name: string, options?: FileCallOptions): Promise<void> {
-    await this.#service.call("remove-snapshot", { path, name }, options);
+    await this.#call("remove-snapshot", { path, name }, options);
   }
 
   /** For how many days deleted files of a bucket can be brought back. Null: not at all. */
   async trashDays(bucket: string, options?: FileCallOptions): Promise<number | null> {
-    return (await this.#service.call("trash-days", { bucket }, options)).days;
+    return (await this.#call("trash-days", { bucket }, options)).days;
   }
 
   /** From now on. What is in the trash already stays as long as it was to. */
   async setTrashDays(bucket: string, days: number | null, options?: FileCallOptions): Promise<void> {
-    await this.#service.call("trash-days", { bucket, days }, options);
+    await this.#call("trash-days", { bucket, days }, options);
   }
 
   /** Deleted files whose path begins with `path`. If one was deleted several times, the last one comes first. */
   async *trash(path: string, options?: FileCallOptions): AsyncGenerator<TrashedFile, void, undefined> {
     for (let next: string | undefined; ; ) {
-      const page = await this.#service.call("trash", { path, ...(next !== undefined && { next }) }, options);
+      const page = await this.#call("trash", { path, ...(next !== undefined && { next }) }, options);
       yield* page.files;
       if (page.next === undefined) return;
       ({ next } = page);
@@ -156,7 +156,7 @@ export class Files {
   async emptyTrash(path: string, options?: FileCallOptions): Promise<number> {
     let removed = 0;
     for (let next: string | undefined; ; ) {
-      const step = await this.#service.call("empty-trash", { path, ...(next !== undefined && { next }) }, options);
+      const step = await this.#call("empty-trash", { path, ...(next !== undefined && { next }) }, options);
       removed += step.removed;
       if (step.next === undefined) return removed;
       ({ next } = step);
@@ -229,7 +229,7 @@ export class Files {
   // names
 
   async stat(path: string, options?: FileCallOptions): Promise<FileInfo> {
-    return await this.#service.call("stat", { path }, options);
+    return await this.#call("stat", { path }, options);
   }
 
   async exists(path: string, options?: FileCallOptions): Promise<boolean> {
@@ -313,19 +313,19 @@ export class Files {
 
   /** The bytes and files whose path begins with `path`. */
   async usage(path: string, options?: FileCallOptions): Promise<Usage> {
-    return await this.#service.call("usage", { path }, options);
+    return await this.#call("usage", { path }, options);
   }
 
   /** Whether every file has all its copies, and what is wrong if not. For operators. */
   async health(options?: FileCallOptions): Promise<FilesReport> {
-    return await this.#service.call("health", {}, options);
+    return await this.#call("health", {}, options);
   }
 
   // for jobs that run beside their data
 
   /** Which nodes have which bytes of a file. The ranges are in order and cover the file. */
   async blockLocations(path: string, options?: FileCallOptions): Promise<readonly BlockLocation[]> {
-    return (await this.#service.call("locate", { path }, options)).blocks;
+    return (await this.#call("locate", { path }, options)).blocks;
   }
 
   /**
@@ -339,7 +339,7 @@ export class Files {
         `Cannot split ${path}: the number of parts must be a whole number from 1`,
       );
     }
-    const { file, blocks } = await this.#service.call("locate", { path }, options);
+    const { file, blocks } = await this.#call("locate", { path }, options);
     return splitsOf(file, blocks, count);
   }
 
@@ -352,6 +352,12 @@ export class Files {
     this.close();
     return Promise.resolve();
   }
+
+  /** A call whose only option is `signal`. */
+  readonly #call: FileService["call"] = (name, request, options) => {
+    checkKnownOptions(`call the file operation ${name}`, options, ["signal"]);
+    return this.#service.call(name, request, options);
+  };
 
   async *#pieces(path: string, options: ReadOptions): AsyncGenerator<Uint8Array, void, undefined> {
     checkRead(path, options);

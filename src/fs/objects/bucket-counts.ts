@@ -73,7 +73,7 @@ export async function countedIn(reader: RowReader, id: string): Promise<Amount> 
   return total;
 }
 
-/** Counts a change. Fails with DISK_FULL if it does not fit into the quota. */
+/** Counts a change. Fails with QUOTA_EXCEEDED if it does not fit into the quota. */
 export async function countChange(
   rows: TransactionRows,
   { id, what, quota, quotaNumber }: Counted,

@@ -86,7 +86,7 @@ export class FolderQuotas {
     await rows.load(quotas.map(({ id }) => countKey(id, this.#options.node)));
   }
 
-  /** Counts a change of an object in all folders around it. Fails with DISK_FULL if it does not fit into one of them. */
+  /** Counts a change of an object in all folders around it. Fails with QUOTA_EXCEEDED if it does not fit into one of them. */
   async count(rows: TransactionRows, { bucket, key }: ObjectIn, change: Amount): Promise<void> {
     if (bucket.hasFolderQuotas === true) await this.#count(rows, bucket, foldersOf(key), change);
   }

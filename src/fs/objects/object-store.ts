@@ -59,7 +59,7 @@ export const refusals: {
   "invalid-part-order": "REQUEST_INVALID",
   "part-too-small": "REQUEST_INVALID",
   "wrong-checksum": "REQUEST_INVALID",
-  "quota-exceeded": "DISK_FULL",
+  "quota-exceeded": "QUOTA_EXCEEDED",
   /** The path leads into a snapshot. */
   "read-only": "ACCESS_DENIED",
 };

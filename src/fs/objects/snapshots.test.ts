@@ -278,7 +278,7 @@ test("B1, B2: the trash gives back what was deleted, counts, and is emptied when
     await world.until(world.put("a", text));
     await world.until(world.store.delete(world.nameOf("a")));
   }
-  await expect(world.until(world.put("b", "too much"))).rejects.toMatchObject({ code: "DISK_FULL" });
+  await expect(world.until(world.put("b", "too much"))).rejects.toMatchObject({ code: "QUOTA_EXCEEDED" });
   await expect(world.until(world.store.deleteBucket("photos"))).rejects.toMatchObject({ code: "CONFLICT" });
   await world.until(world.store.trash.restore(world.nameOf("a")));
   expect(await world.text("a")).toBe("the other");

@@ -42,6 +42,7 @@ export const httpStatusOfError: Readonly<Record<ErrorCode, number>> = {
   JOB_FAILED: 422,
   CONFIG_INVALID: 400,
   DISK_FULL: 507,
+  QUOTA_EXCEEDED: 507,
   DISK_FAILED: 500,
   DATA_LOCKED: 500,
   DATA_NEWER: 500,

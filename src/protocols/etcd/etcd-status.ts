@@ -49,6 +49,7 @@ const translations: Readonly<Record<ErrorCode, Translation>> = {
   JOB_FAILED: ownText(grpcCode.failedPrecondition),
   CONFIG_INVALID: ownText(grpcCode.internal),
   DISK_FULL: etcdErrors.NO_SPACE,
+  QUOTA_EXCEEDED: etcdErrors.NO_SPACE,
   DISK_FAILED: etcdErrors.STOPPED,
   DATA_LOCKED: ownText(grpcCode.internal),
   DATA_NEWER: ownText(grpcCode.internal),

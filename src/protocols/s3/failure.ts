@@ -58,6 +58,7 @@ const codeOfError: Readonly<Record<ErrorCode, S3ErrorCode>> = {
   TXN_TIMEOUT: "ServiceUnavailable",
   CONFIG_INVALID: "InvalidRequest",
   DISK_FULL: "InsufficientCapacity",
+  QUOTA_EXCEEDED: "QuotaExceeded",
   DISK_FAILED: "InternalError",
   DATA_LOCKED: "InternalError",
   DATA_NEWER: "InternalError",

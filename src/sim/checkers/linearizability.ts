@@ -20,6 +20,7 @@
  * (`violation.ts`).
  */
 import { assert } from "../../base/assert.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Operation } from "./history.ts";
 import { contradiction } from "./linear/contradiction.ts";
 import { prepare } from "./linear/item.ts";
@@ -74,6 +75,7 @@ export function checkLinearizability<State, Input, Output>(
   operations: readonly Operation<Input, Output>[],
   options: CheckOptions = {},
 ): Verdict<Input, Output> {
+  checkKnownOptions("check the history", options, ["stepsMax", "isOver"]);
   const partitions = new Map<string, Operation<Input, Output>[]>();
   for (const operation of operations) {
     const name = model.partition?.(operation.input) ?? "";

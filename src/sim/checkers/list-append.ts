@@ -13,6 +13,7 @@
  * Example: T1 reads x as [1, 2, 3], T2 reads x as [1, 2]. So the order is 1, 2, 3, and T2 must come before the
  * transaction that appended 3. If T3 had read [2], no order would fit: this is `incompatible-order`.
  */
+import { checkKnownOptions } from "../../base/known-options.ts";
 import { type EdgeKind, EdgeList, RW, WR, WW } from "./dependency-graph.ts";
 import type { AppendOp, Transaction, TxnValue } from "./transaction.ts";
 import { DirectFinds, judge, type TxnCheckOptions, type TxnVerdict } from "./txn-verdict.ts";
@@ -36,6 +37,7 @@ export function checkListAppend(
   transactions: readonly Transaction<AppendOp>[],
   options: TxnCheckOptions = {},
 ): TxnVerdict {
+  checkKnownOptions("check the history", options, ["level", "workMax"]);
   return new ListAppendCheck(transactions).run(options);
 }
 

@@ -11,6 +11,7 @@
  * Example: A gets the lock with token 1 and is paused. Its lease expires, and B gets token 2 and writes. A continues
  * and writes with token 1. The resource refuses this write, because it has accepted token 2.
  */
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Model } from "./model.ts";
 
 /** One lock per key, and one resource that it protects. */
@@ -37,6 +38,7 @@ interface LockState {
 }
 
 export function lockModel(options: { readonly mayExpire: boolean }): Model<LockState, LockInput, LockOutput> {
+  checkKnownOptions("create the model", options, ["mayExpire"]);
   const { mayExpire } = options;
   return {
     init: () => ({ holder: 0, highest: 0, accepted: 0 }),

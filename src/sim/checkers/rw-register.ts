@@ -10,6 +10,7 @@
  * R2. An edge may lead to a version that follows, but not directly. It then stands for a path of overwrites, and a
  *     cycle through it has the same name.
  */
+import { checkKnownOptions } from "../../base/known-options.ts";
 import { EdgeList, RW, strongComponents, WR, WW } from "./dependency-graph.ts";
 import { eachRealTimePair } from "./time-order.ts";
 import type { RegisterOp, Transaction, TxnValue } from "./transaction.ts";
@@ -50,6 +51,7 @@ export function checkRwRegister(
   transactions: readonly Transaction<RegisterOp>[],
   options: TxnCheckOptions & { readonly sources?: VersionSources } = {},
 ): TxnVerdict {
+  checkKnownOptions("check the history", options, ["level", "workMax", "sources"]);
   return new RwRegisterCheck(transactions, options.sources ?? {}).run(options);
 }
 

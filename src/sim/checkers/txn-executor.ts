@@ -2,6 +2,7 @@
  * Runs a workload on a store with several clients, and records what they saw. The seed decides which client runs its
  * next operation. The same seed gives the same history.
  */
+import { checkKnownOptions } from "../../base/known-options.ts";
 import { Prng } from "../../base/prng.ts";
 import { type AppendOp, type RegisterOp, type Transaction, TransactionHistory } from "./transaction.ts";
 import type { StoreTransaction, TxnStore } from "./txn-stores.ts";
@@ -57,6 +58,13 @@ function execute<Op>(
   options: ExecutionOptions,
   record: (operation: PlannedOp, contents: ReturnType<StoreTransaction["read"]>) => Op,
 ): readonly Transaction<Op>[] {
+  checkKnownOptions("execute the workload", options, [
+    "seed",
+    "transactions",
+    "clients",
+    "abortChance",
+    "unknownChance",
+  ]);
   const { transactions, clients, abortChance = 0, unknownChance = 0 } = options;
   const prng = new Prng(options.seed);
   const history = new TransactionHistory<Op>();

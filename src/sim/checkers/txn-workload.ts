@@ -3,6 +3,7 @@
  * Source  Kingsbury & Alvaro 2020, section 7 (few keys at a time, so that transactions conflict; each key is replaced
  *         after some writes, so that lists stay short).
  */
+import { checkKnownOptions } from "../../base/known-options.ts";
 import { Prng } from "../../base/prng.ts";
 
 export type PlannedOp =
@@ -33,6 +34,15 @@ export class TxnWorkload {
   #made = 0;
 
   constructor(options: WorkloadOptions) {
+    checkKnownOptions("create the workload", options, [
+      "seed",
+      "keys",
+      "writesPerKeyMax",
+      "operationsMin",
+      "operationsMax",
+      "readChance",
+      "repeatChance",
+    ]);
     const perTransaction = { operationsMin: 1, operationsMax: 4, readChance: 0.5, repeatChance: 0 };
     this.#options = { keys: 5, writesPerKeyMax: 32, ...perTransaction, ...options };
     const { keys, writesPerKeyMax, operationsMin, operationsMax } = this.#options;

@@ -64,6 +64,7 @@ const codes: Partial<Readonly<Record<ErrorCode, string>>> = {
   REQUEST_TOO_LARGE: "54000",
   VALUE_TOO_DEEP: "54001",
   DISK_FULL: "53100",
+  QUOTA_EXCEEDED: "53100",
   OUTCOME_UNKNOWN: "40003",
   TIMEOUT: "57014",
   ABORTED: "57014",
