@@ -4,7 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { check, settle, type Tally } from "./check.ts";
+import { closestTests } from "./lib/changes.ts";
 import { runStep, type Step, type StepResult } from "./lib/step.ts";
+import { missingPackages, missingPackagesText } from "./lib/system-packages.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "althing-check-test-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -73,6 +75,19 @@ describe("check()", () => {
     expect(readFileSync(join(folder, "b.saw"), "utf8")).toBe(`${folder}/b.runs\n`);
   });
 
+  it("prints the progress of a running step", async () => {
+    const script = `echo " ✓ |unit| src/a.test.ts (2 tests) 5ms"; until [ -e ${folder}/seen ]; do sleep 0.02; done`;
+    const checking = check([step(script, { fileCount: 3, limitMs: 60_000 })], 10);
+    const printed = (): string =>
+      vi
+        .mocked(process.stdout)
+        .write.mock.calls.map(([text]) => text)
+        .join("");
+    await expect.poll(printed).toMatch(/step \d+ s, 1 of 3 files/);
+    writeFileSync(join(folder, "seen"), "");
+    await checking;
+  });
+
   const passed: StepResult = { ending: "passed", output: "", elapsedMs: 1 };
   const tallyOf = (counts: Parameters<typeof report>[0] | undefined, result: StepResult): Tally => {
     const tally = { passed: 0, failed: 0 };
@@ -103,6 +118,23 @@ describe("check()", () => {
   ])("fails on %s", (_, counts, result, expected) => {
     expect(tallyOf(counts, result)).toEqual(expected);
   });
+});
+
+it("closestTests() prefers a module's own test, then its importers, then its directory", () => {
+  const tests = new Map([
+    ["src/a/one.test.ts", 'import { two } from "./two.ts";'],
+    ["src/a/other.test.ts", 'import { one } from "./one.ts";'],
+    ["src/b/far.test.ts", 'import { two } from "../a/two.ts";'],
+  ]);
+  expect(closestTests(["src/a/one.ts", "README.md"], tests)).toEqual(["src/a/one.test.ts"]);
+  expect(closestTests(["src/a/two.ts"], tests)).toEqual(["src/a/one.test.ts", "src/b/far.test.ts"]);
+  expect(closestTests(["src/b/deep/three.ts"], tests)).toEqual(["src/b/far.test.ts"]);
+  expect(closestTests(["src/b/far.test.ts", "src/b/slow.test.ts"], tests)).toEqual(["src/b/far.test.ts"]);
+});
+
+it("missing system packages are named with the command that installs them", () => {
+  const missing = missingPackages(["no-such-package-of-althing"]);
+  expect(missingPackagesText(missing)).toMatch(/apt-get install .*no-such-package-of-althing/);
 });
 
 function isAlive(pid: number): boolean {

@@ -1,69 +1,95 @@
 /**
- * `npm test`: every check in one command, the same on every machine. `npm run check` leaves out real processes and
- * deliberate faults. Two steps run at a time, and the real processes alone. Each prints one line with its time, and its whole output only if it
- * fails. The last line is `N passed, N failed`: it counts tests, and a step that fails in another way counts as one.
+ * Runs the checks of one tier:
  *
- * `node scripts/check.ts unit sim` runs only the named steps.
+ *     npm run check        `changed`  types, and lint, format and the closest tests of the changed files
+ *     npm test             `quick`    build, format and the quick tier of `test/tiers.ts`; needs only Node.js and npm
+ *     npm run test:full    `full`     lint, mutants and all other tests; needs Debian packages
+ *
+ * Further arguments select steps, as in `npm run test:full -- unit sim`. Two steps run at a time, except those with real
+ * processes. A step prints its output only if it fails. The last line is `N passed, N failed`: it counts tests, and a
+ * step that fails in another way counts as one.
  */
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { type Project, type Tier, testFiles } from "../test/tiers.ts";
+import { changedFiles, closestTests } from "./lib/changes.ts";
+import { root } from "./lib/repository.ts";
 import { killRunningSteps, runStep, type Step, type StepResult } from "./lib/step.ts";
+import { missingPackages, missingPackagesText, neededPackages } from "./lib/system-packages.ts";
 import { readTestReport } from "./lib/test-report.ts";
 
 const NODE_MAJOR_MIN = 24;
 const PARALLEL_MAX = 2;
-const seconds = 1_000;
+const PROGRESS_MS = 10_000;
+/** These limits only end a step that hangs. */
+const TOOL_LIMIT_MS = 1_200_000;
+const TESTS_LIMIT_MS = (process.env["ALTHING_LONG"] === "1" ? 6 : 1) * 3_600_000;
 
-function tool(name: string, command: Step["command"], limitMs: number): Step {
-  return { name, command, after: [], limitMs, report: undefined };
+function tool(name: string, command: Step["command"], after: readonly string[] = []): Step {
+  return { name, command, after, limitMs: TOOL_LIMIT_MS, report: undefined };
 }
 
-function tests(reports: string, project: string, after: readonly string[], limitMs: number): Step {
-  const report = join(reports, `${project}.json`);
+/** A run of vitest that writes its report into the directory `reports`. */
+function vitest(reports: string, name: string, args: readonly string[]): Step {
+  const report = join(reports, `${name}.json`);
   const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
-  const run = ["vitest", "run", "--project", project, ...reporters] as const;
-  if (project !== "e2e") return { name: project, command: run, after, limitMs, report };
-  // Real nodes take a peer that gets no processor for a dead one, and tell their clients so.
-  return { name: project, command: ["env", "ALTHING_TEST_BUNDLE=1", ...run], after, limitMs, report, isAlone: true };
+  return { name, command: ["vitest", "run", ...reporters, ...args], after: [], limitMs: TESTS_LIMIT_MS, report };
 }
 
-/**
- * A few simulated runs that find most bugs within a minute, for every commit. `npm test` runs all of them, as `sim`.
- */
-function fewSeeds(reports: string): Step {
-  const names = ["determinism", "coordination", "wal", "group-raft", "group.test", "group-faults"];
-  const files = [...names.map((name) => `test/sim/${name}`), "test/txn/"];
-  const report = join(reports, "seeds.json");
-  const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
-  const command = ["vitest", "run", "--project", "sim", ...reporters, ...files] as const;
-  return { name: "seeds", command, after: [], limitMs: 600 * seconds, report };
+function tests(reports: string, tier: Tier, project: Project): Step {
+  const step = { ...vitest(reports, project, ["--project", project]), fileCount: testFiles(project, tier).length };
+  const env = { ALTHING_TIER: tier };
+  if (project !== "e2e") return { ...step, env, after: project === "tidy" ? ["build"] : [] };
+  // Real nodes take a peer that gets no CPU time for a dead one, and report that to their clients.
+  return { ...step, env: { ...env, ALTHING_TEST_BUNDLE: "1" }, after: ["build"], isAlone: true };
 }
 
-/**
- * In the order of their start. The longest steps come early, so that both lanes end at about the same time. Test
- * runners write their reports to `reports`.
- */
-function planSteps(reports: string): readonly Step[] {
+function changedSteps(reports: string): readonly Step[] {
+  const changed = changedFiles();
+  const modules = changed.filter((path) => /\.tsx?$/.test(path));
+  const candidates = [...testFiles("unit", "quick"), ...testFiles("scenario", "quick")];
+  const sources = new Map(candidates.map((path) => [path, readFileSync(join(root, path), "utf8")]));
+  const files = [...closestTests(changed, sources), "test/tidy/tidy.test.ts"];
   return [
-    tool("build", ["npm", "run", "--silent", "build"], 900 * seconds),
-    tool("lint", ["oxlint"], 900 * seconds),
-    tool("format", ["biome", "format", "."], 900 * seconds),
-    tests(reports, "unit", [], 3_600 * seconds),
-    tests(reports, "sim", [], 3_600 * seconds),
-    tests(reports, "scenario", [], 3_600 * seconds),
-    tests(reports, "tidy", ["build"], 1_200 * seconds),
-    tool("mutants", ["node", "scripts/mutants.ts", "--sample", "5", "--seed", "1"], 1_200 * seconds),
-    tests(reports, "e2e", ["build"], 3_600 * seconds),
+    tool("types", ["tsc", "-b"]),
+    { ...vitest(reports, "tests", files), fileCount: files.length },
+    tool("format", ["biome", "format", "."]),
+    ...(modules.length === 0 ? [] : [tool("lint", ["oxlint", ...modules], ["types"])]),
   ];
 }
+
+/** The steps of each command in the order of their start. Long steps come early, so that both lanes end together. */
+const plans: Readonly<Record<string, (reports: string) => readonly Step[]>> = {
+  changed: changedSteps,
+  quick: (reports) => [
+    tool("build", ["npm", "run", "--silent", "build"]),
+    tests(reports, "quick", "unit"),
+    tests(reports, "quick", "sim"),
+    tests(reports, "quick", "tidy"),
+    tests(reports, "quick", "scenario"),
+    tool("format", ["biome", "format", "."]),
+    tests(reports, "quick", "e2e"),
+  ],
+  full: (reports) => [
+    tool("build", ["npm", "run", "--silent", "build"]),
+    tests(reports, "full", "sim"),
+    tests(reports, "full", "unit"),
+    tool("lint", ["oxlint"], ["build"]),
+    tests(reports, "full", "scenario"),
+    tests(reports, "full", "tidy"),
+    tool("mutants", ["node", "scripts/mutants.ts", "--sample", "5", "--seed", "1"]),
+    tests(reports, "full", "e2e"),
+  ],
+};
 
 export interface Tally {
   passed: number;
   failed: number;
 }
 
-export async function check(chosen: readonly Step[]): Promise<Tally> {
+/** Runs the steps, and prints the progress of those that are running every `progressMs`. */
+export async function check(chosen: readonly Step[], progressMs: number = PROGRESS_MS): Promise<Tally> {
   const tally: Tally = { passed: 0, failed: 0 };
   const waiting = [...chosen];
   const done = new Map<string, boolean>();
@@ -72,6 +98,9 @@ export async function check(chosen: readonly Step[]): Promise<Tally> {
     (underWay.size === 0 ||
       !chosen.some((other) => other.isAlone === true && (other === step || underWay.has(other.name)))) &&
     step.after.every((name) => done.has(name) || !chosen.some((other) => other.name === name));
+
+  const progress = new Map<string, () => string>();
+  using _reporting = setInterval(() => say(`  ${[...progress.values()].map((text) => text()).join("; ")}`), progressMs);
 
   while (waiting.length > 0 || underWay.size > 0) {
     const next = underWay.size < PARALLEL_MAX ? waiting.findIndex(isReady) : -1;
@@ -89,7 +118,17 @@ export async function check(chosen: readonly Step[]): Promise<Tally> {
       continue;
     }
     say(`… ${step.name}`);
-    const run = runStep(step).then((result) => {
+    const started = performance.now();
+    let filesDone = 0;
+    progress.set(step.name, () => {
+      const files = step.fileCount === undefined ? "" : `, ${filesDone} of ${step.fileCount} files`;
+      return `${step.name} ${Math.round((performance.now() - started) / 1000)} s${files}`;
+    });
+    const countFile = (line: string): void => {
+      if (/^ [✓❯] .*\.test\.ts \(/.test(line)) filesDone++;
+    };
+    const run = runStep(step, countFile).then((result) => {
+      progress.delete(step.name);
       done.set(step.name, settle(step, result, tally));
       underWay.delete(step.name);
     });
@@ -111,6 +150,8 @@ export function settle(step: Step, result: StepResult, tally: Tally): boolean {
   const skipped = counts === undefined || counts.skipped === 0 ? "" : `, ${counts.skipped} switched off (a failure)`;
   say(`${passed ? "✓" : "✗"} ${step.name} ${(result.elapsedMs / 1000).toFixed(1)} s${summary}${skipped}`);
   if (!passed) say(`${result.output.trimEnd()}${hollow ? "\nNo test was run" : ""}\n`);
+  // Tests that need root or a device say so where they cannot run.
+  else for (const [line] of result.output.matchAll(/^NOT RUN: .*/gm)) say(`  ${line}`);
   return passed;
 }
 
@@ -133,9 +174,12 @@ if (import.meta.main) {
   }
   const reports = mkdtempSync(join(tmpdir(), "althing-check-"));
   process.on("exit", () => rmSync(reports, { recursive: true, force: true }));
-  const usual = planSteps(reports);
-  const steps = [...usual, fewSeeds(reports)];
-  const names = process.argv.slice(2);
+  const [command = "", ...names] = process.argv.slice(2);
+  const plan = Object.hasOwn(plans, command) ? plans[command] : undefined;
+  if (plan === undefined) fail(`Cannot run the checks "${command}": write one of ${Object.keys(plans).join(", ")}`);
+  const missing = command === "full" ? missingPackages(neededPackages()) : [];
+  if (missing.length > 0) fail(missingPackagesText(missing));
+  const steps = plan(reports);
   const unknown = names.find((name) => !steps.some((step) => step.name === name));
   if (unknown !== undefined) {
     fail(`Cannot run step ${unknown}: the steps are ${steps.map((step) => step.name).join(", ")}`);
@@ -146,14 +190,7 @@ if (import.meta.main) {
       process.exit(130);
     });
   }
-  if (names.length === 0) {
-    const long =
-      process.env["ALTHING_LONG"] === "1"
-        ? "with the long ones, which take an hour or more"
-        : "about twenty minutes on two cores";
-    say(`Running all tests: ${long}. Each step prints a line when it starts and when it ends.`);
-  }
-  const tally = await check(names.length === 0 ? usual : steps.filter((step) => names.includes(step.name)));
+  const tally = await check(steps.filter((step) => names.length === 0 || names.includes(step.name)));
   say(`${tally.passed} passed, ${tally.failed} failed`);
   process.exitCode = tally.failed === 0 ? 0 : 1;
 }

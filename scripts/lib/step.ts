@@ -3,6 +3,7 @@
  * reaches its limit, the whole group is killed, so none of its processes remains.
  */
 import { spawn } from "node:child_process";
+import { createInterface } from "node:readline";
 import { root } from "./repository.ts";
 
 export interface Step {
@@ -11,6 +12,10 @@ export interface Step {
   /** The names of steps that must have passed before. */
   readonly after: readonly string[];
   readonly limitMs: number;
+  /** Added to the environment. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** The number of test files, for the progress line. */
+  readonly fileCount?: number;
   /** No other step runs beside it. */
   readonly isAlone?: boolean;
   /** The file to which a test runner writes its counts; undefined for a step without tests. */
@@ -24,16 +29,18 @@ export interface StepResult {
   readonly elapsedMs: number;
 }
 
-export async function runStep(step: Step): Promise<StepResult> {
+/** `onLine` receives each line of the standard output while the step runs. */
+export async function runStep(step: Step, onLine: (line: string) => void = () => undefined): Promise<StepResult> {
   const started = performance.now();
   const [program, ...args] = step.command;
   // With NO_COLOR and CI the output is the same on every machine.
-  const env = { ...process.env, NO_COLOR: "1", CI: "1" };
+  const env = { ...process.env, ...step.env, NO_COLOR: "1", CI: "1" };
   const child = spawn(program, args, { cwd: root, env, detached: true, stdio: ["ignore", "pipe", "pipe"] });
   running.add(child.pid ?? 0);
   const chunks: Buffer[] = [];
   child.stdout.on("data", (chunk: Buffer) => chunks.push(chunk));
   child.stderr.on("data", (chunk: Buffer) => chunks.push(chunk));
+  createInterface({ input: child.stdout }).on("line", onLine);
   const closed = new Promise<void>((resolve) => child.on("close", () => resolve()));
   let late = false;
   const timer = setTimeout(() => {

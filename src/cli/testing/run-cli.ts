@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 
 /**
  * The program that tests start: the source, so that a changed line is tested at once, or with `ALTHING_TEST_BUNDLE=1` the bundle that users get.
- * `npm test` sets it after the build. A process from source takes twice the time to start, and tests start a thousand.
+ * `scripts/check.ts` sets it after the build. A process from source takes twice the time to start, and tests start a thousand.
  */
 export const CLI: string = fileURLToPath(
   new URL(process.env["ALTHING_TEST_BUNDLE"] === "1" ? "../../../dist/bundle/main.js" : "../main.ts", import.meta.url),

@@ -1,0 +1,92 @@
+/**
+ * Assigns each test file to one vitest project and one tier.
+ *
+ * - `quick` (`npm test`) needs only Node.js and npm, and takes at most five minutes on two cores.
+ * - `full` (`npm run test:full`) has every other file: those that need a system package or root, and the slow ones.
+ *
+ * A new unit test is in `quick` unless it declares a need with `whenInstalled` or `describeWithNeeds`. A new simulation
+ * or end-to-end test is in `full` until it is listed here.
+ */
+import { readFileSync } from "node:fs";
+import { join, matchesGlob } from "node:path";
+import { filesBelow, root } from "../scripts/lib/repository.ts";
+
+export const tiers = ["quick", "full"] as const;
+export type Tier = (typeof tiers)[number];
+
+export const projects = ["unit", "scenario", "tidy", "sim", "e2e"] as const;
+export type Project = (typeof projects)[number];
+
+const directories: Readonly<Record<Project, RegExp>> = {
+  unit: /^(?:src|bench|scripts|console|lab)\//,
+  scenario: /^test\/(?:paper|scenario|conformance)\//,
+  tidy: /^test\/tidy\//,
+  sim: /^test\/(?:sim|txn)\//,
+  e2e: /^(?:test\/e2e|examples)\//,
+};
+
+/** The simulations and end-to-end tests of the quick tier. */
+const quick: readonly string[] = [
+  "examples/**",
+  "test/e2e/{etcd3-client,installed-package,sql-clients}.test.ts",
+  "test/sim/{determinism,group-raft,wal}.test.ts",
+];
+
+/** Other tests of the full tier: each takes more than about four seconds of CPU time, or starts a system program. */
+const slow: readonly string[] = [
+  "lab/lab.test.ts",
+  "src/cli/backup/{etcd-file,saved-files}.test.ts",
+  "src/cli/simulation/kv-scenario.test.ts",
+  "src/embedded/node-thread.test.ts",
+  "src/fs/objects/object-faults.test.ts",
+  "src/protocols/http2/{floods,interop}.test.ts",
+  "src/sql/query/differential.test.ts",
+  "src/sql/query/run/spilling.test.ts",
+  "src/sql/session/change-beside-writers.test.ts",
+  "src/storage/wal/wal-corruption.test.ts",
+  "src/txn/tablet/tablet-machine.test.ts",
+  "test/conformance/{core-fuzz,core-scenarios,paxos-fuzz,paxos-storm}.test.ts",
+  "test/tidy/{layers,lint-fires}.test.ts",
+];
+
+/**
+ * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes, and real
+ * processes on Paxos under the tests that run on Raft anyway. The layers above consensus are the same for both engines,
+ * and the simulator runs both under faults every time.
+ */
+const long: readonly string[] = ["test/e2e/{rig-*,paxos-*,engine-churn,kubernetes,unread-answers}.test.ts"];
+
+export const tierPatterns: readonly string[] = [...quick, ...slow, ...long];
+
+/** Every test file, as a path from the repository's root. */
+export function allTestFiles(): readonly string[] {
+  return filesBelow("", (path) => path.endsWith(".test.ts"));
+}
+
+/** Throws if the file is in no project's directory, because it would never run. */
+export function projectOf(path: string): Project {
+  const project = projects.find((name) => directories[name].test(path));
+  if (project === undefined)
+    throw new Error(`Cannot run ${path}: its directory belongs to no project in test/tiers.ts`);
+  return project;
+}
+
+export function tierOf(path: string): Tier {
+  const project = projectOf(path);
+  const isCandidate = project === "sim" || project === "e2e" ? matches(path, quick) : !matches(path, slow);
+  const hasNeeds = (): boolean =>
+    /\b(?:whenInstalled|describeWithNeeds)\(/.test(readFileSync(join(root, path), "utf8"));
+  return isCandidate && !hasNeeds() ? "quick" : "full";
+}
+
+/** The files of a project in one tier, or in both if `tier` is undefined. */
+export function testFiles(project: Project, tier: Tier | undefined): readonly string[] {
+  const isLong = process.env["ALTHING_LONG"] === "1";
+  return allTestFiles().filter(
+    (path) =>
+      projectOf(path) === project && (isLong || !matches(path, long)) && (tier === undefined || tierOf(path) === tier),
+  );
+}
+
+const matches = (path: string, patterns: readonly string[]): boolean =>
+  patterns.some((pattern) => matchesGlob(path, pattern));
