@@ -7,8 +7,8 @@
  *   --sample N       N of them, drawn by --seed S          --budget S    processor seconds per mutant, default 60
  *   --engine NAME    raft, paxos, host, wal, oracle, txn,   --json        results as JSON lines instead of the table
  *                    node, saga, unit
- *   --list           names and what they break             --write       docs/internals/mutants.md, for a run of all, or
- *                                                                        the part of one engine
+ *   --list           names and what they break             --write       updates docs/internals/mutants.md
+ *   --unlisted       those that are not on that page yet
  *   --ledger FILE    records each result there, and reuses results of the same code, so that a run can be interrupted.
  *                    Results of other code decide which run to try first
  */
@@ -18,8 +18,8 @@ import { parseArgs } from "node:util";
 import { Prng } from "../src/base/prng.ts";
 import { mutants } from "../test/mutants/catalogue.ts";
 import { Gate, type GateResult, hasPassed } from "../test/mutants/gate.ts";
-import { engines, type Mutant } from "../test/mutants/mutant.ts";
-import { mutantsPage, mutantsPagePath, summary, withSection } from "../test/mutants/page.ts";
+import type { Mutant } from "../test/mutants/mutant.ts";
+import { mutantsPage, mutantsPagePath, rowsOf, summary, withRows } from "../test/mutants/page.ts";
 import { writePage } from "./lib/page.ts";
 import { root } from "./lib/repository.ts";
 
@@ -46,6 +46,7 @@ const options = () =>
       budget: { type: "string" },
       workers: { type: "string" },
       json: { type: "boolean" },
+      unlisted: { type: "boolean" },
       list: { type: "boolean" },
       write: { type: "boolean" },
       ledger: { type: "string" },
@@ -57,6 +58,8 @@ function positive(text: string | undefined, otherwise: number, name: string): nu
   if (!Number.isSafeInteger(value) || value < 1) throw new UsageError(`--${name} must be a number from 1`);
   return value;
 }
+
+const currentPage = (): string => readFileSync(join(root, mutantsPagePath), "utf8");
 
 function choose(values: ReturnType<typeof parse>): readonly Mutant[] {
   let chosen: readonly Mutant[] = mutants;
@@ -70,6 +73,10 @@ function choose(values: ReturnType<typeof parse>): readonly Mutant[] {
     const unknown = names.find((name) => !chosen.some((mutant) => mutant.name === name));
     if (unknown !== undefined) throw new UsageError(`there is no mutant ${unknown}: --list shows them`);
     chosen = chosen.filter(({ name }) => names.includes(name));
+  }
+  if (values.unlisted === true) {
+    const listed = rowsOf(currentPage());
+    chosen = chosen.filter(({ name }) => !listed.has(name));
   }
   if (sample !== undefined) {
     const shuffled = new Prng(positive(seed, 1, "seed")).shuffle([...chosen]);
@@ -88,10 +95,6 @@ async function main(): Promise<void> {
     return;
   }
   const isWhole = chosen.length === mutants.length;
-  const engine = engines.find((name) => name === values.engine);
-  const hasEngine = engine !== undefined && chosen.length === mutants.filter((m) => m.engine === engine).length;
-  if (values.write === true && !isWhole && !hasEngine)
-    throw new UsageError("--write needs a run of all mutants, or of all of one engine");
   const budgetSeconds = positive(values.budget, BUDGET_SECONDS, "budget");
   let done = 0;
   const gate = new Gate({
@@ -119,10 +122,7 @@ async function main(): Promise<void> {
   }
   report(result, values.json === true);
   if (values.write === true && hasPassed(result)) {
-    const page =
-      isWhole || engine === undefined
-        ? mutantsPage(result, budgetSeconds)
-        : withSection(readFileSync(join(root, mutantsPagePath), "utf8"), engine, result);
+    const page = isWhole ? mutantsPage(result, budgetSeconds) : withRows(currentPage(), result.results, mutants);
     writePage(mutantsPagePath, page, "scripts/mutants.ts --write");
   }
   if (!hasPassed(result)) process.exitCode = 1;

@@ -32,7 +32,7 @@ const after =
   (code) =>
     `${before}\n${code}`;
 const continuing: Setting = (code, earlier) =>
-  /^import /.test(code)
+  code.startsWith("import ")
     ? code
     : `${earlier
         .slice(0, 2)
@@ -40,7 +40,7 @@ const continuing: Setting = (code, earlier) =>
         .join("\n")}\n{${code}}`;
 
 const inTransaction: Setting = (code) =>
-  `${node}\n${/^const claim/.test(code) ? `await db.transaction(async (tx) => {\nconst job = "job";\n${code}});` : code}`;
+  `${node}\n${code.startsWith("const claim") ? `await db.transaction(async (tx) => {\nconst job = "job";\n${code}});` : code}`;
 
 const inSaga: Setting = (code) => {
   if (!/^(?:const .* = )?await ctx\./.test(code)) {

@@ -1,6 +1,6 @@
 /** The reference page of mutants, made from what a whole run of the gate has found. */
 import { type GateResult, isKilled, type MutantResult } from "./gate.ts";
-import { type Engine, engines } from "./mutant.ts";
+import { type Engine, engines, type Mutant } from "./mutant.ts";
 
 export const mutantsPagePath = "docs/internals/mutants.md";
 
@@ -59,18 +59,44 @@ function section(engine: Engine, { results, baseline }: GateResult): readonly st
   ];
 }
 
-/** The page with another section of one engine, after a run of all its mutants. */
-export function withSection(page: string, engine: Engine, result: GateResult): string {
-  const text = `${section(engine, result).join("\n")}\n`;
-  const begin = page.indexOf(`## ${titles[engine]}\n`);
-  const at = begin < 0 ? page.indexOf(LEFT_OUT) : begin;
-  const end = begin < 0 ? at : page.indexOf("\n## ", begin) + 1;
-  return page.slice(0, at) + text + page.slice(end);
+/**
+ * The page after a run of some mutants: their rows are added or replaced, those of mutants that are not in `all` any
+ * more are removed, and each section's summary is computed from its rows.
+ */
+export function withRows(page: string, results: readonly MutantResult[], all: readonly Mutant[]): string {
+  const rows = rowsOf(page);
+  for (const result of results) rows.set(result.mutant.name, row(result));
+  return engines.reduce((text, engine) => {
+    const begin = text.indexOf(`## ${titles[engine]}\n`);
+    if (begin < 0) return text;
+    const end = text.indexOf("\n## ", begin);
+    const own = all.filter((mutant) => mutant.engine === engine).flatMap(({ name }) => rows.get(name) ?? []);
+    const kills = own.flatMap((line) => {
+      const [, attempts, cpuSeconds] = /` \| (\d+) \| ([\d.]+) \|/.exec(line) ?? [];
+      return attempts === undefined ? [] : [{ attempts: Number(attempts), cpuSeconds: Number(cpuSeconds) }];
+    });
+    const head = text
+      .slice(begin, text.indexOf("\n| `", begin))
+      .replace(/^\d+ of \d+ mutants killed.*/m, `${summaryOf(kills, own.length)}.`);
+    return `${text.slice(0, begin)}${head}\n${own.join("\n")}\n${text.slice(end)}`;
+  }, page);
+}
+
+/** The table rows of the page, by the name of their mutant. */
+export function rowsOf(page: string): Map<string, string> {
+  return new Map([...page.matchAll(/^\| `([^`]+)` \|.*/gm)].map(([line, name = ""]) => [name, line]));
 }
 
 /** How many were killed, and what that took at the median and at worst. */
 export function summary(results: readonly MutantResult[]): string {
   const kills = results.filter(isKilled).flatMap(({ verdict }) => (verdict.type === "killed" ? [verdict] : []));
+  return summaryOf(kills, results.length);
+}
+
+function summaryOf(
+  kills: readonly { readonly attempts: number; readonly cpuSeconds: number }[],
+  count: number,
+): string {
   const spread = (values: readonly number[], digits: number): string => {
     const ordered = [...values].sort((a, b) => a - b);
     return `${(ordered[ordered.length >> 1] ?? 0).toFixed(digits)} (at worst ${(ordered.at(-1) ?? 0).toFixed(digits)})`;
@@ -83,7 +109,7 @@ export function summary(results: readonly MutantResult[]): string {
     kills.map(({ cpuSeconds }) => cpuSeconds),
     1,
   );
-  return `${kills.length} of ${results.length} mutants killed; the median took ${runs} runs, ${seconds} s`;
+  return `${kills.length} of ${count} mutants killed; the median took ${runs} runs, ${seconds} s`;
 }
 
 function row({ mutant, verdict }: MutantResult): string {

@@ -21,10 +21,11 @@ export async function exportJob(file: string, output: string): Promise<void> {
     const own = fileURLToPath(mapreduceModule);
     const exported = join(dirname(own), "client/jobs", `exported-job${extname(own)}`);
     const entry = join(folder, "entry.mjs");
+    const run: keyof typeof import("./exported-job.ts") = "runExported";
     const lines = [
-      `import { runExported } from ${JSON.stringify(exported)};`,
+      `import { ${run} } from ${JSON.stringify(exported)};`,
       `import job from ${JSON.stringify(resolve(file))};`,
-      "runExported(job, process.argv.slice(2));",
+      `${run}(job, process.argv.slice(2));`,
     ];
     await writeFile(entry, lines.join("\n"));
     await vite.build({
