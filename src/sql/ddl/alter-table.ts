@@ -256,6 +256,7 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
   checkGenerated(ddl, { ...table, columns: [...table.columns, column] }, column);
   if (sequence !== undefined) ddl.change.put(sequence); // its column's default names it
   const filled = await withInitialValue(ddl, table, column, work);
+  checkRowTypeUnused(ddl, table, filled.missing === undefined && !work.values.has(number));
   let changed: Table = { ...table, columns: [...table.columns, filled], columnNumberNext: number + 1 };
   if (column.isNotNull && filled.missing === undefined) work.newNotNull.push(number);
   for (const constraint of constraints) changed = await addConstraintTo(ddl, changed, constraint, work);
@@ -293,9 +294,27 @@ function containsRow(ddl: DdlContext, type: number, table: Table): boolean {
   return false;
 }
 
+/**
+ * Stored values of a table's row type are not rewritten when its columns change. A new null column is the exception
+ * (`isNullAdded`): it is added when a value is read, which only index keys cannot do.
+ */
+function checkRowTypeUnused(ddl: DdlContext, table: Table, isNullAdded = false): void {
+  for (const other of ddl.change.catalog.objects()) {
+    if (other.kind !== "table") continue;
+    const stored = isNullAdded ? [other.rows, ...other.indexes].flatMap(({ key }) => key) : other.columns;
+    const isRecord = (oid: number): boolean => {
+      const type = ddl.change.catalog.types.byOid(oid);
+      return (type?.element ?? type)?.kind === "composite";
+    };
+    if (!stored.some(({ type }) => isRecord(type) && containsRow(ddl, type, table))) continue;
+    throw ddl.error("0A000", `cannot alter table "${table.name}" because table "${other.name}" uses its row type`);
+  }
+}
+
 function dropNamedColumn(ddl: DdlContext, table: Table, command: AlterTableCmd): Table {
   const { name = "", missing_ok: isOptional, behavior } = command;
   const column = table.columns.find((candidate) => candidate.name === name);
+  if (column !== undefined) checkRowTypeUnused(ddl, table);
   if (column !== undefined) return dropColumn(ddl, table, column, behavior === "DROP_CASCADE");
   const message = `column "${name}" of relation "${table.name}" does not exist`;
   if (isOptional !== true) throw ddl.error("42703", message);
@@ -324,6 +343,7 @@ function changeType(ddl: DdlContext, table: Table, name: string, definition: Col
   const { type, typmod } = ddl.type(definition?.typeName);
   if (type.oid === column.type && typmod === column.typmod && definition?.raw_default === undefined)
     return withColumn(table, column);
+  checkRowTypeUnused(ddl, table);
   const quoted = `"${name.replaceAll('"', '""')}"`;
   const using = definition?.raw_default;
   const expression = { sql: using === undefined ? quoted : textOfNode(using), searchPath: ddl.path };

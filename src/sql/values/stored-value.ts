@@ -3,6 +3,7 @@ import { ByteReader, BytesError, ByteWriter, hexOf } from "../../base/bytes.ts";
 import type { EnumType } from "./enum-type.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
 import { Numeric } from "./numeric.ts";
+import { type CompositeField, isComposite } from "./record-type.ts";
 import type { SqlType, SqlTypes } from "./sql-type.ts";
 import {
   type EnumValue,
@@ -75,7 +76,7 @@ export function writeStored(out: ByteWriter, value: SqlValue, type: SqlType, typ
       writeArray(out, value as SqlArray, type.element as SqlType, types); // arrays have one
       return;
     case "record":
-      writeRecord(out, value as SqlRecord, types);
+      writeRecord(out, value as SqlRecord, type, types);
       return;
   }
 }
@@ -131,7 +132,12 @@ function writeArray(out: ByteWriter, array: SqlArray, element: SqlType, types: S
   for (const item of array.items) writePart(out, item, element, types);
 }
 
-function writeRecord(out: ByteWriter, record: SqlRecord, types: SqlTypes): void {
+/** A composite type knows the current names of its fields. Only an anonymous record stores them. */
+function writeRecord(out: ByteWriter, record: SqlRecord, declared: SqlType, types: SqlTypes): void {
+  if (!isComposite(declared)) {
+    out.varint(record.names?.length ?? 0);
+    for (const name of record.names ?? []) out.text(name);
+  }
   out.varint(record.fields.length);
   for (const [i, field] of record.fields.entries()) {
     const oid = record.typeOids[i] ?? 0;
@@ -253,8 +259,10 @@ export function storedReader(type: SqlType, types: SqlTypes): StoredReader {
       const readItem = storedReader(type.element as SqlType, types); // arrays have one
       return (bytes, at) => readArray(new ByteReader(bytes, at), readItem);
     }
-    case "record":
-      return (bytes, at) => readRecord(new ByteReader(bytes, at), types);
+    case "record": {
+      const fields = isComposite(type) ? type.fields : undefined;
+      return (bytes, at) => readRecord(new ByteReader(bytes, at), fields, types);
+    }
   }
 }
 
@@ -279,7 +287,8 @@ function readArray(reader: ByteReader, readItem: StoredReader): SqlArray {
   return new SqlArray(items, lengths, lowerBounds);
 }
 
-function readRecord(reader: ByteReader, types: SqlTypes): SqlRecord {
+function readRecord(reader: ByteReader, declared: readonly CompositeField[] | undefined, types: SqlTypes): SqlRecord {
+  const names = declared?.map(({ name }) => name) ?? Array.from({ length: reader.varint() }, () => reader.text());
   const count = reader.varint();
   const fields: SqlValue[] = [];
   const typeOids: number[] = [];
@@ -290,7 +299,12 @@ function readRecord(reader: ByteReader, types: SqlTypes): SqlRecord {
     typeOids.push(oid);
     fields.push(readPart(reader, storedReader(type, types)));
   }
-  return new SqlRecord(fields, typeOids);
+  // Columns that were added to the table of a row type after the value was written are null.
+  for (const { type } of declared?.slice(count) ?? []) {
+    typeOids.push(type.oid);
+    fields.push(null);
+  }
+  return new SqlRecord(fields, typeOids, names.length === 0 ? undefined : names);
 }
 
 function readNode(reader: ByteReader): JsonNode {

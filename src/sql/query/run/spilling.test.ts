@@ -59,6 +59,7 @@ const many = "(SELECT *, a + g * 500 AS n FROM t, generate_series(1, 4) g) many"
 
 const queries: readonly string[] = [
   "SELECT * FROM t ORDER BY c DESC, a",
+  "SELECT to_json(r) FROM (SELECT s AS r FROM (SELECT a, c AS größe FROM t) s ORDER BY größe, a OFFSET 1) sorted",
   "SELECT b, a FROM t ORDER BY b NULLS FIRST, a LIMIT 5 OFFSET 800",
   "SELECT c, count(*), sum(b), min(d) FROM t GROUP BY c",
   "SELECT a, max(c) FROM t GROUP BY a HAVING max(b) > 290",
