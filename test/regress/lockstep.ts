@@ -100,7 +100,10 @@ export class Lockstep {
 
   async #althingFirst(sql: string, copyData?: string): Promise<Responses> {
     const althing = await this.#althing.query(sql, copyData);
-    if (!failed(althing)) return { althing, postgres: await this.#postgres.query(sql, copyData) };
+    // A transaction around the statements would not survive their own COMMIT or ROLLBACK.
+    const controlsTransaction = sql.split(/;\s*/).some((part) => TRANSACTION_CONTROL.test(part));
+    if (!failed(althing) || controlsTransaction)
+      return { althing, postgres: await this.#postgres.query(sql, copyData) };
     const postgres = await runUncommitted(this.#postgres, sql, copyData);
     await this.#postgres.query("rollback");
     return { althing, postgres: rejectsBlock(postgres) ? succeeded : postgres };

@@ -212,7 +212,7 @@ function isSameKey(
     const at = table.columns.findIndex((column) => column.number === number);
     const [type, a, b] = [writer.columnTypes[at], before[at] ?? null, after[at] ?? null];
     if (!isSame(type, a, b)) return false;
-    return asText === undefined || a === b || type?.textOf(a, asText) === type?.textOf(b, asText);
+    return asText === undefined || Object.is(a, b) || type?.textOf(a, asText) === type?.textOf(b, asText);
   });
 }
 

@@ -71,6 +71,9 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       return tagOf(statement.relationType);
     }
     case "OBJECT_TABCONSTRAINT": {
+      if (isOptional === true && ddl.find(range) === undefined) {
+        return skip(`relation "${nameOfRange(range)}" does not exist`);
+      }
       const table = ddl.table(range);
       const constraint = table.constraints.find((candidate) => candidate.name === subname);
       if (constraint === undefined) {

@@ -98,8 +98,11 @@ async function copyOut(
   const text = `SELECT ${listed.map(quoted).join(", ")} FROM ${from}`;
   const parsed = query === undefined ? parseStatements(text)[0] : innerStatement(query, whole);
   if (parsed === undefined) throw notSupported("an empty COPY");
+  const change = as(query, "InsertStmt") ?? as(query, "UpdateStmt") ?? as(query, "DeleteStmt");
+  const withoutRows = (): SqlError => new SqlError("0A000", "COPY query must have a RETURNING clause");
+  if (change !== undefined && change.returningClause === undefined) throw withoutRows(); // before any side effect
   const run = await session.runner.run(parsed, { place: 0, parameters: [], parameterTypes: [], mayCommit: false });
-  if (run.type !== "rows") throw new SqlError("0A000", "COPY query must have a RETURNING clause");
+  if (run.type !== "rows") throw withoutRows();
   const { columns, rows } = run;
   const names = columns.map(({ name }) => name);
   checkForced(format, names);

@@ -25,7 +25,8 @@ export async function createTableAs(
   outer: GivenParameters,
 ): Promise<string> {
   const insert = await makeTable(session, node, whole, outer);
-  if (insert === undefined) return "CREATE TABLE AS";
+  const isExecuted = node.into?.skipData === true && as(node.query, "ExecuteStmt") !== undefined;
+  if (insert === undefined) return isExecuted ? "SELECT 0" : "CREATE TABLE AS";
   const result = await session.runner.run(insert.statement, { place: 0, ...insert.given, mayCommit: false });
   return `SELECT ${result.type === "done" ? (result.tag.split(" ").at(-1) ?? "0") : "0"}`;
 }

@@ -39,6 +39,7 @@ interface NamedSavepoint {
   readonly name: string;
   readonly number: number;
   readonly state: BlockState;
+  readonly isReadOnly: boolean;
   /** How many portals the process had made. */
   readonly portals: number;
 }
@@ -51,6 +52,8 @@ export class TransactionBlock {
   /** BEGIN opened it, and COMMIT ends it. Otherwise it ends with the query. */
   isExplicit: boolean;
   isReadOnly: boolean;
+  /** Only reported by SHOW. undefined: as `default_transaction_deferrable`. */
+  isDeferrable: boolean | undefined;
   isFailed = false;
   /** A statement has run, so the level is fixed. */
   isUsed = false;
@@ -88,6 +91,10 @@ export class TransactionBlock {
     return this.state !== this.#first;
   }
 
+  get hasSavepoints(): boolean {
+    return this.#savepoints.length > 0;
+  }
+
   /** Nothing would be missing if another one took its place. */
   get isUntouched(): boolean {
     return !this.isExplicit && !this.isUsed && !this.hasChanged;
@@ -108,7 +115,10 @@ export class TransactionBlock {
 
   async savepoint(name: string): Promise<void> {
     const number = await this.transaction.savepoint();
-    this.#savepoints = [...this.#savepoints, { name, number, state: this.state, portals: portalsMade() }];
+    this.#savepoints = [
+      ...this.#savepoints,
+      { name, number, state: this.state, isReadOnly: this.isReadOnly, portals: portalsMade() },
+    ];
   }
 
   async release(name: string): Promise<void> {
@@ -117,6 +127,7 @@ export class TransactionBlock {
     assert(savepoint !== undefined, "a savepoint has a place");
     await this.transaction.release(savepoint.number);
     this.#savepoints = this.#savepoints.slice(0, at);
+    this.isReadOnly = savepoint.isReadOnly; // as in PostgreSQL, the mode ends with its subtransaction
   }
 
   /** Portals that were made after so many have to be closed. */
@@ -127,6 +138,7 @@ export class TransactionBlock {
     await this.transaction.rollBackTo(savepoint.number);
     this.#savepoints = this.#savepoints.slice(0, at + 1);
     this.state = savepoint.state;
+    this.isReadOnly = savepoint.isReadOnly;
     this.isFailed = false;
     return savepoint.portals;
   }

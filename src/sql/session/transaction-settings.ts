@@ -10,6 +10,8 @@ export function shownSetting({ block, settings }: SessionContext, name: string):
       return block?.level.replace("-", " ") ?? settings.show("default_transaction_isolation");
     case "transaction_read_only":
       return block === undefined ? settings.show("default_transaction_read_only") : block.isReadOnly ? "on" : "off";
+    case "transaction_deferrable":
+      return (block?.isDeferrable ?? settings.isOn("default_transaction_deferrable")) ? "on" : "off";
     default:
       return settings.show(name);
   }
@@ -36,11 +38,19 @@ export function changeSetting(session: SessionContext, name: string, value: stri
     const level = isolationLevel(settings.get(key));
     if (block.level === level) return;
     if (block.isUsed) throw new SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must be called before any query");
+    if (block.hasSavepoints)
+      throw new SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must not be called in a subtransaction");
     session.restartBlock(level);
   } else if (block !== undefined && key === "transaction_read_only") {
     const isReadOnly = settings.isOn(key);
+    if (block.isReadOnly && !isReadOnly && block.hasSavepoints)
+      throw new SqlError("25001", "cannot set transaction read-write mode inside a read-only transaction");
     if (block.isReadOnly && !isReadOnly && block.isUsed)
       throw new SqlError("25001", "transaction read-write mode must be set before any query");
     block.isReadOnly = isReadOnly;
+  } else if (block !== undefined && key === "transaction_deferrable") {
+    if (block.isUsed || block.hasSavepoints)
+      throw new SqlError("25001", "SET TRANSACTION [NOT] DEFERRABLE must be called before any query or savepoint");
+    block.isDeferrable = settings.isOn(key);
   } else session.settings = settings;
 }

@@ -189,10 +189,10 @@ function setModes(session: SessionContext, options: readonly Node[], prefix = ""
 
 /** AND CHAIN: the next transaction begins at once, with the modes of this one. */
 async function endAndChain(session: SessionContext, isCommit: boolean): Promise<StatementRun> {
-  const { level, isReadOnly } = explicitBlock(session, `${isCommit ? "COMMIT" : "ROLLBACK"} AND CHAIN`);
+  const { level, isReadOnly, isDeferrable } = explicitBlock(session, `${isCommit ? "COMMIT" : "ROLLBACK"} AND CHAIN`);
   const isCommitted = isCommit && (await session.commit()) === "committed";
   session.rollBack();
-  session.begin(true).isReadOnly = isReadOnly;
+  Object.assign(session.begin(true), { isReadOnly, isDeferrable });
   if (session.block?.level !== level) session.restartBlock(level);
   return done(isCommitted ? "COMMIT" : "ROLLBACK");
 }

@@ -118,6 +118,7 @@ function bindRecursive(binding: Binding, scope: Scope, node: CommonTableExpr, se
   if (select.sortClause !== undefined) throw notSupported("ORDER BY in a recursive query");
   if (select.limitCount !== undefined || select.limitOffset !== undefined)
     throw notSupported("LIMIT in a recursive query");
+  if (select.lockingClause !== undefined) throw notSupported("FOR UPDATE/SHARE in a recursive query");
   if (select.withClause !== undefined) throw notSupported("WITH in a recursive query");
   const start = binding.binders.query(binding, scope, select.larg);
   const names = named(binding, name, start.columns, namesOf(aliascolnames), location);
