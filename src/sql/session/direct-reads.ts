@@ -42,7 +42,8 @@ export class DirectReads implements StatementReads {
     this.#version = catalog.version;
     try {
       const rows = plan.run({ environment, parameters, reads: this, memoryBytesMax: 0, check: leave }).next();
-      return rows instanceof Promise ? undefined : (rows ?? []);
+      // A batch ends early when the budget is due, so it may not be the whole result.
+      return rows instanceof Promise || environment.budget.isDue ? undefined : (rows ?? []);
     } catch (error) {
       if (error === notHere) return undefined;
       throw error;
