@@ -214,7 +214,7 @@ function finish(
     case "scalar":
       return {
         type: "scalar",
-        call: { ...facts, evaluate: meteredCall(facts, arranged(definition.specialize(call), form, order)) },
+        call: { ...facts, evaluate: meteredCall(facts, arranged(name, definition.specialize(call), form, order)) },
       };
     case "set": {
       const rows = meteredRows(facts, definition.specialize(call));
@@ -234,10 +234,16 @@ function finish(
 }
 
 /** Arguments as the function wants them, where the call has them by name or as an array. */
-function arranged(evaluate: Evaluate, { isVariadic }: CallForm, order: readonly number[] | undefined): Evaluate {
+function arranged(
+  name: string,
+  evaluate: Evaluate,
+  { isVariadic }: CallForm,
+  order: readonly number[] | undefined,
+): Evaluate {
   if (isVariadic === true) {
     return (environment, ...args) => {
       const last = args.at(-1);
+      if (last === null && name !== "format") return null; // format() treats a null array as an empty one
       return evaluate(environment, ...args.slice(0, -1), ...(last instanceof SqlArray ? last.items : []));
     };
   }

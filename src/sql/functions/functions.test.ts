@@ -147,8 +147,7 @@ whenInstalled(postgresFolder !== undefined, "functions (PostgreSQL, Debian: post
             peerStart: values.indexOf(value),
             peerEnd,
             peerGroup: groups.indexOf(value),
-            frameStart: 0,
-            frameEnd: peerEnd,
+            frameRow: (index: number) => [...values.keys()].slice(0, peerEnd).at(index),
             argument: (index: number, at: number) =>
               args[index] === "x" ? (values[at] ?? null) : (args[index] ?? null),
           };

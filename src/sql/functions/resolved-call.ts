@@ -99,9 +99,8 @@ export interface WindowRows {
   readonly peerEnd: number;
   /** How many groups of peers come before this one. */
   readonly peerGroup: number;
-  /** The frame: first row, and the one after the last. */
-  readonly frameStart: number;
-  readonly frameEnd: number;
+  /** The position of a row of the frame, without those that EXCLUDE removes. Index 0 is the first, −1 the last. */
+  frameRow(index: number): number | undefined;
   /** An argument of the call, computed for another row of the partition. */
   argument(index: number, row: number): SqlValue;
 }

@@ -15,7 +15,7 @@ function shifted(rows: WindowRows, direction: 1 | -1, hasDefault: boolean, hasOf
 
 /** The first groups have a row more if the rows cannot be shared out evenly. */
 function ntile(rows: WindowRows): SqlValue {
-  const count = rows.argument(0, rows.row);
+  const count = rows.argument(0, 0); // evaluated once for each partition
   if (count === null) return null;
   const groups = count as number; // declared as int4
   if (groups <= 0) throw new SqlError("22014", "argument of ntile must be greater than zero");
@@ -31,8 +31,12 @@ function nthValue(rows: WindowRows): SqlValue {
   const n = rows.argument(1, rows.row);
   if (n === null) return null;
   if ((n as number) <= 0) throw new SqlError("22016", "argument of nth_value must be greater than zero"); // declared as int4
-  const row = rows.frameStart + (n as number) - 1;
-  return row < rows.frameEnd ? rows.argument(0, row) : null;
+  return frameValue(rows, (n as number) - 1);
+}
+
+function frameValue(rows: WindowRows, index: number): SqlValue {
+  const row = rows.frameRow(index);
+  return row === undefined ? null : rows.argument(0, row);
 }
 
 export const windowFunctions: readonly FunctionDefinition[] = [
@@ -50,13 +54,7 @@ export const windowFunctions: readonly FunctionDefinition[] = [
       () => (rows) => shifted(rows, direction, true, true),
     ),
   ]),
-  windowFn(
-    "first_value(anyelement) anyelement",
-    () => (rows) => (rows.frameStart < rows.frameEnd ? rows.argument(0, rows.frameStart) : null),
-  ),
-  windowFn(
-    "last_value(anyelement) anyelement",
-    () => (rows) => (rows.frameStart < rows.frameEnd ? rows.argument(0, rows.frameEnd - 1) : null),
-  ),
+  windowFn("first_value(anyelement) anyelement", () => (rows) => frameValue(rows, 0)),
+  windowFn("last_value(anyelement) anyelement", () => (rows) => frameValue(rows, -1)),
   windowFn("nth_value(anyelement, int4) anyelement", () => nthValue),
 ];

@@ -40,7 +40,7 @@ import {
   type TargetRows,
 } from "./query-plan.ts";
 import { returningRows, rowExpression } from "./row-expressions.ts";
-import { allOf, type Operator, start } from "./run/operator.ts";
+import { mapInOrder, type Operator, start } from "./run/operator.ts";
 
 /** One statement that changes rows. All its parts share the types of parameters, so they are planned with one of these. */
 export class ChangeBinding {
@@ -127,7 +127,8 @@ export class ChangeBinding {
     }
     scope.tables = [...target.tables, ...otherTables];
     scope.clause = "UPDATE";
-    const assignments = this.#assignments(table, list);
+    const shared: Computed[] = [];
+    const assignments = this.#assignments(table, list, shared);
     scope.clause = "WHERE";
     const condition = where && toBoolean(binding, binding.binders.expression(binding, scope, where), "WHERE");
     let node: QueryNode = others === undefined ? scan : join("inner", scan, others, undefined);
@@ -137,8 +138,10 @@ export class ChangeBinding {
     );
     const beside = [...columnsOf(otherTables), ...new Set(presences)];
     const row = [identity.key, identity.stored, ...scan.columns, ...beside];
+    const unchanged = row.map((variable) => ({ variable, expression: variableOf(variable) }));
+    if (shared.length > 0) node = { type: "project", input: node, outputs: [...unchanged, ...shared] };
     const outputs: Computed[] = [
-      ...row.map((variable) => ({ variable, expression: variableOf(variable) })),
+      ...unchanged,
       ...assignments.map(({ expression }) => ({
         variable: binding.variable("set", expression.dataType, expression.typmod),
         expression,
@@ -164,8 +167,8 @@ export class ChangeBinding {
     };
   }
 
-  /** `SET …`. Items of one array (`a[1] = 5, a[2] = 6`) are one assignment. */
-  #assignments(table: Table, list: readonly Node[]): readonly Assignment[] {
+  /** `SET …`. Items of one array (`a[1] = 5, a[2] = 6`) are one assignment. `shared`: as in `partOfRow`. */
+  #assignments(table: Table, list: readonly Node[], shared: Computed[]): readonly Assignment[] {
     const { binding, scope } = this;
     const found = new Map<number, Assignment & { readonly isWhole: boolean }>();
     for (const node of list) {
@@ -179,7 +182,7 @@ export class ChangeBinding {
       const isDefault = val !== undefined && "SetToDefault" in val;
       const value =
         multi !== undefined
-          ? partOfRow(binding, scope, multi)
+          ? partOfRow(binding, scope, multi, shared)
           : isDefault
             ? "default"
             : binding.binders.expression(binding, scope, val as Node);
@@ -280,21 +283,22 @@ export class ChangeBinding {
     const before = this.scope.tables;
     this.scope.tables = scope.tables;
     this.scope.clause = "UPDATE";
-    const assignments = this.#assignments(table, targetList);
+    const shared: Computed[] = [];
+    const assignments = this.#assignments(table, targetList, shared);
     this.scope.clause = "WHERE";
     const condition =
       whereClause && toBoolean(binding, binding.binders.expression(binding, this.scope, whereClause), "WHERE");
     this.scope.tables = before;
     const where = condition && rowExpression(binding, condition, row);
-    const values = assignments.map(({ expression }) => rowExpression(binding, expression, row));
+    const queries = shared.map(({ expression }) => rowExpression(binding, expression, row));
+    const variables = [...row, ...shared.map(({ variable }) => variable)];
+    const values = assignments.map(({ expression }) => rowExpression(binding, expression, variables));
     return {
       assigned: assignments.map(({ assigned }) => assigned),
       evaluate: async (stored, execution) => {
         if (where !== undefined && (await where.evaluate(stored, execution)) !== true) return undefined;
-        return allOf(
-          values.map(({ evaluate }) => evaluate(stored, execution)),
-          (known) => known,
-        );
+        const full = [...stored, ...(await mapInOrder(queries, ({ evaluate }) => evaluate(stored, execution)))];
+        return mapInOrder(values, ({ evaluate }) => evaluate(full, execution));
       },
     };
   }

@@ -67,6 +67,8 @@ export interface SessionFunction {
   readonly argumentTypes: readonly SqlType[];
   readonly resultType: SqlType;
   readonly isStrict: boolean;
+  /** Users can observe how often it is called, as with `nextval` and advisory locks. */
+  readonly hasSideEffects?: boolean;
   readonly evaluate: (execution: Execution, ...args: readonly SqlValue[]) => SqlValue | Promise<SqlValue>;
 }
 
@@ -123,7 +125,8 @@ export interface QueryPlan {
  * after the end.
  */
 export interface QueryRows {
-  next(): readonly SqlRow[] | undefined | Promise<readonly SqlRow[] | undefined>;
+  /** `rowsWanted`: side effects happen for no more rows than this. The batch may still be larger. Default: all. */
+  next(rowsWanted?: number): readonly SqlRow[] | undefined | Promise<readonly SqlRow[] | undefined>;
   close(): void | Promise<void>;
 }
 

@@ -8,7 +8,7 @@ import type { Node } from "@pgsql/types";
 import { planReady, resultColumn } from "./plan-query.ts";
 import type { ReturningRows, RowExpression } from "./query-plan.ts";
 import { compileSoon } from "./run/compile-expression.ts";
-import { allOf } from "./run/operator.ts";
+import { mapInOrder } from "./run/operator.ts";
 import { runtimeOf } from "./run/runtime.ts";
 
 /** `variables` say what the row has. */
@@ -35,10 +35,6 @@ export function returningRows(
       const { tableOid = 0, columnNumber = 0 } = origin ?? {};
       return resultColumn(binding.variable(name, expression.dataType, expression.typmod, { tableOid, columnNumber }));
     }),
-    evaluate: (row, execution) =>
-      allOf(
-        computes.map(({ evaluate }) => evaluate(row, execution)),
-        (values) => values,
-      ),
+    evaluate: (row, execution) => mapInOrder(computes, ({ evaluate }) => evaluate(row, execution)),
   };
 }

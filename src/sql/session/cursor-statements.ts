@@ -31,7 +31,7 @@ export async function declareCursor(
   if (ctes.some((cte) => as(as(cte, "CommonTableExpr")?.ctequery, "SelectStmt") === undefined))
     throw new SqlError("0A000", "DECLARE CURSOR must not contain data-modifying statements in WITH");
   const statement = innerStatement(query, whole);
-  const run = await session.runner.run(statement, { place: 0, ...given, mayCommit: false });
+  const run = await session.runner.run(statement, { place: 0, ...given, mayCommit: false, rowsWanted: 0 });
   if (run.type !== "rows") throw new SqlError("42P11", "cannot open a statement without rows as cursor");
   const portal = new Portal(name, run, { isHeld });
   const cursor = new Cursor(portal, run.columns, {

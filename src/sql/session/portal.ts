@@ -111,7 +111,7 @@ export class Portal {
   take(most: number): Soon<readonly SqlRow[] | undefined> {
     if (this.#left.length > 0) return this.#takeLeft(most);
     if (this.#isAtEnd || this.#run?.type !== "rows") return undefined;
-    return follow(this.#run.rows.next(), (batch) => {
+    return follow(this.#run.rows.next(most), (batch) => {
       if (batch === undefined) {
         this.#isAtEnd = true;
         return undefined;

@@ -101,6 +101,8 @@ export interface RunOptions {
   readonly mayCommit: boolean;
   /** What the client was told about the result. If that has changed, the statement fails with 0A000. */
   readonly described?: StatementDescription;
+  /** How many rows of a query the client requests now: 0 for DECLARE. Default: all. */
+  readonly rowsWanted?: number | undefined;
 }
 
 /** What a statement hands on to the query inside of it. */

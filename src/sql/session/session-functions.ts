@@ -32,6 +32,8 @@ const textOf = (value: SqlValue | undefined): string =>
 
 type Evaluate = (execution: SessionExecution, ...args: readonly SqlValue[]) => SqlValue | Promise<SqlValue>;
 
+const SIDE_EFFECTS = /^(nextval|setval|set_config|pg_notify|pg_sleep|pg_(cancel|terminate)_backend)$|_advisory_/;
+
 function define(signature: string, resultType: string, evaluate: Evaluate, isStrict = true): SessionFunction {
   const [, name = "", list = ""] = /^(\w+)\((.*)\)$/.exec(signature) ?? [];
   return {
@@ -39,6 +41,7 @@ function define(signature: string, resultType: string, evaluate: Evaluate, isStr
     argumentTypes: list === "" ? [] : list.split(",").map((argument) => type(argument)),
     resultType: type(resultType),
     isStrict,
+    hasSideEffects: SIDE_EFFECTS.test(name),
     evaluate: (execution, ...args) => evaluate(own(execution), ...args),
   };
 }
@@ -113,7 +116,7 @@ function setSetting({ owner }: SessionExecution, name: SqlValue, value: SqlValue
 
 /** Of the schemas of the search path those that exist. */
 function schemas({ owner, catalog }: SessionExecution, hasSystem: boolean): readonly string[] {
-  const found = owner.settings.path.filter((name) => catalog.schema(name) !== undefined);
+  const found = owner.settings.path.filter((name) => name === "pg_catalog" || catalog.schema(name) !== undefined);
   return hasSystem && !found.includes("pg_catalog") ? ["pg_catalog", ...found] : found;
 }
 

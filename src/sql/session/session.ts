@@ -175,6 +175,7 @@ export class Session implements SqlSession, SessionContext {
     before.transaction.rollBack(); // it has done nothing
     this.#block = this.runner.setup.newBlock(before.state.settings, before.isExplicit, level);
     this.#block.isReadOnly = before.isReadOnly;
+    this.#block.isDeferrable = before.isDeferrable;
     this.#block.state = before.state; // NOTIFY is no query
   }
 
@@ -372,6 +373,7 @@ export class Session implements SqlSession, SessionContext {
           parameterTypes,
           mayCommit: endsHere && rowsMax === 0,
           described: description,
+          rowsWanted: rowsMax === 0 ? undefined : rowsMax,
         });
         portal.start(run);
       }

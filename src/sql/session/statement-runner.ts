@@ -244,7 +244,7 @@ export class StatementRunner implements StatementServices {
     assert(planned.type !== "other", "only queries and changes come here");
     if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns)) throw otherTypes();
     const execution = this.setup.execution(block, catalog, parameters);
-    if (planned.type === "query") return await this.#query(planned.plan, execution, isAlone);
+    if (planned.type === "query") return await this.#query(planned.plan, execution, isAlone, options.rowsWanted);
     if (block.isReadOnly) throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
     const { columns, verb, byKey } = planned.plan;
     // A deposed leader would fail the commit. Without BEGIN no client expects that, so the statement has to be able to run again (R1).
@@ -313,18 +313,20 @@ export class StatementRunner implements StatementServices {
     plan: Extract<PlannedStatement, { readonly type: "query" }>["plan"],
     execution: SessionExecution,
     isAlone: boolean,
+    rowsWanted = Number.POSITIVE_INFINITY,
   ): Promise<StatementRun> {
     const { columns } = plan;
     if (plan.isDirect && execution.block.transaction.hasWritten) execution.checked.willReadByKey();
     const rows = plan.run(execution);
     if (!plan.isWriting) {
-      const next = rows.next();
+      const next = rowsWanted === 0 ? [] : rows.next(rowsWanted);
       const first = next instanceof Promise ? await next : next;
       if (first !== undefined) {
+        if (first.length >= rowsWanted) await execution.checked.check();
         if (execution.checked.isChecked)
           return { type: "rows", columns, rows: withFirst([first], rows), tag: "SELECT" };
         // `SELECT 1 UNION ALL SELECT n FROM t` has not read a table yet.
-        const second = await rows.next();
+        const second = await rows.next(rowsWanted - first.length);
         if (second === undefined) return { type: "rows", columns, rows: givenRows(first), tag: "SELECT" };
         await execution.checked.check();
         return { type: "rows", columns, rows: withFirst([first, second], rows), tag: "SELECT" };
@@ -627,6 +629,6 @@ const missingRelation = (range: RangeVar | undefined): SqlError =>
 const readOnly = (what: string): SqlError => new SqlError("25006", `cannot execute ${what} in a read-only transaction`);
 
 function withFirst(first: readonly (readonly SqlRow[])[], rest: QueryRows): QueryRows {
-  const left = [...first];
-  return { next: () => left.shift() ?? rest.next(), close: () => rest.close() };
+  const left = first.filter((batch) => batch.length > 0);
+  return { next: (rowsWanted) => left.shift() ?? rest.next(rowsWanted), close: () => rest.close() };
 }

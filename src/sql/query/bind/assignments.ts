@@ -9,20 +9,26 @@ import { assignAt } from "../../functions/jsonb-changes.ts";
 import type { Evaluate } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
+import type { CompositeField, CompositeType } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { Jsonb, SqlArray, type SqlValue } from "../../values/sql-value.ts";
-import type { Expression } from "../bound/bound-tree.ts";
+import type { Computed, Expression } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
-import { coerce, coerceTo } from "./coercion.ts";
+import { coerce, coerceTo, recordOf } from "./coercion.ts";
+import { expandRow } from "./expressions.ts";
 import type { Scope } from "./scope.ts";
-import { fieldOf, fieldsOf } from "./subscripts.ts";
+import { fieldOf, fieldsOf, jsonbSubscript } from "./subscripts.ts";
 
-/** One of several columns that a row or a query gives. `SetToDefault` comes back as it is. */
+/**
+ * One of several columns that a row or a query gives. `SetToDefault` comes back as it is. A query runs once for all of
+ * its columns: the first adds it to `shared`, which the caller computes before the assignments.
+ */
 export function partOfRow(
   binding: Binding,
   scope: Scope,
   { source, colno = 1, ncolumns = 1 }: MultiAssignRef,
+  shared: Computed[],
 ): Expression | "default" {
   const row = as(source, "RowExpr");
   const check = (count: number, location: number | undefined): void => {
@@ -31,6 +37,11 @@ export function partOfRow(
   };
   if (row !== undefined) {
     const { args = [], location } = row;
+    if (args.some((arg) => as(arg, "ColumnRef")?.fields?.some((field) => "A_Star" in field))) {
+      const expanded = expandRow(binding, scope, args);
+      check(expanded.length, location);
+      return expanded[colno - 1] as Expression; // just checked
+    }
     check(args.length, location);
     const node = args[colno - 1] as Node;
     return "SetToDefault" in node ? "default" : binding.binders.expression(binding, scope, node);
@@ -43,11 +54,16 @@ export function partOfRow(
       undefined,
     );
   }
-  const { node, columns } = binding.binders.query(binding, scope, select);
-  check(columns.length, as(source, "SubLink")?.location);
-  const variable = columns[colno - 1] as (typeof columns)[number]; // as many as there are parts
-  const query = { type: "project", input: node, outputs: [{ variable, expression: variableOf(variable) }] } as const;
-  return { type: "subquery", kind: "scalar", query, dataType: variable.type, typmod: variable.typmod };
+  if (colno === 1) {
+    const { node: query, columns } = binding.binders.query(binding, scope, select);
+    check(columns.length, as(source, "SubLink")?.location);
+    const dataType = recordOf(binding, columns);
+    const expression: Expression = { type: "subquery", kind: "row", query, dataType, typmod: -1 };
+    shared.push({ variable: binding.variable("row", dataType), expression });
+  }
+  const argument = variableOf((shared.at(-1) as Computed).variable); // the columns of one query come in order
+  const { type, typmod } = (argument.dataType as CompositeType).fields[colno - 1] as CompositeField; // checked above
+  return { type: "field", argument, index: colno - 1, dataType: type, typmod };
 }
 
 /** The value of a column with another field, member or item. */
@@ -83,15 +99,7 @@ function withMember(
   subscripts: readonly Node[],
   member: Expression,
 ): Expression {
-  const steps = subscripts.map((node) => {
-    const { is_slice: isSlice, uidx } = as(node, "A_Indices") ?? {};
-    if (isSlice === true || uidx === undefined)
-      throw binding.error("42804", "jsonb subscript does not support slices", undefined);
-    const step = binding.binders.expression(binding, scope, uidx);
-    const known = coerce(binding, step, binding.type("text")) ?? coerce(binding, step, binding.type("int4"));
-    if (known !== undefined) return known;
-    throw binding.error("42804", `subscript type ${step.dataType.sqlName} is not supported`, step.location);
-  });
+  const steps = subscripts.map((node) => jsonbSubscript(binding, scope, node));
   const args = [old, assignedPart(binding, member, old.dataType), ...steps];
   return changeOf("jsonb_assign", old, args, (_environment, json: Jsonb | null, value: Jsonb | null, ...path) => {
     if (path.includes(null)) throw new SqlError("22004", "jsonb subscript in assignment must not be null");

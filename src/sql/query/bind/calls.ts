@@ -2,7 +2,7 @@
  * Calls of functions: plain ones, sets, aggregates and window functions.
  * Source  PostgreSQL 15, src/backend/parser/parse_func.c and parse_agg.c.
  */
-import type { FuncCall, Node } from "@pgsql/types";
+import type { FuncCall, GroupingFunc, Node } from "@pgsql/types";
 import type { ResolvedAggregate, ResolvedWindowCall } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";
@@ -35,6 +35,7 @@ export function bindCall(binding: Binding, scope: Scope, node: FuncCall): Expres
   );
   const sorted = node.agg_within_group === true ? orderOf(binding, scope, node.agg_order) : [];
   const routine = findRoutine(binding, names, [...args, ...sorted.map(({ expression }) => expression)], node, location);
+  if (routine.type === "aggregate") checkAggregateForm(binding, node, routine.call);
   if (routine.type === "aggregate" && node.over === undefined) {
     return bindAggregate(binding, scope, node, routine.call, args, sorted);
   }
@@ -82,6 +83,34 @@ export function bindCall(binding: Binding, scope: Scope, node: FuncCall): Expres
     case "aggregate":
       throw new TypeError("unreachable: aggregates were bound above");
   }
+}
+
+function checkAggregateForm(binding: Binding, node: FuncCall, { name, kind }: ResolvedAggregate): void {
+  const reject = (message: string, sqlState = "42809"): never => {
+    throw binding.error(sqlState, message, node.location);
+  };
+  if (kind === "ordered-set") {
+    if (node.agg_within_group !== true) reject(`WITHIN GROUP is required for ordered-set aggregate ${name}`);
+    if (node.agg_order?.length !== 1) reject(`ordered-set aggregate ${name} requires one ORDER BY column`, "42883");
+    if (node.over !== undefined) reject(`OVER is not supported for ordered-set aggregate ${name}`, "0A000");
+  } else if (node.agg_within_group === true) {
+    reject(`${name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP`);
+  } else if (node.args === undefined && node.agg_star !== true) {
+    reject(`${name}(*) must be used to call a parameterless aggregate function`);
+  }
+}
+
+/** Like an aggregate, GROUPING belongs to the query whose columns it reads. */
+export function bindGrouping(binding: Binding, scope: Scope, { args = [], location }: GroupingFunc): Expression {
+  if (args.length > 31) throw binding.error("54023", "GROUPING must have fewer than 32 arguments", location);
+  const bound = args.map((arg) => binding.binders.expression(binding, scope, arg));
+  const owner = ownerOf(scope, bound);
+  if (!aggregateClauses.has(owner.clause)) {
+    throw binding.error("42803", `grouping operations are not allowed in ${owner.clause}`, location);
+  }
+  const variable = binding.variable("grouping", binding.type("int4"));
+  owner.groupings.push({ variable, args: bound, location });
+  return variableOf(variable, location);
 }
 
 /** A call that the grammar writes without one: current_date calls now(). */
@@ -212,7 +241,11 @@ function ownerOf(scope: Scope, expressions: readonly Expression[]): Scope {
   return scope;
 }
 
-const isAggregateOf = (scope: Scope, id: number): boolean => hasCall(scope.aggregates, id);
+const isAggregateOf = (scope: Scope, id: number): boolean =>
+  hasCall(scope.aggregates, id) || hasCall(scope.groupings, id);
+
+const isSetOf = (scope: Scope, id: number): boolean =>
+  scope.sets.some(({ variables }) => variables.some((variable) => variable.id === id));
 
 const isWindowOf = (scope: Scope, id: number): boolean => scope.windows.some(({ calls }) => hasCall(calls, id));
 
@@ -233,8 +266,7 @@ function refuse(binding: Binding, owner: Scope, inner: readonly Expression[], lo
   if (ids.some(isWindow)) {
     throw binding.error("42803", "aggregate function calls cannot contain window function calls", place(isWindow));
   }
-  const isSet = (id: number): boolean =>
-    owner.sets.some(({ variables }) => variables.some((variable) => variable.id === id));
+  const isSet = (id: number): boolean => isSetOf(owner, id);
   if (ids.some(isSet)) {
     throw binding.error("0A000", "aggregate function calls cannot contain set-returning function calls", place(isSet), {
       hint: "You might be able to move the set-returning function into a LATERAL FROM item.",
@@ -276,7 +308,12 @@ function bindWindowCall(
   }
   const isWindow = (id: number): boolean => isWindowOf(scope, id);
   for (const e of filter === undefined ? converted : [...converted, filter]) {
-    if (![...variablesIn(e)].some(isWindow)) continue;
+    const ids = [...variablesIn(e)];
+    if (ids.some((id) => isSetOf(scope, id))) {
+      const at = locationOfVariable(e, (id) => isSetOf(scope, id)) ?? location;
+      throw binding.error("0A000", "window function calls cannot contain set-returning function calls", at);
+    }
+    if (!ids.some(isWindow)) continue;
     throw binding.error("42P20", "window function calls cannot be nested", locationOfVariable(e, isWindow) ?? location);
   }
   const window = windowOf(binding, scope, node.over ?? {}, location);

@@ -10,7 +10,7 @@ import { SqlError } from "../../sql-error.ts";
 import { type CompositeField, type CompositeType, isComposite } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { mapChildren, startOf } from "../bound/expression.ts";
+import { startOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { findCast } from "./resolution.ts";
@@ -138,7 +138,12 @@ export function toBoolean(binding: Binding, e: Expression, place: string): Expre
 
 /** Literals that nothing gave a type are texts. */
 export function toKnown(binding: Binding, e: Expression): Expression {
-  if (e.type === "row") return mapChildren(e, (arg) => toKnown(binding, arg));
+  if (e.type === "row") {
+    const args = e.args.map((arg) => toKnown(binding, arg));
+    if (e.names !== undefined) return { ...e, args };
+    const fields = args.map(({ dataType: type, typmod }, i) => ({ name: `f${i + 1}`, type, typmod }));
+    return { ...e, args, dataType: recordOf(binding, fields) };
+  }
   return isUnknown(e) ? (coerce(binding, e, binding.type("text")) ?? e) : e;
 }
 

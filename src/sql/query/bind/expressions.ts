@@ -7,8 +7,9 @@ import { notSupported } from "../../sql-error.ts";
 import { as, nameOf, namesOf, tagOf } from "../../syntax/node-tag.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
 import { constantOf, some, startOf, variableOf } from "../bound/expression.ts";
+import { hasLocks } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
-import { bindCall, namedCall } from "./calls.ts";
+import { bindCall, bindGrouping, namedCall } from "./calls.ts";
 import { coerce, commonTypmod, coerceTo, recordOf, toBoolean, toKnown, unify } from "./coercion.ts";
 import { findColumn, findQualified, findTable, missingColumn, missingTable } from "./names.ts";
 import { bindOperation, compareRows, operation } from "./operations.ts";
@@ -105,13 +106,7 @@ function bindNode(binding: Binding, scope: Scope, node: Node): Expression {
       node.CollateClause.location,
     );
   }
-  if ("GroupingFunc" in node) {
-    const { args = [], location } = node.GroupingFunc;
-    if (args.length > 31) throw binding.error("54023", "GROUPING must have fewer than 32 arguments", location);
-    const variable = binding.variable("grouping", binding.type("int4"));
-    scope.groupings.push({ variable, args: args.map(bind), location });
-    return { type: "variable", variable, dataType: variable.type, typmod: -1, location };
-  }
+  if ("GroupingFunc" in node) return bindGrouping(binding, scope, node.GroupingFunc);
   if ("SetToDefault" in node) {
     throw binding.error("42601", "DEFAULT is not allowed in this context", node.SetToDefault.location);
   }
@@ -378,7 +373,11 @@ function bindSubquery(
         ? expandRow(binding, scope, testexpr.RowExpr.args ?? [])
         : [bindExpression(binding, scope, testexpr)];
   const { node, columns } = binding.binders.query(binding, scope, select);
-  if (subLinkType === "EXISTS_SUBLINK") return make("exists", node, bool);
+  if (subLinkType === "EXISTS_SUBLINK") {
+    if (!hasLocks(node)) return make("exists", node, bool);
+    const count = constantOf(1n, binding.type("int8")); // only the first row is locked
+    return make("exists", { type: "limit", input: node, count, offset: undefined, ties: undefined }, bool);
+  }
   const [first] = columns;
   if (subLinkType === "EXPR_SUBLINK" || subLinkType === "ARRAY_SUBLINK") {
     if (columns.length !== 1 || first === undefined) {

@@ -11,7 +11,7 @@ import { as, nameOf } from "../../syntax/node-tag.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { constantOf } from "../bound/expression.ts";
+import { constantOf, isVolatile, variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, toKnown } from "./coercion.ts";
 import { findOperator } from "./resolution.ts";
@@ -52,21 +52,8 @@ export function bindOperation(binding: Binding, scope: Scope, node: A_Expr): Exp
       }
       return distinct(binding, left, right, isNegated, location);
     }
-    case "AEXPR_NULLIF": {
-      const [left, right] = [bind(lexpr), bind(rexpr)];
-      const equal = operation(binding, "=", left, right, location);
-      const [subject] = equal.type === "call" ? equal.args : [left];
-      const result = isUnknown(left) ? (subject ?? left) : left;
-      const none = constantOf(null, result.dataType);
-      return {
-        type: "case",
-        branches: [{ when: equal, result: none }],
-        otherwise: result,
-        dataType: result.dataType,
-        typmod: result.typmod,
-        location,
-      };
-    }
+    case "AEXPR_NULLIF":
+      return nullIf(binding, bind(lexpr), bind(rexpr), location);
     case "AEXPR_IN": {
       const items = as(rexpr, "List")?.items ?? [];
       return isIn(binding, bind(lexpr), items.map(bind), name === "<>", location);
@@ -99,6 +86,18 @@ export function bindOperation(binding: Binding, scope: Scope, node: A_Expr): Exp
     default:
       throw notSupported(`the operator ${name}`);
   }
+}
+
+/** The result has the type that `=` gives to the first argument: `nullif(7, 0.0)` is numeric. */
+function nullIf(binding: Binding, left: Expression, right: Expression, location: number | undefined): Expression {
+  const equal = binding.at(location, () => findOperator(binding, "=", left, right));
+  const [value, other] = convertArguments(binding, equal, [left, right], location) as [Expression, Expression];
+  const { dataType, typmod } = value;
+  const variable = isVolatile(value) ? binding.variable("nullif", dataType, typmod) : undefined;
+  const otherwise = variable === undefined ? value : variableOf(variable);
+  const branches = [{ when: callOf(binding, equal, [otherwise, other], location), result: constantOf(null, dataType) }];
+  const body: Expression = { type: "case", branches, otherwise, dataType, typmod, location };
+  return variable === undefined ? body : { type: "let", variable, value, body, dataType, typmod, location };
 }
 
 export const not = (binding: Binding, argument: Expression): Expression => ({

@@ -12,8 +12,9 @@ import type { Node, ResTarget, SelectStmt } from "@pgsql/types";
 import { notSupported } from "../../sql-error.ts";
 import { as, startOfNode } from "../../syntax/node-tag.ts";
 import type { Computed, Expression, QueryNode, SetFunction, SortKey, Variable } from "../bound/bound-tree.ts";
-import { constantOf, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
+import { constantOf, isVolatile, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
+import { variablesOf } from "../bound/query-node.ts";
 import type { Binding, BoundQuery } from "./binding.ts";
 import { coerce, coerceTo, isUnknown, toBoolean, toKnown, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
@@ -108,10 +109,7 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
       })),
     };
   }
-  node = withSets(
-    node,
-    scope.sets.filter((set) => !early.includes(set)).map((set) => ({ ...set, args: set.args.map(grouped) })),
-  );
+  const sets = scope.sets.filter((set) => !early.includes(set)).map((set) => ({ ...set, args: set.args.map(grouped) }));
 
   // the select list, and beside it what ORDER BY and DISTINCT ON need
   const computed: Computed[] = outputs.map((output) => ({ ...output, expression: grouped(output.expression) }));
@@ -131,14 +129,12 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
   const distinctOn = on?.map(beside);
   for (const { key } of locks) computed.push({ variable: key, expression: variableOf(key) });
 
-  node = { type: "project", input: node, outputs: computed };
-  if (isDistinct && distinctOn === undefined) node = { type: "distinct", input: node, on: undefined };
-  if (distinctOn !== undefined) {
-    // without ORDER BY any row of a group may stay; sorting makes it the same one each time
-    const sorted =
-      keys.length > 0 ? keys : distinctOn.map((expression) => ({ expression, isDescending: false, nullsFirst: false }));
-    node = { type: "distinct", input: { type: "sort", input: node, keys: sorted }, on: distinctOn };
-  } else if (keys.length > 0) node = { type: "sort", input: node, keys };
+  if (distinctOn !== undefined) node = firstOfEach(node, sets, computed, keys, distinctOn);
+  else {
+    node = { type: "project", input: withSets(node, sets), outputs: computed };
+    if (isDistinct) node = { type: "distinct", input: node, on: undefined };
+    if (keys.length > 0) node = { type: "sort", input: node, keys };
+  }
   if (locks.length > 0) node = { type: "lock", input: node, locks };
   node = limited(binding, scope, statement, node, keys);
   const columns = outputs.map(({ variable }) => variable);
@@ -150,6 +146,46 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
     };
   }
   return { node, columns };
+}
+
+/**
+ * DISTINCT ON. With ORDER BY, set-returning and volatile functions run only for the rows that stay, unless a key needs
+ * them: `SELECT DISTINCT ON (k) k, unnest(tags) … ORDER BY k` returns all tags of one row for each k.
+ * Source  PostgreSQL 15, src/backend/optimizer/plan/planner.c, make_sort_input_target().
+ */
+function firstOfEach(
+  from: QueryNode,
+  sets: readonly SetFunction[],
+  outputs: readonly Computed[],
+  order: readonly SortKey[],
+  on: readonly Expression[],
+): QueryNode {
+  // without ORDER BY any row of a group may stay; sorting makes it the same one each time
+  const keys =
+    order.length > 0 ? order : on.map((expression) => ({ expression, isDescending: false, nullsFirst: false }));
+  const first = (input: QueryNode, columns: readonly Computed[]): QueryNode => ({
+    type: "distinct",
+    input: { type: "sort", input: { type: "project", input, outputs: columns }, keys },
+    on,
+  });
+  const keyIds = new Set([...on, ...keys.map(({ expression }) => expression)].flatMap((e) => [...variablesIn(e)]));
+  const keyColumns = outputs.filter(({ variable }) => keyIds.has(variable.id));
+  const areSetsLate =
+    sets.length > 0 &&
+    setsIn(
+      keyColumns.map(({ expression }) => expression),
+      sets,
+    ).length === 0;
+  const hasLateColumns = areSetsLate || outputs.some(({ expression }) => isVolatile(expression));
+  if (order.length === 0 || !hasLateColumns) return first(withSets(from, sets), outputs);
+  const unchanged = (variable: Variable): Computed => ({ variable, expression: variableOf(variable) });
+  const input = areSetsLate ? from : withSets(from, sets);
+  const rows = first(input, [...keyColumns, ...variablesOf(input).map(unchanged)]);
+  return {
+    type: "project",
+    input: areSetsLate ? withSets(rows, sets) : rows,
+    outputs: outputs.map((output) => (keyIds.has(output.variable.id) ? unchanged(output.variable) : output)),
+  };
 }
 
 /** A column of the result. It keeps table and number of the column that it shows unchanged. */

@@ -36,15 +36,9 @@ function subscripted(binding: Binding, scope: Scope, e: Expression, nodes: reado
   const bind = (node: Node | undefined): Expression | undefined =>
     node && binding.binders.expression(binding, scope, node);
   if (e.dataType.name === "jsonb") {
-    const text = binding.type("text");
     const steps = nodes.map((node) => {
-      const { is_slice, uidx } = as(node, "A_Indices") ?? {};
-      if (is_slice === true) throw binding.error("42804", "jsonb subscript does not support slices", e.location);
-      const key = bind(uidx) as Expression;
-      const isValid = [text, binding.type("int4")].some((type) => coerce(binding, key, type) !== undefined);
-      const step = isValid ? coerce(binding, key, text, { context: "explicit" }) : undefined;
-      if (step !== undefined) return step;
-      throw binding.error("42804", `subscript type ${key.dataType.sqlName} is not supported`, key.location);
+      const step = jsonbSubscript(binding, scope, node);
+      return coerce(binding, step, binding.type("text"), { context: "explicit" }) ?? step;
     });
     // The container decides whether a step is a key or an index: j['1'] and j[1] are the same.
     return namedCall(binding, scope, "jsonb_extract_path", [e, ...steps], e.location);
@@ -67,6 +61,18 @@ function subscripted(binding: Binding, scope: Scope, e: Expression, nodes: reado
   });
   const dataType = subscripts.some(({ isSlice }) => isSlice) ? e.dataType : element;
   return { type: "subscript", argument: e, subscripts, dataType, typmod: e.typmod, location: e.location };
+}
+
+/** Of type text or int4. */
+export function jsonbSubscript(binding: Binding, scope: Scope, node: Node): Expression {
+  const { is_slice: isSlice, uidx } = as(node, "A_Indices") ?? {};
+  if (isSlice === true || uidx === undefined) {
+    throw binding.error("42804", "jsonb subscript does not support slices", undefined);
+  }
+  const step = binding.binders.expression(binding, scope, uidx);
+  const known = coerce(binding, step, binding.type("text")) ?? coerce(binding, step, binding.type("int4"));
+  if (known !== undefined) return known;
+  throw binding.error("42804", `subscript type ${step.dataType.sqlName} is not supported`, step.location);
 }
 
 interface Fields {

@@ -3,13 +3,13 @@
  * Source  PostgreSQL 15, src/backend/parser/parse_clause.c, transformWindowDefinitions(), and parse_agg.c.
  */
 import type { Node, WindowDef } from "@pgsql/types";
+import { rangeSupport } from "../../functions/range-limits.ts";
 import { as } from "../../syntax/node-tag.ts";
-import type { Expression, FrameBound, SortKey, Variable, WindowFrame } from "../bound/bound-tree.ts";
-import { keyOf, variableOf, variablesIn } from "../bound/expression.ts";
+import type { Expression, FrameBound, SortKey, WindowFrame } from "../bound/bound-tree.ts";
+import { keyOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, coerceTo, isUnknown, toKnown } from "./coercion.ts";
-import { operation } from "./operations.ts";
 import type { Clause, Scope, ScopeWindow } from "./scope.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
 
@@ -59,7 +59,8 @@ export function windowOf(binding: Binding, scope: Scope, over: WindowDef, locati
     const sort = as(node, "SortBy") ?? {};
     return sortKey(binding, sort, bind(sort.node, "window ORDER BY"));
   });
-  const hasOffset = ((definition.frameOptions ?? 0) & offsetBits) !== 0;
+  const { frameOptions = 0 } = definition;
+  const hasOffset = (frameOptions & offsetBits) !== 0 && (frameOptions & (frameBits.rows | frameBits.groups)) === 0;
   const [first] = order;
   // a date moved by an interval is a timestamp, so all of them are compared as timestamps
   if (hasOffset && first?.expression.dataType.name === "date") {
@@ -68,7 +69,7 @@ export function windowOf(binding: Binding, scope: Scope, over: WindowDef, locati
       expression: coerce(binding, first.expression, binding.type("timestamp")) ?? first.expression,
     };
   }
-  const frame = frameOf(binding, definition, order, bind);
+  const frame = frameOf(binding, scope, definition, order, bind);
   return known(scope, { partition, order, frame, calls: [] });
 }
 
@@ -126,6 +127,7 @@ function resolve(binding: Binding, scope: Scope, over: WindowDef, location: numb
 
 function frameOf(
   binding: Binding,
+  scope: Scope,
   { frameOptions = 0, startOffset, endOffset, location }: WindowDef,
   order: readonly SortKey[],
   bind: (node: Node | undefined, place: Clause) => Expression,
@@ -136,18 +138,15 @@ function frameOf(
   if (mode === "groups" && key === undefined) {
     throw binding.error("42P20", "GROUPS mode requires an ORDER BY clause", location);
   }
-  let current: Variable | undefined;
-  const offset = (node: Node, isFollowing: boolean): FrameBound => {
-    const bound = bind(node, `window ${mode.toUpperCase()}` as Clause);
-    const isTime = mode === "range" && key?.expression.dataType.category === "D";
-    const e = isTime && isUnknown(bound) ? (coerce(binding, bound, binding.type("interval")) ?? bound) : bound;
-    if (variablesIn(e).size > 0) {
+  const offset = (node: Node, isFollowing: boolean, isEnd: boolean): FrameBound => {
+    const e = bind(node, `window ${mode.toUpperCase()}` as Clause);
+    if ([...variablesIn(e)].some((id) => scope.owns(id))) {
       throw binding.error("42P10", `argument of ${mode.toUpperCase()} must not contain variables`, e.location);
     }
     if (mode !== "range") {
       const type = binding.type("int8");
       const done =
-        coerce(binding, e, type, { context: "implicit" }) ??
+        coerce(binding, e, type, { context: "assignment" }) ??
         coerceTo(binding, e, type, `argument of ${mode.toUpperCase()}`);
       return { type: "offset", offset: done, isFollowing };
     }
@@ -155,26 +154,26 @@ function frameOf(
       const message = "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column";
       throw binding.error("42P20", message, location);
     }
-    const { category, sqlName } = key.expression.dataType;
-    if (!"NDT".includes(category)) {
-      const message = `RANGE with offset PRECEDING/FOLLOWING is not supported for column type ${category === "S" ? "text" : sqlName}`;
-      throw binding.error("0A000", message, e.location);
-    }
-    current ??= binding.variable("current", key.expression.dataType);
-    const isAhead = isFollowing !== key.isDescending;
-    const moved = operation(binding, isAhead ? "+" : "-", variableOf(current), e, e.location);
-    const typed = moved.type === "call" ? (moved.args[1] ?? e) : e;
-    return { type: "offset", offset: typed, isFollowing, moved };
+    const { category, name, sqlName } = key.expression.dataType;
+    const side = { isAdded: isFollowing !== key.isDescending, isUpper: isEnd !== key.isDescending };
+    const support = rangeSupport(name, side);
+    // A literal or a parameter has the type of an integer column.
+    const known = isUnknown(e) && /^int\d$/.test(name) ? (coerce(binding, e, key.expression.dataType) ?? e) : e;
+    const typed = support && coerce(binding, known, binding.type(support.offsetType));
+    if (typed !== undefined) return { type: "offset", offset: typed, isFollowing, limitOf: support?.limitOf };
+    const types = `${category === "S" ? "text" : sqlName}${support === undefined ? "" : ` and offset type ${e.dataType.sqlName}`}`;
+    const message = `RANGE with offset PRECEDING/FOLLOWING is not supported for column type ${types}`;
+    throw binding.error("0A000", message, e.location);
   };
   const start: FrameBound = has(frameBits.startPreceding)
-    ? offset(startOffset as Node, false)
+    ? offset(startOffset as Node, false, false)
     : has(frameBits.startFollowing)
-      ? offset(startOffset as Node, true)
+      ? offset(startOffset as Node, true, false)
       : { type: has(frameBits.startCurrent) ? "current" : "unbounded" };
   const end: FrameBound = has(frameBits.endPreceding)
-    ? offset(endOffset as Node, false)
+    ? offset(endOffset as Node, false, true)
     : has(frameBits.endFollowing)
-      ? offset(endOffset as Node, true)
+      ? offset(endOffset as Node, true, true)
       : { type: has(frameBits.endUnbounded) ? "unbounded" : "current" };
   const exclude = has(frameBits.excludeCurrent)
     ? "current"
@@ -183,5 +182,5 @@ function frameOf(
       : has(frameBits.excludeTies)
         ? "ties"
         : "none";
-  return { mode, start, end, exclude, current };
+  return { mode, start, end, exclude };
 }

@@ -12,6 +12,7 @@
  */
 import type { LockStrength } from "../../../txn/tablet-protocol.ts";
 import type { Table } from "../../catalog/relation.ts";
+import type { RangeLimit } from "../../functions/range-limits.ts";
 import type {
   OutputColumn,
   ResolvedAggregate,
@@ -64,7 +65,8 @@ export type Expression = Typed &
     | { readonly type: "fit"; readonly argument: Expression; readonly isExplicit: boolean }
     /** Another name for the same type in memory: nothing to do. */
     | { readonly type: "relabel"; readonly argument: Expression }
-    | { readonly type: "and" | "or"; readonly args: readonly Expression[] }
+    /** `isFilter`: only true counts, so an AND stops at a null too, and the arguments before guard those after. */
+    | { readonly type: "and" | "or"; readonly args: readonly Expression[]; readonly isFilter?: boolean }
     | { readonly type: "not"; readonly argument: Expression }
     | { readonly type: "is-null"; readonly argument: Expression; readonly isNegated: boolean }
     /** IS [NOT] TRUE, FALSE, UNKNOWN (null). */
@@ -165,12 +167,12 @@ export interface WindowCall {
 
 export type FrameBound =
   | { readonly type: "unbounded" | "current" }
-  /** For RANGE, `isInside(value, of, offset)` compares a row's sort value with the current one moved by the offset. */
   | {
       readonly type: "offset";
       readonly offset: Expression;
       readonly isFollowing: boolean;
-      readonly moved?: Expression | undefined;
+      /** RANGE: the sort value at this end of the frame. */
+      readonly limitOf?: RangeLimit | undefined;
     };
 
 export interface WindowFrame {
@@ -179,8 +181,6 @@ export interface WindowFrame {
   /** `unbounded` in `start` is the first row, in `end` the last one. */
   readonly end: FrameBound;
   readonly exclude: "none" | "current" | "group" | "ties";
-  /** RANGE with an offset: the value of the sort column of the current row, to which `moved` refers. */
-  readonly current?: Variable | undefined;
 }
 
 export interface SetFunction {

@@ -4,7 +4,7 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Expression, QueryNode, Variable } from "./bound-tree.ts";
 import { spend } from "./planning-steps.ts";
-import { visitExpressions } from "./query-node.ts";
+import { hasLocks, mapTree, visitExpressions } from "./query-node.ts";
 
 /** The nodes below, sub-queries not included. */
 export function childrenOf(e: Expression): readonly Expression[] {
@@ -129,6 +129,17 @@ export function mapChildren(e: Expression, map: (child: Expression) => Expressio
   }
 }
 
+/** Replaces variables, also inside of sub-queries. */
+export function substitute(e: Expression, expressions: ReadonlyMap<number, Expression>): Expression {
+  if (expressions.size === 0) return e;
+  const map = (at: Expression): Expression => {
+    if (at.type === "variable") return expressions.get(at.variable.id) ?? at;
+    const mapped = mapChildren(at, map);
+    return mapped.type === "subquery" ? { ...mapped, query: mapTree(mapped.query, map) } : mapped;
+  };
+  return map(e);
+}
+
 export function variableOf(variable: Variable, location?: number): Expression {
   return { type: "variable", variable, dataType: variable.type, typmod: variable.typmod, location };
 }
@@ -137,11 +148,11 @@ export function constantOf(value: SqlValue, dataType: SqlType, typmod = -1): Exp
   return { type: "constant", value, dataType, typmod };
 }
 
-/** Several conditions as one; undefined: none, which is true. */
+/** Several conditions on rows as one, which is false where SQL's AND is null; undefined: none, which is true. */
 export function conjunction(conditions: readonly Expression[]): Expression | undefined {
   const [first, ...rest] = conditions;
   if (first === undefined || rest.length === 0) return first;
-  return { type: "and", args: conditions, dataType: first.dataType, typmod: -1 };
+  return { type: "and", args: conditions, isFilter: true, dataType: first.dataType, typmod: -1 };
 }
 
 /** The parts of a condition that must all hold. */
@@ -198,12 +209,55 @@ function hasVolatile(node: QueryNode): boolean {
   return found;
 }
 
+/** Whether users can observe for how many rows it is evaluated. */
+export function hasSideEffects(e: Expression): boolean {
+  return some(e, (at) => {
+    if (at.type !== "subquery") return at.type === "session-call" && at.call.hasSideEffects === true;
+    let found = hasLocks(at.query);
+    visitExpressions(at.query, (inner) => (found ||= hasSideEffects(inner)));
+    return found;
+  });
+}
+
+/** Comparisons, tests of containment and patterns, access to JSON members, and common functions of strings. */
+const TOTAL_CALLS =
+  /^([<>]=?|=|<>|!?~~?\*?|@>|<@|&&|\?|->>?|length|char_length|lower|upper|[blr]trim|left|right|starts_with|jsonb?_typeof)$/;
+
+/** False only if no value of a column makes it fail, so that it needs no guarding condition. */
+export function mayFail(e: Expression): boolean {
+  return some(e, (at) => {
+    if (at.type === "call") return at.args.length > 0 && !TOTAL_CALLS.test(at.call.name);
+    if (at.type === "cast") return at.cast.context !== "implicit" && at.dataType.category !== "S";
+    return at.type === "fit" || at.type === "subquery" || at.type === "session-call";
+  });
+}
+
+/** Whether an expression is null for a row in which all of these variables are null. */
+export function isNullFor(e: Expression, ids: ReadonlySet<number>): boolean {
+  switch (e.type) {
+    case "variable":
+      return ids.has(e.variable.id);
+    case "call":
+      return e.call.isStrict && e.args.some((arg) => isNullFor(arg, ids));
+    case "cast":
+    case "fit":
+    case "relabel":
+    case "not":
+      return isNullFor(e.argument, ids);
+    default:
+      return false;
+  }
+}
+
 /** Equal texts: equal expressions. For GROUP BY, for DISTINCT, and for computing things once. */
 export function keyOf(e: Expression): string {
   const key = textOfKey(e);
   spend(2 + (key.length >> 6));
   return key;
 }
+
+/** Variables of the enclosing `let` nodes count by depth, so that `CASE x WHEN …` written twice has one key. */
+const letIds: number[] = [];
 
 function textOfKey(e: Expression): string {
   const children = (): string => childrenOf(e).map(keyOf).join(",");
@@ -213,7 +267,7 @@ function textOfKey(e: Expression): string {
     case "parameter":
       return `$${e.index}:${e.dataType.oid}`;
     case "variable":
-      return `#${e.variable.id}`;
+      return letIds.includes(e.variable.id) ? `let${letIds.indexOf(e.variable.id)}` : `#${e.variable.id}`;
     case "call":
       return `${e.call.name}/${e.call.argumentTypes.map(({ oid }) => oid).join("/")}(${children()})`;
     case "session-call":
@@ -243,7 +297,12 @@ function textOfKey(e: Expression): string {
     case "subquery":
       return `subquery:${identityOf(e.query)}:${e.kind}(${children()})`;
     case "let":
-      return `let:${e.variable.id}(${children()})`;
+      letIds.push(e.variable.id);
+      try {
+        return `let(${children()})`;
+      } finally {
+        letIds.pop();
+      }
     case "and":
     case "or":
     case "not":

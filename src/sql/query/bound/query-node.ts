@@ -83,6 +83,8 @@ export function inputsOf(node: QueryNode): readonly QueryNode[] {
   }
 }
 
+export const hasLocks = (node: QueryNode): boolean => node.type === "lock" || inputsOf(node).some(hasLocks);
+
 /** The same operation over other inputs. */
 export function mapInputs(node: QueryNode, map: (input: QueryNode) => QueryNode): QueryNode {
   spend(4);
@@ -125,7 +127,7 @@ const mapSets = (sets: readonly SetFunction[], map: Map): readonly SetFunction[]
 
 function mapFrame(frame: WindowFrame, map: Map): WindowFrame {
   const bound = (at: WindowFrame["start"]): WindowFrame["start"] =>
-    at.type === "offset" ? { ...at, offset: map(at.offset), moved: at.moved && map(at.moved) } : at;
+    at.type === "offset" ? { ...at, offset: map(at.offset) } : at;
   return { ...frame, start: bound(frame.start), end: bound(frame.end) };
 }
 

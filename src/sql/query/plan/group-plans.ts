@@ -1,13 +1,13 @@
 /** GROUP BY and window functions: operators that keep rows, and compute with plain closures only. */
 import type { SqlType } from "../../values/sql-type.ts";
 import type { AggregateCall, Expression, FrameBound, QueryNode, Variable } from "../bound/bound-tree.ts";
-import { conjunction, conjunctsOf, keyOf, variableOf } from "../bound/expression.ts";
+import { conjunction, conjunctsOf, constantOf, variableOf } from "../bound/expression.ts";
 import { statesColumn } from "../programs/row-program.ts";
 import { aggregate } from "../run/aggregate.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import type { Compute, ComputeSoon } from "../run/compute.ts";
 import type { Operator } from "../run/operator.ts";
-import type { Frame, Place } from "../run/place.ts";
+import type { Frame } from "../run/place.ts";
 import { firstValues, projectSoon } from "../run/row-operators.ts";
 import { type CompiledBound, window } from "../run/window.ts";
 import { planFirstGroups } from "./order-plans.ts";
@@ -113,7 +113,7 @@ export function planAggregate(
   const below =
     planFirstGroups(planner, node, { ...wish, needed: read }) ??
     planner.plan(node.input, { needed: read, frame, grouping: isTable(node.input) ? grouping : undefined }).operator;
-  const input = ready(planner, below, expressions, frame);
+  const input = readyWithFilters(planner, below, expressions, aggregates, frame);
   const keys = node.keys.map(({ expression }) => input.compile(expression));
   const isPlain = node.keys.length === 0;
   const groups = isPlain ? 1 : Math.max(1, input.operator.shown.rows / 10);
@@ -151,41 +151,49 @@ export function planAggregate(
   });
 }
 
+interface Ready {
+  readonly operator: Operator;
+  readonly compile: (e: Expression) => Compute;
+}
+
 /**
  * An input over which all these expressions are plain closures: those that may wait are computed below, as columns.
+ * The arguments of a call are computed only for the rows that pass its FILTER.
  */
-function ready(
+function readyWithFilters(
   planner: Planning,
   below: Operator,
   expressions: readonly (Expression | undefined)[],
+  calls: readonly Pick<AggregateCall, "args" | "filter">[],
   frame: Frame | undefined,
-): {
-  readonly operator: Operator;
-  readonly place: Place;
-  readonly compile: (e: Expression) => Compute;
-} {
-  const waiting = new Map(expressions.flatMap((e) => (e !== undefined && mayWait(e) ? [[keyOf(e), e] as const] : [])));
-  if (waiting.size === 0) {
-    const place = planner.placeOver(below, frame);
-    return { operator: below, place, compile: (e) => compile(e, place) };
-  }
-  const place = planner.placeOver(below, frame);
-  const columns = new Map<string, Variable>();
-  for (const [key, { dataType, typmod }] of waiting) columns.set(key, hiddenVariable(planner, dataType, typmod));
-  const computes: ComputeSoon[] = [
-    ...below.variables.map((variable) => compile(variableOf(variable), place)),
-    ...[...waiting.values()].map((e) => compileSoon(e, place)),
-  ];
-  const operator = projectSoon(below, [...below.variables, ...columns.values()], computes, below.shown);
-  const over = planner.placeOver(operator, frame);
-  return {
-    operator,
-    place: over,
-    compile: (e) => {
-      const column = columns.get(keyOf(e));
-      return compile(column === undefined ? e : variableOf(column), over);
-    },
+): Ready {
+  const columns = new Map<Expression, Variable>();
+  const plain = (e: Expression): Expression => {
+    const column = columns.get(e);
+    return column === undefined ? e : variableOf(column);
   };
+  const filters = new Map(calls.flatMap(({ args, filter }) => args.map((arg) => [arg, filter] as const)));
+  const guarded = (e: Expression): Expression => {
+    const filter = filters.get(e);
+    if (filter === undefined) return e;
+    const { dataType, typmod } = e;
+    const branches = [{ when: plain(filter), result: e }];
+    return { type: "case", branches, otherwise: constantOf(null, dataType), dataType, typmod };
+  };
+  let operator = below;
+  for (const stage of [calls.map(({ filter }) => filter), expressions]) {
+    const waiting = [...new Set(stage)].flatMap((e) => (e !== undefined && !columns.has(e) && mayWait(e) ? [e] : []));
+    if (waiting.length === 0) continue;
+    const place = planner.placeOver(operator, frame);
+    const computes: ComputeSoon[] = [
+      ...operator.variables.map((variable) => compile(variableOf(variable), place)),
+      ...waiting.map((e) => compileSoon(guarded(e), place)),
+    ];
+    for (const e of waiting) columns.set(e, hiddenVariable(planner, e.dataType, e.typmod));
+    operator = projectSoon(operator, [...below.variables, ...columns.values()], computes, below.shown);
+  }
+  const place = planner.placeOver(operator, frame);
+  return { operator, compile: (e) => compile(plain(e), place) };
 }
 
 export function planWindow(
@@ -203,18 +211,11 @@ export function planWindow(
   ];
   const all = [...expressions, ...offsets];
   const below = planner.plan(node.input, { needed: withColumns(needed, all), frame }).operator;
-  const input = ready(planner, below, all, frame);
-  const currentSlot = planner.slots.take();
-  const place = node.frame.current === undefined ? input.place : input.place.with([[node.frame.current, currentSlot]]);
+  const input = readyWithFilters(planner, below, all, node.calls, frame);
   const bound = (at: FrameBound): CompiledBound =>
     at.type === "offset"
-      ? {
-          type: at.type,
-          isFollowing: at.isFollowing,
-          offset: compile(at.offset, place),
-          moved: at.moved && compile(at.moved, place),
-        }
-      : { type: at.type, isFollowing: false, offset: undefined, moved: undefined };
+      ? { ...at, offset: input.compile(at.offset) }
+      : { type: at.type, isFollowing: false, offset: undefined };
   return window({
     input: input.operator,
     partition: node.partition.map(input.compile),
@@ -227,7 +228,6 @@ export function planWindow(
     frame: node.frame,
     start: bound(node.frame.start),
     end: bound(node.frame.end),
-    currentSlot,
     calls: node.calls.map((call) => ({
       call,
       args: call.args.map(input.compile),

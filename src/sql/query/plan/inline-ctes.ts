@@ -1,7 +1,7 @@
 /** A query in WITH that one place reads stands there itself, so that conditions reach it. */
 import type { Cte, Expression, QueryNode } from "../bound/bound-tree.ts";
 import { isVolatile, mapChildren, variableOf } from "../bound/expression.ts";
-import { inputsOf, mapExpressions, mapInputs, visitExpressions } from "../bound/query-node.ts";
+import { hasLocks, inputsOf, mapExpressions, mapInputs, visitExpressions } from "../bound/query-node.ts";
 
 export function inlineCtes(node: QueryNode): QueryNode {
   const counts = new Map<Cte, number>();
@@ -51,5 +51,3 @@ function isInlined(cte: Cte, counts: ReadonlyMap<Cte, number>): boolean {
   visitExpressions(cte.query, (e) => (hasVolatile ||= isVolatile(e)));
   return !hasVolatile;
 }
-
-const hasLocks = (node: QueryNode): boolean => node.type === "lock" || inputsOf(node).some(hasLocks);

@@ -19,7 +19,7 @@ import { childrenOf, conjunctsOf, constantOf, isVolatile, keyOf, variablesIn } f
 import { spend } from "../bound/planning-steps.ts";
 import { compileSoon } from "../run/compile-expression.ts";
 import type { ComputeSoon } from "../run/compute.ts";
-import { allOf, batchRows } from "../run/operator.ts";
+import { mapInOrder, batchRows } from "../run/operator.ts";
 import type { Place } from "../run/place.ts";
 import { type Runtime, workUnitsMax } from "../run/runtime.ts";
 import { type Sortable, sortItems } from "../run/sort.ts";
@@ -216,8 +216,8 @@ function valuesOf({ operator, values }: Comparison, place: Place): (runtime: Run
     found === null ? [] : operator === "any" ? (found as SqlArray).items.filter((item) => item !== null) : [found];
   if (only !== undefined && computes.length === 1) return (runtime) => follow(only([], runtime), known);
   return (runtime) =>
-    allOf(
-      computes.map((compute) => compute([], runtime)),
+    follow(
+      mapInOrder(computes, (compute) => compute([], runtime)),
       (found) => found.flatMap(known),
     );
 }
@@ -251,8 +251,8 @@ export function prefixesOf(
     );
   const keyFor = (row: readonly SqlValue[]): Uint8Array => concatBytes([storage, encodeKey(row, typed, types)]);
   return (runtime) => {
-    const lists = values.map((list) => list(runtime));
-    return follow(allOf(lists, combine), (rows) => sortedKeys(rows, keyFor, runtime));
+    const lists = mapInOrder(values, (list) => list(runtime));
+    return follow(lists, (known) => sortedKeys(combine(known), keyFor, runtime));
   };
 }
 

@@ -10,9 +10,9 @@ import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import { bindStored } from "../bind/stored-expressions.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunctsOf, isVolatile, variableOf } from "../bound/expression.ts";
+import { conjunctsOf, hasSideEffects, isVolatile, variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
-import { variablesOf } from "../bound/query-node.ts";
+import { hasLocks, inputsOf, variablesOf } from "../bound/query-node.ts";
 import type { PlanContext } from "../query-plan.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import { lockRows } from "../run/lock-rows.ts";
@@ -111,7 +111,14 @@ export class Planner implements Planning {
           return plain(fewValues(variables, computes, shown));
         }
         const computes = rows.map((row) => row.map((e) => compileSoon(e, place)));
-        return plain(values(variables, computes, shown));
+        return plain(
+          values(
+            variables,
+            computes,
+            shown,
+            rows.some((row) => row.some(hasSideEffects)),
+          ),
+        );
       }
       case "functions": {
         const place = this.placeOver({ variables: [] }, frame);
@@ -201,7 +208,11 @@ export class Planner implements Planning {
                 {
                   cte,
                   operator: this.ordered(
-                    this.plan(cte.query, { needed: new Set(cte.variables.map(({ id }) => id)), frame }).operator,
+                    this.plan(cte.query, {
+                      needed: new Set(cte.variables.map(({ id }) => id)),
+                      frame,
+                      first: hasLocks(cte.query) && hasLimit(node.input) ? 1 : undefined,
+                    }).operator,
                     cte.variables,
                   ),
                 },
@@ -261,8 +272,11 @@ export class Planner implements Planning {
           input.operator.shown.rows * 0.1,
         );
         // a caller that sorts the rows may want any of them
-        const most = order === undefined || input.isOrdered ? wish.limit : undefined;
-        return { operator: lockRows(input.operator, node.locks, most, shown), isOrdered: input.isOrdered };
+        const isStreamed = order === undefined || input.isOrdered;
+        const limit = isStreamed ? wish.limit : undefined;
+        const mayStop = isStreamed && limit === undefined && first !== undefined;
+        const demand = { limit, mayStop, isRepeated: frame !== undefined };
+        return { operator: lockRows(input.operator, node.locks, demand, shown), isOrdered: input.isOrdered };
       }
     }
   }
@@ -286,7 +300,7 @@ export class Planner implements Planning {
     const compute = compileSoon(condition, this.placeOver(input, frame));
     const rows = input.shown.rows * this.shareOf(condition);
     const shown = this.shown("Filter", [input], rows, input.shown.rows * 0.01, [["Filter", [condition]]]);
-    return filter(input, compute, mayWait(condition), shown);
+    return filter(input, compute, { mayWait: mayWait(condition), hasSideEffects: hasSideEffects(condition) }, shown);
   }
 
   unique(input: Operator, on: readonly Expression[], frame: Frame | undefined): Operator {
@@ -336,6 +350,7 @@ export class Planner implements Planning {
           variables,
           expressions.map((e) => compileSoon(e, place)),
           shown,
+          node.input.type !== "one-row" && expressions.some(hasSideEffects),
         )
       : project(
           input.operator,
@@ -346,6 +361,8 @@ export class Planner implements Planning {
     return { operator, isOrdered };
   }
 }
+
+const hasLimit = (node: QueryNode): boolean => node.type === "limit" || inputsOf(node).some(hasLimit);
 
 export function positionsIn(operator: Operator, variables: readonly Variable[]): readonly number[] {
   const positions = positionsOf(operator.variables);

@@ -1,27 +1,36 @@
 /**
  * Moves conditions down to where their rows come from, so that fewer rows are joined, grouped and sorted, and tables can use an index.
  * On the way outer joins become inner ones where a condition above refuses the rows that they would fill with nulls.
+ *
+ * Conditions that meet keep an order in which each can guard the next: those that cannot fail come first, then those
+ * of the inner query, then those of the outer one. With the view `SELECT val::int AS n FROM raw WHERE kind = 'num'`,
+ * `WHERE n > 1` casts only the values of that kind.
  */
 import type { Expression, JoinKind, QueryNode, Variable } from "../bound/bound-tree.ts";
 import {
   conjunction,
   conjunctsOf,
   isVolatile,
+  isNullFor,
   keyOf,
   mapChildren,
+  mayFail,
+  substitute,
   variablesIn,
   variableOf,
 } from "../bound/expression.ts";
-import { mapExpressions, mapInputs, mapTree, variablesOf } from "../bound/query-node.ts";
+import { mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
+import { pullUp } from "./pull-up.ts";
 import { asSemiJoin } from "./semi-joins.ts";
 
 type Conditions = readonly Expression[];
 
 /** The query with its conditions, and those of the caller, as low as possible. */
-export function pushDown(node: QueryNode, conditions: Conditions = []): QueryNode {
+export function pushDown(written: QueryNode, conditions: Conditions = []): QueryNode {
+  const node = pullUp(written);
   switch (node.type) {
     case "filter":
-      return pushDown(node.input, [...conditions, ...conjunctsOf(pushInside(node.condition))]);
+      return pushDown(node.input, [...conjunctsOf(pushInside(node.condition)), ...conditions]);
     case "project": {
       const computed = new Map(node.outputs.map(({ variable, expression }) => [variable.id, expression]));
       const canMove = (condition: Expression): boolean =>
@@ -67,18 +76,31 @@ export function pushDown(node: QueryNode, conditions: Conditions = []): QueryNod
       return { ...node, keys: node.keys, input: pushDown(node.input, conditions) };
     case "distinct":
       if (node.on !== undefined) return filtered({ ...node, input: pushDown(node.input) }, conditions);
-      return { ...node, input: pushDown(node.input, conditions) };
+      return partly(
+        conditions,
+        () => true,
+        (below) => ({ ...node, input: pushDown(node.input, below) }),
+      );
     case "project-set": {
       const sets = new Set(node.sets.flatMap(({ variables }) => variables.map(({ id }) => id)));
       const [above, below] = split(conditions, (condition) => [...variablesIn(condition)].some((id) => sets.has(id)));
       return filtered({ ...mapExpressions(node, pushInside), input: pushDown(node.input, below) } as QueryNode, above);
     }
     case "set-operation": {
-      const side = (which: "left" | "right"): Conditions => {
+      const side = (which: "left" | "right", below: Conditions): QueryNode => {
         const columns = new Map(node.columns.map((column) => [column.variable.id, variableOf(column[which])]));
-        return conditions.map((condition) => substitute(condition, columns));
+        return pushDown(
+          node[which],
+          below.map((condition) => substitute(condition, columns)),
+        );
       };
-      return { ...node, left: pushDown(node.left, side("left")), right: pushDown(node.right, side("right")) };
+      const over = (below: Conditions): QueryNode => ({
+        ...node,
+        left: side("left", below),
+        right: side("right", below),
+      });
+      // EXCEPT and INTERSECT remove rows, so they guard the conditions above them.
+      return node.operation === "union" ? over(conditions) : partly(conditions, (e) => !mayFail(e), over);
     }
     case "with":
       for (const cte of node.ctes) if (cte.query !== undefined) cte.query = pushDown(cte.query);
@@ -113,6 +135,20 @@ function split(conditions: Conditions, test: (condition: Expression) => boolean)
   return [yes, no];
 }
 
+/** `over` gets the conditions that may move below a node; the others filter its result. */
+function partly(
+  conditions: Conditions,
+  mayMove: (condition: Expression) => boolean,
+  over: (below: Conditions) => QueryNode,
+): QueryNode {
+  const [below, above] = split(conditions, mayMove);
+  return filtered(over(below), above);
+}
+
+function guardsFirst(conditions: Conditions): Conditions {
+  return conditions.length < 2 ? conditions : split(conditions, (condition) => !mayFail(condition)).flat();
+}
+
 /** Conditions that no rule moves further. EXISTS and IN become joins here. */
 function filtered(node: QueryNode, conditions: Conditions): QueryNode {
   let input = node;
@@ -122,7 +158,7 @@ function filtered(node: QueryNode, conditions: Conditions): QueryNode {
     if (joined === undefined) left.push(condition);
     else input = { ...joined, right: pushDown(joined.right) };
   }
-  const condition = conjunction(left);
+  const condition = conjunction(guardsFirst(left));
   if (condition === undefined) return input;
   // semi joins come later, because they cost more than a comparison
   if (input === node) return { type: "filter", input, condition };
@@ -133,16 +169,6 @@ function filtered(node: QueryNode, conditions: Conditions): QueryNode {
 function under(at: QueryNode, old: QueryNode, next: QueryNode): QueryNode {
   if (at === old) return next;
   return at.type === "join" ? { ...at, left: under(at.left, old, next) } : at;
-}
-
-export function substitute(e: Expression, expressions: ReadonlyMap<number, Expression>): Expression {
-  if (expressions.size === 0) return e;
-  const map = (at: Expression): Expression => {
-    if (at.type === "variable") return expressions.get(at.variable.id) ?? at;
-    const mapped = mapChildren(at, map);
-    return mapped.type === "subquery" ? { ...mapped, query: mapTree(mapped.query, map) } : mapped;
-  };
-  return map(e);
 }
 
 const produces = (node: QueryNode, id: number): boolean => variablesOf(node).some((variable) => variable.id === id);
@@ -161,7 +187,7 @@ function pushIntoJoin(node: QueryNode & { readonly type: "join" }, conditions: C
   const own = conjunctsOf(node.condition && pushInside(node.condition));
 
   if (kind === "inner") {
-    const all = [...conditions, ...own];
+    const all = [...own, ...conditions];
     const [onlyLeft, rest] = split(all, (condition) => !reads(condition, right));
     const [onlyRight, both] = split(rest, (condition) => !reads(condition, left));
     const inner: QueryNode & { readonly type: "join" } = {
@@ -173,7 +199,7 @@ function pushIntoJoin(node: QueryNode & { readonly type: "join" }, conditions: C
     };
     // what contains a query is no condition of a join, but perhaps a join itself
     const [plain, queries] = split(both, (condition) => !hasQuery(condition));
-    return filtered({ ...inner, condition: conjunction(plain) }, queries);
+    return filtered({ ...inner, condition: conjunction(guardsFirst(plain)) }, queries);
   }
   const keepsLeft = kind === "left" || kind === "semi" || kind === "anti";
   const [toLeft, above] = split(conditions, (condition) => keepsLeft && !reads(condition, right));
@@ -232,22 +258,5 @@ export function refusesNulls(e: Expression, ids: ReadonlySet<number>): boolean {
       return !e.isAll && e.call.isStrict && isNullFor(e.left, ids);
     default:
       return isNullFor(e, ids);
-  }
-}
-
-/** Whether an expression is null for such a row. */
-function isNullFor(e: Expression, ids: ReadonlySet<number>): boolean {
-  switch (e.type) {
-    case "variable":
-      return ids.has(e.variable.id);
-    case "call":
-      return e.call.isStrict && e.args.some((arg) => isNullFor(arg, ids));
-    case "cast":
-    case "fit":
-    case "relabel":
-    case "not":
-      return isNullFor(e.argument, ids);
-    default:
-      return false;
   }
 }

@@ -7,7 +7,7 @@ import type { Soon } from "../../soon.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunction, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
+import { conjunction, hasSideEffects, keyOf, mayFail, some, variableOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { planProgram } from "../programs/plan-program.ts";
 import { statesColumn } from "../programs/row-program.ts";
@@ -73,8 +73,13 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
   ];
   const best = paths.reduce((a, b) => (b.total < a.total ? b : a));
   const checked = conditions.filter((condition) => !best.span.covered.has(condition));
-  const plain = checked.filter((condition) => !mayWait(condition));
-  const above = conjunction(checked.filter(mayWait));
+  // The scan checks those that never wait, unless one needs an earlier guard such as `kind = current_setting(…)`.
+  const guardAt = checked.findIndex(
+    (e) => mayWait(e) && !hasSideEffects(e) && !some(e, ({ type }) => type === "subquery"),
+  );
+  const isAbove = (e: Expression, i: number): boolean => mayWait(e) || (guardAt >= 0 && i > guardAt && mayFail(e));
+  const plain = checked.filter((e, i) => !isAbove(e, i));
+  const above = conjunction(checked.filter(isAbove));
 
   const condition = conjunction(plain);
   const needed = new Set(wish.needed);

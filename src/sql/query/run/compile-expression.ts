@@ -12,7 +12,7 @@ import { childrenOf, isVolatile, mapChildren, variableOf, variablesIn } from "..
 import { spend } from "../bound/planning-steps.ts";
 import { arrayOfItems, elementAt, sliceOf } from "./array-values.ts";
 import type { Compute, ComputeSoon } from "./compute.ts";
-import { allOf } from "./operator.ts";
+import { mapInOrder } from "./operator.ts";
 import type { Place } from "./place.ts";
 import { type Runtime, workOf } from "./runtime.ts";
 import { compileSubquery } from "./subquery.ts";
@@ -63,6 +63,12 @@ export function compile(e: Expression, place: Place): Compute {
     case "or": {
       const args = e.args.map((arg) => compile(arg, place));
       const decisive = e.type === "or";
+      if (e.isFilter === true) {
+        return (row, runtime) => {
+          for (const arg of args) if (arg(row, runtime) !== true) return false;
+          return true;
+        };
+      }
       return (row, runtime) => {
         let result: SqlValue = !decisive;
         for (const arg of args) {
@@ -337,9 +343,10 @@ export function compileSoon(e: Expression, place: Place): ComputeSoon {
       return e.test !== undefined && mayWait(e.test) ? compileAbove(e, place) : compileSubquery(e, place, compile);
     case "session-call": {
       const { call } = e;
-      return withArguments(e, place, (values, runtime) =>
-        call.isStrict && values.includes(null) ? null : call.evaluate(runtime.execution, ...values),
-      );
+      return withArguments(e, place, (values, runtime) => {
+        if (call.hasSideEffects === true) runtime.isStepwise = true;
+        return call.isStrict && values.includes(null) ? null : call.evaluate(runtime.execution, ...values);
+      });
     }
     case "and":
     case "or": {
@@ -350,7 +357,7 @@ export function compileSoon(e: Expression, place: Place): ComputeSoon {
         for (const arg of args) {
           const next = arg(row, runtime);
           const value = next instanceof Promise ? await next : next;
-          if (value === decisive) return decisive;
+          if (value === decisive || (value === null && e.isFilter === true)) return decisive;
           if (value === null) result = null;
         }
         return result;
@@ -414,10 +421,7 @@ function compileAbove(e: Expression, place: Place): ComputeSoon {
   const compute = plain.type === "subquery" ? compileSubquery(plain, over, compile) : compile(plain, over);
   return (row, runtime) =>
     follow(
-      allOf(
-        parts.map((part) => part.compute(row, runtime)),
-        (values) => values,
-      ),
+      mapInOrder(parts, (part) => part.compute(row, runtime)),
       (values) => {
         for (const [i, part] of parts.entries()) runtime.slots[part.slot] = values[i] as SqlValue; // one for each
         return compute(row, runtime);

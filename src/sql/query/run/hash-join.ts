@@ -81,7 +81,7 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
         held = 0;
       }
       const output = new Output(runtime, isNumbered(level));
-      if (files === undefined) return yield* probe(lefts, rows, output, runtime);
+      if (files === undefined) return yield* output.keptOnError(probe(lefts, rows, output, runtime));
       if (someKeys.size > 1) return yield* divided(lefts, files, level, runtime);
       const [key] = someKeys;
       const file = files.files.find(({ count }) => count > 0) as RowFile; // there are rows
@@ -177,8 +177,8 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
         }
         if (kind === "semi" ? hasMatch : kind === "anti" && !hasMatch) output.push(row);
         if (!hasMatch && (kind === "left" || kind === "full")) output.push([...row, ...emptyRight]);
+        if (output.isFull) yield output.take();
       }
-      if (output.isFull) yield output.take();
     }
     if (matched !== undefined) {
       for (const [at, row] of rows.entries()) {

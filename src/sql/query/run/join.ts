@@ -8,7 +8,9 @@ import {
   type Batch,
   batchesOf,
   batchRows,
+  failAfter,
   fromGenerator,
+  isDeferrable,
   type KeyedRows,
   type Operator,
   type ShownOperator,
@@ -64,7 +66,7 @@ export class Output {
   }
   get isFull(): boolean {
     const { length } = this.#rows;
-    return length >= this.#fullRows || (length > 0 && this.#bytes >= BATCH_BYTES);
+    return length >= this.#fullRows || (length > 0 && (this.#bytes >= BATCH_BYTES || this.#runtime.isStepwise)); // V2
   }
   take(): Batch {
     const rows = this.#rows;
@@ -72,6 +74,14 @@ export class Output {
     this.#bytes = 0;
     this.#fullRows = Math.min(batchRows, 2 * this.#fullRows);
     return rows;
+  }
+  /** V1: the batches of `source`, which writes to this output. */
+  async *keptOnError(source: AsyncGenerator<Batch, void>): AsyncGenerator<Batch, void> {
+    try {
+      yield* source;
+    } catch (error) {
+      yield* failAfter(this.take(), error, this.#runtime);
+    }
   }
   pause(rows: number): Promise<void> | undefined {
     return this.#runtime.spend(rows);
@@ -148,12 +158,10 @@ export async function* allPairs(
 export function nestedLoop(parts: JoinParts, fill: ((row: SqlRow, runtime: Runtime) => void) | undefined): Operator {
   const { left, right, variables, shown } = parts;
 
-  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    const output = new Output(runtime, false, fill === undefined ? batchRows : FIRST_LATERAL_ROWS);
+  async function* run(output: Output, runtime: Runtime): AsyncGenerator<Batch, void> {
     if (fill !== undefined && right.keyed !== undefined) {
       for await (const batch of batchesOf(left, runtime)) {
         for (const [row, partners] of await keyedPartners(batch, right.keyed, fill, runtime)) {
-          fill(row, runtime);
           yield* probe(parts, row, partners, output, runtime);
         }
       }
@@ -184,31 +192,47 @@ export function nestedLoop(parts: JoinParts, fill: ((row: SqlRow, runtime: Runti
       await store.close();
     }
   }
-  return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
+  return {
+    variables,
+    shown,
+    open: (runtime) => {
+      const output = new Output(runtime, false, fill === undefined ? batchRows : FIRST_LATERAL_ROWS);
+      return fromGenerator(output.keptOnError(run(output, runtime)));
+    },
+  };
 }
 
-/** One request for the partners of all rows. */
+/** One request for the partners of all rows. Each step of the result leaves the slots filled for its row. */
 async function keyedPartners(
   rows: Batch,
   keyed: KeyedRows,
   fill: (row: SqlRow, runtime: Runtime) => void,
   runtime: Runtime,
-): Promise<readonly (readonly [SqlRow, readonly Batch[]])[]> {
+): Promise<Iterable<readonly [SqlRow, readonly Batch[]]>> {
   const keys: Uint8Array[] = [];
   const ends: number[] = [];
-  for (const row of rows) {
-    fill(row, runtime);
-    const own = keyed.keys(runtime);
-    for (const key of own instanceof Promise ? await own : own) keys.push(key);
-    ends.push(keys.length);
+  let deferred: { readonly error: unknown } | undefined;
+  try {
+    for (const row of rows) {
+      fill(row, runtime);
+      const own = keyed.keys(runtime);
+      for (const key of own instanceof Promise ? await own : own) keys.push(key);
+      ends.push(keys.length);
+    }
+  } catch (error) {
+    if (!isDeferrable(error, runtime)) throw error;
+    deferred = { error }; // V1
   }
   const values = keys.length === 0 ? [] : await runtime.execution.reads.get(keys);
-  let start = 0;
-  return rows.map((row, i) => {
-    const end = ends[i] as number; // one for each row
-    fill(row, runtime);
-    const found = keyed.take(keys.slice(start, end), values.slice(start, end), runtime);
-    start = end;
-    return [row, found === undefined ? [] : [found]];
-  });
+  return (function* () {
+    let start = 0;
+    for (const [i, end] of ends.entries()) {
+      const row = rows[i] as SqlRow; // each end has a row
+      fill(row, runtime);
+      const found = keyed.take(keys.slice(start, end), values.slice(start, end), runtime);
+      start = end;
+      yield [row, found === undefined ? [] : [found]] as const;
+    }
+    if (deferred !== undefined) throw deferred.error;
+  })();
 }

@@ -13,10 +13,19 @@ import type { Runtime } from "./runtime.ts";
 /** As many at once, if the query does not say how many it takes. */
 const lockedAtOnceMax = 100;
 
+export interface LockDemand {
+  /** How many rows the consumer takes at most. */
+  readonly limit: ((runtime: Runtime) => number) | undefined;
+  /** The consumer may stop after any row, so rows are locked one at a time. */
+  readonly mayStop: boolean;
+  /** It is part of a sub-query or a lateral join, which runs for each outer row. */
+  readonly isRepeated: boolean;
+}
+
 export function lockRows(
   input: Operator,
   locks: readonly RowLock[],
-  limit: ((runtime: Runtime) => number) | undefined,
+  { limit, mayStop, isRepeated }: LockDemand,
   shown: ShownOperator,
 ): Operator {
   const positions = locks.map(({ key }) => input.variables.findIndex(({ id }) => id === key.id));
@@ -26,10 +35,11 @@ export function lockRows(
     const { writes, session } = runtime.execution;
     if (writes === undefined)
       throw new SqlError("25006", "cannot execute SELECT FOR UPDATE in a read-only transaction");
+    if (mayStop || isRepeated) runtime.isStepwise = true; // V2
     let left = limit?.(runtime) ?? Number.POSITIVE_INFINITY;
     for await (const batch of batchesOf(input, runtime)) {
       for (let at = 0; at < batch.length && left > 0; ) {
-        let rows = batch.slice(at, at + Math.min(atOnce, left));
+        let rows = batch.slice(at, at + Math.min(mayStop ? 1 : atOnce, left));
         at += rows.length;
         for (const [i, { strength, wait, table }] of locks.entries()) {
           const position = positions[i] as number; // one for each lock

@@ -8,7 +8,7 @@ import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";
 import type { HashKeys } from "./hash-join.ts";
 import { type JoinParts, nulls, Output } from "./join.ts";
-import { type Batch, batchesOf, batchRows, fromGenerator, type Operator } from "./operator.ts";
+import { type Batch, batchesOf, batchRows, failAfter, fromGenerator, type Operator } from "./operator.ts";
 import { type RowFormat, rowFormat } from "./row-file.ts";
 import { RowStore } from "./row-store.ts";
 import type { Runtime } from "./runtime.ts";
@@ -75,11 +75,14 @@ export function mergeJoin(parts: JoinParts, keys: Pick<HashKeys, "left" | "right
           }
           if (isTest && hasMatch === (kind === "semi")) output.push(row);
           if (!hasMatch && kind === "left") output.push([...row, ...emptyRight]);
+          if (output.isFull) yield output.take();
           const pause = output.pause(1 + partners.count);
           if (pause !== undefined) await pause;
         }
         yield output.take();
       }
+    } catch (error) {
+      yield* failAfter(output.take(), error, runtime);
     } finally {
       await partners.close();
       await rights.return();

@@ -2,24 +2,35 @@
  * Operators run a plan. Each pulls batches of rows from those below it.
  *
  * `next` gives a promise only where it has to wait. A point read therefore costs one promise, and the operators above it none.
+ *
+ * A consumer may stop early (LIMIT, EXISTS, a cursor), and batching must not show in what happens until then:
+ * V1. An operator that fails for a row first returns the rows before it. The error is raised by the next call, if any.
+ * V2. An operator whose expressions have side effects returns one row a batch, and from then on no operator that
+ *     streams collects rows.
  */
+import { BATCH_BYTES } from "../../budget/budget.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
 import { follow, type Soon } from "../../soon.ts";
+import { SqlError } from "../../sql-error.ts";
 import type { Expression, SortKey, Variable } from "../bound/bound-tree.ts";
-import type { Execution } from "../query-plan.ts";
-import { Runtime } from "./runtime.ts";
+import type { Execution, QueryRows } from "../query-plan.ts";
+import { bytesOf, Runtime } from "./runtime.ts";
 
 export type Batch = readonly SqlRow[];
 
-/** Goes on with all values, and waits only if one of them is not there yet. */
-export function allOf<T, R>(values: readonly Soon<T>[], map: (values: readonly T[]) => R): Soon<R> {
-  const waiting = values.filter((value) => value instanceof Promise);
-  if (waiting.length === 0) return map(values as readonly T[]); // none is a promise
-  return (async () => {
-    const known: T[] = [];
-    for (const value of values) known.push(value instanceof Promise ? await value : value);
-    return map(known);
-  })();
+/** Computes one value after the other, so side effects keep their order. Waits only if a value does. */
+export function mapInOrder<T, R>(items: readonly T[], compute: (item: T) => Soon<R>, done: R[] = []): Soon<R[]> {
+  while (done.length < items.length) {
+    const value = compute(items[done.length] as T); // by the bound
+    if (value instanceof Promise) {
+      return value.then((known: R) => {
+        done.push(known);
+        return mapInOrder(items, compute, done);
+      });
+    }
+    done.push(value);
+  }
+  return done;
 }
 
 /** Small enough that a turn stays short, large enough that the costs of a batch do not count. */
@@ -65,12 +76,29 @@ export interface ShownOperator {
 }
 
 /** One run of a whole plan. Its files are gone after its last rows, after an error, and when it is closed. */
-export function start(operator: Operator, execution: Execution): Cursor {
-  if (operator.isDirect === true) return open(operator, new Runtime(execution));
-  const runtime = new Runtime(execution, true);
+export function start(operator: Operator, execution: Execution): QueryRows {
+  const isDirect = operator.isDirect === true;
+  const runtime = new Runtime(execution, !isDirect);
+  runtime.defersErrors = !isDirect;
   const cursor = open(operator, runtime);
-  const taken = (batch: Batch | undefined): Soon<Batch | undefined> => {
+  if (isDirect) return cursor;
+  let isAtEnd = false;
+  // V2 ends here: the caller gets full batches, as far as it wants the rows.
+  const filled = async (first: Batch, rowsWanted: number): Promise<Batch> => {
+    const rows = [...first];
+    for (let bytes = 0; rows.length < Math.min(rowsWanted, batchRows) && bytes < BATCH_BYTES; ) {
+      bytes += bytesOf(rows.at(-1) ?? []);
+      const batch = await cursor.next();
+      isAtEnd = batch === undefined;
+      if (batch === undefined) break;
+      for (const row of batch) rows.push(row);
+    }
+    runtime.handedOver();
+    return rows;
+  };
+  const taken = (batch: Batch | undefined, rowsWanted: number): Soon<Batch | undefined> => {
     if (batch === undefined) return runtime.end()?.then(() => undefined);
+    if (runtime.isStepwise && batch.length === 1) return filled(batch, rowsWanted).catch(failed);
     runtime.handedOver();
     return batch;
   };
@@ -79,10 +107,12 @@ export function start(operator: Operator, execution: Execution): Cursor {
     throw error;
   };
   return {
-    next: () => {
+    next: (rowsWanted = batchRows) => {
       try {
-        const batch = cursor.next();
-        return batch instanceof Promise ? batch.then(taken, failed) : taken(batch);
+        const batch = isAtEnd ? undefined : cursor.next();
+        return batch instanceof Promise
+          ? batch.then((rows) => taken(rows, rowsWanted), failed)
+          : taken(batch, rowsWanted);
       } catch (error) {
         return failed(error);
       }
@@ -135,6 +165,16 @@ export function fromGenerator(batches: AsyncGenerator<Batch, void>): Cursor {
       await batches.return();
     },
   };
+}
+
+/** V1 applies to errors that the values of a row cause, not to cancellation, conflicts or exhausted resources. */
+export const isDeferrable = (error: unknown, runtime: Runtime): boolean =>
+  runtime.defersErrors && error instanceof SqlError && /^(0A|21|22|42|54)/.test(error.sqlState);
+
+/** V1, for a generator that catches an error: `rows` are those that it has not yielded yet. */
+export function* failAfter(rows: Batch, error: unknown, runtime: Runtime): Generator<Batch, never> {
+  if (isDeferrable(error, runtime)) yield rows;
+  throw error;
 }
 
 export const emptyCursor: Cursor = { next: () => undefined, close: () => undefined };

@@ -15,6 +15,7 @@ import {
   type Cursor,
   fromGenerator,
   fromRows,
+  isDeferrable,
   type Operator,
   open,
   type ShownOperator,
@@ -32,7 +33,9 @@ export function oneRow(shown: ShownOperator): Operator {
 function mapped(input: Operator, runtime: Runtime, map: (batch: Batch, rows: SqlRow[]) => Soon<number>): Cursor {
   const cursor = open(input, runtime);
   let rest: Batch | undefined;
+  let deferred: { readonly error: unknown } | undefined;
   const pull = (): Soon<Batch | undefined> => {
+    if (deferred !== undefined) throw deferred.error;
     const batch = rest ?? cursor.next();
     return batch instanceof Promise ? batch.then(take) : take(batch);
   };
@@ -40,8 +43,22 @@ function mapped(input: Operator, runtime: Runtime, map: (batch: Batch, rows: Sql
     if (batch === undefined) return undefined;
     const pause = runtime.spend(batch === rest ? 0 : batch.length);
     const rows: SqlRow[] = [];
-    const used = pause === undefined ? map(batch, rows) : pause.then(() => map(batch, rows));
-    return used instanceof Promise ? used.then((count) => give(batch, count, rows)) : give(batch, used, rows);
+    try {
+      const used = pause === undefined ? map(batch, rows) : pause.then(() => map(batch, rows));
+      if (!(used instanceof Promise)) return give(batch, used, rows);
+      return used.then(
+        (count) => give(batch, count, rows),
+        (error: unknown) => defer(rows, error),
+      );
+    } catch (error) {
+      return defer(rows, error);
+    }
+  };
+  /** V1 */
+  const defer = (rows: Batch, error: unknown): Batch => {
+    if (rows.length === 0 || !isDeferrable(error, runtime)) throw error;
+    deferred = { error };
+    return rows;
   };
   const give = (batch: Batch, used: number, rows: Batch): Soon<Batch | undefined> => {
     rest = used < batch.length ? batch.slice(used) : undefined;
@@ -89,6 +106,7 @@ export function projectSoon(
   variables: readonly Variable[],
   computes: readonly ComputeSoon[],
   shown: ShownOperator,
+  hasSideEffects = false,
 ): Operator {
   return {
     variables,
@@ -96,6 +114,7 @@ export function projectSoon(
     open: (runtime) =>
       mapped(input, runtime, async (batch, rows) => {
         let bytes = 0;
+        runtime.isStepwise ||= hasSideEffects; // V2
         for (const row of batch) {
           const out: SqlValue[] = [];
           for (const compute of computes) {
@@ -106,7 +125,7 @@ export function projectSoon(
             if (bytes >= BATCH_BYTES) runtime.budget.checkRoom(bytes);
           }
           rows.push(out);
-          if (bytes >= BATCH_BYTES || runtime.budget.isDue) break;
+          if (hasSideEffects || bytes >= BATCH_BYTES || runtime.budget.isDue) break;
         }
         return rows.length;
       }),
@@ -132,7 +151,12 @@ export function firstValues(
   return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
-export function filter(input: Operator, condition: ComputeSoon, mayWait: boolean, shown: ShownOperator): Operator {
+export function filter(
+  input: Operator,
+  condition: ComputeSoon,
+  { mayWait, hasSideEffects }: { readonly mayWait: boolean; readonly hasSideEffects: boolean },
+  shown: ShownOperator,
+): Operator {
   const keep = (batch: Batch, rows: SqlRow[], runtime: Runtime): number => {
     let used = 0;
     for (const row of batch) {
@@ -143,12 +167,16 @@ export function filter(input: Operator, condition: ComputeSoon, mayWait: boolean
     return used;
   };
   const keepSoon = async (batch: Batch, rows: SqlRow[], runtime: Runtime): Promise<number> => {
+    runtime.isStepwise ||= hasSideEffects; // V2
+    let used = 0;
     for (const row of batch) {
+      used++;
       if (runtime.budget.isDue) await runtime.spend(0);
       const value = condition(row, runtime);
       if ((value instanceof Promise ? await value : value) === true) rows.push(row);
+      if (hasSideEffects && rows.length > 0) break;
     }
-    return batch.length;
+    return used;
   };
   return {
     variables: input.variables,
@@ -183,6 +211,7 @@ export function values(
   variables: readonly Variable[],
   rows: readonly (readonly ComputeSoon[])[],
   shown: ShownOperator,
+  hasSideEffects: boolean,
 ): Operator {
   const none: SqlRow = [];
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
@@ -196,7 +225,7 @@ export function values(
         }
         batch.push(out);
         at++;
-        if (runtime.budget.isDue) break;
+        if (hasSideEffects || runtime.budget.isDue) break; // V2
       }
       const pause = runtime.spend(batch.length);
       if (pause !== undefined) await pause;

@@ -38,6 +38,10 @@ export class Runtime {
   readonly slots: SqlValue[] = [];
   /** Rises when rows that several places share were computed anew, so that results made of them are not used again. */
   epoch = 0;
+  /** V2 of `operator.ts`: a side effect has happened, so operators pass on each row before they compute the next. */
+  isStepwise = false;
+  /** V1 of `operator.ts`. False if the caller takes only one batch. */
+  defersErrors = true;
   /** For EXPLAIN ANALYZE. */
   readonly measures: Map<object, Measure> | undefined;
   /** The line of EXPLAIN ANALYZE whose operator is being opened. */

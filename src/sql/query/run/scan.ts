@@ -11,7 +11,15 @@ import type { SqlTypes } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
-import { type Batch, batchRows, emptyCursor, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
+import {
+  type Batch,
+  batchRows,
+  emptyCursor,
+  failAfter,
+  fromGenerator,
+  type Operator,
+  type ShownOperator,
+} from "./operator.ts";
 import { type Runtime, workUnitsMax } from "./runtime.ts";
 
 /** Beginning a range costs as much as so many rows. */
@@ -114,7 +122,11 @@ export function scan({
         if (pause !== undefined) await pause;
         const rows = isIndex ? await rowsOf(page, runtime) : page;
         const batch: SqlRow[] = [];
-        for (let at = 0; (at = take(rows, at, batch, runtime)) < rows.length; ) await runtime.spend(0);
+        try {
+          for (let at = 0; (at = take(rows, at, batch, runtime)) < rows.length; ) await runtime.spend(0);
+        } catch (error) {
+          yield* failAfter(batch, error, runtime);
+        }
         yield batch;
       }
     }

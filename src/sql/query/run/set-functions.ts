@@ -3,7 +3,15 @@ import type { SqlRow } from "../../session/sql-session.ts";
 import type { SqlRecord, SqlValue } from "../../values/sql-value.ts";
 import type { SetFunction, Variable } from "../bound/bound-tree.ts";
 import type { ComputeSoon } from "./compute.ts";
-import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
+import {
+  type Batch,
+  batchesOf,
+  batchRows,
+  failAfter,
+  fromGenerator,
+  type Operator,
+  type ShownOperator,
+} from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
 export interface CompiledSet {
@@ -80,20 +88,24 @@ export function projectSet(
 ): Operator {
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     let batch: SqlRow[] = [];
-    for await (const rows of batchesOf(input, runtime)) {
-      for (const row of rows) {
-        if (runtime.budget.isDue) await runtime.spend(0);
-        const iterators: Iterator<readonly SqlValue[]>[] = [];
-        for (const set of sets) iterators.push(await start(set, row, runtime));
-        for (let more = advance(sets, iterators); more !== undefined; more = advance(sets, iterators)) {
-          batch.push([...row, ...more]);
-          if (batch.length < batchRows && !runtime.budget.isDue) continue;
-          const pause = runtime.spend(batch.length);
-          if (pause !== undefined) await pause;
-          yield batch;
-          batch = [];
+    try {
+      for await (const rows of batchesOf(input, runtime)) {
+        for (const row of rows) {
+          if (runtime.budget.isDue) await runtime.spend(0);
+          const iterators: Iterator<readonly SqlValue[]>[] = [];
+          for (const set of sets) iterators.push(await start(set, row, runtime));
+          for (let more = advance(sets, iterators); more !== undefined; more = advance(sets, iterators)) {
+            batch.push([...row, ...more]);
+            if (batch.length < batchRows && !runtime.budget.isDue && !runtime.isStepwise) continue; // V2
+            const pause = runtime.spend(batch.length);
+            if (pause !== undefined) await pause;
+            yield batch;
+            batch = [];
+          }
         }
       }
+    } catch (error) {
+      yield* failAfter(batch, error, runtime);
     }
     yield batch;
   }

@@ -31,9 +31,12 @@ class SharedRows {
     this.#source = source;
   }
 
-  /** Whether there are more rows than before. */
+  /** Whether there are more rows than before. After an error every reader that gets this far fails with it. */
   more(): Promise<boolean> {
-    this.#next ??= this.#read().finally(() => (this.#next = undefined));
+    this.#next ??= this.#read().then((hasMore) => {
+      this.#next = undefined;
+      return hasMore;
+    });
     return this.#next;
   }
 

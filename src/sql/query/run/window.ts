@@ -5,6 +5,7 @@
  * when it is. So they have no effects.
  * Source  PostgreSQL 15, src/backend/executor/nodeWindowAgg.c, for what frames contain.
  */
+import type { RangeLimit } from "../../functions/range-limits.ts";
 import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../session/sql-session.ts";
@@ -12,7 +13,15 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable, WindowCall, WindowFrame } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
-import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
+import {
+  type Batch,
+  batchesOf,
+  batchRows,
+  failAfter,
+  fromGenerator,
+  type Operator,
+  type ShownOperator,
+} from "./operator.ts";
 import { type RowFormat, rowFormat } from "./row-file.ts";
 import { RowStore } from "./row-store.ts";
 import type { Runtime } from "./runtime.ts";
@@ -29,8 +38,7 @@ export interface CompiledBound {
   readonly type: "unbounded" | "current" | "offset";
   readonly isFollowing: boolean;
   readonly offset: Compute | undefined;
-  /** RANGE: the sort value of the current row, moved by the offset. */
-  readonly moved: Compute | undefined;
+  readonly limitOf?: RangeLimit | undefined;
 }
 
 export interface WindowParts {
@@ -41,8 +49,6 @@ export interface WindowParts {
   readonly frame: Pick<WindowFrame, "mode" | "exclude">;
   readonly start: CompiledBound;
   readonly end: CompiledBound;
-  /** Where `moved` finds the sort value. */
-  readonly currentSlot: number;
   readonly calls: readonly CompiledWindowCall[];
   readonly variables: readonly Variable[];
   readonly shown: ShownOperator;
@@ -116,21 +122,18 @@ class Partition {
 const groupOf = (row: SqlRow): number => row[row.length - 1] as number;
 
 export function window(parts: WindowParts): Operator {
-  const { input, partition, partitionTypes, order, frame, start, end, currentSlot, calls, variables, shown } = parts;
+  const { input, partition, partitionTypes, order, frame, start, end, calls, variables, shown } = parts;
   const width = input.variables.length;
   const orderAt = width + partition.length;
   // PostgreSQL sorts by the partition's columns too, so rows come out in their order
   const sortKeys = columnKeys([...partitionTypes.map(ascending), ...order], width);
 
-  const offsetOf = (bound: CompiledBound, name: string, runtime: Runtime): SqlValue => {
+  const offsetOf = (bound: CompiledBound, name: string, row: SqlRow, runtime: Runtime): SqlValue => {
     if (bound.offset === undefined) return null;
-    const value = bound.offset([], runtime);
+    const value = bound.offset(row, runtime);
     if (value === null) throw new SqlError("22004", `frame ${name} offset must not be null`);
     if (frame.mode !== "range" && (value as bigint) < 0n) {
       throw new SqlError("22013", `frame ${name} offset must not be negative`);
-    }
-    if (frame.mode === "range" && isNegative(value)) {
-      throw new SqlError("22013", "invalid preceding or following size in window function");
     }
     return value;
   };
@@ -164,8 +167,7 @@ export function window(parts: WindowParts): Operator {
     const value = rows.at(row)[orderAt] as SqlValue;
     // a null has only its peers in reach
     if (value === null) return isEnd ? rows.peerEnd : rows.peerStart;
-    runtime.slots[currentSlot] = value;
-    const limit = (bound.moved as Compute)([], runtime);
+    const limit = (bound.limitOf as RangeLimit)(value, offset, runtime.environment); // RANGE has one
     return rows.search(0, count, (other) => {
       const distance = compareKey(key, other[orderAt] as SqlValue, limit);
       return isEnd ? distance <= 0 : distance < 0;
@@ -180,9 +182,32 @@ export function window(parts: WindowParts): Operator {
     return isInGroup && (frame.exclude === "group" || other !== row);
   };
 
-  async function* compute(rows: Partition, runtime: Runtime): AsyncGenerator<Batch, void> {
+  /** As `WindowRows.frameRow`. EXCLUDE leaves at most three ranges: before the gap, the current row, after the gap. */
+  function frameRow(rows: Partition, row: number, from: number, to: number, index: number): number | undefined {
+    if (frame.exclude === "none") {
+      const at = index < 0 ? to + index : from + index;
+      return at >= from && at < to ? at : undefined;
+    }
+    const [gapStart, gapEnd] = frame.exclude === "current" ? [row, row + 1] : [rows.peerStart, rows.peerEnd];
+    const ranges = [
+      [from, Math.min(to, gapStart)],
+      [Math.max(from, row), Math.min(to, frame.exclude === "ties" ? row + 1 : row)],
+      [Math.max(from, gapEnd), to],
+    ] as const;
+    let skipped = index < 0 ? -1 - index : index;
+    for (const [low, high] of index < 0 ? ranges.toReversed() : ranges) {
+      if (skipped < high - low) return index < 0 ? high - 1 - skipped : low + skipped;
+      skipped -= Math.max(0, high - low);
+    }
+    return undefined;
+  }
+
+  /** `batch` holds the finished rows that are not yielded yet. */
+  async function* compute(rows: Partition, batch: SqlRow[], runtime: Runtime): AsyncGenerator<Batch, void> {
     const { count } = rows.rows;
-    const [startOffset, endOffset] = [offsetOf(start, "starting", runtime), offsetOf(end, "ending", runtime)];
+    const first = rows.rows.loaded(0) ?? (await rows.read(() => rows.at(0)));
+    const startOffset = offsetOf(start, "starting", first, runtime);
+    const endOffset = offsetOf(end, "ending", first, runtime);
     const argument = (one: CompiledWindowCall, index: number, row: number): SqlValue =>
       one.args[index]?.(rows.at(row), runtime) ?? null;
     const running = calls.map(() => ({
@@ -192,7 +217,6 @@ export function window(parts: WindowParts): Operator {
       result: null as SqlValue,
       hasResult: false,
     }));
-    let batch: SqlRow[] = [];
     for (let row = 0; row < count; row++) {
       const moved = row === rows.peerEnd ? rows.nextPeers() : undefined;
       if (moved !== undefined) await moved;
@@ -210,9 +234,7 @@ export function window(parts: WindowParts): Operator {
             peerStart: rows.peerStart,
             peerEnd: rows.peerEnd,
             peerGroup: rows.peerGroup,
-            frameStart,
-            frameEnd,
-            isExcluded: (other: number) => isExcluded(rows, row, other),
+            frameRow: (index: number) => frameRow(rows, row, frameStart, frameEnd, index),
             argument: (index: number, other: number) => argument(one, index, other),
           };
           const value = rows.read(() => call.function.evaluate(view, runtime.environment));
@@ -249,11 +271,9 @@ export function window(parts: WindowParts): Operator {
       const { isDue } = runtime.budget;
       const pause = runtime.spend(1);
       if (pause !== undefined) await pause;
-      if (batch.length < batchRows && !isDue) continue;
-      yield batch;
-      batch = [];
+      if (batch.length >= batchRows || isDue) yield batch.splice(0);
     }
-    yield batch;
+    yield batch.splice(0);
   }
 
   async function* withKeys(runtime: Runtime): AsyncGenerator<Batch, void> {
@@ -285,6 +305,7 @@ export function window(parts: WindowParts): Operator {
     let store = new RowStore(runtime, format);
     let before: SqlRow | undefined;
     let group = 0;
+    const finished: SqlRow[] = [];
     try {
       for await (const batch of sorted) {
         for (const row of batch) {
@@ -294,7 +315,7 @@ export function window(parts: WindowParts): Operator {
           before = row;
           if (differsAt >= partition.length) group++;
           else if (differsAt >= 0) {
-            yield* compute(new Partition(store), runtime);
+            yield* compute(new Partition(store), finished, runtime);
             await store.close();
             [store, group] = [new RowStore(runtime, format), 0];
           }
@@ -303,18 +324,12 @@ export function window(parts: WindowParts): Operator {
         }
         await runtime.spend(batch.length);
       }
-      if (store.count > 0) yield* compute(new Partition(store), runtime);
+      if (store.count > 0) yield* compute(new Partition(store), finished, runtime);
+    } catch (error) {
+      yield* failAfter(finished, error, runtime);
     } finally {
       await store.close();
     }
   }
   return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
-}
-
-function isNegative(value: SqlValue): boolean {
-  if (typeof value === "number") return value < 0;
-  if (typeof value === "bigint") return value < 0n;
-  if (typeof value !== "object" || value === null) return false;
-  if ("coefficient" in value) return value.coefficient < 0n;
-  return "months" in value && (value.months < 0 || value.days < 0 || value.micros < 0n);
 }
