@@ -133,6 +133,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/change": ["src/sql/session/concurrency.test.ts", "src/sql/session/statements.test.ts"],
   "sql/query/bound": ["src/sql/session/complex-statements.test.ts"],
   "sql/query/programs": ["src/sql/query/programs/row-program.test.ts"],
+  "sql/query/run/operator.ts": ["src/protocols/pg/lazy-evaluation.test.ts", "src/sql/session/row-demand.test.ts"],
   "sql/session": ["src/sql/session/concurrency.test.ts"],
   fs: ["src/fs/name-tree.test.ts"],
   "sql/storage/table-lines.ts": ["src/client/jobs/cluster-jobs.test.ts"],
