@@ -117,7 +117,7 @@ async function attemptIn(
     const version = { etag, attributes: NO_ATTRIBUTES, content: joined, isShared: false, modifiedMs };
     await versions.add(work, target, () => version);
   } else {
-    const { checksum: _, partSizes: __, uploadId: ___, ...rest } = old;
+    const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = old;
     await versions.grow(work, target, found, { ...rest, etag, content: joined, modifiedMs });
   }
   if (token !== undefined) await remember(work, versions, target, token, result);

@@ -4,6 +4,7 @@
  */
 import type { ObjectRow } from "./object-row.ts";
 import { type ReadConditions, Refusal, type WriteConditions } from "./object-store.ts";
+import { byteCountOf } from "./stored-content.ts";
 
 const ANY = "*";
 const matches = (etags: readonly string[], etag: string): boolean => etags.includes(ANY) || etags.includes(etag);
@@ -28,15 +29,18 @@ const isNewer = (ms: number, thanMs: number | undefined): boolean =>
 
 /** Fails with `precondition-failed`, and with `no-such-object` if there is nothing that could match. */
 export function checkWrite(conditions: WriteConditions, newest: ObjectRow | undefined, key: string): void {
-  const { ifMatch, ifNoneMatch, ifUnmodifiedSinceMs } = conditions;
+  const { ifMatch, ifNoneMatch, ifUnmodifiedSinceMs, ifByteCount, ifModifiedAtMs } = conditions;
   const object = newest?.isDeleteMarker === true ? undefined : newest;
   if (ifNoneMatch !== undefined && object !== undefined) {
     throw new Refusal("precondition-failed", `Cannot write ${key}: it exists`, { etag: object.etag });
   }
   if (object === undefined) {
-    if (ifMatch !== undefined) throw new Refusal("no-such-object", `Cannot write ${key}: it does not exist`);
+    if ((ifMatch ?? ifByteCount ?? ifModifiedAtMs) !== undefined)
+      throw new Refusal("no-such-object", `Cannot write ${key}: it does not exist`);
   } else if (
-    ifMatch === undefined ? isNewer(object.modifiedMs, ifUnmodifiedSinceMs) : !matches([ifMatch], object.etag)
+    (ifMatch === undefined ? isNewer(object.modifiedMs, ifUnmodifiedSinceMs) : !matches([ifMatch], object.etag)) ||
+    (ifByteCount !== undefined && ifByteCount !== byteCountOf(object.content)) ||
+    (ifModifiedAtMs !== undefined && seconds(ifModifiedAtMs) !== seconds(object.modifiedMs))
   ) {
     throw new Refusal("precondition-failed", `Cannot write ${key}: it has changed`, { etag: object.etag });
   }

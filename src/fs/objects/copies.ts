@@ -31,12 +31,13 @@ export async function copy(
       const isReplaced = isSelf && row.versionId === null && to.bucket.settings.versioning !== "enabled";
       const newest = isReplaced ? (await versions.find(work.rows, to))?.newest : undefined;
       const isHeir = newest !== undefined && newest.number === row.number;
+      const { acl: _, ...attributes } = row.attributes; // publishing a copy needs a permission of its own
       const version: NewVersion = {
         ...newVersionOf(row),
         modifiedMs: clock.wallMs(),
         isShared: isHeir ? row.isShared : await share(versions, work, from, source.versionId, row),
         isHeir,
-        ...(replace !== undefined && { attributes: replace }),
+        attributes: replace ?? attributes,
         ...(checksum !== undefined && { checksum }),
       };
       return resultOf(to.bucket, await versions.add(work, to, () => version, conditions));
@@ -65,6 +66,7 @@ export const newVersionOf = ({
   attributes,
   content,
   partSizes,
+  partChecksums,
   isShared,
   modifiedMs,
 }: ObjectRow): NewVersion => ({
@@ -73,6 +75,7 @@ export const newVersionOf = ({
   attributes,
   content,
   ...(partSizes !== undefined && { partSizes }),
+  ...(partChecksums !== undefined && { partChecksums }),
   isShared,
   modifiedMs,
 });

@@ -351,7 +351,10 @@ class DatabaseObjectStore implements OpenObjectStore {
     if (row.content.type === "inline") return { info, content: row.content };
     return this.#parts.versions.layouts
       .load(rows, row)
-      .then(({ content, partSizes }) => ({ info: partSizes === undefined ? info : { ...info, partSizes }, content }));
+      .then(({ content, ...parts }) => ({
+        info: parts.partSizes === undefined ? info : { ...info, ...parts },
+        content,
+      }));
   }
 
   async delete(name: ObjectName, options: Parameters<ObjectStore["delete"]>[1] = {}): Promise<DeleteResult> {

@@ -60,6 +60,22 @@ function appliesTo(rule: LifecycleRule, { key, tags, byteCount, isDeleteMarker }
   );
 }
 
+/** When the current version of an object expires, and by which rule. Undefined: no rule expires it. */
+export function expiryOf(
+  object: Omit<AgingVersion, "isDeleteMarker" | "isAlone" | "noncurrent">,
+  rules: readonly LifecycleRule[],
+): { readonly atMs: number; readonly ruleId: string } | undefined {
+  const version = { ...object, isDeleteMarker: false, isAlone: false };
+  let first: ReturnType<typeof expiryOf>;
+  for (const rule of rules) {
+    if (!appliesTo(rule, version)) continue;
+    const { expireAfterDays: days, expireAtMs = Number.POSITIVE_INFINITY } = rule;
+    const atMs = days === undefined ? expireAtMs : Math.min(expireAtMs, dueMs(object.modifiedMs, days));
+    if (atMs < (first?.atMs ?? Number.POSITIVE_INFINITY)) first = { atMs, ruleId: rule.id };
+  }
+  return first;
+}
+
 export function isUploadDue(
   { key, startedMs }: { readonly key: string; readonly startedMs: number },
   rules: readonly LifecycleRule[],
@@ -71,5 +87,6 @@ export function isUploadDue(
   );
 }
 
-const isOlder = (sinceMs: number, days: number, nowMs: number): boolean =>
-  nowMs >= Math.ceil((sinceMs + days * DAY_MS) / DAY_MS) * DAY_MS;
+const dueMs = (sinceMs: number, days: number): number => Math.ceil((sinceMs + days * DAY_MS) / DAY_MS) * DAY_MS;
+
+const isOlder = (sinceMs: number, days: number, nowMs: number): boolean => nowMs >= dueMs(sinceMs, days);

@@ -19,6 +19,7 @@ export interface ObjectRow {
   readonly attributes: ObjectAttributes;
   readonly content: StoredContent;
   readonly partSizes?: readonly number[];
+  readonly partChecksums?: readonly string[];
   /** Other rows may name the same blobs (C2 of `shared-blobs.ts`). */
   readonly isShared: boolean;
   /** The upload that this object was made from, so that its completion can be repeated. */
@@ -52,6 +53,7 @@ interface Head {
   /** Id and rows of the layout, and the bytes of the whole content. */
   readonly l?: readonly [string, number, number];
   readonly p?: readonly number[];
+  readonly q?: readonly string[];
   readonly s?: 1;
   readonly u?: string;
   readonly k?: number;
@@ -77,6 +79,7 @@ export function encodeObject(row: ObjectRow): Uint8Array {
     if (content.layout !== undefined) head.l = [content.layout.id, content.layout.rowCount, content.byteCount];
   }
   if (row.partSizes !== undefined) head.p = row.partSizes;
+  if (row.partChecksums !== undefined) head.q = row.partChecksums;
   if (row.isShared) head.s = 1;
   if (row.uploadId !== undefined) head.u = row.uploadId;
   if (row.nullNumber !== undefined) head.k = row.nullNumber;
@@ -121,6 +124,7 @@ export function decodeObjectValue(value: Uint8Array): ObjectRow {
   };
   if (head.c !== undefined) row.checksum = { algorithm: head.c[0], value: head.c[1], type: head.c[2] };
   if (head.p !== undefined) row.partSizes = head.p;
+  if (head.q !== undefined) row.partChecksums = head.q;
   if (head.u !== undefined) row.uploadId = head.u;
   if (head.k !== undefined) row.nullNumber = head.k;
   if (head.w !== undefined) row.tokenCount = head.w;

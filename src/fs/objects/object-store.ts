@@ -199,6 +199,8 @@ export interface ObjectInfo extends ObjectAttributes {
   readonly checksum?: Checksum;
   /** The sizes of the parts of a multipart upload. */
   readonly partSizes?: readonly number[];
+  /** The checksums of those parts as `algorithm:base64`, if the upload had a checksum. Not in listings. */
+  readonly partChecksums?: readonly string[];
 }
 
 export interface StoredObject {
@@ -220,6 +222,10 @@ export interface WriteConditions {
   readonly ifNoneMatch?: "*";
   /** Has no meaning beside `ifMatch`, or if there is no object. */
   readonly ifUnmodifiedSinceMs?: number;
+  /** The object must have this size. */
+  readonly ifByteCount?: number;
+  /** The object must have been written in this second. */
+  readonly ifModifiedAtMs?: number;
 }
 
 export interface NewObject extends ObjectName, ObjectAttributes {
@@ -335,7 +341,7 @@ export interface ObjectStore {
     name: ObjectName,
     options?: { readonly versionId?: string | null; readonly conditions?: WriteConditions },
   ): Promise<DeleteResult>;
-  /** The blobs are shared, not copied. `replace`: the new attributes; absent: those of the source. */
+  /** The blobs are shared, not copied. `replace`: the new attributes; absent: those of the source, except its ACL. */
   copy(source: CopySource, target: ObjectName, options: CopyOptions): Promise<WriteResult>;
   /** Changes tags or the ACL of a version; nothing else of an object can change. */
   setAttributes(

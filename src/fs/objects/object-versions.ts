@@ -47,6 +47,7 @@ export interface NewVersion
     | "attributes"
     | "content"
     | "partSizes"
+    | "partChecksums"
     | "isShared"
     | "modifiedMs"
     | "uploadId"
@@ -277,7 +278,7 @@ export class ObjectVersions {
       await this.#removeOlder(work, target, place, replaced);
       nullNumber = undefined;
     }
-    const { content, partSizes } =
+    const { content, partSizes, partChecksums } =
       version.content.type === "inline" ? version : await this.layouts.store(rows, version);
     const { etag, attributes, modifiedMs, checksum, uploadId, untilMs } = version;
     // Assigned for the same reason as in `decodeObjectValue`.
@@ -294,6 +295,7 @@ export class ObjectVersions {
     };
     if (checksum !== undefined) own.checksum = checksum;
     if (partSizes !== undefined && partSizes.length > 0) own.partSizes = partSizes;
+    if (partChecksums !== undefined) own.partChecksums = partChecksums;
     if (uploadId !== undefined) own.uploadId = uploadId;
     if (untilMs !== undefined) own.untilMs = untilMs;
     const row = asNewest(own, { nullNumber, tokenCount: newest?.tokenCount, since });

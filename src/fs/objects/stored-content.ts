@@ -44,10 +44,14 @@ interface LayoutRow {
   readonly x?: readonly ExtentNumbers[];
   /** Sizes of parts. */
   readonly p?: readonly number[];
+  /** Checksums of parts. */
+  readonly q?: readonly string[];
 }
 
 /** Above it an object's row would be larger than 8 KiB. */
 const EXTENTS_MAX = 200;
+/** The checksum of a part takes as much space as this many extents. */
+const CHECKSUM_EXTENTS = 2;
 /** About 50 KB a row. */
 const ROW_EXTENTS = 2_000;
 /** Layouts are remembered up to so many extents, because a large object is read in many small ranges. */
@@ -66,10 +70,11 @@ export const extentOf = ([session = 0, first = 0, byteCount = 0, skip = 0]: Exte
 export const byteCountOf = (content: StoredContent): number =>
   content.type === "inline" ? content.bytes.length : content.byteCount;
 
-/** A content with the sizes of its parts, if it was uploaded in parts. */
+/** A content with the sizes and checksums of its parts, if it was uploaded in parts. */
 export interface Assembled<C> {
   readonly content: C;
   readonly partSizes?: readonly number[];
+  readonly partChecksums?: readonly string[];
 }
 
 export class Layouts {
@@ -97,10 +102,11 @@ export class Layouts {
   /** What the row of a version gets. A long list moves into rows of its own. */
   async store(
     rows: TransactionRows,
-    { content, partSizes = [] }: Assembled<StoredContent>,
+    { content, partSizes = [], partChecksums = [] }: Assembled<StoredContent>,
   ): Promise<Assembled<StoredContent>> {
-    if (content.type === "inline" || Math.max(content.extents.length, partSizes.length) <= this.#extentsMax) {
-      return { content, ...(partSizes.length > 0 && { partSizes }) };
+    const partCount = partSizes.length + CHECKSUM_EXTENTS * partChecksums.length;
+    if (content.type === "inline" || Math.max(content.extents.length, partCount) <= this.#extentsMax) {
+      return { content, ...partsOf({ partSizes, partChecksums }) };
     }
     const layout = await this.#ownLayout(rows, content.layout);
     let { rowCount } = layout;
@@ -112,6 +118,7 @@ export class Layouts {
     if (content.layout !== undefined && content.layout !== layout) add({ b: content.layout }); // it takes over the version's use
     for (const part of slices(content.extents, this.#rowExtents)) add({ x: part.map(numbersOf) });
     for (const part of slices(partSizes, this.#rowExtents)) add({ p: part });
+    for (const part of slices(partChecksums, this.#rowExtents)) add({ q: part });
     return { content: { ...content, layout: { id: layout.id, rowCount }, extents: [] } };
   }
 
@@ -126,11 +133,12 @@ export class Layouts {
   }
 
   /** The whole content. */
-  async load(rows: TransactionRows, { content, partSizes }: Assembled<StoredContent>): Promise<Assembled<Content>> {
+  async load(rows: TransactionRows, stored: Assembled<StoredContent>): Promise<Assembled<Content>> {
+    const { content } = stored;
     if (content.type === "inline") return { content };
     const { layout, byteCount, extents } = content;
     if (layout === undefined) {
-      return { content: { type: "blobs", byteCount, extents }, ...(partSizes !== undefined && { partSizes }) };
+      return { content: { type: "blobs", byteCount, extents }, ...partsOf(stored) };
     }
     const name = `${layout.id} ${layout.rowCount}`;
     let known = this.#known.get(name);
@@ -138,15 +146,15 @@ export class Layouts {
       known = assembled(await chainOf(rows, layout));
       this.#remember(name, known);
     }
-    const sizes = partSizes ?? known.partSizes;
-    const inParts = sizes?.reduce((sum, size) => sum + size, 0); // less than all, if bytes were appended later
+    const parts = stored.partSizes === undefined ? known : stored;
+    const inParts = parts.partSizes?.reduce((sum, size) => sum + size, 0); // less than all, if bytes were appended later
     return {
       content: {
         type: "blobs",
         byteCount,
         extents: extents.length === 0 ? known.content : [...known.content, ...extents],
       },
-      ...(sizes !== undefined && inParts === byteCount && { partSizes: sizes }),
+      ...(inParts === byteCount && partsOf(parts)),
     };
   }
 
@@ -231,11 +239,20 @@ async function rowsOf(rows: TransactionRows, { id, rowCount }: Layout): Promise<
 function assembled(stored: readonly LayoutRow[]): Assembled<readonly Extent[]> {
   const content: Extent[] = [];
   const partSizes: number[] = [];
-  for (const { x = [], p = [] } of stored) {
+  const partChecksums: string[] = [];
+  for (const { x = [], p = [], q = [] } of stored) {
     for (const numbers of x) content.push(extentOf(numbers));
     for (const size of p) partSizes.push(size);
+    for (const checksum of q) partChecksums.push(checksum);
   }
-  return { content, ...(partSizes.length > 0 && { partSizes }) };
+  return { content, ...partsOf({ partSizes, partChecksums }) };
+}
+
+type Parts = Omit<Assembled<unknown>, "content">;
+
+/** Leaves out empty lists. */
+function partsOf({ partSizes = [], partChecksums = [] }: Parts): Parts {
+  return { ...(partSizes.length > 0 && { partSizes }), ...(partChecksums.length > 0 && { partChecksums }) };
 }
 
 /** Extents that a row of a layout names. For the audit. */

@@ -273,6 +273,9 @@ export class Uploads {
             attributes: header.attributes,
             content: { type: "blobs", byteCount: bytesIn(extents), extents },
             partSizes: parts.map(({ byteCount }) => byteCount),
+            ...(checksum !== undefined && {
+              partChecksums: parts.map((part) => `${checksum.algorithm}:${part.checksum?.value ?? ""}`),
+            }),
             isShared: parts.some(({ isShared }) => isShared),
             modifiedMs: clock.wallMs(),
             uploadId: upload.uploadId,
