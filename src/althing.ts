@@ -96,6 +96,10 @@ export interface NodeOptions {
   readonly quorums?: string | QuorumSpec;
   /** Allows addresses beyond loopback without encryption and credentials. Default false. */
   readonly insecure?: boolean;
+  /** Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none. */
+  readonly domains?: readonly string[];
+  /** Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed. Default: none. */
+  readonly trustedProxies?: readonly string[];
   readonly limits?: Partial<Limits>;
   readonly timings?: Partial<Timings>;
   readonly autoCompaction?: AutoCompaction;
@@ -238,6 +242,8 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     dir: options.dir,
     listen: options.listen ?? "127.0.0.1:0",
     insecure: options.insecure ?? false,
+    domains: options.domains,
+    trustedProxies: options.trustedProxies,
     version,
     processMetrics: false,
     loadsOnDemand: options.listen === undefined,

@@ -79,7 +79,7 @@ export function decodeKey(bytes: Uint8Array): KeyRecord {
 
 /** Fails with REQUEST_INVALID, also below. */
 export function checkUser({ name, rights }: Pick<User, "name" | "rights">): void {
-  if (!/^[A-Za-z0-9_][A-Za-z0-9_.@-]*$/.test(name) || name.length > USER_NAME_MAX) {
+  if (!isUserName(name)) {
     const must = `a name has 1 to ${USER_NAME_MAX} letters, digits and _ . @ -, and begins with a letter, a digit or _`;
     throw invalid(`Cannot make the user ${name.slice(0, USER_NAME_MAX)}: ${must}`);
   }
@@ -110,3 +110,7 @@ export function checkKey(id: string, secret: string): void {
 }
 
 const invalid = (message: string): AlthingError => new AlthingError("REQUEST_INVALID", message);
+
+export function isUserName(name: string): boolean {
+  return /^[A-Za-z0-9_][A-Za-z0-9_.@-]*$/.test(name) && name.length <= USER_NAME_MAX;
+}

@@ -30,6 +30,8 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
     dir: settings.dir,
     listen: settings.listen,
     insecure: settings.insecure,
+    domains: settings.domains,
+    trustedProxies: settings.trustedProxies,
     jobSlots: settings.jobSlots,
     observer: log,
     version: VERSION,

@@ -129,7 +129,9 @@ test("unsigned requests are for the node's own machine", async () => {
     const socket = { remoteAddress, localAddress };
     return { method: "GET", url: "/_althing/v1/files/open/a", headers: { host: "x" }, socket } as never;
   };
-  await guard.check(from("::ffff:127.0.0.1"), [["write", "open/a"]]);
-  await guard.check(from("10.0.0.1"), [["write", "open/a"]]); // the worker of a node that listens there
-  await expect(guard.check(from("10.0.0.9"), [["read", "open/a"]])).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+  await guard.check(from("::ffff:127.0.0.1"), [["s3:PutObject", "open/a"]]);
+  await guard.check(from("10.0.0.1"), [["s3:PutObject", "open/a"]]); // the worker of a node that listens there
+  await expect(guard.check(from("10.0.0.9"), [["s3:GetObject", "open/a"]])).rejects.toMatchObject({
+    code: "ACCESS_DENIED",
+  });
 });

@@ -5,6 +5,7 @@
  * Leaves  rules between fields to `node-config.ts`; files, flags and variables to `cli/config/`.
  */
 import { AlthingError } from "../base/errors.ts";
+import { parseNetwork } from "../base/ip-network.ts";
 import { suggest } from "../base/suggest.ts";
 
 /** Throws `OptionError` for a wrong value. `at` is its place in the options, such as `limits.keyBytesMax`. */
@@ -46,6 +47,20 @@ export const isAddress: Check = (value, at) => {
   const port =
     typeof value === "string" ? /^(?:\[[0-9a-fA-F:.%]+\]|[^\s:[\]/@]+):(\d{1,5})$/.exec(value)?.[1] : undefined;
   if (port === undefined || Number(port) > 65_535) throw mustBe(at, "host:port, as 127.0.0.1:7400", value);
+};
+
+/** A DNS name without scheme, port or wildcard. The last label starts with a letter, so it is not an IP address. */
+export function isDomainName(text: string): boolean {
+  return /^([a-z0-9_-]{1,63}\.)*[a-z][a-z0-9_-]{0,62}$/i.test(text);
+}
+
+export const isDomain: Check = (value, at) => {
+  if (typeof value !== "string" || !isDomainName(value)) throw mustBe(at, "a domain, as s3.example.com", value);
+};
+
+export const isNetwork: Check = (value, at) => {
+  if (typeof value === "string" && parseNetwork(value) !== undefined) return;
+  throw mustBe(at, "an IP address or a network, as 10.0.0.0/8", value);
 };
 
 export const isFlag: Check = (value, at) => {

@@ -22,8 +22,10 @@ import { JsonGateway } from "./etcd/json-gateway.ts";
 import type { etcdServices } from "./etcd/services.ts";
 import { ByteBudget } from "./grpc/byte-budget.ts";
 import { HttpServer } from "./http/http-server.ts";
+import { TrustedProxies } from "./http/trusted-proxies.ts";
 import { PgServer } from "./pg/pg-server.ts";
 import type { ProtocolServerOptions } from "./protocol-server-options.ts";
+import { Domains } from "./s3/s3-address.ts";
 import { S3Http } from "./s3/s3-http.ts";
 import { ShortRequests } from "./s3/short-requests.ts";
 
@@ -78,8 +80,11 @@ export function openOtherProtocols(
   const transactions = new OpenTransactions({ clock, openMax: limits.openTransactionsMax });
   const shared = { transactions, limits, budget, observer };
   const files = objects === undefined ? undefined : new StoredFiles(objects, nodeKernels);
+  const proxies = new TrustedProxies(options.trustedProxies);
   const guard =
-    objects === undefined || users === undefined ? undefined : new FileGuard({ users, objects, kernels: nodeKernels });
+    objects === undefined || users === undefined
+      ? undefined
+      : new FileGuard({ users, objects, kernels: nodeKernels, proxies });
   const calls = keyspace === undefined ? undefined : new ClientCalls({ service: keyspace.service, guard, ...shared });
   const api =
     keyspace === undefined
@@ -110,6 +115,8 @@ export function openOtherProtocols(
           region: REGION,
           observer,
           trustHosts,
+          domains: new Domains(options.domains),
+          proxies,
           ...counting,
           ...(timings.idleMs === undefined ? {} : { idleMs: timings.idleMs }),
         });
@@ -120,6 +127,7 @@ export function openOtherProtocols(
     observer,
     trustHosts,
     ...counting,
+    programsOnly: [COPY_PATH, BLOBS_PATH, RUNS_PATH],
     mayRead: async (origin, path, host) => path === NODE_PATH && (await origins(host)).includes(origin),
     ...(contents === undefined ? {} : { uploads: FILES_PATH }),
     ...(s3 === undefined

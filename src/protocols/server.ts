@@ -49,6 +49,9 @@ export interface ServerOptions {
   readonly listen: string;
   /** Allows addresses beyond loopback without encryption and credentials. */
   readonly insecure: boolean;
+  /** As in `ProtocolServerOptions`. */
+  readonly domains?: readonly string[] | undefined;
+  readonly trustedProxies?: readonly string[] | undefined;
   /** Tasks of jobs that run beside this node at once. The owner of the server starts them. Default: none. */
   readonly jobSlots?: number;
   readonly observer: Observer;
@@ -171,6 +174,8 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     await openProtocolServer({
       address: options.listen,
       insecure: options.insecure,
+      domains: options.domains,
+      trustedProxies: options.trustedProxies,
       coordination: node.coordination,
       ...(node.keyspace === undefined ? {} : { keyspace: node.keyspace }),
       ...(node.users === undefined ? {} : { users: node.users }),

@@ -3,6 +3,7 @@
 import { accessMutants } from "./access.ts";
 import { filesMutants } from "./files.ts";
 import { fileApiMutants } from "./file-api.ts";
+import { s3Mutants } from "./s3.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { groupMutants } from "./group.ts";
 import { keyspaceMutants } from "./keyspace.ts";
@@ -44,5 +45,6 @@ export const mutants: readonly Mutant[] = [
   ...mapreduceMutants,
   ...filesMutants,
   ...fileApiMutants,
+  ...s3Mutants,
   ...sqlMutants,
 ];

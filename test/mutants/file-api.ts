@@ -49,8 +49,8 @@ export const fileApiMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/api/file-guard.ts",
-        find: "if (isFromHere(request.socket))",
-        replace: 'if (addressOf(request) !== "")',
+        find: "if (isFromHere(request.socket) && ",
+        replace: 'if (request.socket.remoteAddress !== "" && ',
       },
     ],
     why: "everybody who can reach the port may read and write all files without a key",

@@ -46,6 +46,7 @@ export const invariantFolders: ReadonlyMap<string, string> = new Map([
   ["raft", "src/consensus/raft"],
   ["paxos", "src/consensus/paxos"],
   ["group", "src/group"],
+  ["s3", "src/protocols/s3"],
   ["wal", "src/storage/wal"],
   ["coordination", "src/coordination"],
   ["txn", "src/txn"],

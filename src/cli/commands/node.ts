@@ -47,6 +47,8 @@ export interface NodeFlags extends GlobalOptions {
   readonly acceptor?: boolean;
   readonly logLevel?: string;
   readonly insecure?: boolean;
+  readonly domains?: readonly string[];
+  readonly trustedProxies?: readonly string[];
   readonly jobSlots?: number;
   readonly exitWithParent?: boolean;
 }

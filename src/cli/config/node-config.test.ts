@@ -174,6 +174,21 @@ describe("configFromEnvironment()", () => {
     expect(configFromEnvironment(env)).toEqual({ config: { id: 3, insecure: true }, mistyped: [] });
   });
 
+  test("reads lists of domains and proxies, and rejects malformed entries", () => {
+    const { config } = configFromEnvironment({
+      ALTHING_DOMAINS: "localhost, s3.test",
+      ALTHING_TRUSTED_PROXIES: "::1,10.0.0.0/8",
+    });
+    expect(completeSettings([config])).toMatchObject({
+      domains: ["localhost", "s3.test"],
+      trustedProxies: ["::1", "10.0.0.0/8"],
+    });
+    for (const domain of ["*.s3.test", "https://s3.test", "s3.test:80", "10.0.0.1", "a,,b"]) {
+      expect(() => configFromEnvironment({ ALTHING_DOMAINS: domain })).toThrow(/must be a domain/);
+    }
+    expect(() => configFromEnvironment({ ALTHING_TRUSTED_PROXIES: "10.1.1.1/" })).toThrow(/must be an IP address/);
+  });
+
   test("reports variables that look mistyped, and ignores those of other programs", () => {
     const env = {
       ALTHING_LISTN: "a:1",

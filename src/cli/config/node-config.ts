@@ -10,6 +10,7 @@ import path from "node:path";
 import { pathToFileURL } from "node:url";
 import * as v from "valibot";
 import { AlthingError } from "../../base/errors.ts";
+import { parseNetwork } from "../../base/ip-network.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "../../config/limits.ts";
 import {
   type AutoCompaction,
@@ -21,6 +22,7 @@ import {
   nodeDefaults,
 } from "../../config/node-config.ts";
 import { editDistance, suggest } from "../../base/suggest.ts";
+import { isDomainName } from "../../config/option-checks.ts";
 import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { isLoopback } from "../../protocols/address.ts";
 import { splitAddress } from "../address.ts";
@@ -71,6 +73,10 @@ export interface NodeConfigFile {
   readonly logLevel?: LogLevel;
   /** Allow addresses beyond loopback without TLS and credentials. */
   readonly insecure?: boolean;
+  /** Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none. */
+  readonly domains?: readonly string[];
+  /** Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed. Default: none. */
+  readonly trustedProxies?: readonly string[];
   /** So many tasks of jobs the node runs at once; 0: it runs none. Default: 1 if only this machine can reach the node, else 0. */
   readonly jobSlots?: number;
   readonly autoCompaction?: AutoCompaction;
@@ -91,6 +97,8 @@ export interface NodeSettings {
   readonly listen: string;
   readonly logLevel: LogLevel;
   readonly insecure: boolean;
+  readonly domains: readonly string[];
+  readonly trustedProxies: readonly string[];
   readonly jobSlots: number;
   /** `node.clusterSecret` is read from it. */
   readonly clusterSecretFile?: string | undefined;
@@ -110,6 +118,10 @@ const whole = (least: number): v.GenericSchema<unknown, number> =>
 const address = v.pipe(
   v.string(),
   v.check((text) => splitAddress(text) !== undefined, "must be host:port, for example 127.0.0.1:7400"),
+);
+const network = v.pipe(
+  v.string(),
+  v.check((text) => parseNetwork(text) !== undefined, "must be an IP address or a network, for example 10.0.0.0/8"),
 );
 
 /** A record of numbers with defaults: every key is optional. A new limit needs no schema of its own. */
@@ -160,6 +172,10 @@ const fileEntries = {
   priority: v.exactOptional(v.pipe(v.number(), v.safeInteger())),
   logLevel: v.exactOptional(v.picklist(["debug", "info", "warn", "error"])),
   insecure: v.exactOptional(v.boolean()),
+  domains: v.exactOptional(
+    v.array(v.pipe(v.string(), v.check(isDomainName, "must be a domain, for example s3.example.com"))),
+  ),
+  trustedProxies: v.exactOptional(v.array(network)),
   jobSlots: v.exactOptional(v.pipe(whole(0), v.maxValue(JOB_SLOTS_MAX, `must be at most ${JOB_SLOTS_MAX}`))),
   autoCompaction: v.exactOptional(
     v.strictObject({ mode: v.picklist(["off", "periodic", "revision"]), keep: whole(0) }),
@@ -258,6 +274,8 @@ export async function readConfigFile(file: string): Promise<NodeConfigFile> {
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
+const readList = (text: string): readonly string[] => text.split(",").map((one) => one.trim());
+
 /** The fields that a variable can set. */
 const variables: Readonly<
   Record<string, { readonly key: keyof NodeConfigFile; readonly read: (text: string) => unknown }>
@@ -281,6 +299,8 @@ const variables: Readonly<
   ALTHING_ACCEPTOR: { key: "acceptor", read: readFlag },
   ALTHING_LOG_LEVEL: { key: "logLevel", read: String },
   ALTHING_INSECURE: { key: "insecure", read: readFlag },
+  ALTHING_DOMAINS: { key: "domains", read: readList },
+  ALTHING_TRUSTED_PROXIES: { key: "trustedProxies", read: readList },
   ALTHING_JOB_SLOTS: { key: "jobSlots", read: readNumber },
 };
 
@@ -399,6 +419,8 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     listen,
     logLevel: merged.logLevel ?? "info",
     insecure: merged.insecure ?? false,
+    domains: merged.domains ?? [],
+    trustedProxies: merged.trustedProxies ?? [],
     // Who submits a job runs code on the nodes. Others than this machine's users may do that only if the operator says so.
     jobSlots: merged.jobSlots ?? (reach === "loopback" ? 1 : 0),
     clusterSecretFile: merged.clusterSecretFile,

@@ -28,6 +28,11 @@ export function defineDev(program: Command): void {
     );
 }
 
+/** A flag that may be repeated, or have several values separated by commas. */
+function commaList(text: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, ...text.split(",").map((one) => one.trim())];
+}
+
 export function defineNode(program: Command): void {
   common(program.command("node"))
     .description("run one node of a cluster in this process")
@@ -61,6 +66,8 @@ export function defineNode(program: Command): void {
       ]),
     )
     .option("--insecure", "allow non-loopback addresses although there is no TLS and no authentication")
+    .option("--domains <list>", "domains under which S3 clients may put the bucket into the host name", commaList)
+    .option("--trusted-proxies <list>", "addresses or networks of proxies whose X-Forwarded-* headers count", commaList)
     .option(
       "--job-slots <count>",
       "tasks of jobs that run here at once; 0: none (default: 1, or 0 if other machines can reach the node)",

@@ -7,9 +7,6 @@ import { Refusal } from "./object-store.ts";
 
 export const OBJECT_KEY_BYTES_MAX = 1_024;
 
-/** Paths that the port of S3 serves to others. */
-const reserved: ReadonlySet<string> = new Set(["health", "healthz", "livez", "readyz", "version", "metrics", "v3beta"]);
-
 export function checkBucketName(name: string): void {
   const why = faultOf(name);
   if (why !== undefined) throw new Refusal("invalid-bucket-name", `Cannot create the bucket ${name}: ${why}`);
@@ -23,7 +20,7 @@ function faultOf(name: string): string | undefined {
   if (name.includes("..")) return "its name has two dots in a row";
   if (/^\d+\.\d+\.\d+\.\d+$/.test(name)) return "its name looks like an IP address";
   if (/^(xn--|sthree-|amzn-s3-demo-)|(-s3alias|--ol-s3|\.mrap|--x-s3)$/.test(name)) return "S3 reserves such names";
-  return reserved.has(name) ? "this name is a path that the node serves" : undefined;
+  return name === "v3beta" ? "the node serves etcd's JSON gateway under this path" : undefined;
 }
 
 export function checkObjectKey(key: string): void {

@@ -78,7 +78,7 @@ describe("buckets", () => {
     }
   });
 
-  test.each(["ab", "a".repeat(64), "Photos", "a_b", "-ab", "ab-", "a..b", "10.0.0.1", "xn--a", "metrics", "a/b"])(
+  test.each(["ab", "a".repeat(64), "Photos", "a_b", "-ab", "ab-", "a..b", "10.0.0.1", "xn--a", "v3beta", "a/b"])(
     "cannot be named %s",
     async (name) => {
       const world = new ObjectWorld();

@@ -5,7 +5,7 @@
  *
  * P1. Each path has a limit on the size of a request's body. A larger body is refused before it is buffered.
  * P2. Every response is one JSON object. If the request failed, the object has the field `error`.
- * P3. If a request has a `Content-MD5`, its body is compared with it. Signed requests are bound to their bodies so.
+ * P3. If a request has a `Content-MD5`, or a digest in `x-amz-content-sha256`, its body is compared with it. Signed requests are bound to their bodies so.
  */
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -26,11 +26,12 @@ import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { ByteBudget } from "../grpc/byte-budget.ts";
 import { type Body, readBody } from "../http/request-body.ts";
 import { respondJson } from "../http/respond.ts";
+import { isForwarded } from "../http/trusted-proxies.ts";
 import { isLoopback } from "../address.ts";
 import { adminRoutes } from "./admin-routes.ts";
 import { apiFailure } from "./api-error.ts";
 import { parseRequest } from "./fields.ts";
-import type { FileGuard } from "./file-guard.ts";
+import { type FileGuard, signedDigest } from "./file-guard.ts";
 import { fileRoutes } from "./file-routes.ts";
 import { isDeeper } from "./json-depth.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
@@ -163,7 +164,7 @@ export class JsonApi {
         response.setHeader("connection", "close");
         request.resume();
       }
-      void this.#answer(route, names, () => jsonOf(body, bytesMax, request.headers["content-md5"]), path, response);
+      void this.#answer(route, names, () => jsonOf(body, bytesMax, request.headers), path, response);
     });
   }
 
@@ -220,8 +221,8 @@ function matches(parts: readonly string[], names: readonly string[]): boolean {
 }
 
 /** IPv6 sockets write addresses of IPv4 in their own way. */
-function isLocal({ socket }: IncomingMessage): boolean {
-  return isLoopback((socket.remoteAddress ?? "").replace(/^::ffff:/, ""));
+function isLocal({ socket, headers }: IncomingMessage): boolean {
+  return !isForwarded(headers) && isLoopback((socket.remoteAddress ?? "").replace(/^::ffff:/, ""));
 }
 
 function queryOf(url: string): unknown {
@@ -235,7 +236,13 @@ const LEVELS_MAX: number = DEPTH_MAX + 10;
 const strict = new TextDecoder("utf-8", { fatal: true });
 
 /** An empty body is an empty object. P3 */
-function jsonOf(body: Exclude<Body, { readonly type: "aborted" }>, bytesMax: number, md5: unknown): unknown {
+function jsonOf(
+  body: Exclude<Body, { readonly type: "aborted" }>,
+  bytesMax: number,
+  headers: IncomingMessage["headers"],
+): unknown {
+  const { "content-md5": md5 } = headers;
+  const sha256 = signedDigest(headers);
   switch (body.type) {
     case "too-large":
       throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the request: it is over ${bytesMax} bytes`);
@@ -247,6 +254,9 @@ function jsonOf(body: Exclude<Body, { readonly type: "aborted" }>, bytesMax: num
     case "whole":
       if (md5 !== undefined && md5 !== createHash("md5").update(body.bytes).digest("base64")) {
         throw new AlthingError("REQUEST_INVALID", "Cannot read the request: its Content-MD5 is that of another body");
+      }
+      if (sha256 !== undefined && sha256 !== createHash("sha256").update(body.bytes).digest("hex")) {
+        throw new AlthingError("REQUEST_INVALID", "Cannot read the request: its SHA-256 is that of another body");
       }
       if (body.bytes.length === 0) return {};
       if (isDeeper(body.bytes, LEVELS_MAX)) {

@@ -7,23 +7,27 @@
  *     client the reading. So the length of a file does not matter to this node's memory.
  * C2. A download that fails half-way ends with a broken connection, so that nobody takes it for complete.
  * C3. A file that is shown in a browser is in a sandbox: its scripts cannot call this API, although it comes from the same origin.
+ *     It is never served as a script to a page of this origin.
+ * C4. A parameter or condition that the request's method would ignore is rejected.
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import { AssertionError } from "../../base/assert.ts";
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES, hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import type { OpenedFile, WriteTarget } from "../../fs/files/file-service.ts";
 import type { PieceDigest, StoredFiles, VersionRequest } from "../../fs/files/stored-files.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { isSameOriginScript } from "../http/origin-guard.ts";
 import { respondJson } from "../http/respond.ts";
+import { headerText } from "../s3/attributes.ts";
 import { startDigests } from "../s3/body-digests.ts";
 import { HttpBody, leave } from "../s3/http-body.ts";
 import { S3Error } from "../s3/s3-error.ts";
 import { apiFailure } from "./api-error.ts";
-import type { FileGuard } from "./file-guard.ts";
+import { type FileGuard, signedDigest } from "./file-guard.ts";
 
 export const FILES_PATH: string = `${API_PREFIX}files/`;
 
@@ -69,23 +73,31 @@ export class FileContents {
   async #answer(method: string, url: RequestUrl, request: IncomingMessage, response: ServerResponse): Promise<void> {
     request.resume();
     const path = url.path();
-    await this.#guard?.check(request, [[method === "DELETE" ? "delete" : "read", path]]);
+    const { headers } = request;
     if (method === "DELETE") {
+      rejectOthers(url, request, { parameters: [], hasConditions: false });
+      await this.#guard?.check(request, [["s3:DeleteObject", path]]);
       await this.#files.call("remove", { paths: [path] });
       respondJson(response, 200, "{}\n");
       return;
     }
-    const { headers } = request;
+    if (isSameOriginScript(headers)) {
+      throw new AlthingError("ACCESS_DENIED", `Cannot read ${path}: a stored file cannot be a script of this origin`); // C3
+    }
+    const version = url.query.get("version") ?? undefined;
+    const versionId = version === "null" ? null : version;
+    await this.#guard?.check(request, [["s3:GetObject", path, { versionId }]]);
     const range = rangeOf(headers.range);
     const match = headers["if-match"];
-    const version = url.query.get("version");
     const wanted: VersionRequest = {
       path,
       ...(match === undefined || match === "*" ? {} : { ifMatch: unquoted(match) }),
-      ...(version === null ? {} : { version: version === "null" ? null : version }),
+      ...(versionId === undefined ? {} : { version: versionId }),
     };
     if (range?.type === "last") {
-      const { size, etag } = await this.#files.call("stat", { path });
+      const { file, bytes } = await this.#files.open({ ...wanted, to: 0 });
+      await bytes[Symbol.asyncIterator]().return?.();
+      const { size, etag } = file;
       const from = Math.max(0, size - range.count);
       await this.#send(method, await this.#files.open({ ifMatch: etag, ...wanted, from }), { from }, response);
       return;
@@ -109,7 +121,7 @@ export class FileContents {
       "accept-ranges": "bytes",
       etag: `"${file.etag}"`,
       "last-modified": new Date(file.modifiedMs).toUTCString(),
-      "content-type": file.contentType ?? "application/octet-stream",
+      "content-type": headerText(file.contentType ?? "application/octet-stream"),
       "x-content-type-options": "nosniff",
       "content-security-policy": "sandbox", // C3
     };
@@ -147,14 +159,19 @@ export class FileContents {
   /** C1 */
   async #write(url: RequestUrl, request: IncomingMessage, response: ServerResponse, body: HttpBody): Promise<void> {
     const target = targetOf(url, request);
-    await this.#guard?.check(request, [["write", target.path]]);
+    await this.#guard?.check(request, [["s3:PutObject", target.path]]);
     const announced = request.headers["content-md5"];
     const md5 = announced === undefined ? undefined : digestIn(String(announced));
     const byteCount = Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY);
-    const digests = startDigests(nodeKernels, ["md5"], byteCount);
+    const sha256 = signedDigest(request.headers);
+    const digests = startDigests(nodeKernels, sha256 === undefined ? ["md5"] : ["md5", "sha256"], byteCount);
     const digest: PieceDigest = {
       update: (piece) => digests.update(piece),
-      digest: async () => (await digests.digest())[0] ?? EMPTY_BYTES,
+      digest: async () => {
+        const [found = EMPTY_BYTES, signed = EMPTY_BYTES] = await digests.digest();
+        if (sha256 === undefined || sha256 === hexOf(signed)) return found;
+        throw refused(target.path, "its SHA-256 is not the one in x-amz-content-sha256; nothing was written");
+      },
     };
     try {
       const written = await this.#files.receive(target, piecesOf(body, target.path), { md5, digest });
@@ -201,13 +218,29 @@ class RequestUrl {
   }
 }
 
-function targetOf(url: RequestUrl, { headers }: IncomingMessage): WriteTarget {
+/** C4. Fails with REQUEST_INVALID. */
+function rejectOthers(
+  url: RequestUrl,
+  { headers }: IncomingMessage,
+  { parameters, hasConditions }: { readonly parameters: readonly string[]; readonly hasConditions: boolean },
+): void {
+  const unknown = [...url.query.keys()].find((name) => !parameters.includes(name));
+  if (unknown !== undefined) throw refused(url.path(), `the query has an unknown field ${unknown.slice(0, 64)}`);
+  const ignored = Object.keys(headers).find((name) =>
+    name === "if-match" || name === "if-none-match"
+      ? !hasConditions
+      : /^(if-unmodified-since$|content-range$|x-amz-(?!date$|content-sha256$))/.test(name),
+  );
+  if (ignored !== undefined) throw refused(url.path(), `the header ${ignored.slice(0, 64)} is not supported here`);
+}
+
+function targetOf(url: RequestUrl, request: IncomingMessage): WriteTarget {
   const path = url.path();
   const { query } = url;
-  const known = ["upload", "part", "append"];
-  const unknown = [...query.keys()].find((name) => !known.includes(name));
-  if (unknown !== undefined) throw refused(path, `the query has an unknown field ${unknown.slice(0, 64)}`);
+  const { headers } = request;
   const [upload, token] = [query.get("upload"), query.get("append")];
+  const parameters = token !== null ? ["append"] : upload !== null ? ["upload", "part"] : [];
+  rejectOthers(url, request, { parameters, hasConditions: parameters.length === 0 });
   if (token !== null) return { type: "append", path, token };
   if (upload !== null) {
     const part = Number(query.get("part"));

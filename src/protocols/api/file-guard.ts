@@ -3,7 +3,7 @@
  *
  * | The request comes from | |
  * |---|---|
- * | the node's own machine, unsigned | may do everything, as with the rest of `/_althing/` |
+ * | the node's own machine, unsigned and not through a proxy | may do everything, as with the rest of `/_althing/` |
  * | another machine, unsigned | is refused |
  * | anywhere, signed with an access key | may do what its user may |
  *
@@ -12,86 +12,94 @@
  * G1. Every call needs a permission for each path that it names, before anything of it is done.
  */
 import type { IncomingMessage } from "node:http";
-import type { Action, Users } from "../../access/users.ts";
+import type { Users } from "../../access/users.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { isFromHere } from "../address.ts";
+import { isForwarded, TrustedProxies } from "../http/trusted-proxies.ts";
+import { type S3Action, s3Actions } from "../s3/actions.ts";
 import { keyOf, whenCaughtUp } from "../s3/authentication.ts";
-import { factsOf, isAllowed } from "../s3/permission.ts";
-import type { PolicyFacts } from "../s3/policy.ts";
+import { type Access, isAllowed, isBucketVisible, type Listing, type RequestContext } from "../s3/permission.ts";
 import { S3Error } from "../s3/s3-error.ts";
 import type { Caller } from "../s3/s3-request.ts";
-import { readClaim, SignatureVerifier } from "../s3/signature.ts";
+import { readClaim, SignatureVerifier, UNSIGNED_PAYLOAD } from "../s3/signature.ts";
 
-/** What somebody wants to do with a path. `action`: what a policy calls it, if that is not the usual one. `isPrefix`: with all files that begin so. */
-export type FileWish = readonly [
-  right: Action,
+/** An action of `s3/actions.ts` on a path. */
+export type FileAccess = readonly [
+  action: S3Action,
   path: string,
-  how?: { readonly action?: string; readonly isPrefix?: boolean },
+  options?: Pick<Access, "isPrefix" | "versionId"> &
+    Omit<Listing, "prefix"> & {
+      /** Needed only if the bucket has versions. */
+      readonly ifVersioned?: boolean;
+    },
 ];
 
-/** What S3 calls these actions, for the policies of buckets. */
-const s3Actions: Readonly<Record<Action, string>> = {
-  read: "s3:GetObject",
-  write: "s3:PutObject",
-  delete: "s3:DeleteObject",
-  list: "s3:ListBucket",
-  manage: "s3:ManageBucket", // quotas, snapshots and the trash, which S3 does not have
-};
+type Accesses = { readonly [Name in FileCallName]: (request: FileCalls[Name]["request"]) => readonly FileAccess[] };
 
-const CREATE = "s3:CreateBucket";
-
-type Wishes = { readonly [Name in FileCallName]: (request: FileCalls[Name]["request"]) => readonly FileWish[] };
-
-/** G1. Complete for every call: a new one does not compile without its wishes. */
-export const wishesOf: Wishes = {
+/** G1. Complete for every call: a new one does not compile without its actions. Files in the trash count as old versions. */
+export const accessesOf: Accesses = {
   buckets: () => [], // `FileGuard.known` leaves out the others
-  "create-bucket": ({ bucket }) => [["manage", bucket, { action: CREATE }]],
-  "remove-bucket": ({ bucket }) => [["manage", bucket, { action: "s3:DeleteBucket" }]],
-  stat: ({ path }) => [["read", path]],
-  list: ({ path }) => [["list", path]],
+  "create-bucket": ({ bucket }) => [["s3:CreateBucket", bucket]],
+  "remove-bucket": ({ bucket }) => [["s3:DeleteBucket", bucket]],
+  stat: ({ path }) => [["s3:GetObject", path]],
+  list: ({ path, delimiter, limit }) => [["s3:ListBucket", path, { delimiter, maxKeys: limit?.toString() }]],
   copy: ({ from, to }) => [
-    ["read", from],
-    ["write", to],
+    ["s3:GetObject", from],
+    ["s3:PutObject", to],
   ],
   rename: ({ from, to }) => {
-    const how = { isPrefix: from.endsWith("/") || to.endsWith("/") };
+    const isPrefix = from.endsWith("/") || to.endsWith("/");
+    // A directory takes its old versions along.
+    const versions: readonly S3Action[] = isPrefix ? ["s3:GetObjectVersion", "s3:DeleteObjectVersion"] : [];
     return [
-      ["read", from, how],
-      ["delete", from, how],
-      ["write", to, how],
+      ["s3:GetObject", from, { isPrefix }],
+      ["s3:DeleteObject", from, { isPrefix }],
+      ["s3:PutObject", to, { isPrefix }],
+      ...versions.map((action): FileAccess => [action, from, { isPrefix, ifVersioned: true }]),
     ];
   },
-  remove: ({ paths }) => paths.map((path): FileWish => ["delete", path]),
-  usage: ({ path }) => [["list", path]],
-  quota: ({ path, bytes, files }) => [[bytes === undefined && files === undefined ? "list" : "manage", path]],
-  quotas: ({ path }) => [["list", path]],
-  snapshots: ({ path }) => [["list", path]],
-  "make-snapshot": ({ path }) => [["manage", path]],
-  "remove-snapshot": ({ path }) => [["manage", path]],
-  "trash-days": ({ bucket, days }) => [[days === undefined ? "list" : "manage", bucket]],
-  trash: ({ path }) => [["list", path]],
-  restore: ({ path }) => [
-    ["read", path],
-    ["write", path],
+  remove: ({ paths }) => paths.map((path): FileAccess => ["s3:DeleteObject", path]),
+  usage: ({ path }) => [["s3:ListBucket", path]],
+  quota: ({ path, bytes, files }) => [
+    [bytes === undefined && files === undefined ? "s3:ListBucket" : "s3:ManageBucket", path],
   ],
-  "empty-trash": ({ path }) => [["delete", path, { isPrefix: true }]],
-  locate: ({ path }) => [["read", path]],
+  quotas: ({ path }) => [["s3:ListBucket", path]],
+  snapshots: ({ path }) => [["s3:ListBucket", path]],
+  "make-snapshot": ({ path }) => [["s3:ManageBucket", path]],
+  "remove-snapshot": ({ path }) => [["s3:ManageBucket", path]],
+  "trash-days": ({ bucket, days }) => [[days === undefined ? "s3:ListBucket" : "s3:ManageBucket", bucket]],
+  trash: ({ path }) => [
+    ["s3:ListBucket", path],
+    ["s3:ListBucketVersions", path],
+  ],
+  restore: ({ path }) => [
+    ["s3:GetObject", path],
+    ["s3:GetObjectVersion", path],
+    ["s3:PutObject", path],
+  ],
+  "empty-trash": ({ path }) => [
+    ["s3:DeleteObject", path, { isPrefix: true }],
+    ["s3:DeleteObjectVersion", path, { isPrefix: true }],
+  ],
+  locate: ({ path }) => [["s3:GetObject", path]],
   health: () => [], // it names no files
-  uploads: ({ path }) => [["list", path]],
-  "start-upload": ({ path }) => [["write", path]],
-  parts: ({ path }) => [["write", path]],
-  "complete-upload": ({ path }) => [["write", path]],
-  "abort-upload": ({ path }) => [["write", path]],
+  uploads: ({ path }) => [["s3:ListBucketMultipartUploads", path]],
+  "start-upload": ({ path }) => [["s3:PutObject", path]],
+  parts: ({ path }) => [["s3:ListMultipartUploadParts", path]],
+  "complete-upload": ({ path }) => [["s3:PutObject", path]],
+  "abort-upload": ({ path }) => [["s3:AbortMultipartUpload", path]],
 };
 
 export interface FileGuardOptions {
   readonly users: Users;
   readonly objects: ObjectStore;
   readonly kernels: Kernels;
+  /** Default: none. */
+  readonly proxies?: TrustedProxies;
 }
 
 export class FileGuard {
@@ -104,26 +112,32 @@ export class FileGuard {
   }
 
   /** G1. Fails with ACCESS_DENIED, and with NOT_FOUND if there is no such bucket. */
-  async check(request: IncomingMessage, wishes: readonly FileWish[]): Promise<void> {
+  async check(request: IncomingMessage, accesses: readonly FileAccess[]): Promise<void> {
     const caller = await this.#callerOf(request);
     if (caller.type === "everybody") return;
-    for (const [right, path, { action = s3Actions[right], isPrefix = false } = {}] of wishes) {
+    const { objects, proxies = new TrustedProxies() } = this.#options;
+    const { referer, "user-agent": agent } = request.headers;
+    const context: RequestContext = {
+      ...proxies.clientOf(request.socket.remoteAddress ?? "", request.headers),
+      caller,
+      // Other `x-amz-` headers have no effect here, so they must not satisfy a condition.
+      headers: {
+        referer,
+        "user-agent": agent,
+        "x-amz-content-sha256": request.headers["x-amz-content-sha256"]?.toString(),
+      },
+      nowMs: Date.now(),
+    };
+    for (const [action, path, { isPrefix, versionId, ifVersioned, delimiter, maxKeys } = {}] of accesses) {
       const { bucket, key } = bucketAndPrefix("use", path);
-      const isAboutBucket = right === "manage" || right === "list";
-      const settings = action === CREATE ? undefined : (await this.#options.objects.bucket(bucket)).settings;
-      const listed = right === "list" ? { prefix: key } : {};
-      const wish = { caller, action, right, bucket, key: isAboutBucket ? "" : key, isPrefix, ...listed, settings };
-      const facts = (): PolicyFacts =>
-        factsOf({
-          ...S3_REQUEST,
-          query: new Map(Object.entries(listed)),
-          caller,
-          headers: joined(request),
-          address: addressOf(request),
-          nowMs: Date.now(),
-        });
-      if (await isAllowed({ ...wish, facts })) continue;
-      throw new AlthingError("ACCESS_DENIED", `Cannot ${right} ${path}: the user of this access key may not do so`);
+      const { on, right } = s3Actions[action];
+      const settings = on === "service" ? undefined : (await objects.bucket(bucket)).settings;
+      if (ifVersioned === true && settings?.versioning === "never") continue;
+      const listing = right === "list" ? { prefix: key, delimiter, maxKeys } : undefined;
+      const access = { action, bucket, key: on === "object" ? key : "", versionId, isPrefix, listing };
+      if (await isAllowed(objects, context, access, settings)) continue;
+      const why = `the user of this access key may not do so (${action})`;
+      throw new AlthingError("ACCESS_DENIED", `Cannot ${right} ${path}: ${why}`);
     }
   }
 
@@ -140,21 +154,20 @@ export class FileGuard {
     buckets: readonly Bucket[],
   ): Promise<readonly Bucket[]> {
     const caller = await this.#callerOf(request);
-    if (caller.type !== "user" || caller.user.isAdmin) return buckets;
-    return buckets.filter(({ name }) => caller.user.rights.some(({ bucket }) => bucket === "*" || bucket === name));
+    return buckets.filter(({ name }) => isBucketVisible(caller, name));
   }
 
   /** Fails with ACCESS_DENIED, and as `Users.refresh` does. */
   async #callerOf(request: IncomingMessage, doing = "use files here"): Promise<Caller> {
     const { users } = this.#options;
     const { method = "", url = "" } = request;
-    const [path = "", query = ""] = url.split("?", 2);
-    const signed = { method, path, query, headers: joined(request) };
+    const [path = "", ...query] = url.split("?");
+    const signed = { method, path, query: query.join("?"), headers: joined(request) };
     try {
       const claim = readClaim(signed, Date.now());
       if (claim === undefined) {
-        if (isFromHere(request.socket)) return { type: "everybody" };
-        const why = "requests from other machines must be signed with an access key";
+        if (isFromHere(request.socket) && !isForwarded(request.headers)) return { type: "everybody" };
+        const why = "requests from other machines or through a proxy must be signed with an access key";
         throw new AlthingError("ACCESS_DENIED", `Cannot ${doing}: ${why}`);
       }
       const { caller, secret } = await whenCaughtUp(users, () => keyOf(users, claim.accessKeyId));
@@ -167,16 +180,16 @@ export class FileGuard {
   }
 }
 
-/** What facts for policies need of a request of S3, where this API has nothing of the kind. */
-const S3_REQUEST = {
-  method: "",
-  bucket: "",
-  key: "",
-  signer: undefined,
-  body: { next: () => Promise.resolve(undefined) },
-} as const;
-
-const addressOf = ({ socket }: IncomingMessage): string => (socket.remoteAddress ?? "").replace(/^::ffff:/, "");
+/** The SHA-256 that a signature gives for the body, in hexadecimal. Undefined: none. Fails with REQUEST_INVALID. */
+export function signedDigest(headers: IncomingMessage["headers"]): string | undefined {
+  const payload = headers["x-amz-content-sha256"]?.toString() ?? UNSIGNED_PAYLOAD;
+  if (payload === UNSIGNED_PAYLOAD) return undefined;
+  if (/^[0-9a-f]{64}$/i.test(payload)) return payload.toLowerCase();
+  throw new AlthingError(
+    "REQUEST_INVALID",
+    `Cannot read the request: x-amz-content-sha256 must be a digest or ${UNSIGNED_PAYLOAD}`,
+  );
+}
 
 const joined = ({ headers }: IncomingMessage): Readonly<Record<string, string | undefined>> =>
   Object.fromEntries(

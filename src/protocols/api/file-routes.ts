@@ -5,7 +5,7 @@
 import * as v from "valibot";
 import type { FileCallName, FileCalls, FileService } from "../../fs/files/file-service.ts";
 import { fields, flag, parseRequest, type Schema, whole } from "./fields.ts";
-import { type FileGuard, wishesOf } from "./file-guard.ts";
+import { accessesOf, type FileGuard } from "./file-guard.ts";
 import type { ApiRoute } from "./route.ts";
 
 const text: Schema<string> = v.string("must be a text");
@@ -66,7 +66,7 @@ export function fileRoutes(files: FileService, guard: FileGuard | undefined): re
     carriesData: true,
     answer: async ({ input, signal, request }) => {
       const parsed = parseRequest(requests[name], input, `answer files/${name}`);
-      await guard?.check(request, wishesOf[name](parsed));
+      await guard?.check(request, accessesOf[name](parsed));
       const answer = await files.call(name, parsed, { signal });
       return guard !== undefined && "buckets" in answer
         ? { buckets: await guard.known(request, answer.buckets) }

@@ -53,7 +53,7 @@ function versionsRoute(objects: ObjectStore, guard: FileGuard | undefined): ApiR
     path: "console/versions",
     answer: async ({ input, request }) => {
       const { path } = parseRequest(pathFields, input, "list the versions");
-      await guard?.check(request, [["list", path]]);
+      await guard?.check(request, [["s3:ListBucketVersions", path]]);
       const { bucket, key } = bucketAndPrefix("list the versions of", path);
       const page = await objects.listVersions({ bucket, prefix: key, limit: VERSIONS_MAX });
       const versions = page.versions

@@ -20,7 +20,7 @@ import {
   type HealthSource,
   type VersionInfo,
 } from "./health.ts";
-import { judgeOrigin } from "./origin-guard.ts";
+import { judgeOrigin, SAME_ORIGIN_ONLY } from "./origin-guard.ts";
 import { longPolls, respondText } from "./respond.ts";
 import type { Service, Traffic } from "../console/traffic.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
@@ -41,6 +41,8 @@ export interface HttpServerOptions {
   readonly files?: (request: IncomingMessage, response: ServerResponse) => boolean;
   /** The handler of this prefix reads the bodies of `PUT` itself, and gives up clients that are silent. Default: there is none. */
   readonly uploads?: string;
+  /** Path prefixes whose GET starts work, and that no page uses. They reject browsers, which may send no `Sec-Fetch-Site`. */
+  readonly programsOnly?: readonly string[];
   /** Whether a page of this other origin may see the answer to a GET of this path. Default: never. */
   readonly mayRead?: (origin: string, path: string, host: string) => Promise<boolean>;
   /** Counts what clients notice. */
@@ -125,7 +127,9 @@ export class HttpServer {
       limitArrival(request, response, REQUEST_MS);
       if (request.headers.expect !== undefined) response.writeContinue();
     }
-    const verdict = judgeOrigin(request.headers, this.#options.trustHosts);
+    const { trustHosts, programsOnly = [] } = this.#options;
+    const verdict = judgeOrigin(request.headers, { trustHosts, allowsLinks: !path.startsWith(API_PREFIX) });
+    response.setHeader("cross-origin-resource-policy", SAME_ORIGIN_ONLY["cross-origin-resource-policy"]);
     const refuse = (why: string): void => respondText(response, 403, `Cannot serve ${path.slice(0, 256)}: ${why}\n`);
     switch (verdict.type) {
       case "refused":
@@ -144,8 +148,11 @@ export class HttpServer {
           });
         return;
       }
-      case "allowed":
-        this.#dispatch(path, request, response);
+      case "allowed": {
+        const isBrowser = request.headers["user-agent"]?.startsWith("Mozilla/") === true;
+        if (isBrowser && programsOnly.some((prefix) => path.startsWith(prefix))) refuse("it is not served to browsers");
+        else this.#dispatch(path, request, response);
+      }
     }
   }
 

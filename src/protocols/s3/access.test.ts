@@ -35,7 +35,7 @@ describe("a signature", () => {
   const put = (more: Partial<RawCall> = {}): Promise<string | number> =>
     codeOf({
       method: "PUT",
-      path: "/photos/signed?a=1",
+      path: "/photos/signed?x-amz-meta-b=1",
       body: "hello",
       headers: { "x-amz-meta-a": "1" },
       key: rig.admin,
@@ -45,8 +45,8 @@ describe("a signature", () => {
   test("is right or refused: one change in each signed part is found", async () => {
     expect(await put()).toBe(200);
     const changes: Readonly<Record<string, RawCall["spoil"]>> = {
-      path: (request) => (request.path = "/photos/signee?a=1"),
-      query: (request) => (request.path = "/photos/signed?a=2"),
+      path: (request) => (request.path = "/photos/signee?x-amz-meta-b=1"),
+      query: (request) => (request.path = "/photos/signed?x-amz-meta-b=2"),
       header: ({ headers }) => (headers["x-amz-meta-a"] = "2"),
       date: ({ headers }) =>
         (headers["x-amz-date"] = (headers["x-amz-date"] ?? "").replace(/\dZ$/, (last) =>
@@ -66,7 +66,10 @@ describe("a signature", () => {
 
   test("tells a plus from a space in the query", async () => {
     const sentAs = (signed: string, sent: string): Promise<string | number> =>
-      put({ path: `/photos/signed?a=${signed}`, spoil: (request) => (request.path = `/photos/signed?a=${sent}`) });
+      put({
+        path: `/photos/signed?x-amz-meta-b=${signed}`,
+        spoil: (request) => (request.path = `/photos/signed?x-amz-meta-b=${sent}`),
+      });
     expect(await sentAs("x%20y", "x+y")).toBe(200);
     expect(await sentAs("x%2By", "x+y")).toBe("SignatureDoesNotMatch");
   });
@@ -305,8 +308,10 @@ describe("web pages of other origins", () => {
 
   test("are refused, except where a CORS rule allows them", async () => {
     expect(await codeOf(preflight)).toBe("AccessForbidden");
-    expect(await codeOf({ path: "/photos/open/a", headers: { origin } })).toBe("AccessForbidden");
-    expect(await codeOf({ path: "/photos/open/a", headers: { host: "evil.example" } })).toBe("AccessForbidden");
+    for (const headers of [{ origin }, { host: "evil.example" }]) {
+      expect(await codeOf({ method: "PUT", path: "/photos/open/a", headers })).toBe("AccessForbidden");
+      expect(await codeOf({ path: "/photos/open/a", headers }), "a read gets what is public").toBe("AccessDenied");
+    }
     const CORSRules = [
       {
         AllowedOrigins: ["https://*.example.com"],

@@ -26,11 +26,8 @@ const canned: Readonly<Record<string, readonly (readonly [Group, Permission])[]>
 
 const GROUPS = "http://acs.amazonaws.com/groups/global/";
 
-/** The header `x-amz-acl`. Fails with InvalidArgument, NotImplemented. */
+/** The header `x-amz-acl`. Fails with InvalidArgument. */
 export function cannedAcl({ headers }: Pick<S3Request, "headers">): string | undefined {
-  const grant = Object.keys(headers).find((name) => name.startsWith("x-amz-grant-"));
-  if (grant !== undefined)
-    throw new S3Error("NotImplemented", `${grant} is not supported: use a canned ACL or a bucket policy`);
   const name = headers["x-amz-acl"];
   if (name !== undefined && !Object.hasOwn(canned, name))
     throw new S3Error("InvalidArgument", "The canned ACL is unknown");
@@ -56,8 +53,9 @@ export function ownerXml(owner: string, name = "Owner"): Xml {
 }
 
 /** Buckets that were made without credentials have no owner, but clients expect one. */
-const nameFields = (owner: string): readonly Xml[] =>
-  ["ID", "DisplayName"].map((name) => field(name, owner === "" ? "nobody" : owner));
+export const ownerId = (owner: string): string => (owner === "" ? "nobody" : owner);
+
+const nameFields = (owner: string): readonly Xml[] => ["ID", "DisplayName"].map((name) => field(name, ownerId(owner)));
 
 function grantee(type: string, ...children: readonly Xml[]): Xml {
   // The only element of S3 with attributes. All parts are constants or escaped.
@@ -67,18 +65,21 @@ function grantee(type: string, ...children: readonly Xml[]): Xml {
 
 const grantOf = (to: Xml, permission: string): Xml => element("Grant", to, field("Permission", permission));
 
-/** The canned ACL that a document says. Fails with MalformedACLError, NotImplemented. */
-export async function readAcl(text: string): Promise<string> {
+/** The canned ACL that equals a document. Fails with MalformedACLError, AccessDenied, NotImplemented. */
+export async function readAcl(text: string, owner: string): Promise<string> {
   const root = await readXml(text, "AccessControlPolicy");
   const list = childOf(root, "AccessControlList");
   if (list === undefined) throw new S3Error("MalformedACLError");
+  const named = childOf(root, "Owner");
+  if (named !== undefined && (textOf(named, "ID") ?? ownerId(owner)) !== ownerId(owner)) {
+    throw new S3Error("AccessDenied", "An ACL cannot change the owner; nothing was changed");
+  }
   const grants = childrenOf(list, "Grant").flatMap((grant) => {
     const to = childOf(grant, "Grantee");
     const uri = to === undefined ? undefined : textOf(to, "URI");
     const permission = requiredText(grant, "Permission");
-    return uri === undefined && permission === "FULL_CONTROL"
-      ? []
-      : [`${(uri ?? "user").replace(GROUPS, "")} ${permission}`];
+    const isOwner = to !== undefined && uri === undefined && textOf(to, "ID") === ownerId(owner);
+    return isOwner && permission === "FULL_CONTROL" ? [] : [`${(uri ?? "user").replace(GROUPS, "")} ${permission}`];
   });
   const wanted = grants.sort().join();
   const found = Object.entries(canned).find(

@@ -4,7 +4,7 @@ import { cannedAcl } from "./acl.ts";
 import { checksumHeaders } from "./checksums.ts";
 import { httpDate } from "./http-date.ts";
 import { S3Error } from "./s3-error.ts";
-import { type S3Request, versionText } from "./s3-request.ts";
+import { headerBytes, type S3Request, versionText } from "./s3-request.ts";
 import { checkTags } from "./tags.ts";
 
 /** S3 keeps these headers and sends them again with the object. */
@@ -17,23 +17,9 @@ const keptHeaders = [
   "expires",
 ] as const;
 
-const METADATA_PREFIX = "x-amz-meta-";
+export const METADATA_PREFIX = "x-amz-meta-";
 /** Names and values together. */
 const METADATA_BYTES_MAX = 2 * 1024;
-
-/** Headers that ask for something we do not have. To ignore them would be a broken promise. */
-const unsupportedHeaders =
-  /^x-amz-(?:server-side-encryption|object-lock-|website-redirect-location|bucket-object-lock-enabled|write-offset-bytes)/;
-
-/** Fails with NotImplemented. */
-export function checkHeaders({ headers }: Pick<S3Request, "headers">): void {
-  const unsupported = Object.keys(headers).find((name) => unsupportedHeaders.test(name));
-  if (unsupported !== undefined) throw new S3Error("NotImplemented", `The header ${unsupported} is not supported`);
-  const storage = headers["x-amz-storage-class"];
-  if (storage !== undefined && storage !== "STANDARD" && storage !== "REDUCED_REDUNDANCY") {
-    throw new S3Error("InvalidStorageClass", "There is one storage class: STANDARD");
-  }
-}
 
 /** Fails with MetadataTooLarge, InvalidTag, InvalidArgument. */
 export function attributesOf({ headers }: Pick<S3Request, "headers">): ObjectAttributes {
@@ -72,17 +58,21 @@ function withoutChunks(encoding: string | undefined): string | undefined {
 }
 
 function tagsOfHeader(text: string | undefined): Readonly<Record<string, string>> {
-  return text === undefined ? {} : checkTags([...new URLSearchParams(text)], "object");
+  return text === undefined
+    ? {}
+    : checkTags([...new URLSearchParams(Buffer.from(text, "latin1").toString())], "object");
 }
 
 /** The parameters of GetObject that replace headers of the answer. */
-const overrides = keptHeaders.map((name) => [`response-${name}`, name] as const);
+export const responseOverrides: readonly (readonly [string, string])[] = keptHeaders.map(
+  (name) => [`response-${name}`, name] as const,
+);
 
 export function objectHeaders(info: ObjectInfo, request: S3Request): Record<string, string | undefined> {
   const { query, headers, caller } = request;
   const out: Record<string, string | undefined> = {};
   for (const name in info.headers) out[name] = headerText(info.headers[name] ?? "");
-  for (const [parameter, name] of query.size === 0 ? [] : overrides) {
+  for (const [parameter, name] of query.size === 0 ? [] : responseOverrides) {
     const value = query.get(parameter);
     if (value === undefined) continue;
     if (caller.type === "anonymous") {
@@ -91,9 +81,10 @@ export function objectHeaders(info: ObjectInfo, request: S3Request): Record<stri
         "Request specific response headers cannot be used for anonymous GET requests",
       );
     }
-    if (!/^[\t\x20-\x7e\x80-\xff]*$/.test(value))
+    const bytes = headerBytes(value);
+    if (!/^[\t\x20-\x7e\x80-\xff]*$/.test(bytes))
       throw new S3Error("InvalidArgument", `${parameter} is not a header value`);
-    out[name] = value;
+    out[name] = bytes;
   }
   let missing = 0;
   for (const name in info.metadata) {
@@ -113,7 +104,7 @@ export function objectHeaders(info: ObjectInfo, request: S3Request): Record<stri
 }
 
 /** Other protocols write attributes that HTTP's headers cannot have. S3 sends them as RFC 2047 says. */
-function headerText(value: string): string {
+export function headerText(value: string): string {
   if (/^[\t\x20-\x7e\x80-\xff]*$/.test(value)) return value;
   return `=?UTF-8?B?${Buffer.from(value).toString("base64")}?=`;
 }

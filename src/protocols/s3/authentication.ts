@@ -2,6 +2,7 @@
 import type { Users } from "../../access/users.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
+import { withAllHoistedHeaders } from "./request-checks.ts";
 import { S3Error } from "./s3-error.ts";
 import type { Caller } from "./s3-request.ts";
 import { formClaim, readClaim, type SignedRequest, SignatureVerifier } from "./signature.ts";
@@ -38,7 +39,7 @@ export class Authentication {
   /** Fails with S3's errors of signatures. */
   senderOf(
     request: SignedRequest & { readonly isLocal: boolean },
-    query: ReadonlyMap<string, string>,
+    target: { readonly query: ReadonlyMap<string, string>; readonly bucketInHost: string | undefined },
     nowMs: number,
   ): Sender {
     if (this.#users.isEmpty) {
@@ -54,10 +55,13 @@ export class Authentication {
       this.#verifier.verify(request, claim, secret);
       return { caller, signer: { verifier: this.#verifier, claim, secret } };
     }
-    const old = readOldClaim(query, nowMs);
+    const old = readOldClaim(target.query, nowMs);
     if (old === undefined) return { caller: { type: "anonymous" }, signer: undefined };
     const { caller, secret } = keyOf(this.#users, old.accessKeyId);
-    verifyOldUrl(request, query, { signature: old.signature, secret });
+    verifyOldUrl({ ...request, headers: withAllHoistedHeaders(request.headers, target.query) }, target, {
+      signature: old.signature,
+      secret,
+    });
     return { caller, signer: undefined };
   }
 

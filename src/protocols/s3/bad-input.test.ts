@@ -158,10 +158,7 @@ test("paths that belong to the port stay its own", async () => {
   expect((await get("/livez")).text).toBe("live\n");
   expect((await get("/", { accept: "text/html" })).headers.location).toBe("/_althing/");
   expect((await get("/")).text).toContain("<ListAllMyBucketsResult");
-  expect((await get("/a", { host: "photos.localhost" })).status).toBe(200);
   expect((await get("/livez", { host: "photos.localhost" })).text).toBe("live\n");
-  const signed = { host: "photos.localhost", authorization: "AWS4-HMAC-SHA256 any" };
-  expect((await get("/livez", signed)).text).toContain("<Code>NoSuchKey</Code>");
-  const headers = { authorization: signed.authorization };
-  expect(await codeOf({ method: "PUT", path: "/metrics", headers, body: "" })).toBe("InvalidBucketName");
+  expect((await get("/livez", { authorization: "Bearer any" })).text).toBe("live\n");
+  expect((await get("/livez", { authorization: "AWS4-HMAC-SHA256 any" })).text).toContain("<Code>NoSuchBucket</Code>");
 });

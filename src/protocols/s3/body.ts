@@ -9,7 +9,14 @@ import { fromUtf8 } from "../../base/bytes.ts";
 import type { Checksum, ChecksumAlgorithm } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { isForThread, startDigests, startSignedChunks } from "./body-digests.ts";
-import { announcedChecksum, type BodyAlgorithm, checkChecksumText, checksumNames } from "./checksums.ts";
+import {
+  type AnnouncedChecksum,
+  announcedChecksum,
+  type BodyAlgorithm,
+  checkChecksumText,
+  checksumNames,
+  namedAlgorithm,
+} from "./checksums.ts";
 import { ChunkedBody, streamingPayloads } from "./chunked-body.ts";
 import type { SignedChunks } from "./digest-thread.ts";
 import { S3Error } from "./s3-error.ts";
@@ -60,7 +67,8 @@ export async function receiveBody(
   const declared = declaredLength(request, options.bytesMax);
   const expectedMd5 = contentMd5(headers["content-md5"]);
   const announced = announcedChecksum(headers);
-  const algorithm = announced?.algorithm ?? options.algorithm;
+  const named = namedAlgorithm(headers["x-amz-sdk-checksum-algorithm"] ?? headers["x-amz-checksum-algorithm"]);
+  const algorithm = announced?.algorithm ?? options.algorithm ?? named;
   const payload = headers["x-amz-content-sha256"] ?? "";
   const expectedBytes = declared ?? options.bytesMax;
   const signed = isForThread(expectedBytes) ? signedChunksOf(request, payload) : undefined;
@@ -89,6 +97,7 @@ export async function receiveBody(
       }
     }
     trailers = chunks?.end();
+    if (trailers !== undefined) checkTrailers(trailers, announced);
     if (declared !== undefined && byteCount !== declared) throw new S3Error("IncompleteBody", LENGTH_DIFFERS);
     if (byteCount < (options.bytesMin ?? 0)) throw new S3Error("EntityTooSmall");
   } catch (error) {
@@ -119,6 +128,14 @@ export async function receiveBody(
   return { byteCount, md5: digest, checksum: { algorithm, value, type: "full-object" } };
 }
 
+/** A trailer that was not announced has not been computed, and so cannot be verified. */
+function checkTrailers(trailers: ReadonlyMap<string, string>, announced: AnnouncedChecksum | undefined): void {
+  const expected =
+    announced === undefined || announced.value !== undefined ? "" : `x-amz-checksum-${announced.algorithm}`;
+  const other = [...trailers.keys()].find((name) => name !== expected);
+  if (other !== undefined) throw new S3Error("MalformedTrailerError", `The trailer ${other} is not in x-amz-trailer`);
+}
+
 const NO_BYTES = new Uint8Array(0);
 const LENGTH_DIFFERS = "You did not provide the number of bytes that you declared";
 
@@ -134,6 +151,12 @@ export async function receiveText(kernels: Kernels, request: BodyRequest, bytesM
     throw isLarge ? new S3Error("MaxMessageLengthExceeded") : error;
   }
   return fromUtf8(Buffer.concat(parts));
+}
+
+/** The same for an operation whose body is optional. A request without a length has an empty one. */
+export async function receiveOptionalText(kernels: Kernels, request: BodyRequest, bytesMax: number): Promise<string> {
+  const { "content-length": length, "transfer-encoding": encoding } = request.headers;
+  return (length ?? encoding) === undefined ? "" : await receiveText(kernels, request, bytesMax);
 }
 
 const isDigest = (payload: string): boolean => /^[0-9a-f]{64}$/i.test(payload);

@@ -1,54 +1,66 @@
 /** Buckets and their settings. */
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import { aclDocument, cannedAcl, ownerXml } from "./acl.ts";
-import { checkHeaders } from "./attributes.ts";
-import { receiveText } from "./body.ts";
+import { receiveOptionalText, receiveText } from "./body.ts";
 import { corsDocument, readCors } from "./cors.ts";
 import { lifecycleDocument, readLifecycle } from "./lifecycle.ts";
+import { readToken, tokenOf } from "./list-operations.ts";
 import { aclOfRequest } from "./object-operations.ts";
+import { isBucketVisible } from "./permission.ts";
 import { POLICY_BYTES_MAX, parsePolicy } from "./policy.ts";
-import { isOwnPath } from "./s3-address.ts";
 import { S3Error, type S3ErrorCode } from "./s3-error.ts";
-import { nameOf, noContent, type S3Answer, type S3Parts, type S3Request, xmlAnswer } from "./s3-request.ts";
-import { readTags, tagsDocument } from "./tags.ts";
-import { readXml, textOf } from "./xml-reader.ts";
+import { nameOf, noContent, numberIn, type S3Answer, type S3Parts, type S3Request, xmlAnswer } from "./s3-request.ts";
+import { readTags, tagsDocument, tagsIn } from "./tags.ts";
+import { childOf, onlyChildren, readXml, textOf } from "./xml-reader.ts";
 import { element, field, xmlDocument, xmlTime } from "./xml-writer.ts";
 
 const XML_BYTES_MAX = 256 * 1024;
 
-/** `mayList`: which buckets the caller may see. */
-export async function listBuckets(
-  { store }: S3Parts,
-  { caller, query }: S3Request,
-  mayList: (bucket: string) => boolean,
-): Promise<S3Answer> {
-  const prefix = query.get("prefix") ?? "";
-  const buckets = (await store.listBuckets()).filter(({ name }) => name.startsWith(prefix) && mayList(name));
+const BUCKETS_SHOWN_MAX = 10_000;
+
+export async function listBuckets({ store, region }: S3Parts, { caller, query }: S3Request): Promise<S3Answer> {
+  if (caller.type === "anonymous") throw new S3Error("AccessDenied");
+  const prefix = query.get("prefix");
+  const limit = numberIn(query, "max-buckets", { min: 1, max: BUCKETS_SHOWN_MAX });
+  const token = query.get("continuation-token") ?? "";
+  const after = token === "" ? "" : readToken(token);
+  const all = (query.get("bucket-region") ?? region) === region ? await store.listBuckets() : [];
+  const found = all.filter(
+    ({ name }) => name > after && name.startsWith(prefix ?? "") && isBucketVisible(caller, name),
+  );
+  const page = found.slice(0, limit);
   return xmlAnswer(
     xmlDocument(
       "ListAllMyBucketsResult",
       ownerXml(nameOf(caller)),
       element(
         "Buckets",
-        buckets.map(({ name, createdMs }) =>
-          element("Bucket", field("Name", name), field("CreationDate", xmlTime(createdMs))),
+        page.map(({ name, createdMs }) =>
+          element(
+            "Bucket",
+            field("Name", name),
+            field("CreationDate", xmlTime(createdMs)),
+            field("BucketRegion", region),
+          ),
         ),
       ),
+      field("ContinuationToken", page.length < found.length ? tokenOf(page.at(-1)?.name ?? "") : undefined),
+      field("Prefix", prefix),
     ),
   );
 }
 
 export async function createBucket({ store, kernels }: S3Parts, request: S3Request): Promise<S3Answer> {
-  const { bucket, caller, headers } = request;
-  checkHeaders(request);
+  const { bucket, caller } = request;
   const acl = cannedAcl(request);
-  const hasBody = headers["transfer-encoding"] !== undefined || (headers["content-length"] ?? "0") !== "0";
-  if (hasBody) await readXml(await receiveText(kernels, request, XML_BYTES_MAX), "CreateBucketConfiguration"); // any region is ours
-  if (isOwnPath(bucket)) {
-    throw new S3Error("InvalidBucketName", "The port serves other things under this name: choose another one");
-  }
+  const text = await receiveOptionalText(kernels, request, XML_BYTES_MAX);
+  const configuration = text === "" ? undefined : await readXml(text, "CreateBucketConfiguration");
+  onlyChildren(configuration, ["LocationConstraint", "Tags"]); // any region is ours
+  const tagSet = configuration === undefined ? undefined : childOf(configuration, "Tags");
+  const tags = tagSet === undefined ? undefined : tagsIn(tagSet, "bucket");
   await store.createBucket(bucket, { owner: nameOf(caller) });
   if (acl !== undefined) await keepDocument({ store }, bucket, "acl", acl);
+  if (tags !== undefined) await store.changeBucket(bucket, (settings) => ({ ...settings, tags }));
   return { status: 200, headers: { location: `/${bucket}` } };
 }
 
@@ -77,9 +89,11 @@ export async function getBucketVersioning({ store }: S3Parts, { bucket }: S3Requ
 
 export async function putBucketVersioning({ store, kernels }: S3Parts, request: S3Request): Promise<S3Answer> {
   const root = await readXml(await receiveText(kernels, request, XML_BYTES_MAX), "VersioningConfiguration");
+  onlyChildren(root, ["Status", "MfaDelete", "MFADelete"]);
   const status = textOf(root, "Status");
   if (status !== "Enabled" && status !== "Suspended") throw new S3Error("MalformedXML");
-  if (textOf(root, "MfaDelete") === "Enabled") throw new S3Error("NotImplemented", "MFA delete is not supported");
+  if ((textOf(root, "MfaDelete") ?? textOf(root, "MFADelete")) === "Enabled")
+    throw new S3Error("NotImplemented", "MFA delete is not supported");
   const versioning = status === "Enabled" ? "enabled" : "suspended";
   await store.changeBucket(request.bucket, (settings) => ({ ...settings, versioning }));
   return { status: 200 };
@@ -192,6 +206,6 @@ export async function getBucketAcl({ store }: S3Parts, { bucket }: S3Request): P
 }
 
 export async function putBucketAcl(parts: S3Parts, request: S3Request): Promise<S3Answer> {
-  await keepDocument(parts, request.bucket, "acl", await aclOfRequest(parts.kernels, request));
+  await keepDocument(parts, request.bucket, "acl", await aclOfRequest(parts, request));
   return { status: 200 };
 }

@@ -45,15 +45,12 @@ describe("buckets", () => {
     await client.send(new s3.CreateBucketCommand({ Bucket: "in-a-region", CreateBucketConfiguration }));
   });
 
-  test.each(["health", "metrics", "version", "v3beta", "livez", "readyz", "_althing", "A", "a", "a..b"])(
-    "cannot be named %s",
-    async (Bucket) => {
-      const failure = await client.send(new s3.CreateBucketCommand({ Bucket })).catch((error: unknown) => error);
-      expect(failure).toMatchObject({
-        $metadata: { httpStatusCode: expect.toSatisfy((status: number) => status >= 400) },
-      });
-    },
-  );
+  test.each(["v3beta", "_althing", "A", "a", "a..b"])("cannot be named %s", async (Bucket) => {
+    const failure = await client.send(new s3.CreateBucketCommand({ Bucket })).catch((error: unknown) => error);
+    expect(failure).toMatchObject({
+      $metadata: { httpStatusCode: expect.toSatisfy((status: number) => status >= 400) },
+    });
+  });
 
   test("keep tags, CORS rules, a policy, an ACL and lifecycle rules", async () => {
     const Bucket = await newBucket();
@@ -115,6 +112,11 @@ describe("buckets", () => {
         Filter: { And: { Prefix: "tmp/", Tags: [{ Key: "a", Value: "b" }], ObjectSizeGreaterThan: 100 } },
         Expiration: { ExpiredObjectDeleteMarker: true },
         NoncurrentVersionExpiration: { NoncurrentDays: 3, NewerNoncurrentVersions: 2 },
+      },
+      {
+        ID: "uploads",
+        Status: "Enabled",
+        Filter: { Prefix: "tmp/" },
         AbortIncompleteMultipartUpload: { DaysAfterInitiation: 1 },
       },
     ];

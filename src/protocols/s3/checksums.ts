@@ -18,6 +18,8 @@ export const checksumNames: { readonly [Algorithm in ChecksumAlgorithm]: string 
 
 export const checksumAlgorithms = Object.keys(checksumNames) as readonly ChecksumAlgorithm[]; // the keys of the object above
 
+const SUPPORTED = Object.values(checksumNames).join(", ");
+
 const byteCounts: { readonly [Algorithm in ChecksumAlgorithm]: number } = {
   crc32: 4,
   crc32c: 4,
@@ -52,6 +54,12 @@ export function announcedChecksum(headers: Headers): AnnouncedChecksum | undefin
     .map((name) => name.trim());
   const behind =
     trailers === undefined ? [] : checksumAlgorithms.filter((algorithm) => trailers.includes(headerNames[algorithm]));
+  if (trailers !== undefined && behind.length < trailers.length) {
+    throw new S3Error(
+      "NotImplemented",
+      `x-amz-trailer may name one of the checksums ${SUPPORTED}; nothing was changed`,
+    );
+  }
   const [algorithm, ...more] = [...given, ...behind];
   if (more.length > 0) {
     throw new S3Error(
@@ -76,7 +84,8 @@ export function checkChecksumText(algorithm: ChecksumAlgorithm, value: string): 
 export function namedAlgorithm(name: string | undefined): ChecksumAlgorithm | undefined {
   if (name === undefined) return undefined;
   const found = checksumAlgorithms.find((algorithm) => checksumNames[algorithm] === name.toUpperCase());
-  if (found === undefined) throw new S3Error("InvalidRequest", "Checksum algorithm provided is unsupported");
+  if (found === undefined)
+    throw new S3Error("InvalidRequest", `Checksum algorithm provided is unsupported: use one of ${SUPPORTED}`);
   return found;
 }
 

@@ -27,12 +27,14 @@ export function readConditions(headers: Headers, prefix = ""): ReadConditions {
   };
 }
 
-/** `If-Modified-Since` has a meaning only for reads (RFC 9110, section 13.1.3). Fails with NotImplemented. */
+/** `If-Modified-Since` has a meaning only for reads (RFC 9110, section 13.1.3). Fails with NotImplemented, InvalidArgument. */
 export function writeConditions(headers: Headers): { readonly conditions?: WriteConditions } {
   const match = headers["if-match"];
   const noneMatch = headers["if-none-match"];
   const unmodified = timeOf(headers["if-unmodified-since"]);
-  if (match === undefined && noneMatch === undefined && unmodified === undefined) return {};
+  const size = headers["x-amz-if-match-size"];
+  const time = headers["x-amz-if-match-last-modified-time"];
+  if ((match ?? noneMatch ?? unmodified ?? size ?? time) === undefined) return {};
   if (noneMatch !== undefined && noneMatch.trim() !== "*") {
     throw new S3Error("NotImplemented", "If-None-Match on writes supports only *");
   }
@@ -41,8 +43,27 @@ export function writeConditions(headers: Headers): { readonly conditions?: Write
       ...(match === undefined ? {} : { ifMatch: bareEtag(match) }),
       ...(noneMatch === undefined ? {} : { ifNoneMatch: "*" }),
       ...(unmodified === undefined ? {} : { ifUnmodifiedSinceMs: unmodified }),
+      ...exactConditions(size, time),
     },
   };
+}
+
+/** Conditions on the size and the time of the last change. Fails with InvalidArgument. */
+export function exactConditions(size: string | undefined, time: string | undefined): WriteConditions {
+  if (size !== undefined && !/^\d{1,15}$/.test(size)) {
+    throw new S3Error("InvalidArgument", "The size in a condition is not a whole number");
+  }
+  return {
+    ...(size === undefined ? {} : { ifByteCount: Number(size) }),
+    ...(time === undefined ? {} : { ifModifiedAtMs: requiredTime(time) }),
+  };
+}
+
+/** For S3's own conditions, which unlike those of HTTP must be valid. Fails with InvalidArgument. */
+export function requiredTime(value: string): number {
+  const ms = timeOf(value);
+  if (ms === undefined) throw new S3Error("InvalidArgument", "The time in a condition is not a date");
+  return ms;
 }
 
 /** Clients send ETags with and without quotes. */

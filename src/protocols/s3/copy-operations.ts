@@ -4,6 +4,7 @@
  * Source  "CopyObject" and "UploadPartCopy" of the Amazon S3 API reference.
  */
 import type {
+  BucketSettings,
   Checksum,
   CopySource,
   ObjectAttributes,
@@ -11,9 +12,10 @@ import type {
   StoredObject,
 } from "../../fs/objects/object-store.ts";
 import { Refusal } from "../../fs/objects/object-store.ts";
-import { attributesOf, checkHeaders } from "./attributes.ts";
+import { attributesOf } from "./attributes.ts";
 import { checksumField, namedAlgorithm, startDigest, typeText } from "./checksums.ts";
 import { readConditions, writeConditions } from "./conditions.ts";
+import { expirationOf } from "./lifecycle.ts";
 import { PUT_BYTES_MAX } from "./object-operations.ts";
 import { partNumberOf, uploadOf } from "./multipart-operations.ts";
 import { S3Error } from "./s3-error.ts";
@@ -45,9 +47,8 @@ export function copySourceOf(headers: S3Request["headers"]): CopySource {
   };
 }
 
-export async function copyObject(parts: S3Parts, request: S3Request): Promise<S3Answer> {
+export async function copyObject(parts: S3Parts, request: S3Request, settings?: BucketSettings): Promise<S3Answer> {
   const { bucket, key, headers } = request;
-  checkHeaders(request);
   const source = copySourceOf(headers);
   const replaces = directive(headers, "x-amz-metadata-directive");
   const replacesTags = directive(headers, "x-amz-tagging-directive");
@@ -80,6 +81,7 @@ export async function copyObject(parts: S3Parts, request: S3Request): Promise<S3
     const result = await parts.store.copy(exact, { bucket, key }, options);
     return { found, result, checksum: checksum ?? found.info.checksum };
   });
+  const tags = replacesTags ? given.tags : found.info.tags;
   return xmlAnswer(
     xmlDocument(
       "CopyObjectResult",
@@ -90,6 +92,7 @@ export async function copyObject(parts: S3Parts, request: S3Request): Promise<S3
     ),
     {
       "x-amz-version-id": versionText(result.versionId),
+      "x-amz-expiration": expirationOf({ ...found.info, key, tags, modifiedMs: result.modifiedMs }, settings),
       "x-amz-copy-source-version-id": found.info.versionId ?? undefined,
     },
   );

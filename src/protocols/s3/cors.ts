@@ -2,8 +2,8 @@
  * Cross-origin requests: which web pages of other origins may use a bucket from a browser.
  * Source  "Using cross-origin resource sharing (CORS)" of the Amazon S3 user guide; the Fetch standard, section 3.2.
  */
-import { isLike } from "./policy.ts";
 import { S3Error } from "./s3-error.ts";
+import { isLike } from "./wildcards.ts";
 import { childrenOf, numberOf, readXml, textOf, type XmlElement } from "./xml-reader.ts";
 import { element, field, xmlDocument } from "./xml-writer.ts";
 

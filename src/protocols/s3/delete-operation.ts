@@ -1,9 +1,10 @@
 /** DeleteObjects: up to 1,000 keys in one request, each with its own result. */
 import { receiveText } from "./body.ts";
+import { bareEtag, exactConditions } from "./conditions.ts";
 import { type S3Error, s3Errors } from "./s3-error.ts";
 import { S3Error as Failure } from "./s3-error.ts";
 import { type S3Answer, type S3Parts, type S3Request, versionText, xmlAnswer } from "./s3-request.ts";
-import { childOf, childrenOf, readXml, textOf, type XmlElement } from "./xml-reader.ts";
+import { childOf, childrenOf, onlyChildren, readXml, textOf, type XmlElement } from "./xml-reader.ts";
 import { element, field, type Xml, xmlDocument } from "./xml-writer.ts";
 
 const KEYS_MAX = 1_000;
@@ -22,6 +23,7 @@ export async function deleteObjects(parts: S3Parts, request: S3Request, rules: D
   const root = await readXml(await receiveText(parts.kernels, request, XML_BYTES_MAX), "Delete");
   const objects = childrenOf(root, "Object");
   if (objects.length === 0 || objects.length > KEYS_MAX) throw new Failure("MalformedXML");
+  for (const object of objects) onlyChildren(object, ["Key", "VersionId", "ETag", "Size", "LastModifiedTime"]);
   const isQuiet = textOf(root, "Quiet") === "true";
   const results: Xml[] = [];
   let next = 0;
@@ -44,14 +46,18 @@ async function deleteOne(
   const key = childOf(object, "Key")?.text ?? "";
   const version = textOf(object, "VersionId") ?? "";
   const versionId = version === "" ? undefined : version === "null" ? null : version;
-  const etag = textOf(object, "ETag")?.replaceAll('"', "");
+  const etag = textOf(object, "ETag");
   try {
     await authorize(key, versionId);
+    const conditions = {
+      ...(etag === undefined ? {} : { ifMatch: bareEtag(etag) }),
+      ...exactConditions(textOf(object, "Size"), textOf(object, "LastModifiedTime")),
+    };
     const result = await store.delete(
       { bucket, key },
       {
         ...(versionId === undefined ? {} : { versionId }),
-        ...(etag === undefined ? {} : { conditions: { ifMatch: etag } }),
+        conditions,
       },
     );
     if (isQuiet) return "" as Xml;

@@ -106,3 +106,8 @@ function refusalError({ reason, details, message }: Refusal, hasVersion: boolean
   }
   return new S3Error(codeOfRefusal[reason], speaking.has(reason) ? message : undefined, headers);
 }
+
+/** Whether the error says that an object or version does not exist, which a caller who may not list must not learn. */
+export function isMissing(error: unknown): boolean {
+  return error instanceof Refusal && ["no-such-object", "no-such-version", "is-delete-marker"].includes(error.reason);
+}

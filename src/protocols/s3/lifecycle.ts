@@ -2,9 +2,21 @@
  * Lifecycle rules as XML. The file system carries them out.
  * Source  "Lifecycle configuration elements" of the Amazon S3 user guide.
  */
-import type { LifecycleRule } from "../../fs/objects/object-store.ts";
+import { expiryOf } from "../../fs/objects/lifecycle-rules.ts";
+import type { BucketSettings, LifecycleRule, ObjectInfo } from "../../fs/objects/object-store.ts";
+import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
+import { httpDate } from "./http-date.ts";
 import { S3Error } from "./s3-error.ts";
-import { childOf, childrenOf, numberOf, readXml, requiredText, textOf, type XmlElement } from "./xml-reader.ts";
+import {
+  childOf,
+  childrenOf,
+  numberOf,
+  onlyChildren,
+  readXml,
+  requiredText,
+  textOf,
+  type XmlElement,
+} from "./xml-reader.ts";
 import { element, field, type Xml, xmlDocument, xmlTime } from "./xml-writer.ts";
 
 const RULES_MAX = 1_000;
@@ -12,6 +24,7 @@ const RULES_MAX = 1_000;
 /** Fails with MalformedXML, InvalidArgument, NotImplemented. */
 export async function readLifecycle(text: string): Promise<readonly LifecycleRule[]> {
   const root = await readXml(text, "LifecycleConfiguration");
+  onlyChildren(root, ["Rule"]);
   const rules = childrenOf(root, "Rule").map(readRule);
   if (rules.length === 0 || rules.length > RULES_MAX) throw new S3Error("MalformedXML");
   const ids = new Set(rules.map(({ id }) => id));
@@ -30,8 +43,8 @@ function readRule(rule: XmlElement, index: number): LifecycleRule {
   if (expiration === undefined && noncurrent === undefined && uploads === undefined) {
     throw new S3Error("InvalidRequest", "At least one action needs to be specified in a rule");
   }
-  const filter = childOf(rule, "Filter");
-  const conditions = (filter === undefined ? undefined : childOf(filter, "And")) ?? filter ?? rule;
+  const conditions = conditionsOf(rule);
+  checkActions({ expiration, noncurrent, uploads }, conditions);
   const date = expiration === undefined ? undefined : textOf(expiration, "Date");
   return dropUndefined({
     id: textOf(rule, "ID") ?? `rule-${index + 1}`,
@@ -52,6 +65,65 @@ function readRule(rule: XmlElement, index: number): LifecycleRule {
     keepNoncurrent: noncurrent === undefined ? undefined : numberOf(noncurrent, "NewerNoncurrentVersions", 1),
     abortUploadsAfterDays: uploads === undefined ? undefined : numberOf(uploads, "DaysAfterInitiation", 1),
   });
+}
+
+const filters = ["Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan"];
+
+/** The element with a rule's filters. A filter that was ignored would make the rule delete too much. */
+function conditionsOf(rule: XmlElement): XmlElement {
+  const actions = ["Expiration", "NoncurrentVersionExpiration", "AbortIncompleteMultipartUpload"];
+  onlyChildren(rule, ["ID", "Status", "Prefix", "Filter", ...actions]);
+  const filter = childOf(rule, "Filter");
+  const and = filter === undefined ? undefined : childOf(filter, "And");
+  onlyChildren(filter, [...filters, "And"]);
+  onlyChildren(and, filters);
+  const conditions = and ?? filter ?? rule;
+  const nameOf = (one: XmlElement): string => (one.name === "Tag" ? `Tag ${requiredText(one, "Key")}` : one.name);
+  const hasDuplicate = [rule, conditions].some(({ children }) => new Set(children.map(nameOf)).size < children.length);
+  // Some clients write an empty Prefix beside the filter that counts.
+  const isOutside = (one: XmlElement): boolean =>
+    filters.includes(one.name) && (one.text !== "" || one.children.length > 0);
+  if (
+    hasDuplicate ||
+    [rule, filter].some((outer) => outer !== conditions && outer?.children.some(isOutside) === true)
+  ) {
+    throw new S3Error(
+      "MalformedXML",
+      "A rule may have each element once, and its filters in one of Prefix, Filter or And",
+    );
+  }
+  return conditions;
+}
+
+function checkActions(
+  {
+    expiration,
+    noncurrent,
+    uploads,
+  }: Readonly<Record<"expiration" | "noncurrent" | "uploads", XmlElement | undefined>>,
+  conditions: XmlElement,
+): void {
+  onlyChildren(expiration, ["Days", "Date", "ExpiredObjectDeleteMarker"]);
+  onlyChildren(noncurrent, ["NoncurrentDays", "NewerNoncurrentVersions"]);
+  onlyChildren(uploads, ["DaysAfterInitiation"]);
+  if (expiration?.children.length === 0) throw new S3Error("MalformedXML");
+  if (noncurrent !== undefined) requiredText(noncurrent, "NoncurrentDays");
+  if (uploads === undefined) return;
+  requiredText(uploads, "DaysAfterInitiation");
+  if (conditions.children.some(({ name }) => name !== "Prefix" && filters.includes(name))) {
+    throw new S3Error("InvalidRequest", "AbortIncompleteMultipartUpload cannot be combined with a tag or size filter");
+  }
+}
+
+/** The header `x-amz-expiration` of an object's current version. Undefined: it does not expire. */
+export function expirationOf(
+  object: Pick<ObjectInfo, "key" | "tags" | "byteCount" | "modifiedMs">,
+  settings: BucketSettings | undefined,
+): string | undefined {
+  if (settings === undefined || settings.lifecycle.length === 0) return undefined;
+  const expiry = pathsOutsideSnapshots(object.key).length > 0 ? undefined : expiryOf(object, settings.lifecycle);
+  if (expiry === undefined || Number.isNaN(new Date(expiry.atMs).getTime())) return undefined;
+  return `expiry-date="${httpDate(expiry.atMs)}", rule-id="${encodeURIComponent(expiry.ruleId.toWellFormed())}"`;
 }
 
 function midnightOf(date: string): number {

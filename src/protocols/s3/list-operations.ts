@@ -1,6 +1,8 @@
 /**
  * Listings: objects (both versions of the operation), object versions, and multipart uploads.
  * Source  "ListObjectsV2", "ListObjects", "ListObjectVersions" and "ListMultipartUploads" of the Amazon S3 API reference.
+ *
+ * L1. The pages of a listing have each entry once, in the order of UTF-8 bytes, for every page size.
  */
 import type { Checksum, ObjectInfo, ObjectPage, ObjectStore, ObjectVersion } from "../../fs/objects/object-store.ts";
 import { ownerXml } from "./acl.ts";
@@ -81,9 +83,9 @@ export async function listObjectsV2({ store }: S3Parts, request: S3Request): Pro
 }
 
 /** The token is opaque to clients, and base64 keeps it whole in a URL. */
-const tokenOf = (next: string): string => Buffer.from(next).toString("base64url");
+export const tokenOf = (next: string): string => Buffer.from(next).toString("base64url");
 
-function readToken(token: string): string {
+export function readToken(token: string): string {
   const text = Buffer.from(token, "base64url").toString();
   if (token === "" || tokenOf(text) !== token) {
     throw new S3Error("InvalidArgument", "The continuation token provided is incorrect");

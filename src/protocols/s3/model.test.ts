@@ -15,8 +15,23 @@ import { S3Service } from "./s3-service.ts";
 import { childrenOf, readXml, requiredText, textOf } from "./xml-reader.ts";
 
 /** Keys that lie inside each other, and sort differently as text and as bytes. */
-const keys = ["a", "a/", "a/b", "a/b/c", "a b", "b", "é", "\u{1f600}", "￿", "../a", "%2F"];
-const body = fc.string({ maxLength: 30 });
+const keys = [
+  "a",
+  "a/",
+  "a/b",
+  "a/b/c",
+  "a b",
+  "b",
+  "é",
+  "\u{1f600}",
+  "￿",
+  "../a",
+  "%2F",
+  "猫/é",
+  "\u{1f600}/a",
+  "a+b",
+];
+const body = fc.string({ maxLength: 15, unit: fc.constantFrom("a", "\n", "\0", "é", "猫", "\u{1f600}") });
 
 type Step =
   | {
@@ -87,8 +102,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     weight: 2,
     arbitrary: fc.record({
       type: fc.constant("list" as const),
-      prefix: fc.constantFrom("", "a", "a/", "é", "x"),
-      delimiter: fc.constantFrom("", "/", "b"),
+      prefix: fc.constantFrom("", "a", "a/", "é", "x", "猫/"),
+      delimiter: fc.constantFrom("", "/", "b", "é"),
       limit: fc.integer({ min: 1, max: 5 }),
       version: fc.constantFrom(1 as const, 2 as const),
     }),
@@ -102,6 +117,7 @@ interface Result {
   readonly status: number;
   readonly code: string | undefined;
   readonly headers: NonNullable<S3Answer["headers"]>;
+  /** XML as it is; an object with one character for each byte. */
   readonly text: string;
 }
 
@@ -139,6 +155,7 @@ class Rig {
       body: source,
       address: "127.0.0.1",
       isLocal: true,
+      isSecure: false,
     };
     const answer = await this.#world.until(this.#service.answer(raw));
     if (answer instanceof S3Error)

@@ -1,8 +1,11 @@
 /**
  * Uploads in parts: parts arrive in any order and from several connections, and become one object at the end.
  * Source  "Uploading and copying objects using multipart upload" of the Amazon S3 user guide.
+ *
+ * P1. An upload is completed only if the size and checksum that the client announces are those of all chosen parts.
  */
 import {
+  type BucketSettings,
   type Checksum,
   type ChosenPart,
   type ObjectStore,
@@ -11,7 +14,7 @@ import {
   type UploadName,
 } from "../../fs/objects/object-store.ts";
 import { ownerXml } from "./acl.ts";
-import { attributesOf, checkHeaders } from "./attributes.ts";
+import { attributesOf } from "./attributes.ts";
 import { receiveText } from "./body.ts";
 import {
   announcedChecksum,
@@ -23,10 +26,12 @@ import {
   namedAlgorithm,
   typeText,
 } from "./checksums.ts";
-import { bareEtag, writeConditions } from "./conditions.ts";
+import { bareEtag, requiredTime, writeConditions } from "./conditions.ts";
+import { expirationOf } from "./lifecycle.ts";
 import { PARTS_MAX, PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
 import { S3Error } from "./s3-error.ts";
 import {
+  locationOf,
   nameOf,
   noContent,
   numberIn,
@@ -36,7 +41,7 @@ import {
   versionText,
   xmlAnswer,
 } from "./s3-request.ts";
-import { childrenOf, numberOf, readXml, requiredText, textOf } from "./xml-reader.ts";
+import { childrenOf, numberOf, onlyChildren, readXml, requiredText, textOf } from "./xml-reader.ts";
 import { element, field, quoted, xmlDocument, xmlTime } from "./xml-writer.ts";
 
 /** Enough for 10,000 parts, each with an ETag, a checksum and line breaks. */
@@ -44,6 +49,10 @@ const COMPLETION_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Ours are shorter. A very long one would not fit into a key of the database. */
 const UPLOAD_ID_MAX = 128;
+
+const checksumFields = Object.values(checksumNames).map((name) => `Checksum${name}`);
+/** Some clients send back whole entries of ListParts. The ETag already identifies the part. */
+const partFields = ["PartNumber", "ETag", "Size", "LastModified", ...checksumFields];
 
 export function uploadOf({ bucket, key, query }: S3Request): UploadName {
   const uploadId = query.get("uploadId") ?? "";
@@ -60,7 +69,6 @@ export function partNumberOf({ query }: S3Request): number {
 
 export async function createMultipartUpload({ store }: S3Parts, request: S3Request): Promise<S3Answer> {
   const { bucket, key, caller, headers } = request;
-  checkHeaders(request);
   const checksum = uploadChecksum(headers);
   const uploadId = await store.startUpload(
     { bucket, key },
@@ -126,7 +134,11 @@ export async function uploadPart(parts: S3Parts, request: S3Request): Promise<S3
   };
 }
 
-export async function completeMultipartUpload({ store, kernels }: S3Parts, request: S3Request): Promise<S3Answer> {
+export async function completeMultipartUpload(
+  { store, kernels }: S3Parts,
+  request: S3Request,
+  settings?: BucketSettings,
+): Promise<S3Answer> {
   const { bucket, key, headers } = request;
   const root = await readXml(
     await receiveText(kernels, withoutChecksums(request), COMPLETION_BYTES_MAX),
@@ -135,9 +147,11 @@ export async function completeMultipartUpload({ store, kernels }: S3Parts, reque
   const listed = childrenOf(root, "Part");
   if (listed.length === 0 || listed.length > PARTS_MAX) throw new S3Error("MalformedXML");
   const chosen: ChosenPart[] = listed.map((part) => {
-    const checksum = Object.values(checksumNames)
-      .map((name) => textOf(part, `Checksum${name}`))
-      .find((value) => value !== undefined);
+    onlyChildren(part, partFields);
+    const [checksum, second] = checksumFields
+      .flatMap((name) => textOf(part, name) ?? [])
+      .filter((value) => value !== "");
+    if (second !== undefined) throw new S3Error("InvalidRequest", "A part may have only one checksum");
     const partNumber = numberOf(part, "PartNumber", 1);
     if (partNumber === undefined || partNumber > PARTS_MAX)
       throw new S3Error("InvalidArgument", "PartNumber must be from 1 to 10000");
@@ -145,23 +159,35 @@ export async function completeMultipartUpload({ store, kernels }: S3Parts, reque
   });
   const size = headers["x-amz-mp-object-size"];
   if (size !== undefined) await checkSize(store, uploadOf(request), chosen, Number(size));
+  const type = headers["x-amz-checksum-type"];
+  if (type !== undefined) await checkType(store, uploadOf(request), type);
   const announced = announcedWhole(headers);
   const result = await store.completeUpload(uploadOf(request), chosen, {
     ...writeConditions(headers),
     ...(announced === undefined ? {} : { checksum: announced }),
   });
+  // Only the stored object has the tags and the size that lifecycle rules look at. The header is optional.
+  const stored = settings?.lifecycle.length === 0 ? undefined : await store.get({ bucket, key }).catch(() => undefined);
+  const expiration = stored?.info.etag === result.etag ? expirationOf(stored.info, settings) : undefined;
   return xmlAnswer(
     xmlDocument(
       "CompleteMultipartUploadResult",
-      field("Location", `http://${headers["host"] ?? ""}/${bucket}/${key}`),
+      field("Location", locationOf(request)),
       field("Bucket", bucket),
       field("Key", key),
       quoted("ETag", result.etag),
       checksumField(result.checksum),
       field("ChecksumType", result.checksum === undefined ? undefined : typeText(result.checksum.type)),
     ),
-    { "x-amz-version-id": versionText(result.versionId) },
+    { "x-amz-version-id": versionText(result.versionId), "x-amz-expiration": expiration },
   );
+}
+
+/** Fails with BadDigest if the upload was started with another checksum type. */
+async function checkType(store: ObjectStore, upload: UploadName, expected: string): Promise<void> {
+  const page = await store.listParts(upload, { after: PARTS_MAX, limit: 1 }).catch(whenOver);
+  if (page === undefined || expected.toUpperCase() === typeText(page.upload.checksum?.type ?? "full-object")) return;
+  throw new S3Error("BadDigest", `The upload was not started with the checksum type ${expected}`);
 }
 
 /** Fails with InvalidRequest if the chosen parts do not have the size that the client expects. */
@@ -193,7 +219,8 @@ function whenOver(error: unknown): undefined {
 
 /** The checksum of the whole object, if the client has announced one. A composite one ends in `-` and the number of parts. */
 function announcedWhole(headers: S3Request["headers"]): Checksum | undefined {
-  const algorithm = checksumAlgorithms.find((one) => headers[`x-amz-checksum-${one}`] !== undefined);
+  const [algorithm, second] = checksumAlgorithms.filter((one) => headers[`x-amz-checksum-${one}`] !== undefined);
+  if (second !== undefined) throw new S3Error("InvalidRequest", "Expecting a single x-amz-checksum- header");
   const value = headers[`x-amz-checksum-${algorithm ?? ""}`];
   if (algorithm === undefined || value === undefined) return undefined;
   const [, digest = ""] = /^(.*?)(?:-\d+)?$/.exec(value) ?? [];
@@ -210,6 +237,12 @@ function withoutChecksums(request: S3Request): S3Request {
 }
 
 export async function abortMultipartUpload({ store }: S3Parts, request: S3Request): Promise<S3Answer> {
+  const initiated = request.headers["x-amz-if-match-initiated-time"];
+  if (initiated !== undefined) {
+    const second = Math.floor(requiredTime(initiated) / 1_000);
+    const { upload } = await store.listParts(uploadOf(request), { after: PARTS_MAX, limit: 1 });
+    if (Math.floor(upload.startedMs / 1_000) !== second) throw new S3Error("PreconditionFailed");
+  }
   await store.abortUpload(uploadOf(request));
   return noContent;
 }

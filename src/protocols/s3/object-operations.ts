@@ -1,13 +1,21 @@
 /** Objects: writing, reading, deleting, and their tags and access control lists. Copies are in `copy-operations.ts`. */
 import type { Content } from "../../fs/contents/content-store.ts";
 import type { Mutable } from "../../fs/objects/object-row.ts";
-import { type NewObject, type ObjectInfo, Refusal } from "../../fs/objects/object-store.ts";
+import type { BucketSettings, Checksum, NewObject, ObjectInfo } from "../../fs/objects/object-store.ts";
 import { aclDocument, cannedAcl, readAcl } from "./acl.ts";
-import { attributesOf, checkHeaders, objectHeaders } from "./attributes.ts";
-import { declaredLength, type ReceivedBody, receiveBody, type ReceiveOptions, receiveText } from "./body.ts";
+import { attributesOf, objectHeaders } from "./attributes.ts";
+import {
+  declaredLength,
+  type ReceivedBody,
+  receiveBody,
+  type ReceiveOptions,
+  receiveOptionalText,
+  receiveText,
+} from "./body.ts";
 import { checksumField, checksumHeaders, typeText } from "./checksums.ts";
 import { type ByteRange, rangeOf, readConditions, writeConditions } from "./conditions.ts";
 import { httpDate } from "./http-date.ts";
+import { expirationOf } from "./lifecycle.ts";
 import { S3Error } from "./s3-error.ts";
 import {
   noContent,
@@ -45,13 +53,12 @@ export async function storeBody(
   }
 }
 
-export async function putObject(parts: S3Parts, request: S3Request): Promise<S3Answer> {
+export async function putObject(parts: S3Parts, request: S3Request, settings?: BucketSettings): Promise<S3Answer> {
   const { bucket, key, headers } = request;
-  checkHeaders(request);
   const { headers: kept, metadata, tags, acl } = attributesOf(request);
   const { conditions } = writeConditions(headers);
   const { content, received } = await storeBody(parts, request, { bytesMax: PUT_BYTES_MAX });
-  const { checksum } = received;
+  const { checksum, byteCount } = received;
   const object: Mutable<NewObject> = { bucket, key, content, etag: received.md5, headers: kept, metadata, tags };
   if (acl !== undefined) object.acl = acl;
   if (conditions !== undefined) object.conditions = conditions;
@@ -62,12 +69,13 @@ export async function putObject(parts: S3Parts, request: S3Request): Promise<S3A
     headers: {
       etag: `"${result.etag}"`,
       "x-amz-version-id": versionText(result.versionId),
+      "x-amz-expiration": expirationOf({ key, tags, byteCount, modifiedMs: result.modifiedMs }, settings),
       ...checksumHeaders(checksum),
     },
   };
 }
 
-export async function getObject({ store }: S3Parts, request: S3Request): Promise<S3Answer> {
+export async function getObject({ store }: S3Parts, request: S3Request, settings?: BucketSettings): Promise<S3Answer> {
   const { bucket, key, query, headers, method } = request;
   const conditions = readConditions(headers);
   const options = query.size === 0 ? { conditions } : { ...versionOf(query), conditions };
@@ -79,10 +87,13 @@ export async function getObject({ store }: S3Parts, request: S3Request): Promise
   const range = part === undefined ? rangeOf(headers, info) : partRange(info, part);
   const { from, to } = range ?? { from: 0, to: info.byteCount };
   const isWhole = to - from === info.byteCount;
-  const shown = isWhole ? info : withoutChecksum(info); // a checksum of the whole would not fit the part
+  const shown = isWhole && part === undefined ? info : withChecksumOf(info, { part, isWhole });
   const status = range === undefined ? 200 : 206;
   const out = objectHeaders(shown, request);
-  if (/html|xml|svg/i.test(info.headers["content-type"] ?? "")) out["content-security-policy"] = SANDBOX;
+  out["content-security-policy"] = SANDBOX;
+  out["x-content-type-options"] = "nosniff";
+  const expiration = expirationOf(info, settings);
+  if (expiration !== undefined && !query.has("versionId")) out["x-amz-expiration"] = expiration;
   out["content-length"] = String(to - from);
   if (range !== undefined && info.byteCount > 0) out["content-range"] = `bytes ${from}-${to - 1}/${info.byteCount}`;
   if (part !== undefined && info.partSizes !== undefined) out["x-amz-mp-parts-count"] = String(info.partSizes.length);
@@ -94,13 +105,25 @@ export async function getObject({ store }: S3Parts, request: S3Request): Promise
 }
 
 /**
- * A page in a bucket has the same origin as the console and the HTTP API, which ask for no password. In a sandbox its scripts run, but as those of an
- * origin of their own, which this port refuses.
+ * An object has the same origin as the console and the HTTP API, which ask for no password. In a sandbox its scripts run in
+ * an opaque origin, which this port rejects. Every object gets it: browsers also render types that do not look like HTML.
  */
 const SANDBOX = "sandbox allow-scripts allow-forms allow-popups allow-downloads";
 
-function withoutChecksum({ checksum: _, ...info }: ObjectInfo): ObjectInfo {
-  return info;
+/** The checksum of the whole object does not fit a range. A part has its own. */
+function withChecksumOf(
+  info: ObjectInfo,
+  { part, isWhole }: { readonly part: number | undefined; readonly isWhole: boolean },
+): ObjectInfo {
+  const { checksum: whole, ...rest } = info;
+  const checksum = (part === undefined ? undefined : partChecksum(info, part)) ?? (isWhole ? whole : undefined);
+  return checksum === undefined ? rest : { ...rest, checksum };
+}
+
+/** Undefined also for a copy that has a checksum of another algorithm than the upload of its source. */
+function partChecksum({ checksum, partChecksums }: ObjectInfo, part: number): Checksum | undefined {
+  const [algorithm, value = ""] = partChecksums?.[part - 1]?.split(":") ?? [];
+  return checksum !== undefined && algorithm === checksum.algorithm ? { ...checksum, value } : undefined;
 }
 
 /** An object that was not uploaded in parts has one. */
@@ -139,7 +162,7 @@ export async function getObjectAttributes({ store }: S3Parts, request: S3Request
       ...(wanted.has("Checksum") && checksum !== undefined
         ? [element("Checksum", checksumField(checksum), field("ChecksumType", typeText(checksum.type)))]
         : []),
-      ...(wanted.has("ObjectParts") && partSizes !== undefined ? [partsXml(partSizes, headers)] : []),
+      ...(wanted.has("ObjectParts") && partSizes !== undefined ? [partsXml(info, partSizes, headers)] : []),
       ...(wanted.has("StorageClass") ? [field("StorageClass", "STANDARD")] : []),
       ...(wanted.has("ObjectSize") ? [field("ObjectSize", info.byteCount)] : []),
     ]),
@@ -148,7 +171,7 @@ export async function getObjectAttributes({ store }: S3Parts, request: S3Request
 }
 
 /** Pages of parts, which headers choose. */
-function partsXml(sizes: readonly number[], headers: S3Request["headers"]): Xml {
+function partsXml(info: ObjectInfo, sizes: readonly number[], headers: S3Request["headers"]): Xml {
   const numberOf = (name: string, usual: number): number =>
     numberIn(new Map([[name, headers[name] ?? ""]]), name, { min: 0, max: 2 ** 31 - 1 }) ?? usual;
   const after = numberOf("x-amz-part-number-marker", 0);
@@ -161,7 +184,14 @@ function partsXml(sizes: readonly number[], headers: S3Request["headers"]): Xml 
     field("NextPartNumberMarker", after + shown.length),
     field("MaxParts", limit),
     field("IsTruncated", after + shown.length < sizes.length),
-    shown.map((size, i) => element("Part", field("PartNumber", after + i + 1), field("Size", size))),
+    shown.map((size, i) =>
+      element(
+        "Part",
+        field("PartNumber", after + i + 1),
+        field("Size", size),
+        checksumField(partChecksum(info, after + i + 1)),
+      ),
+    ),
   );
 }
 
@@ -189,19 +219,18 @@ export async function getObjectAcl({ store }: S3Parts, { bucket, key, query }: S
   return xmlAnswer(aclDocument(owner, info.acl), { "x-amz-version-id": versionText(info.versionId) });
 }
 
-export async function putObjectAcl({ store, kernels }: S3Parts, request: S3Request): Promise<S3Answer> {
+export async function putObjectAcl(parts: S3Parts, request: S3Request): Promise<S3Answer> {
   const { bucket, key, query } = request;
-  const acl = await aclOfRequest(kernels, request);
-  const { versionId } = await store.setAttributes({ bucket, key }, { acl }, versionOf(query));
+  const acl = await aclOfRequest(parts, request);
+  const { versionId } = await parts.store.setAttributes({ bucket, key }, { acl }, versionOf(query));
   return { status: 200, headers: { "x-amz-version-id": versionText(versionId) } };
 }
 
 /** The ACL stands in a header or in the body. */
-export async function aclOfRequest(kernels: S3Parts["kernels"], request: S3Request): Promise<string> {
-  return cannedAcl(request) ?? (await readAcl(await receiveText(kernels, request, XML_BYTES_MAX)));
-}
-
-/** Whether the object is not there, for a caller that may not see the names of the bucket. */
-export function isMissing(error: unknown): boolean {
-  return error instanceof Refusal && ["no-such-object", "is-delete-marker"].includes(error.reason);
+export async function aclOfRequest({ store, kernels }: S3Parts, request: S3Request): Promise<string> {
+  const canned = cannedAcl(request);
+  const text = await receiveOptionalText(kernels, request, XML_BYTES_MAX);
+  if (canned === undefined) return await readAcl(text, (await store.bucket(request.bucket)).owner);
+  if (text === "") return canned;
+  throw new S3Error("InvalidRequest", "An ACL may be in the header x-amz-acl or in the body, but not in both");
 }

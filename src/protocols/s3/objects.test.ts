@@ -9,7 +9,7 @@ let client: s3.S3Client;
 const Bucket = "photos";
 
 beforeAll(async () => {
-  rig = await S3Rig.open();
+  rig = await S3Rig.open({ domains: ["localhost", "s3.example.com"] });
   client = rig.client();
   await client.send(new s3.CreateBucketCommand({ Bucket }));
 });

@@ -4,7 +4,8 @@
  * The first row that fits a request is its operation: the method, whether it has a bucket and a key, and each named parameter of the query or
  * header. So rows with parameters stand before the one without.
  */
-import type { Action } from "../../access/users.ts";
+import type { BucketSettings } from "../../fs/objects/object-store.ts";
+import type { S3Action } from "./actions.ts";
 import * as buckets from "./bucket-operations.ts";
 import { copyObject, uploadPartCopy } from "./copy-operations.ts";
 import { listMultipartUploads, listObjects, listObjectsV2, listObjectVersions } from "./list-operations.ts";
@@ -16,6 +17,7 @@ import {
   uploadPart,
 } from "./multipart-operations.ts";
 import * as objects from "./object-operations.ts";
+import { PATH_STYLE_HINT } from "./s3-address.ts";
 import { S3Error } from "./s3-error.ts";
 import type { S3Answer, S3Parts, S3Request } from "./s3-request.ts";
 
@@ -27,13 +29,10 @@ export interface Operation {
   /** Parameters that the query must have, as `name` or `name=value`. */
   readonly query?: readonly string[];
   readonly header?: string;
-  /** What a policy calls it. With `?versionId` some have a name of their own. */
-  readonly action: `s3:${string}`;
-  readonly versionAction?: `s3:${string}`;
-  /** What the rights of a user call it. */
-  readonly right: Action;
+  /** The permission that it needs. */
+  readonly action: S3Action;
   /** Absent: `s3-service.ts` carries it out itself, because it needs to know who may do what. */
-  readonly run?: (parts: S3Parts, request: S3Request) => Promise<S3Answer>;
+  readonly run?: (parts: S3Parts, request: S3Request, settings?: BucketSettings) => Promise<S3Answer>;
 }
 
 const service = { on: "service" } as const;
@@ -41,7 +40,7 @@ const bucket = { on: "bucket" } as const;
 const object = { on: "object" } as const;
 
 export const operations: readonly Operation[] = [
-  { name: "ListBuckets", method: "GET", ...service, action: "s3:ListAllMyBuckets", right: "list" },
+  { name: "ListBuckets", method: "GET", ...service, action: "s3:ListAllMyBuckets" },
 
   {
     name: "GetBucketLocation",
@@ -49,7 +48,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["location"],
     action: "s3:GetBucketLocation",
-    right: "list",
     run: buckets.getBucketLocation,
   },
   {
@@ -58,7 +56,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["versioning"],
     action: "s3:GetBucketVersioning",
-    right: "list",
     run: buckets.getBucketVersioning,
   },
   {
@@ -67,7 +64,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["versioning"],
     action: "s3:PutBucketVersioning",
-    right: "manage",
     run: buckets.putBucketVersioning,
   },
   {
@@ -76,7 +72,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["policyStatus"],
     action: "s3:GetBucketPolicyStatus",
-    right: "manage",
     run: buckets.getBucketPolicyStatus,
   },
   {
@@ -85,7 +80,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["policy"],
     action: "s3:GetBucketPolicy",
-    right: "manage",
     run: buckets.getBucketPolicy,
   },
   {
@@ -94,7 +88,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["policy"],
     action: "s3:PutBucketPolicy",
-    right: "manage",
     run: buckets.putBucketPolicy,
   },
   {
@@ -103,7 +96,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["policy"],
     action: "s3:DeleteBucketPolicy",
-    right: "manage",
     run: buckets.deleteBucketPolicy,
   },
   {
@@ -112,7 +104,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["cors"],
     action: "s3:GetBucketCORS",
-    right: "manage",
     run: buckets.getBucketCors,
   },
   {
@@ -121,7 +112,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["cors"],
     action: "s3:PutBucketCORS",
-    right: "manage",
     run: buckets.putBucketCors,
   },
   {
@@ -130,7 +120,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["cors"],
     action: "s3:PutBucketCORS",
-    right: "manage",
     run: buckets.deleteBucketCors,
   },
   {
@@ -139,7 +128,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["acl"],
     action: "s3:GetBucketAcl",
-    right: "manage",
     run: buckets.getBucketAcl,
   },
   {
@@ -148,7 +136,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["acl"],
     action: "s3:PutBucketAcl",
-    right: "manage",
     run: buckets.putBucketAcl,
   },
   {
@@ -157,7 +144,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["tagging"],
     action: "s3:GetBucketTagging",
-    right: "manage",
     run: buckets.getBucketTagging,
   },
   {
@@ -166,7 +152,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["tagging"],
     action: "s3:PutBucketTagging",
-    right: "manage",
     run: buckets.putBucketTagging,
   },
   {
@@ -175,7 +160,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["tagging"],
     action: "s3:PutBucketTagging",
-    right: "manage",
     run: buckets.deleteBucketTagging,
   },
   {
@@ -184,7 +168,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["lifecycle"],
     action: "s3:GetLifecycleConfiguration",
-    right: "manage",
     run: buckets.getBucketLifecycle,
   },
   {
@@ -193,7 +176,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["lifecycle"],
     action: "s3:PutLifecycleConfiguration",
-    right: "manage",
     run: buckets.putBucketLifecycle,
   },
   {
@@ -202,7 +184,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["lifecycle"],
     action: "s3:PutLifecycleConfiguration",
-    right: "manage",
     run: buckets.deleteBucketLifecycle,
   },
 
@@ -212,7 +193,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["versions"],
     action: "s3:ListBucketVersions",
-    right: "list",
     run: listObjectVersions,
   },
   {
@@ -221,7 +201,6 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["uploads"],
     action: "s3:ListBucketMultipartUploads",
-    right: "list",
     run: listMultipartUploads,
   },
   {
@@ -230,17 +209,15 @@ export const operations: readonly Operation[] = [
     ...bucket,
     query: ["list-type=2"],
     action: "s3:ListBucket",
-    right: "list",
     run: listObjectsV2,
   },
-  { name: "ListObjects", method: "GET", ...bucket, action: "s3:ListBucket", right: "list", run: listObjects },
-  { name: "HeadBucket", method: "HEAD", ...bucket, action: "s3:ListBucket", right: "list", run: buckets.headBucket },
+  { name: "ListObjects", method: "GET", ...bucket, action: "s3:ListBucket", run: listObjects },
+  { name: "HeadBucket", method: "HEAD", ...bucket, action: "s3:ListBucket", run: buckets.headBucket },
   {
     name: "CreateBucket",
     method: "PUT",
     ...bucket,
     action: "s3:CreateBucket",
-    right: "manage",
     run: buckets.createBucket,
   },
   {
@@ -248,11 +225,10 @@ export const operations: readonly Operation[] = [
     method: "DELETE",
     ...bucket,
     action: "s3:DeleteBucket",
-    right: "manage",
     run: buckets.deleteBucket,
   },
-  { name: "DeleteObjects", method: "POST", ...bucket, query: ["delete"], action: "s3:DeleteObject", right: "delete" },
-  { name: "PostObject", method: "POST", ...bucket, action: "s3:PutObject", right: "write" },
+  { name: "DeleteObjects", method: "POST", ...bucket, query: ["delete"], action: "s3:DeleteObject" },
+  { name: "PostObject", method: "POST", ...bucket, action: "s3:PutObject" },
 
   {
     name: "GetObjectTagging",
@@ -260,8 +236,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["tagging"],
     action: "s3:GetObjectTagging",
-    versionAction: "s3:GetObjectVersionTagging",
-    right: "read",
     run: objects.getObjectTagging,
   },
   {
@@ -270,8 +244,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["tagging"],
     action: "s3:PutObjectTagging",
-    versionAction: "s3:PutObjectVersionTagging",
-    right: "write",
     run: objects.putObjectTagging,
   },
   {
@@ -280,8 +252,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["tagging"],
     action: "s3:DeleteObjectTagging",
-    versionAction: "s3:DeleteObjectVersionTagging",
-    right: "write",
     run: objects.deleteObjectTagging,
   },
   {
@@ -290,8 +260,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["acl"],
     action: "s3:GetObjectAcl",
-    versionAction: "s3:GetObjectVersionAcl",
-    right: "manage",
     run: objects.getObjectAcl,
   },
   {
@@ -300,8 +268,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["acl"],
     action: "s3:PutObjectAcl",
-    versionAction: "s3:PutObjectVersionAcl",
-    right: "manage",
     run: objects.putObjectAcl,
   },
   {
@@ -310,8 +276,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["attributes"],
     action: "s3:GetObject",
-    versionAction: "s3:GetObjectVersion",
-    right: "read",
     run: objects.getObjectAttributes,
   },
   {
@@ -320,7 +284,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["uploadId"],
     action: "s3:ListMultipartUploadParts",
-    right: "write",
     run: listParts,
   },
   {
@@ -329,7 +292,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["uploads"],
     action: "s3:PutObject",
-    right: "write",
     run: createMultipartUpload,
   },
   {
@@ -339,7 +301,6 @@ export const operations: readonly Operation[] = [
     query: ["partNumber", "uploadId"],
     header: "x-amz-copy-source",
     action: "s3:PutObject",
-    right: "write",
     run: uploadPartCopy,
   },
   {
@@ -348,7 +309,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["partNumber", "uploadId"],
     action: "s3:PutObject",
-    right: "write",
     run: uploadPart,
   },
   {
@@ -357,7 +317,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["uploadId"],
     action: "s3:PutObject",
-    right: "write",
     run: completeMultipartUpload,
   },
   {
@@ -366,7 +325,6 @@ export const operations: readonly Operation[] = [
     ...object,
     query: ["uploadId"],
     action: "s3:AbortMultipartUpload",
-    right: "write",
     run: abortMultipartUpload,
   },
   {
@@ -375,17 +333,14 @@ export const operations: readonly Operation[] = [
     ...object,
     header: "x-amz-copy-source",
     action: "s3:PutObject",
-    right: "write",
     run: copyObject,
   },
-  { name: "PutObject", method: "PUT", ...object, action: "s3:PutObject", right: "write", run: objects.putObject },
+  { name: "PutObject", method: "PUT", ...object, action: "s3:PutObject", run: objects.putObject },
   {
     name: "GetObject",
     method: "GET",
     ...object,
     action: "s3:GetObject",
-    versionAction: "s3:GetObjectVersion",
-    right: "read",
     run: objects.getObject,
   },
   {
@@ -393,8 +348,6 @@ export const operations: readonly Operation[] = [
     method: "HEAD",
     ...object,
     action: "s3:GetObject",
-    versionAction: "s3:GetObjectVersion",
-    right: "read",
     run: objects.getObject,
   },
   {
@@ -402,8 +355,6 @@ export const operations: readonly Operation[] = [
     method: "DELETE",
     ...object,
     action: "s3:DeleteObject",
-    versionAction: "s3:DeleteObjectVersion",
-    right: "delete",
     run: objects.deleteObject,
   },
 ];
@@ -431,6 +382,15 @@ export const laterFeatures: Readonly<Record<string, string>> = {
   torrent: "torrents",
   renameObject: "renaming",
   session: "directory buckets",
+  "default-storage-class": "storage classes",
+  abac: "attribute-based access control",
+  annotation: "object annotations",
+  part: "GetPart",
+  metadataConfiguration: "metadata tables",
+  metadataTable: "metadata tables",
+  metadataAnnotationTable: "metadata tables",
+  metadataInventoryTable: "metadata tables",
+  metadataJournalTable: "metadata tables",
 };
 
 /** By method and what they are about: `PUT object`. */
@@ -449,10 +409,8 @@ const allOperations = byKind(operations);
 /** Those that a request without a query can mean. */
 const plainOperations = byKind(operations.filter(({ query = [] }) => query.length === 0));
 
-/** Fails with NotImplemented, MethodNotAllowed, InvalidArgument. */
+/** Fails with MethodNotAllowed. `request-checks.ts` looks at the other parameters. */
 export function operationOf({ method, bucket, key, query, headers }: S3Request): Operation {
-  const later = query.size === 0 ? undefined : Object.keys(laterFeatures).find((name) => query.has(name));
-  if (later !== undefined) throw new S3Error("NotImplemented", `Althing has no ${laterFeatures[later] ?? later} yet`);
   const on = bucket === "" ? "service" : key === "" ? "bucket" : "object";
   const found = (query.size === 0 ? plainOperations : allOperations)[on].get(method)?.find(
     (one) =>
@@ -462,18 +420,6 @@ export function operationOf({ method, bucket, key, query, headers }: S3Request):
         return query.has(name) && (value === undefined || query.get(name) === value);
       }),
   );
-  if (found === undefined) throw new S3Error("MethodNotAllowed");
-  if (query.size > 0 && (method === "PUT" || method === "DELETE")) refuseOtherSubject(found, query);
-  return found;
-}
-
-/** Parameters that say what a request is about, if that is not the bucket or object itself. */
-const subjects: ReadonlySet<string> = new Set(operations.flatMap(({ query = [] }) => query));
-
-/** `DELETE /photos/a?acl` must not delete the object, and a part without its number must not replace it. */
-function refuseOtherSubject({ query: own = [] }: Operation, query: S3Request["query"]): void {
-  const other = [...query.keys()].find((name) => subjects.has(name) && !own.includes(name));
-  if (other === undefined) return;
-  if (other !== "partNumber" && other !== "uploadId") throw new S3Error("MethodNotAllowed");
-  throw new S3Error("InvalidArgument", "A part is sent with PUT, and needs both partNumber and uploadId");
+  if (found !== undefined) return found;
+  throw new S3Error("MethodNotAllowed", on === "service" ? `${method} needs a bucket. ${PATH_STYLE_HINT}` : undefined);
 }

@@ -1,5 +1,8 @@
 import { expect, test } from "vitest";
 import { firstSettings } from "../../fs/objects/bucket-table.ts";
+import { ObjectWorld } from "../../fs/testing/object-world.ts";
+import { rawCall, S3Rig } from "../testing/s3-rig.ts";
+import { SAMPLE_PATH, sampleBucket } from "../testing/s3-samples.ts";
 import { isAllowed } from "./permission.ts";
 
 test("R3: a file that a policy denies is denied in every snapshot", async () => {
@@ -7,16 +10,49 @@ test("R3: a file that a policy denies is denied in every snapshot", async () => 
   const deny = { Effect: "Deny", Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::photos/a/secret/*" };
   const policy = JSON.stringify({ Version: "2012-10-17", Statement: [deny] });
   const mayRead = (key: string): boolean | Promise<boolean> =>
-    isAllowed({
-      caller: { type: "user", user: { name: "ada", isAdmin: false, rights } },
-      action: "s3:GetObject",
-      right: "read",
-      bucket: "photos",
-      key,
-      facts: () => new Map(),
-      settings: { ...firstSettings, documents: { policy } },
-    });
+    isAllowed(
+      new ObjectWorld().store,
+      {
+        caller: { type: "user", user: { name: "ada", isAdmin: false, rights } },
+        ...{ address: "", isSecure: false, headers: {}, nowMs: 0 },
+      },
+      { action: "s3:GetObject", bucket: "photos", key },
+      { ...firstSettings, documents: { policy } },
+    );
   const paths = ["a/secret/b", ".snapshot/x/a/secret/b", "a/.snapshot/x/secret/b", "a/secret/.snapshot/x/b"];
   for (const path of [...paths, ".snapshot/.snapshot/a/secret/b"]) expect(await mayRead(path), path).toBe(false);
   for (const path of ["a/b", ".snapshot/x/a/b", "a/.snapshot/secret/b"]) expect(await mayRead(path), path).toBe(true);
+});
+
+test("R4: a condition sees the values that the action uses, however the request spells them", async () => {
+  const rig = await S3Rig.open();
+  const { bucket } = await sampleBucket(rig.store);
+  const path = `/${bucket}/${SAMPLE_PATH}`;
+  const key = await rig.addUser({
+    name: "bo",
+    isAdmin: false,
+    rights: [{ actions: ["read", "write"], bucket, prefix: "" }],
+  });
+  const rule = (Effect: string, Action: string, Condition: object): object => ({
+    Effect,
+    Principal: "*",
+    Action,
+    Resource: `arn:aws:s3:::${bucket}/*`,
+    Condition,
+  });
+  const Statement = [
+    rule("Allow", "s3:GetObject", { StringEquals: { "s3:prefix": "open" } }),
+    rule("Deny", "s3:PutObject", { StringLike: { "s3:x-amz-copy-source": `${bucket}/dir/猫*` } }),
+  ];
+  await rig.store.changeBucket(bucket, (settings) => ({
+    ...settings,
+    documents: { policy: JSON.stringify({ Statement }) },
+  }));
+  expect((await rawCall(rig.endpoint, { path: `${path}?prefix=open` })).status).toBe(403);
+  for (const source of [path, path.slice(1), path.replace("dir/", "%64ir%2f"), `${path}?versionId=null`]) {
+    const copy = { method: "PUT", path: `/${bucket}/copy`, key, headers: { "x-amz-copy-source": source } };
+    expect((await rawCall(rig.endpoint, copy)).status, source).toBe(403);
+  }
+  expect((await rawCall(rig.endpoint, { method: "PUT", path: `/${bucket}/copy`, key })).status).toBe(200);
+  await rig.close();
 });

@@ -1,63 +1,146 @@
 /**
- * Whether a caller may do something: by the rights of the user, the policy of the bucket, and canned ACLs.
+ * Decides whether a caller may perform an action, from the user's rights, the bucket policy and canned ACLs. S3 and the
+ * file API both call it.
  *
- * R1. Without a right, a policy or an ACL that allows it, everything is refused.
- * R2. A `Deny` of the policy is stronger than a right. Only administrators may do everything, or a wrong policy could lock out everybody.
- * R3. A `Deny` for a file is also one for the file in snapshots, which has another path there.
+ * R1. A request is denied unless a right, a policy or an ACL allows it.
+ * R2. A `Deny` in the policy overrides a right. Administrators are exempt, so that they can repair a wrong policy.
+ * R3. A `Deny` for a file also applies to the file in snapshots, where it has another path.
+ * R4. A condition sees only values that the action uses. Adding `?prefix=` to a download satisfies no condition.
  */
-import { hasRight, type Action } from "../../access/users.ts";
-import type { BucketSettings } from "../../fs/objects/object-store.ts";
+import { hasRight } from "../../access/users.ts";
+import type { BucketSettings, ObjectStore } from "../../fs/objects/object-store.ts";
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
+import type { HttpClient } from "../http/trusted-proxies.ts";
 import { aclGrants } from "./acl.ts";
-import { type BucketPolicy, type PolicyFacts, parsePolicy } from "./policy.ts";
-import type { Caller, S3Request } from "./s3-request.ts";
+import { type S3Action, s3Actions } from "./actions.ts";
+import { isMissing } from "./failure.ts";
+import { type BucketPolicy, parsePolicy } from "./policy.ts";
+import type { PolicyFacts } from "./policy-conditions.ts";
+import type { Caller } from "./s3-request.ts";
 
-export interface Wish {
+/** Who sends a request, and how. */
+export interface RequestContext extends HttpClient {
   readonly caller: Caller;
-  /** As a policy calls it. */
-  readonly action: string;
-  /** As the rights of a user call it. */
-  readonly right: Action;
-  readonly bucket: string;
-  readonly key: string;
-  /** The wish is about all keys that begin with `key`. */
-  readonly isPrefix?: boolean;
-  /** What a listing is limited to: the user needs the right for these names only. */
-  readonly prefix?: string;
-  /** Only asked if there is a policy. */
-  readonly facts: () => PolicyFacts;
-  /** Undefined: the bucket does not exist yet. */
-  readonly settings: BucketSettings | undefined;
-  /** The canned ACL of the object, which is only read if nothing else allows the wish. */
-  readonly objectAcl?: () => Promise<string | undefined>;
+  readonly headers: Readonly<Record<string, string | undefined>>;
+  readonly nowMs: number;
 }
 
-/** A promise only if the ACL of the object has to be read. */
-export function isAllowed(wish: Wish): boolean | Promise<boolean> {
-  const { caller, action, right, bucket, key, settings, isPrefix = false } = wish;
+export interface Access {
+  /** With a `versionId` its action for versions is checked instead. */
+  readonly action: S3Action;
+  readonly bucket: string;
+  /** The key of an object. Empty for actions on the bucket. */
+  readonly key: string;
+  readonly versionId?: string | null | undefined;
+  /** The access is to all keys that begin with `key`. */
+  readonly isPrefix?: boolean | undefined;
+  /** The parameters of a listing. The user needs the right only for its prefix. */
+  readonly listing?: Listing | undefined;
+}
+
+export interface Listing {
+  readonly prefix: string | undefined;
+  readonly delimiter?: string | undefined;
+  readonly maxKeys?: string | undefined;
+}
+
+/** `settings` is undefined if the bucket does not exist yet. Returns a promise only if the object's ACL must be read. */
+export function isAllowed(
+  store: Pick<ObjectStore, "get">,
+  context: RequestContext,
+  access: Access,
+  settings: BucketSettings | undefined,
+): boolean | Promise<boolean> {
+  const { caller } = context;
   if (caller.type === "everybody") return true;
   const user = caller.type === "user" ? caller.user : undefined;
   if (user?.isAdmin === true) return true;
+  const { bucket, key, versionId, listing } = access;
+  const action = versionId === undefined ? access.action : (s3Actions[access.action].version ?? access.action);
   const policy = settings?.documents["policy"];
-  const judge = (path: string): "allow" | "deny" | undefined => {
-    if (policy === undefined) return undefined;
-    const resource = path === "" && !isPrefix ? bucket : `${bucket}/${path}`;
-    return policyOf(policy, bucket).judge({ user: user?.name, action, resource, isPrefix, facts: wish.facts() });
-  };
-  const judgement = judge(key);
-  if (judgement === "deny") return false; // R2
-  if (pathsOutsideSnapshots(key).some((path) => judge(path) === "deny")) return false; // R3
-  if (judgement === "allow" || (user !== undefined && hasRight(user, right, bucket, wish.prefix ?? key))) return true;
-  if (right === "manage") return false;
+  const verdict = policy === undefined ? undefined : judge(policyOf(policy, bucket), context, { ...access, action });
+  if (verdict !== undefined) return verdict === "allow"; // R2
+  const { right, acl } = s3Actions[action];
+  if (user !== undefined && hasRight(user, right, bucket, listing?.prefix ?? key)) return true;
+  if (acl === undefined || (acl === "object-read" && access.isPrefix === true)) return false;
   const isAnonymous = user === undefined;
-  const bucketAcl = settings?.documents["acl"];
-  if (right === "list") return aclGrants(bucketAcl, "READ", isAnonymous);
-  if (right === "write" || right === "delete") return aclGrants(bucketAcl, "WRITE", isAnonymous);
-  return Promise.resolve(wish.objectAcl?.()).then((acl) => aclGrants(acl, "READ", isAnonymous));
+  if (acl !== "object-read") {
+    return aclGrants(settings?.documents["acl"], acl === "bucket-read" ? "READ" : "WRITE", isAnonymous);
+  }
+  return store.get({ bucket, key }, versionId === undefined ? {} : { versionId }).then(
+    ({ info }) => aclGrants(info.acl, "READ", isAnonymous),
+    (error: unknown) => {
+      if (isMissing(error)) return false;
+      throw error;
+    },
+  );
+}
+
+/** Whether a list of buckets shows this one to the caller. */
+export function isBucketVisible(caller: Caller, bucket: string): boolean {
+  if (caller.type !== "user") return caller.type === "everybody";
+  return caller.user.isAdmin || caller.user.rights.some((right) => right.bucket === "*" || right.bucket === bucket);
+}
+
+function judge(policy: BucketPolicy, context: RequestContext, access: Access): "allow" | "deny" | undefined {
+  const { action, bucket, key, isPrefix = false } = access;
+  const user = context.caller.type === "user" ? context.caller.user.name : undefined;
+  const facts = factsOf(context, access);
+  const at = (path: string): "allow" | "deny" | undefined => {
+    const resource = s3Actions[action].on === "object" ? `${bucket}/${path}` : bucket;
+    return policy.judge({ user, action, resource, isPrefix, facts });
+  };
+  return pathsOutsideSnapshots(key).some((path) => at(path) === "deny") ? "deny" : at(key); // R3
+}
+
+/** R4 */
+function factsOf(context: RequestContext, { listing, versionId }: Access): PolicyFacts {
+  const { headers, caller } = context;
+  return (key) => {
+    switch (key) {
+      case "aws:sourceip":
+        return context.address;
+      case "aws:securetransport":
+        return String(context.isSecure);
+      case "aws:currenttime":
+        return new Date(context.nowMs).toISOString();
+      case "aws:referer":
+        return headers["referer"];
+      case "aws:useragent":
+        return headers["user-agent"];
+      case "aws:username":
+        return caller.type === "user" ? caller.user.name : undefined;
+      case "s3:prefix":
+        return listing?.prefix;
+      case "s3:delimiter":
+        return listing?.delimiter;
+      case "s3:max-keys":
+        return listing?.maxKeys;
+      case "s3:versionid":
+        return versionId === null ? "null" : versionId;
+      case "s3:x-amz-copy-source":
+        return canonicalSource(headers["x-amz-copy-source"]);
+      case "s3:x-amz-acl":
+      case "s3:x-amz-metadata-directive":
+      case "s3:x-amz-storage-class":
+      case "s3:x-amz-content-sha256":
+        return headers[key.slice("s3:".length)];
+    }
+  };
+}
+
+/** `bucket/key`, so that another spelling of the same source does not evade a `Deny`. */
+function canonicalSource(header: string | undefined): string | undefined {
+  if (header === undefined) return undefined;
+  try {
+    return decodeURIComponent(header.replace(/\?versionId=.*/, "")).replace(/^\//, "");
+  } catch {
+    return header; // the copy fails with InvalidArgument
+  }
 }
 
 const POLICIES_MAX = 200;
-/** By their texts, because parsing takes longer than a request should. */
+/** Parsed policies by bucket and text, because parsing takes longer than a request should. */
 const policies = new Map<string, BucketPolicy>();
 
 function policyOf(text: string, bucket: string): BucketPolicy {
@@ -70,25 +153,4 @@ function policyOf(text: string, bucket: string): BucketPolicy {
     if (policies.size > POLICIES_MAX && oldest !== undefined) policies.delete(oldest);
   }
   return policy;
-}
-
-/** What conditions of a policy may compare. */
-export function factsOf({ headers, query, caller, address, nowMs }: S3Request): PolicyFacts {
-  const facts = new Map<string, string>([
-    ["aws:sourceip", address],
-    ["aws:securetransport", "false"],
-    ["aws:currenttime", new Date(nowMs).toISOString()],
-  ]);
-  const add = (name: string, value: string | undefined): void => {
-    if (value !== undefined) facts.set(name, value);
-  };
-  add("aws:referer", headers["referer"]);
-  add("aws:useragent", headers["user-agent"]);
-  add("aws:username", caller.type === "user" ? caller.user.name : undefined);
-  for (const name of ["prefix", "delimiter", "max-keys"]) add(`s3:${name}`, query.get(name));
-  add("s3:versionid", query.get("versionId"));
-  for (const name of ["acl", "copy-source", "metadata-directive", "storage-class", "content-sha256"]) {
-    add(`s3:x-amz-${name}`, headers[`x-amz-${name}`]);
-  }
-  return facts;
 }

@@ -2,50 +2,111 @@
  * PostObject: an upload from an HTML form. A server signs a policy, and the browser sends the file to the bucket itself.
  * Source  "POST Object" and "Browser-based uploads using POST" of the Amazon S3 API reference.
  */
-import { attributesOf, checkHeaders } from "./attributes.ts";
+import type { BucketSettings } from "../../fs/objects/object-store.ts";
+import { attributesOf } from "./attributes.ts";
+import { checksumHeaders } from "./checksums.ts";
 import type { FormBody } from "./form-body.ts";
+import { expirationOf } from "./lifecycle.ts";
 import { PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
 import { checkPostPolicy } from "./post-policy.ts";
 import { S3Error } from "./s3-error.ts";
-import { type S3Answer, type S3Parts, type S3Request, versionText, xmlAnswer } from "./s3-request.ts";
+import {
+  headerBytes,
+  locationOf,
+  type S3Answer,
+  type S3Parts,
+  type S3Request,
+  versionText,
+  xmlAnswer,
+} from "./s3-request.ts";
+import { readTags } from "./tags.ts";
 import { field, xmlDocument } from "./xml-writer.ts";
 
-export function isForm({ method, headers }: Pick<S3Request, "method" | "headers">): boolean {
-  return method === "POST" && /^multipart\/form-data\b/i.test(headers["content-type"] ?? "");
+type Fields = ReadonlyMap<string, string>;
+
+/** Whether the request is a PostObject with a form. A page can give any POST this content type, so the target counts too. */
+export function isForm({ method, key, query, headers }: S3Request): boolean {
+  if (method !== "POST" || key !== "" || query.has("delete")) return false;
+  return /^multipart\/form-data\b/i.test(headers["content-type"] ?? "");
 }
 
-/** The key that a form names. The browser puts the file's name in place of `${filename}`. */
-export function keyOfForm(fields: ReadonlyMap<string, string>): string {
+/** Substitutes `${filename}` in all fields. The conditions of the form's policy apply to the result. */
+export function withFileName(fields: Fields): Fields {
+  const name = fields.get("filename") ?? "";
+  const substituted = new Map<string, string>();
+  let growth = 0;
+  for (const [key, value] of fields) {
+    const pieces = key === "filename" ? [value] : value.split("${filename}");
+    growth += (pieces.length - 1) * name.length;
+    if (growth > GROWTH_MAX)
+      throw new S3Error("MalformedPOSTRequest", "The fields are too long with the file name in them");
+    substituted.set(key, pieces.join(name));
+  }
+  return substituted;
+}
+
+const GROWTH_MAX = 64 * 1024;
+
+export function keyOfForm(fields: Fields): string {
   const key = fields.get("key");
   if (key === undefined) throw new S3Error("InvalidArgument", "Bucket POST must contain a field named 'key'");
-  return key.replaceAll("${filename}", () => fields.get("filename") ?? "");
+  return key;
+}
+
+/** Headers that describe the browser and its page. A field cannot replace them. */
+const browserHeaders = ["host", "origin", "referer", "user-agent", "sec-fetch-site", "sec-fetch-dest"];
+
+/** The fields of a form as the headers of the equivalent PutObject. Fails with MalformedXML, InvalidTag. */
+export async function headersOfForm(fields: Fields, sent: S3Request["headers"]): Promise<S3Request["headers"]> {
+  const headers = new Map<string, string | undefined>([...fields].map(([name, value]) => [name, headerBytes(value)]));
+  for (const name of browserHeaders) headers.set(name, sent[name]);
+  const [acl, tagging] = [fields.get("acl"), fields.get("tagging")];
+  if (acl !== undefined) headers.set("x-amz-acl", acl);
+  if (tagging !== undefined)
+    headers.set("x-amz-tagging", String(new URLSearchParams(await readTags(tagging, "object"))));
+  return Object.fromEntries(headers);
 }
 
 /** `request` has the form's key and caller, and its fields as headers. */
 export async function postObject(
   parts: S3Parts,
   request: S3Request,
-  { file, fields }: { readonly file: FormBody; readonly fields: ReadonlyMap<string, string> },
+  { file, fields }: { readonly file: FormBody; readonly fields: Fields },
+  settings: BucketSettings | undefined,
 ): Promise<S3Answer> {
   const { bucket, key, nowMs } = request;
   const policy = fields.get("policy");
   const size = policy === undefined ? undefined : checkPostPolicy(policy, fields, { bucket, nowMs });
-  checkHeaders(request);
   const attributes = attributesOf(request);
   const bytesMax = Math.min(PUT_BYTES_MAX, size?.max ?? PUT_BYTES_MAX);
-  const body = { headers: { "transfer-encoding": "chunked" }, body: file, signer: undefined };
+  const digests = [...fields].filter(([name]) => name === "content-md5" || name.startsWith("x-amz-checksum-"));
+  const body = {
+    headers: { ...Object.fromEntries(digests), "transfer-encoding": "chunked" },
+    body: file,
+    signer: undefined,
+  };
   const { content, received } = await storeBody(parts, body, { bytesMax, bytesMin: size?.min ?? 0 });
-  const result = await parts.store.put({ bucket, key, content, etag: received.md5, ...attributes });
-  return doneAnswer(request, fields, { etag: `"${result.etag}"`, "x-amz-version-id": versionText(result.versionId) });
+  const { checksum, byteCount, md5: etag } = received;
+  const result = await parts.store.put({ bucket, key, content, etag, ...attributes, ...(checksum && { checksum }) });
+  return doneAnswer(request, fields, {
+    etag: `"${result.etag}"`,
+    "x-amz-version-id": versionText(result.versionId),
+    "x-amz-expiration": expirationOf(
+      { key, tags: attributes.tags, byteCount, modifiedMs: result.modifiedMs },
+      settings,
+    ),
+    ...checksumHeaders(checksum),
+  });
 }
 
 function doneAnswer(
-  { bucket, key, headers }: S3Request,
-  fields: ReadonlyMap<string, string>,
-  done: { readonly etag: string; readonly "x-amz-version-id": string | undefined },
+  request: S3Request,
+  fields: Fields,
+  done: { readonly etag: string } & S3Answer["headers"],
 ): S3Answer {
-  const location = `http://${headers["host"] ?? ""}/${bucket}/${encodeURIComponent(key)}`;
-  const redirect = fields.get("success_action_redirect");
+  const { bucket, key } = request;
+  const location = locationOf(request);
+  const redirect = fields.get("success_action_redirect") ?? fields.get("redirect");
   if (redirect !== undefined && URL.canParse(redirect)) {
     const url = new URL(redirect);
     for (const [name, value] of Object.entries({ bucket, key, etag: done.etag })) url.searchParams.set(name, value);

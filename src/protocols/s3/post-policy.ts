@@ -2,7 +2,8 @@
  * The policy of a form: what a page may upload with the signature that somebody else has made.
  * Source  "Creating a POST policy" of the Amazon S3 API reference.
  *
- * O1. Each field of the form must be allowed by a condition, or the person who fills it in could add one.
+ * O1. Each field of the form must be allowed by a condition, or the person who fills it in could add one. So must the
+ *     bucket, or the signed form could be sent to any bucket of its signer.
  */
 import * as v from "valibot";
 import { S3Error } from "./s3-error.ts";
@@ -43,7 +44,7 @@ export function checkPostPolicy(
   if (!(Date.parse(expiration) > nowMs))
     throw new S3Error("AccessDenied", "Invalid according to Policy: Policy expired.");
   const values = new Map(fields).set("bucket", bucket);
-  const covered = new Set<string>(["bucket"]);
+  const covered = new Set<string>();
   let size: SizeRange | undefined;
   const demand = (isTrue: boolean, condition: unknown): void => {
     if (isTrue) return;
@@ -62,15 +63,17 @@ export function checkPostPolicy(
     }
     const [operator, first, second] = condition;
     if (operator === "content-length-range") {
-      size = { min: Number(first), max: Number(second) };
+      size = { min: Math.max(size?.min ?? 0, Number(first)), max: Math.min(size?.max ?? Infinity, Number(second)) };
       continue;
     }
     const name = String(first).replace(/^\$/, "").toLowerCase();
     covered.add(name);
     const value = values.get(name) ?? "";
-    demand(operator === "eq" ? value === second : value.startsWith(String(second)), condition);
+    // Browsers use the last of several types, so `image/png,text/html` does not start with `image/`.
+    const items = name === "content-type" ? value.split(/, */) : [value];
+    demand(operator === "eq" ? value === second : items.every((item) => item.startsWith(String(second))), condition);
   }
-  const extra = [...fields.keys()].find(
+  const extra = [...values.keys()].find(
     (name) => !covered.has(name) && !freeFields.has(name) && !name.startsWith("x-ignore-"),
   );
   if (extra !== undefined)

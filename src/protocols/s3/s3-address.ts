@@ -1,7 +1,9 @@
 /**
- * Which bucket and key a request names: in the path, `/bucket/key`, or in the host, `bucket.localhost:7400/key`.
+ * The bucket and key of a request: in the path (`/bucket/key`), or in the host under a configured domain
+ * (`bucket.s3.example.com/key`).
  * Source  "Methods for accessing a bucket" of the Amazon S3 user guide.
  */
+import { hostName } from "../http/origin-guard.ts";
 import { S3Error } from "./s3-error.ts";
 
 export interface S3Address {
@@ -9,38 +11,47 @@ export interface S3Address {
   readonly key: string;
 }
 
-/** First segments of paths that the port serves itself. A bucket with such a name could not be reached. */
-const ownPaths: ReadonlySet<string> = new Set(["health", "version", "metrics", "v3", "v3beta", "livez", "readyz"]);
+/** For errors that a client causes by putting the bucket into a host name that is not configured. */
+export const PATH_STYLE_HINT =
+  "If the client puts the bucket into the host name, switch it to path style or add the domain to the node's --domains";
 
-export function isOwnPath(segment: string): boolean {
-  return ownPaths.has(segment) || segment.startsWith("_");
-}
+/** The node's `domains` setting. Nothing is inferred from other host names. */
+export class Domains {
+  /** The longest first, so that `s3.example.com` is not a bucket of `example.com` if both are configured. */
+  readonly #names: readonly string[];
 
-/**
- * The bucket in a host name: what stands before `.localhost`, or before `.s3.` as in `photos.s3.example.com`. Undefined: the path names it. SDKs
- * put the bucket into the host unless they are told otherwise, and every system resolves `photos.localhost` to itself.
- */
-export function bucketOfHost(host: string): string | undefined {
-  if (host !== last.host) {
-    const name = host.replace(/:\d+$/, "").toLowerCase();
-    last = { host, bucket: /^(.+?)\.(?:localhost$|s3\.)/.exec(name)?.[1] };
+  constructor(names: readonly string[] = []) {
+    this.#names = names.map((name) => name.toLowerCase()).sort((a, b) => b.length - a.length);
   }
-  return last.bucket;
-}
 
-/** Nearly all requests to a node name the same host. */
-let last: { readonly host: string; readonly bucket: string | undefined } = { host: "", bucket: undefined };
+  /** Whether the `Host` header is a configured domain or a name under one. */
+  has(host: string | undefined): boolean {
+    return this.#prefixOf(host) !== undefined;
+  }
+
+  /** Undefined: the path names the bucket. */
+  bucketOf(host: string | undefined): string | undefined {
+    const prefix = this.#prefixOf(host);
+    return prefix === "" ? undefined : prefix;
+  }
+
+  #prefixOf(host: string | undefined): string | undefined {
+    if (this.#names.length === 0 || host === undefined) return undefined;
+    const name = hostName(host);
+    const domain = this.#names.find((one) => name === one || name.endsWith(`.${one}`));
+    return domain === undefined ? undefined : name.slice(0, -domain.length - 1);
+  }
+}
 
 /** `path` is as it was sent. Fails with InvalidURI. */
-export function addressOf(path: string, host: string): S3Address {
+export function addressOf(path: string, bucketInHost: string | undefined): S3Address {
   let decoded = path.slice(1);
   try {
     if (decoded.includes("%")) decoded = decodeURIComponent(decoded);
   } catch {
     throw new S3Error("InvalidURI"); // not UTF-8
   }
-  const bucket = bucketOfHost(host);
-  if (bucket !== undefined) return { bucket, key: decoded };
+  if (bucketInHost !== undefined) return { bucket: bucketInHost, key: decoded };
   const slash = decoded.indexOf("/");
   return slash < 0 ? { bucket: decoded, key: "" } : { bucket: decoded.slice(0, slash), key: decoded.slice(slash + 1) };
 }

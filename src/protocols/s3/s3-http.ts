@@ -9,8 +9,9 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { AssertionError } from "../../base/assert.ts";
 import { isLoopback } from "../address.ts";
 import type { Traffic } from "../console/traffic.ts";
+import { isForwarded, TrustedProxies } from "../http/trusted-proxies.ts";
 import { HttpBody, leave } from "./http-body.ts";
-import { bucketOfHost, isOwnPath } from "./s3-address.ts";
+import { hasS3Parameter } from "./request-checks.ts";
 import { S3Error } from "./s3-error.ts";
 import type { S3Answer } from "./s3-request.ts";
 import { type RawRequest, S3Service, type S3ServiceOptions } from "./s3-service.ts";
@@ -21,7 +22,12 @@ const IDLE_MS = 60_000;
 /** How a socket of IPv6 writes an address of IPv4. */
 const MAPPED = "::ffff:";
 
+/** Paths that the port serves itself, and that are also valid bucket names. */
+const probes: ReadonlySet<string> = new Set(["/health", "/version", "/metrics", "/livez", "/readyz"]);
+
 export interface S3HttpOptions extends S3ServiceOptions {
+  /** Default: none. */
+  readonly proxies?: TrustedProxies;
   /** For tests of slow clients. */
   readonly idleMs?: number;
   /** Counts what clients notice. */
@@ -44,15 +50,20 @@ export interface S3HttpAnswer extends S3Answer {
 export const SERVER = "Althing";
 
 /** What tells requests of S3 from others. */
-interface DecidingHeaders {
-  readonly authorization?: string | undefined;
-  readonly host?: string | undefined;
-  readonly accept?: string | undefined;
+interface RequestHead {
+  readonly method?: string | undefined;
+  readonly url?: string | undefined;
+  readonly headers: {
+    readonly authorization?: string | undefined;
+    readonly host?: string | undefined;
+    readonly accept?: string | undefined;
+  };
 }
 
 export class S3Http {
   readonly #service: S3Service;
   readonly #options: S3HttpOptions;
+  readonly #proxies: TrustedProxies;
   /** Ids only have to differ: eight digits of this process, and a count. */
   readonly #idPrefix = randomBytes(4).toString("hex").toUpperCase();
   #requests = 0;
@@ -63,23 +74,21 @@ export class S3Http {
   constructor(options: S3HttpOptions) {
     this.idleMs = options.idleMs ?? IDLE_MS;
     this.#options = options;
+    this.#proxies = options.proxies ?? new TrustedProxies();
     this.#service = new S3Service(options);
   }
 
   /** False: the path belongs to another part of the port, or a person with a browser wants to see the port. */
-  wants({ url = "", headers }: { readonly url?: string | undefined; readonly headers: DecidingHeaders }): boolean {
+  wants({ method, url = "", headers }: RequestHead): boolean {
     const path = pathOf(url);
-    const slash = path.indexOf("/", 1);
-    const segment = slash < 0 ? path.slice(1) : path.slice(1, slash);
-    const isSigned = headers.authorization !== undefined || /[?&](X-Amz-Signature|Signature)=/.test(url);
-    const hasBucketInHost = bucketOfHost(headers.host ?? "") !== undefined;
-    // A health check by such a host name is still a health check, but no tool signs it. And `aws s3 mb s3://metrics` hears why it fails.
-    const isFromS3Client = hasBucketInHost
-      ? isSigned
-      : !segment.startsWith("_") && headers.authorization?.startsWith("AWS4-") === true;
-    if (!path.startsWith("/") || (isOwnPath(segment) && !isFromS3Client)) return false;
-    if (segment === "" && !hasBucketInHost && !isSigned && headers.accept?.includes("text/html") === true) return false;
-    return true;
+    if (!path.startsWith("/")) return false;
+    if (this.#options.domains?.bucketOf(headers.host) !== undefined) return true;
+    if (path.startsWith("/_")) return false;
+    if (headers.authorization?.startsWith("AWS") === true || /[?&](X-Amz-Signature|Signature)=/.test(url)) return true;
+    if (path === "/") return headers.accept?.includes("text/html") !== true;
+    // Probes do not sign, only read, and send no parameters of S3. Anything else is for a bucket of that name.
+    if (probes.has(path)) return (method !== "GET" && method !== "HEAD") || hasS3Parameter(url.slice(path.length));
+    return !/^\/v3(beta)?(\/|$)/.test(path);
   }
 
   /** Also an error becomes an answer. Never fails, except by a failed assertion. */
@@ -87,14 +96,16 @@ export class S3Http {
     const path = pathOf(url);
     const { traffic } = this.#options;
     const beganMs = traffic?.begin() ?? 0;
+    const client = this.#proxies.clientOf(address, headers);
     const answer = await this.#service.answer({
       method,
       path,
       query: url.slice(path.length + 1),
       headers,
       body,
-      address,
-      isLocal: isLoopback(address.startsWith(MAPPED) ? address.slice(MAPPED.length) : address),
+      address: client.address,
+      isSecure: client.isSecure,
+      isLocal: isLoopback(address.startsWith(MAPPED) ? address.slice(MAPPED.length) : address) && !isForwarded(headers),
     });
     traffic?.end("files", beganMs, answer.status >= 500);
     const id = `${this.#idPrefix}${String(this.#requests++).padStart(8, "0")}`;
@@ -168,6 +179,8 @@ async function send(
     const bytes = typeof body === "string" ? Buffer.from(body) : body;
     const hasNone = status === 204 || status === 304;
     if (!hasNone && !response.hasHeader("content-length")) response.setHeader("content-length", bytes.length);
+    // Before `end`: once it knows the length, node:http transcodes the bytes of Content-Disposition.
+    response.writeHead(status);
     response.end(options.isHead || hasNone ? undefined : bytes);
     return;
   }

@@ -4,6 +4,7 @@
 import type { User } from "../../access/users.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
+import type { HttpClient } from "../http/trusted-proxies.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
 import { S3Error } from "./s3-error.ts";
 
@@ -17,18 +18,18 @@ export interface ByteSource {
   next(): Promise<Uint8Array | undefined>;
 }
 
-export interface S3Request {
+export interface S3Request extends HttpClient {
   readonly method: string;
   /** Empty: the request is about the service. */
   readonly bucket: string;
   /** Empty: the request is about the bucket. */
   readonly key: string;
+  /** The host names the bucket. */
+  readonly isVirtualHosted: boolean;
   readonly query: ReadonlyMap<string, string>;
   /** By their names in lower case. A presigned URL may have some of them in its query. */
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly caller: Caller;
-  /** The address of the client. */
-  readonly address: string;
   readonly nowMs: number;
   readonly body: ByteSource;
   /** What signs the chunks of the body, if they are signed. */
@@ -59,6 +60,17 @@ export interface S3Parts {
 /** The name under which a caller owns what it makes. */
 export function nameOf(caller: Caller): string {
   return caller.type === "user" ? caller.user.name : "";
+}
+
+/** The URL of the request's object, as the client reaches it. */
+export function locationOf({ bucket, key, headers, isSecure, isVirtualHosted }: S3Request): string {
+  const path = key.toWellFormed().split("/").map(encodeURIComponent).join("/");
+  return `${isSecure ? "https" : "http"}://${headers["host"] ?? ""}/${isVirtualHosted ? "" : `${bucket}/`}${path}`;
+}
+
+/** Header values have one character for each byte. Converts a string from a query or a form into its UTF-8 bytes. */
+export function headerBytes(text: string): string {
+  return Buffer.from(text).toString("latin1");
 }
 
 export function xmlAnswer(body: string, headers: Readonly<Record<string, string | undefined>> = {}): S3Answer {

@@ -7,11 +7,11 @@
  * |---|---|
  * | address | InvalidURI |
  * | signature | InvalidAccessKeyId, SignatureDoesNotMatch, RequestTimeTooSkewed, AccessDenied (expired), … |
- * | origin | AccessForbidden: a web page of another origin, without a signature and without a CORS rule |
- * | operation | MethodNotAllowed, NotImplemented |
+ * | origin | AccessForbidden: a foreign web page without a signature or a CORS rule, unless it reads public data |
+ * | operation, parameters, headers | MethodNotAllowed, NotImplemented |
  * | bucket | NoSuchBucket |
- * | permission | AccessDenied |
- * | arguments and headers | InvalidArgument, InvalidRequest, MissingContentLength, EntityTooLarge, … |
+ * | expected owner, permission | AccessDenied |
+ * | values of arguments | InvalidArgument, InvalidRequest, MissingContentLength, EntityTooLarge, … |
  * | body | IncompleteBody, BadDigest, XAmzContentSHA256Mismatch, MalformedXML, … |
  * | object and conditions | NoSuchKey, NoSuchUpload, PreconditionFailed, NotModified, … |
  *
@@ -20,26 +20,27 @@
  * S3. The key of a signed request or form is called unknown only after this node has caught up. Clients do not repeat such a request, and a node that has just
  *     started, or a follower, may not have heard of the key yet.
  */
-import type { Action, Users } from "../../access/users.ts";
-import type { BucketSettings } from "../../fs/objects/object-store.ts";
+import type { Users } from "../../access/users.ts";
+import type { BucketInfo, BucketSettings } from "../../fs/objects/object-store.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { judgeOrigin } from "../http/origin-guard.ts";
-import { aclGrants } from "./acl.ts";
+import { isLocalHost, isSameOriginScript, judgeOrigin, SAME_ORIGIN_ONLY } from "../http/origin-guard.ts";
+import type { HttpClient } from "../http/trusted-proxies.ts";
+import { aclGrants, ownerId } from "./acl.ts";
+import { type S3Action, s3Actions } from "./actions.ts";
 import { Authentication, whenCaughtUp } from "./authentication.ts";
 import { listBuckets } from "./bucket-operations.ts";
 import { copySourceOf } from "./copy-operations.ts";
 import { corsHeaders, readCors } from "./cors.ts";
 import { deleteObjects } from "./delete-operation.ts";
-import { s3Failure } from "./failure.ts";
+import { isMissing, s3Failure } from "./failure.ts";
 import { FormBody } from "./form-body.ts";
-import { isMissing } from "./object-operations.ts";
 import { type Operation, operationOf } from "./operations.ts";
-import { isForm, keyOfForm, postObject } from "./post-operation.ts";
-import { factsOf, isAllowed } from "./permission.ts";
-import type { PolicyFacts } from "./policy.ts";
-import { addressOf } from "./s3-address.ts";
+import { type Access, isAllowed, type Listing } from "./permission.ts";
+import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
+import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
+import { addressOf, type Domains } from "./s3-address.ts";
 import { S3Error } from "./s3-error.ts";
-import type { ByteSource, Caller, S3Answer, S3Parts, S3Request } from "./s3-request.ts";
+import { type ByteSource, type Caller, type S3Answer, type S3Parts, type S3Request, versionOf } from "./s3-request.ts";
 import type { SignedRequest } from "./signature.ts";
 
 export interface S3ServiceOptions extends S3Parts {
@@ -47,14 +48,15 @@ export interface S3ServiceOptions extends S3Parts {
   readonly observer: Observer;
   /** The operator has made the address public, so any host name may point to it. */
   readonly trustHosts: boolean;
+  /** Default: the bucket is always in the path. */
+  readonly domains?: Domains;
   /** For tests of signatures. Default: the clock of the machine. */
   readonly nowMs?: () => number;
 }
 
 /** What came over HTTP. */
-export interface RawRequest extends SignedRequest {
+export interface RawRequest extends SignedRequest, HttpClient {
   readonly body: ByteSource;
-  readonly address: string;
   readonly isLocal: boolean;
 }
 
@@ -73,8 +75,9 @@ export class S3Service {
     try {
       const known = whenCaughtUp(this.#options.users, () => this.#authenticate(raw));
       const request = known instanceof Promise ? await known : known;
-      const isProgram = request.caller.type === "user" && raw.headers["origin"] === undefined;
-      if (!isProgram || raw.method === "OPTIONS") cors = await this.#judgePage(raw, request);
+      const { origin, "sec-fetch-site": site } = raw.headers;
+      const isProgram = request.caller.type === "user" && origin === undefined && site === undefined;
+      if (!isProgram || raw.method === "OPTIONS") cors = await this.#judgePage(request);
       if (raw.method === "OPTIONS") return { status: 200, headers: cors };
       const answer = await this.#perform(request);
       return cors === NO_HEADERS ? answer : { ...answer, headers: { ...answer.headers, ...cors } };
@@ -91,30 +94,54 @@ export class S3Service {
   /** Who sent it. */
   #authenticate(raw: RawRequest): S3Request {
     const { nowMs = Date.now } = this.#options;
-    const { method, body, address } = raw;
-    const { bucket, key } = addressOf(raw.path, raw.headers["host"] ?? "");
+    const { method, body, address, isSecure } = raw;
+    const bucketInHost = this.#options.domains?.bucketOf(raw.headers["host"]);
+    const { bucket, key } = addressOf(raw.path, bucketInHost);
     const query = raw.query === "" ? NO_QUERY : new Map(new URLSearchParams(raw.query));
     const now = nowMs();
-    const { caller, signer } = this.#authentication.senderOf(raw, query, now);
-    return { method, bucket, key, query, headers: headersOf(raw, query), caller, address, nowMs: now, body, signer };
+    const { caller, signer } = this.#authentication.senderOf(raw, { query, bucketInHost }, now);
+    const headers = withHoistedHeaders(raw.headers, query);
+    const isVirtualHosted = bucketInHost !== undefined;
+    return {
+      method,
+      bucket,
+      key,
+      isVirtualHosted,
+      query,
+      headers,
+      caller,
+      address,
+      isSecure,
+      nowMs: now,
+      body,
+      signer,
+    };
+  }
+
+  /** Fails with AccessForbidden if the page that sent the request may not do so. Returns the headers for its browser. */
+  async #judgePage(request: S3Request): Promise<Readonly<Record<string, string>>> {
+    const { origin, host = "" } = request.headers;
+    const servesConsole = !request.isVirtualHosted && (this.#options.trustHosts || isLocalHost(host));
+    if (servesConsole && isSameOriginScript(request.headers)) {
+      throw new S3Error("AccessForbidden", "An object cannot be loaded as a script by a page of the node's own origin");
+    }
+    const cors = origin === undefined || request.bucket === "" ? undefined : await this.#cors(request, origin);
+    if (cors !== undefined) return cors;
+    if (request.method === "OPTIONS") throw new S3Error("AccessForbidden");
+    if (!isForm(request)) this.#rejectForeignPage(request); // a form has its signature in the body
+    return request.caller.type === "everybody" ? SAME_ORIGIN_ONLY : NO_HEADERS;
   }
 
   /**
-   * Whether the page that sent the request may do so. A page cannot sign, so a signature is permission enough; but without one, any page that
-   * somebody visits could use a bucket on this machine through the browser. Returns the headers that let the page read the answer.
+   * A signature is permission enough, and an anonymous read gets only public data. Other requests would let any page that a
+   * developer visits use the buckets on that machine.
    */
-  async #judgePage(raw: RawRequest, request: S3Request): Promise<Readonly<Record<string, string>>> {
-    const { origin } = raw.headers;
-    const cors = origin === undefined || request.bucket === "" ? undefined : await this.#cors(request, origin);
-    if (cors !== undefined) return cors;
-    if (raw.method === "OPTIONS") throw new S3Error("AccessForbidden");
-    if (!isForm(request)) this.#refuseForeignPage(request); // a form has its signature in the body
-    return NO_HEADERS;
-  }
-
-  #refuseForeignPage({ caller, headers }: S3Request): void {
-    if (caller.type === "user") return;
-    const verdict = judgeOrigin({ host: headers["host"], origin: headers["origin"] }, this.#options.trustHosts);
+  #rejectForeignPage({ caller, method, headers }: S3Request): void {
+    const isRead = method === "GET" || method === "HEAD";
+    if (caller.type === "user" || (caller.type === "anonymous" && isRead)) return;
+    // Without users every local request has full permissions, so a public name must not lead to them.
+    const isPublicName = caller.type === "anonymous" && this.#options.domains?.has(headers["host"]) === true;
+    const verdict = judgeOrigin(headers, { trustHosts: this.#options.trustHosts || isPublicName, allowsLinks: isRead });
     if (verdict.type !== "allowed") throw new S3Error("AccessForbidden", verdict.why);
   }
 
@@ -142,17 +169,22 @@ export class S3Service {
   }
 
   async #perform(request: S3Request): Promise<S3Answer> {
+    checkFeatures(request.query);
     const operation = operationOf(request);
-    const isAboutBucket = operation.on !== "service" && operation.name !== "CreateBucket";
-    const settings = isAboutBucket ? (await this.#options.store.bucket(request.bucket)).settings : undefined;
-    if (operation.name === "ListBuckets") return this.#listBuckets(request);
+    checkRequest(operation, request);
+    if (operation.name === "ListBuckets") return listBuckets(this.#options, request);
+    const bucket = operation.name === "CreateBucket" ? undefined : await this.#options.store.bucket(request.bucket);
+    checkOwner(bucket, request.headers["x-amz-expected-bucket-owner"]);
+    const settings = bucket?.settings;
     if (operation.name === "DeleteObjects") return this.#deleteObjects(request, settings);
-    if (operation.name === "PostObject") return this.#postObject(request, operation, settings);
-    const authorizing = this.#authorize(request, operation, settings);
-    if (authorizing !== undefined) await authorizing;
+    if (operation.name === "PostObject") return this.#postObject(request, operation, bucket);
+    for (const access of accessesOf(operation, request)) {
+      const authorizing = this.#authorize(request, access, settings);
+      if (authorizing !== undefined) await authorizing;
+    }
     if (operation.header === "x-amz-copy-source") await this.#authorizeSource(request);
     try {
-      return await runnerOf(operation)(this.#options, request);
+      return await runnerOf(operation)(this.#options, request, settings);
     } catch (error) {
       if (isMissing(error) && !(await this.#mayList(request, settings))) throw new S3Error("AccessDenied"); // S2
       throw error;
@@ -160,102 +192,94 @@ export class S3Service {
   }
 
   /** S1. Fails with AccessDenied. Undefined: allowed, and nothing had to be read for it. */
-  #authorize(
-    request: S3Request,
-    operation: Operation,
-    settings: BucketSettings | undefined,
-  ): Promise<void> | undefined {
-    const { caller, bucket, key, query } = request;
-    const { action, versionAction, right } = operation;
-    const asked = query.has("versionId") && versionAction !== undefined ? versionAction : action;
-    const versionId = query.get("versionId");
-    const prefix = right === "list" && key === "" ? (query.get("prefix") ?? "") : key;
-    const facts = (): PolicyFacts => factsOf(request);
-    const objectAcl = (): Promise<string | undefined> => this.#objectAcl(bucket, key, versionId);
-    const verdict = isAllowed({ caller, action: asked, right, bucket, key, prefix, facts, settings, objectAcl });
+  #authorize(request: S3Request, access: Access, settings: BucketSettings | undefined): Promise<void> | undefined {
+    const verdict = isAllowed(this.#options.store, request, access, settings);
     if (verdict === true) return undefined;
     return Promise.resolve(verdict).then((isGranted) => {
-      if (!isGranted) throw denied(caller, right);
+      if (!isGranted) throw denied(request.caller, access.action);
     });
-  }
-
-  async #objectAcl(bucket: string, key: string, versionId: string | undefined): Promise<string | undefined> {
-    const version = versionId === undefined ? {} : { versionId: versionId === "null" ? null : versionId };
-    try {
-      return (await this.#options.store.get({ bucket, key }, version)).info.acl;
-    } catch (error) {
-      if (isMissing(error)) return undefined;
-      throw error;
-    }
   }
 
   /** Reading the source of a copy needs a permission of its own. */
   async #authorizeSource(request: S3Request): Promise<void> {
     const { bucket, key, versionId } = copySourceOf(request.headers);
-    const query = new Map(versionId === undefined ? [] : [["versionId", versionId ?? "null"] as const]);
-    const source = { ...request, bucket, key, query, method: "GET" };
-    await this.#authorize(source, operationOf({ ...source, headers: {} }), await this.#settings(bucket));
+    const source = await this.#options.store.bucket(bucket);
+    checkOwner(source, request.headers["x-amz-source-expected-bucket-owner"]);
+    await this.#authorize(request, { action: "s3:GetObject", bucket, key, versionId }, source.settings);
   }
 
   /** Whether the caller could find the name of this request by listing. */
   async #mayList(request: S3Request, settings: BucketSettings | undefined): Promise<boolean> {
-    const { caller, bucket, key: prefix } = request;
-    const facts = (): PolicyFacts => factsOf(request);
-    return isAllowed({ caller, action: "s3:ListBucket", right: "list", bucket, key: "", prefix, facts, settings });
-  }
-
-  #listBuckets(request: S3Request): Promise<S3Answer> {
-    const { caller } = request;
-    if (caller.type === "anonymous") throw new S3Error("AccessDenied");
-    const mayList = (bucket: string): boolean =>
-      caller.type !== "user" ||
-      caller.user.isAdmin ||
-      caller.user.rights.some((right) => right.bucket === "*" || right.bucket === bucket);
-    return listBuckets(this.#options, request, mayList);
+    const access: Access = {
+      action: "s3:ListBucket",
+      bucket: request.bucket,
+      key: "",
+      listing: { prefix: request.key },
+    };
+    return isAllowed(this.#options.store, request, access, settings);
   }
 
   /** Here the body has to be read before it is known who sends it. Only the fields are, which have a limit. */
-  async #postObject(request: S3Request, operation: Operation, settings: BucketSettings | undefined): Promise<S3Answer> {
+  async #postObject(request: S3Request, operation: Operation, bucket: Bucket | undefined): Promise<S3Answer> {
     if (!isForm(request))
       throw new S3Error("InvalidRequest", "A POST of a bucket needs ?delete, or a form as multipart/form-data");
     const file = new FormBody(request.body, request.headers["content-type"] ?? "");
-    const fields = await file.fields();
-    const { host, origin, referer } = request.headers;
-    const headers = {
-      ...Object.fromEntries(fields),
-      host,
-      origin,
-      referer,
-      "x-amz-acl": fields.get("acl") ?? fields.get("x-amz-acl"),
-    };
+    const fields = withFileName(await file.fields());
     const form = {
       ...request,
       key: keyOfForm(fields),
-      headers,
+      headers: await headersOfForm(fields, request.headers),
       caller: await whenCaughtUp(this.#options.users, () => this.#authentication.callerOfForm(request.caller, fields)),
     };
-    if (request.headers["origin"] !== undefined && (await this.#cors(request, origin ?? "")) === undefined)
-      this.#refuseForeignPage(form);
-    await this.#authorize(form, operation, settings);
-    return postObject(this.#options, form, { file, fields });
+    const { origin } = request.headers;
+    if (origin === undefined || (await this.#cors(request, origin)) === undefined) this.#rejectForeignPage(form);
+    checkHeaders(operation, form.headers);
+    checkOwner(bucket, form.headers["x-amz-expected-bucket-owner"]);
+    for (const access of accessesOf(operation, form)) await this.#authorize(form, access, bucket?.settings);
+    return postObject(this.#options, form, { file, fields }, bucket?.settings);
   }
 
   #deleteObjects(request: S3Request, settings: BucketSettings | undefined): Promise<S3Answer> {
     const { caller, bucket } = request;
+    const action = "s3:DeleteObject";
     // S1 as far as possible: the keys, which decide, are in the body.
     const mayBeOpen =
       settings?.documents["policy"] !== undefined || aclGrants(settings?.documents["acl"], "WRITE", true);
-    if (caller.type === "anonymous" && !mayBeOpen) throw denied(caller, "delete");
-    const facts = (): PolicyFacts => factsOf(request);
+    if (caller.type === "anonymous" && !mayBeOpen) throw denied(caller, action);
     return deleteObjects(this.#options, request, {
-      authorize: async (key, versionId) => {
-        const action = versionId === undefined ? "s3:DeleteObject" : "s3:DeleteObjectVersion";
-        if (!(await isAllowed({ caller, action, right: "delete", bucket, key, facts, settings })))
-          throw denied(caller, "delete");
-      },
+      authorize: async (key, versionId) => await this.#authorize(request, { action, bucket, key, versionId }, settings),
       failureOf: (error, hasVersion) => this.#failureOf(error, `/${bucket}?delete`, hasVersion),
     });
   }
+}
+
+type Bucket = BucketInfo & { readonly settings: BucketSettings };
+
+/** Operations that take the ACL and tags of a new object from their headers. */
+const creations: ReadonlySet<string> = new Set(["PutObject", "PostObject", "CopyObject", "CreateMultipartUpload"]);
+
+/** The permissions that a request needs for its own bucket and key. */
+function accessesOf({ name, action, on }: Operation, { bucket, key, query, headers }: S3Request): readonly Access[] {
+  const { versionId } = on === "object" ? versionOf(query) : {};
+  const listing = action.startsWith("s3:ListBucket") ? listingOf(query) : undefined;
+  const accesses: Access[] = [{ action, bucket, key, versionId, listing }];
+  const { "x-amz-acl": acl, "x-amz-tagging": tags = "" } = headers;
+  // Clients send `private` unasked. It grants nothing, so it needs no permission.
+  if (acl !== undefined && aclGrants(acl, "READ", false) && creations.has(name)) {
+    accesses.push({ action: "s3:PutObjectAcl", bucket, key });
+  }
+  if (tags !== "" && creations.has(name)) accesses.push({ action: "s3:PutObjectTagging", bucket, key });
+  return accesses;
+}
+
+function listingOf(query: S3Request["query"]): Listing {
+  return { prefix: query.get("prefix"), delimiter: query.get("delimiter"), maxKeys: query.get("max-keys") };
+}
+
+/** `expected` is a header such as `x-amz-expected-bucket-owner`. Fails with AccessDenied. */
+function checkOwner(bucket: BucketInfo | undefined, expected: string | undefined): void {
+  if (expected === undefined || bucket === undefined || expected === ownerId(bucket.owner)) return;
+  throw new S3Error("AccessDenied", `The bucket ${bucket.name} is not owned by ${expected}; nothing was changed`);
 }
 
 function runnerOf({ name, run }: Operation): NonNullable<Operation["run"]> {
@@ -263,30 +287,12 @@ function runnerOf({ name, run }: Operation): NonNullable<Operation["run"]> {
   return run;
 }
 
-function denied(caller: Caller, right: Action): S3Error {
+function denied(caller: Caller, action: S3Action): S3Error {
   if (caller.type !== "user") return new S3Error("AccessDenied");
   const { name } = caller.user;
   const next = `'althing user show ${name}' prints the user's rights; the policy of the bucket may deny more`;
-  return new S3Error("AccessDenied", `User ${name} may not ${right} here: ${next}`);
+  return new S3Error("AccessDenied", `User ${name} may not ${s3Actions[action].right} here (${action}): ${next}`);
 }
 
 const NO_HEADERS: Readonly<Record<string, string>> = {};
 const NO_QUERY: ReadonlyMap<string, string> = new Map();
-
-/** Parameters of presigned URLs that are about the signature. The digest of the body is none of them: the body is compared with it. */
-const signatureParameters = /^x-amz-(algorithm|credential|date|expires|signedheaders|signature|security-token)$/i;
-
-/**
- * A presigned URL may carry headers of the request in its query. Checksums are left out: SDKs put there that of an empty body, because the body
- * is not known when the URL is made.
- */
-function headersOf(raw: RawRequest, query: ReadonlyMap<string, string>): S3Request["headers"] {
-  if (query.size === 0) return raw.headers;
-  const headers: Record<string, string | undefined> = {};
-  for (const [name, value] of query) {
-    const lower = name.toLowerCase();
-    if (!lower.startsWith("x-amz-") || signatureParameters.test(name) || /^x-amz-(sdk-)?checksum/.test(lower)) continue;
-    headers[lower] = value;
-  }
-  return { ...headers, ...raw.headers };
-}

@@ -6,8 +6,8 @@
  *     not cover the body or the host, so version 4 is better wherever there is a choice.
  */
 import { createHmac } from "node:crypto";
-import { bucketOfHost } from "./s3-address.ts";
 import { S3Error } from "./s3-error.ts";
+import { headerBytes } from "./s3-request.ts";
 import { equalText, type SignedRequest } from "./signature.ts";
 
 /** Parameters that are signed, if the query has them. */
@@ -60,34 +60,28 @@ export function readOldClaim(query: ReadonlyMap<string, string>, nowMs: number):
   return { accessKeyId, signature };
 }
 
-/** Z1. The URL may carry headers in its query. Fails with SignatureDoesNotMatch. */
+/** Z1. `headers` include those that the URL has in its query. Fails with SignatureDoesNotMatch. */
 export function verifyOldUrl(
-  { method, path, headers: sent }: SignedRequest,
-  query: ReadonlyMap<string, string>,
+  { method, path, headers }: SignedRequest,
+  { query, bucketInHost }: { readonly query: ReadonlyMap<string, string>; readonly bucketInHost: string | undefined },
   { signature, secret }: { readonly signature: string; readonly secret: string },
 ): void {
-  // In any case of letters, as they are obeyed: `&X-Amz-Copy-Source=…` would turn a signed upload into a copy of any object.
-  const carried = [...query]
-    .map(([name, value]) => [name.toLowerCase(), value] as const)
-    .filter(([name]) => name.startsWith("x-amz-"));
-  const headers: SignedRequest["headers"] = { ...Object.fromEntries(carried), ...sent };
   const amz = Object.keys(headers)
     .filter((name) => name.startsWith("x-amz-"))
     .sort()
-    .map((name) => `${name}:${(headers[name] ?? "").trim()}\n`);
+    .map((name) => `${name}:${(headers[name] ?? "").replaceAll(/^ +| +$/g, "")}\n`);
   const parameters = [...query]
     .filter(([name]) => signedParameters.has(name) || name.startsWith("response-"))
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, value]) => (value === "" ? name : `${name}=${value}`));
-  const bucket = bucketOfHost(headers["host"] ?? "");
-  const resource = `${bucket === undefined ? "" : `/${bucket}`}${path}${parameters.length === 0 ? "" : `?${parameters.join("&")}`}`;
-  const value = (name: string): string => headers[name] ?? query.get(name) ?? "";
-  const lines = [method, value("content-md5"), value("content-type"), query.get("Expires") ?? ""];
-  verifyOldText(`${lines.join("\n")}\n${amz.join("")}${resource}`, signature, secret);
+  const search = parameters.length === 0 ? "" : `?${headerBytes(parameters.join("&"))}`;
+  const resource = `${bucketInHost === undefined ? "" : `/${bucketInHost}`}${path}${search}`;
+  const lines = [method, headers["content-md5"] ?? "", headers["content-type"] ?? "", query.get("Expires") ?? ""];
+  verifyOldText(Buffer.from(`${lines.join("\n")}\n${amz.join("")}${resource}`, "latin1"), signature, secret);
 }
 
 /** The policy of a form, as it stands in the field. Fails with SignatureDoesNotMatch. */
-export function verifyOldText(text: string, signature: string, secret: string): void {
+export function verifyOldText(text: string | Uint8Array, signature: string, secret: string): void {
   if (equalText(createHmac("sha1", secret).update(text).digest("base64"), signature)) return;
   throw new S3Error("SignatureDoesNotMatch");
 }

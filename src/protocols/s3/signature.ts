@@ -7,6 +7,8 @@
  *     bit in any of them makes it wrong.
  * V2. `host` and every `x-amz-` header must be signed, or somebody on the way could add one.
  * V3. A request is valid for 15 minutes around its time, a presigned URL for as long as it says, at most seven days.
+ * V4. Header values that are not ASCII are accepted as signed in either of two ways. Most clients sign the bytes that they send.
+ *     Clients on Node.js send `é` as the byte E9, and sign its UTF-8. Clients also differ in whether a tab counts as a space.
  */
 import { hash } from "node:crypto";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -113,6 +115,10 @@ export class SignatureVerifier {
   /** Compares the claim's signature with the one that `secret` gives. Fails with SignatureDoesNotMatch. */
   verify(request: SignedRequest, claim: SignatureClaim, secret: string): void {
     if (equalText(this.signatureOf(request, claim, secret), claim.signature)) return;
+    for (const [spaces, encoding] of otherSpellings) {
+      const text = canonicalRequest(request, claim, (value) => value.replaceAll(spaces, " ").replaceAll(/^ | $/g, ""));
+      if (equalText(this.#signCanonical(Buffer.from(text, encoding), claim, secret), claim.signature)) return; // V4
+    }
     throw new S3Error(
       "SignatureDoesNotMatch",
       "The request signature we calculated does not match the signature you provided. Check your key and signing method",
@@ -121,7 +127,11 @@ export class SignatureVerifier {
 
   /** What `claim.signature` has to be. `client/request-signer.ts` signs with it. */
   signatureOf(request: SignedRequest, claim: Omit<SignatureClaim, "signature">, secret: string): string {
-    const digest = hash("sha256", canonicalRequest(request, claim));
+    return this.#signCanonical(canonicalRequest(request, claim, trimmed), claim, secret);
+  }
+
+  #signCanonical(canonical: string | Uint8Array, claim: Omit<SignatureClaim, "signature">, secret: string): string {
+    const digest = hash("sha256", canonical);
     return this.sign(claim, secret, `${ALGORITHM}\n${claim.time}\n${scopeOf(claim)}\n${digest}`);
   }
 
@@ -155,16 +165,26 @@ export class SignatureVerifier {
   }
 }
 
+/** V4: what counts as white space in a header value, and how the value becomes bytes. Tried only after a mismatch. */
+const otherSpellings = [
+  [/ +/g, "latin1"],
+  [/[ \t]+/g, "latin1"],
+  [/\s+/g, "utf8"],
+] as const;
+
+function trimmed(header: string): string {
+  const value = header.trim();
+  return value.includes("  ") ? value.replaceAll(/ {2,}/g, " ") : value;
+}
+
 /** The text that both sides digest. */
 function canonicalRequest(
   { method, path, query, headers }: SignedRequest,
   { signedHeaders, payload }: Omit<SignatureClaim, "signature">,
+  normalize: (value: string) => string,
 ): string {
   let lines = "";
-  for (const name of signedHeaders) {
-    const value = (headers[name] ?? "").trim();
-    lines += `${name}:${value.includes("  ") ? value.replaceAll(/ {2,}/g, " ") : value}\n`;
-  }
+  for (const name of signedHeaders) lines += `${name}:${normalize(headers[name] ?? "")}\n`;
   return `${method}\n${canonicalPath(path)}\n${canonicalQuery(query)}\n${lines}\n${namesOf(signedHeaders).text}\n${payload}`;
 }
 
@@ -306,6 +326,7 @@ function claimOf(
   if (signedHeaders.some((name) => name === "" || name !== name.toLowerCase())) {
     throw malformed("the signed headers must be in lower case and separated by semicolons");
   }
+  if (signedHeaders.some((name) => name in Object.prototype)) throw malformed("a signed header has a reserved name");
   return { accessKeyId, day, region, time, signedHeaders, signature: signature ?? "", payload };
 }
 

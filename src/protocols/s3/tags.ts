@@ -1,6 +1,6 @@
 /** Tags of buckets and objects. Source: "Categorizing your storage using tags" of the Amazon S3 user guide. */
 import { S3Error } from "./s3-error.ts";
-import { childOf, childrenOf, readXml } from "./xml-reader.ts";
+import { childOf, childrenOf, readXml, type XmlElement } from "./xml-reader.ts";
 import { element, field, xmlDocument } from "./xml-writer.ts";
 
 const countMax = { object: 10, bucket: 50 };
@@ -32,6 +32,11 @@ export async function readTags(text: string, of: keyof typeof countMax): Promise
   const root = await readXml(text, "Tagging");
   const set = childOf(root, "TagSet");
   if (set === undefined) throw new S3Error("MalformedXML");
+  return tagsIn(set, of);
+}
+
+/** The `Tag` children of an element. Fails with InvalidTag. */
+export function tagsIn(set: XmlElement, of: keyof typeof countMax): Readonly<Record<string, string>> {
   const pairs = childrenOf(set, "Tag").map(
     (tag) => [childOf(tag, "Key")?.text ?? "", childOf(tag, "Value")?.text ?? ""] as const,
   );

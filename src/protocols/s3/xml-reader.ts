@@ -125,6 +125,13 @@ export function childOf(parent: XmlElement, name: string): XmlElement | undefine
   return parent.children.find((child) => child.name === name);
 }
 
+/** Fails with NotImplemented if the element has a child that is not in `names`, and that would be ignored. */
+export function onlyChildren(parent: XmlElement | undefined, names: readonly string[]): void {
+  const other = parent?.children.find(({ name }) => !names.includes(name));
+  if (parent === undefined || other === undefined) return;
+  throw new S3Error("NotImplemented", `${other.name} is not supported in ${parent.name}; nothing was changed`);
+}
+
 /** The text of a child, without spaces around it. Undefined: there is no such child. */
 export function textOf(parent: XmlElement, name: string): string | undefined {
   return childOf(parent, name)?.text.trim();

@@ -141,21 +141,31 @@ export interface RawCall {
   readonly body?: string | Uint8Array;
   /** Signs the request, before `spoil` changes it. */
   readonly key?: AccessKey;
+  /** The signature goes into the query. */
+  readonly isPresigned?: boolean;
   readonly atMs?: number;
-  readonly spoil?: (request: { path: string; headers: Record<string, string>; body: string | Uint8Array }) => void;
+  readonly spoil?: (request: {
+    method: string;
+    path: string;
+    headers: Record<string, string>;
+    body: string | Uint8Array;
+  }) => void;
 }
 
 /** One request without an SDK, which would repair what the test wants to be wrong. */
 export async function rawCall(endpoint: string, call: RawCall): Promise<RawAnswer> {
   const { method = "GET", path, body = "", key, atMs = Date.now() } = call;
   const { host, hostname, port } = new URL(endpoint);
+  const hasLength = method === "PUT" || method === "POST";
   const given = {
     host,
-    ...(method === "PUT" || method === "POST" ? { "content-length": String(body.length) } : {}),
     ...call.headers,
+    // Last, and written before `end`: once node:http knows the length, it transcodes the bytes of Content-Disposition.
+    ...(hasLength ? { "content-length": call.headers?.["content-length"] ?? String(body.length) } : {}),
   };
   const [pathname = "", query = ""] = path.split("?");
   let headers: Record<string, string> = given;
+  let url = path;
   if (key !== undefined) {
     const signer = new SignatureV4({
       service: "s3",
@@ -173,13 +183,19 @@ export async function rawCall(endpoint: string, call: RawCall): Promise<RawAnswe
       headers: given,
       body,
     };
-    ({ headers } = await signer.sign(request, { signingDate: new Date(atMs) }));
+    const signingDate = new Date(atMs);
+    if (call.isPresigned === true) {
+      const unsigned = { ...request, headers: { ...given, "X-Amz-Content-Sha256": "UNSIGNED-PAYLOAD" } };
+      const unhoistableHeaders = new Set(Object.keys(given));
+      const presigned = await signer.presign(unsigned, { signingDate, unhoistableHeaders });
+      url = `${pathname}?${String(new URLSearchParams(presigned.query as Record<string, string>))}`; // no lists were given
+    } else ({ headers } = await signer.sign(request, { signingDate }));
   }
-  const sent = { path, headers: { ...headers }, body };
+  const sent = { method, path: url, headers: { ...headers }, body };
   call.spoil?.(sent);
   return await new Promise((resolve, reject) => {
     const request = httpRequest(
-      { hostname, port, method, path: sent.path, headers: sent.headers, agent: false },
+      { hostname, port, method: sent.method, path: sent.path, headers: sent.headers, agent: false },
       (response) => {
         const chunks: Buffer[] = [];
         response.on("data", (chunk: Buffer) => chunks.push(chunk)).on("error", reject);
@@ -191,6 +207,7 @@ export async function rawCall(endpoint: string, call: RawCall): Promise<RawAnswe
       },
     );
     request.on("error", reject);
-    request.end(sent.body);
+    if (hasLength) request.write(Buffer.from(sent.body));
+    request.end(hasLength ? undefined : sent.body);
   });
 }

@@ -1,0 +1,56 @@
+/**
+ * The client behind a reverse proxy: its address, and whether it used TLS.
+ * Source  `X-Forwarded-For` and `X-Forwarded-Proto` as nginx, HAProxy and Caddy send them; RFC 7239, section 8.1.
+ *
+ * X1. Forwarding headers are believed only from the configured proxies, and `X-Forwarded-For` only from its end back to
+ *     the first address that is not such a proxy. The client may have written everything before that.
+ * X2. A forwarded request is never local, whether or not its proxy is trusted. Otherwise a proxy on the node's machine
+ *     would give every client the permissions of that machine.
+ */
+import { type IpNetwork, isInNetworks, parseNetwork } from "../../base/ip-network.ts";
+
+type Headers = Readonly<Record<string, string | readonly string[] | undefined>>;
+
+export interface HttpClient {
+  readonly address: string;
+  /** The client used TLS up to a trusted proxy. */
+  readonly isSecure: boolean;
+}
+
+/** X2 */
+export function isForwarded(headers: Headers): boolean {
+  const any =
+    headers["x-forwarded-for"] ?? headers["x-forwarded-proto"] ?? headers["forwarded"] ?? headers["x-real-ip"];
+  return any !== undefined;
+}
+
+export class TrustedProxies {
+  readonly #networks: readonly IpNetwork[];
+
+  /** `networks` are validated with the configuration. */
+  constructor(networks: readonly string[] = []) {
+    this.#networks = networks.flatMap((text) => parseNetwork(text) ?? []);
+  }
+
+  /** X1. `peer` is the address of the connection. */
+  clientOf(peer: string, headers: Headers): HttpClient {
+    if (this.#networks.length === 0 || !isInNetworks(peer, this.#networks)) return { address: peer, isSecure: false };
+    const hops = listOf(headers["x-forwarded-for"]).map(withoutPort);
+    const schemes = listOf(headers["x-forwarded-proto"]);
+    return {
+      address: hops.findLast((hop) => !isInNetworks(hop, this.#networks)) ?? hops[0] ?? peer,
+      isSecure: schemes.length > 0 && schemes.every((scheme) => scheme.toLowerCase() === "https"),
+    };
+  }
+}
+
+function listOf(header: Headers[string]): readonly string[] {
+  return header === undefined
+    ? []
+    : String(header)
+        .split(",")
+        .map((one) => one.trim());
+}
+
+/** Some proxies send `192.0.2.1:4711` or `[2001:db8::1]:4711`. */
+const withoutPort = (hop: string): string => hop.replace(/^\[(.*)\](?::\d+)?$|^([\d.]+):\d+$/, "$1$2");

@@ -1,0 +1,82 @@
+/**
+ * The actions of bucket policies, and the user right and ACL permission that also allow each. S3's operations, the file
+ * API and the validation of policies all use this table.
+ * Source  "Actions, resources, and condition keys for Amazon S3" of the AWS Service Authorization Reference; "Mapping of
+ *         ACL permissions and access policy permissions" of the Amazon S3 user guide.
+ */
+import type { Action as Right } from "../../access/users.ts";
+
+type BucketAction =
+  | `s3:${"Get" | "Put"}Bucket${"Acl" | "CORS" | "Policy" | "Tagging" | "Versioning"}`
+  | `s3:${"Get" | "Put"}LifecycleConfiguration`
+  | `s3:GetBucket${"Location" | "PolicyStatus"}`
+  | `s3:ListBucket${"" | "Versions" | "MultipartUploads"}`
+  | `s3:DeleteBucket${"" | "Policy"}`
+  | "s3:ManageBucket";
+
+type ObjectAction =
+  | `s3:${"Get" | "Delete"}Object${"" | "Version"}`
+  | `s3:${"Get" | "Put" | "Delete"}Object${"" | "Version"}Tagging`
+  | `s3:${"Get" | "Put"}Object${"" | "Version"}Acl`
+  | `s3:${"PutObject" | "AbortMultipartUpload" | "ListMultipartUploadParts"}`;
+
+export type S3Action = BucketAction | ObjectAction | "s3:CreateBucket" | "s3:ListAllMyBuckets";
+
+export interface ActionRule {
+  /** The kind of resource. A bucket policy cannot name actions on the service. */
+  readonly on: "service" | "bucket" | "object";
+  readonly right: Right;
+  /** The ACL permission that allows the action: of the object for `object-read`, otherwise of the bucket. */
+  readonly acl?: "bucket-read" | "bucket-write" | "object-read";
+  /** The action that is checked instead if the request names a version. */
+  readonly version?: S3Action;
+}
+
+const manage = { on: "bucket", right: "manage" } as const;
+const list = { on: "bucket", right: "list", acl: "bucket-read" } as const;
+const write = { on: "object", right: "write", acl: "bucket-write" } as const;
+
+export const s3Actions: Readonly<Record<S3Action, ActionRule>> = {
+  "s3:ListAllMyBuckets": { on: "service", right: "list" },
+  "s3:CreateBucket": { on: "service", right: "manage" },
+
+  "s3:ListBucket": list,
+  "s3:ListBucketVersions": list,
+  "s3:ListBucketMultipartUploads": list,
+  "s3:GetBucketLocation": list,
+  "s3:GetBucketVersioning": { on: "bucket", right: "list" },
+  "s3:PutBucketVersioning": manage,
+  "s3:GetBucketAcl": manage,
+  "s3:PutBucketAcl": manage,
+  "s3:GetBucketCORS": manage,
+  "s3:PutBucketCORS": manage,
+  "s3:GetBucketPolicy": manage,
+  "s3:GetBucketPolicyStatus": manage,
+  "s3:PutBucketPolicy": manage,
+  "s3:DeleteBucketPolicy": manage,
+  "s3:GetBucketTagging": manage,
+  "s3:PutBucketTagging": manage,
+  "s3:GetLifecycleConfiguration": manage,
+  "s3:PutLifecycleConfiguration": manage,
+  "s3:DeleteBucket": manage,
+  /** Quotas, snapshots and the trash, which S3 does not have. */
+  "s3:ManageBucket": manage,
+
+  "s3:GetObject": { on: "object", right: "read", acl: "object-read", version: "s3:GetObjectVersion" },
+  "s3:GetObjectVersion": { on: "object", right: "read", acl: "object-read" },
+  "s3:PutObject": write,
+  "s3:AbortMultipartUpload": write,
+  "s3:ListMultipartUploadParts": write,
+  "s3:DeleteObject": { on: "object", right: "delete", acl: "bucket-write", version: "s3:DeleteObjectVersion" },
+  "s3:DeleteObjectVersion": { on: "object", right: "delete" },
+  "s3:GetObjectTagging": { on: "object", right: "read", version: "s3:GetObjectVersionTagging" },
+  "s3:GetObjectVersionTagging": { on: "object", right: "read" },
+  "s3:PutObjectTagging": { on: "object", right: "write", version: "s3:PutObjectVersionTagging" },
+  "s3:PutObjectVersionTagging": { on: "object", right: "write" },
+  "s3:DeleteObjectTagging": { on: "object", right: "write", version: "s3:DeleteObjectVersionTagging" },
+  "s3:DeleteObjectVersionTagging": { on: "object", right: "write" },
+  "s3:GetObjectAcl": { on: "object", right: "manage", version: "s3:GetObjectVersionAcl" },
+  "s3:GetObjectVersionAcl": { on: "object", right: "manage" },
+  "s3:PutObjectAcl": { on: "object", right: "manage", version: "s3:PutObjectVersionAcl" },
+  "s3:PutObjectVersionAcl": { on: "object", right: "manage" },
+};

@@ -1,0 +1,163 @@
+/**
+ * The `Condition` element of a bucket policy. An operator must fit the type of its key, and each value must be valid for
+ * that type (Y1 of `policy.ts`).
+ * Source  "IAM JSON policy elements: Condition operators" of the IAM user guide.
+ */
+import { isInNetworks, parseNetwork } from "../../base/ip-network.ts";
+import { S3Error } from "./s3-error.ts";
+import { isLike, withVariables } from "./wildcards.ts";
+
+/** In lower case. */
+export type ConditionKey =
+  | `aws:${"sourceip" | "securetransport" | "currenttime" | "referer" | "useragent" | "username"}`
+  | `s3:${"prefix" | "delimiter" | "max-keys" | "versionid"}`
+  | `s3:x-amz-${"acl" | "copy-source" | "metadata-directive" | "storage-class" | "content-sha256"}`;
+
+/** The value of a key in one request. Undefined: the request has none. */
+export type PolicyFacts = (key: ConditionKey) => string | undefined;
+
+type ValueType = "string" | "number" | "date" | "boolean" | "address";
+
+/** The types of operators that each key can be used with. */
+export const conditionKeys: Readonly<Record<ConditionKey, readonly ValueType[]>> = {
+  "aws:sourceip": ["address"],
+  "aws:securetransport": ["boolean", "string"],
+  "aws:currenttime": ["date"],
+  "aws:referer": ["string"],
+  "aws:useragent": ["string"],
+  "aws:username": ["string"],
+  "s3:prefix": ["string"],
+  "s3:delimiter": ["string"],
+  "s3:max-keys": ["number", "string"],
+  "s3:versionid": ["string"],
+  "s3:x-amz-acl": ["string"],
+  "s3:x-amz-copy-source": ["string"],
+  "s3:x-amz-metadata-directive": ["string"],
+  "s3:x-amz-storage-class": ["string"],
+  "s3:x-amz-content-sha256": ["string"],
+};
+
+/** Whether the value of a request matches one of the policy's values. */
+type Matcher = (value: string, facts: PolicyFacts) => boolean;
+
+interface Operator {
+  readonly type: ValueType;
+  /** Fails with MalformedPolicy. */
+  readonly compile: (values: readonly string[]) => Matcher;
+  readonly isNegated?: boolean;
+}
+
+const malformed = (why: string): S3Error => new S3Error("MalformedPolicy", `Policy has ${why}`);
+
+function parseAll<T>(values: readonly string[], what: string, parse: (text: string) => T | undefined): readonly T[] {
+  return values.map((text) => {
+    const value = parse(text);
+    if (value === undefined) throw malformed(`a condition value that is not ${what}: ${text}`);
+    return value;
+  });
+}
+
+const parseBooleans = (values: readonly string[]): readonly string[] =>
+  parseAll(values, "true or false", (text) => (/^(true|false)$/i.test(text) ? text.toLowerCase() : undefined));
+
+const parseNumber = (text: string): number | undefined => (/^-?\d+(\.\d+)?$/.test(text) ? Number(text) : undefined);
+
+/** ISO 8601. A time needs an offset, or its meaning would depend on the node's time zone. */
+function parseDate(text: string): number | undefined {
+  const day = /^(\d{4}-\d\d-\d\d)(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/.exec(text)?.[1];
+  if (day === undefined || Number.isNaN(Date.parse(text))) return undefined;
+  return new Date(day).toISOString().startsWith(day) ? Date.parse(text) : undefined; // February 30 would be March 2
+}
+
+const strings = (matches: (value: string, expected: string) => boolean): Operator => ({
+  type: "string",
+  compile: (values) => {
+    const valuesFor = withVariables(values);
+    return (value, facts) => valuesFor(facts("aws:username")).some((expected) => matches(value, expected));
+  },
+});
+
+const not = (operator: Operator): Operator => ({ ...operator, isNegated: true });
+
+function ordered(name: "Numeric" | "Date"): Readonly<Record<string, Operator>> {
+  const parse = name === "Date" ? parseDate : parseNumber;
+  const by = (holds: (difference: number) => boolean): Operator => ({
+    type: name === "Date" ? "date" : "number",
+    compile: (values) => {
+      const expected = parseAll(values, name === "Date" ? "an ISO 8601 date" : "a number", parse);
+      return (value) => expected.some((one) => holds((parse(value) ?? Number.NaN) - one));
+    },
+  });
+  return {
+    [`${name}Equals`]: by((difference) => difference === 0),
+    [`${name}NotEquals`]: not(by((difference) => difference === 0)),
+    [`${name}LessThan`]: by((difference) => difference < 0),
+    [`${name}LessThanEquals`]: by((difference) => difference <= 0),
+    [`${name}GreaterThan`]: by((difference) => difference > 0),
+    [`${name}GreaterThanEquals`]: by((difference) => difference >= 0),
+  };
+}
+
+const equals = strings((value, expected) => value === expected);
+const equalsIgnoreCase = strings((value, expected) => value.toLowerCase() === expected.toLowerCase());
+const like = strings((value, pattern) => isLike(pattern, value));
+const ipAddress: Operator = {
+  type: "address",
+  compile: (values) => {
+    const networks = parseAll(values, "an IP address or a network in CIDR notation", parseNetwork);
+    return (value) => isInNetworks(value, networks);
+  },
+};
+const bool: Operator = {
+  type: "boolean",
+  compile: (values) => {
+    const expected = parseBooleans(values);
+    return (value) => expected.includes(value);
+  },
+};
+
+/** Each also exists with the suffix `IfExists`. `Null` is separate, because it does not look at the value. */
+export const conditionOperators: ReadonlyMap<string, Operator> = new Map(
+  Object.entries({
+    StringEquals: equals,
+    StringNotEquals: not(equals),
+    StringEqualsIgnoreCase: equalsIgnoreCase,
+    StringNotEqualsIgnoreCase: not(equalsIgnoreCase),
+    StringLike: like,
+    StringNotLike: not(like),
+    ...ordered("Numeric"),
+    ...ordered("Date"),
+    Bool: bool,
+    IpAddress: ipAddress,
+    NotIpAddress: not(ipAddress),
+  }),
+);
+
+const isKey = (key: string): key is ConditionKey => Object.hasOwn(conditionKeys, key);
+
+/** Fails with MalformedPolicy. */
+export function compileCondition(
+  name: string,
+  keyName: string,
+  values: readonly string[],
+): (facts: PolicyFacts) => boolean {
+  const key = keyName.toLowerCase();
+  if (!isKey(key)) throw malformed(`an unsupported condition key: ${keyName}`);
+  if (name === "Null") {
+    const expected = parseBooleans(values);
+    return (facts) => expected.includes(String(facts(key) === undefined));
+  }
+  const operator = conditionOperators.get(name.replace(/IfExists$/, ""));
+  if (operator === undefined) throw malformed(`an unsupported condition: ${name}`);
+  if (!conditionKeys[key].includes(operator.type)) throw malformed(`a condition that does not fit ${keyName}: ${name}`);
+  // Policies write the source of a copy with and without a leading slash.
+  const matches = operator.compile(
+    key === "s3:x-amz-copy-source" ? values.map((one) => one.replace(/^\//, "")) : values,
+  );
+  const { isNegated = false } = operator;
+  const whenAbsent = isNegated || name.endsWith("IfExists");
+  return (facts) => {
+    const value = facts(key);
+    return value === undefined ? whenAbsent : matches(value, facts) !== isNegated;
+  };
+}

@@ -1,0 +1,53 @@
+/** Bugs of the S3 protocol: signatures that cover too little, missing permissions, and the ends of pages. */
+import type { Mutant } from "./mutant.ts";
+
+const enforcement = "src/protocols/s3/enforcement.test.ts";
+
+export const s3Mutants: readonly Mutant[] = [
+  {
+    name: "version-not-signed-in-old-urls",
+    engine: "unit",
+    invariant: "s3 Z1",
+    test: enforcement,
+    edits: [{ file: "src/protocols/s3/signature-v2.ts", find: '  "versionId",\n', replace: "" }],
+    why: "a presigned URL of signature version 2 reads or deletes any version of its object",
+  },
+  {
+    name: "copy-source-authorized-without-version",
+    engine: "unit",
+    invariant: "s3 R1",
+    test: "src/protocols/s3/permission-matrix.test.ts",
+    edits: [
+      {
+        file: "src/protocols/s3/s3-service.ts",
+        find: '{ action: "s3:GetObject", bucket, key, versionId }',
+        replace: '{ action: "s3:GetObject", bucket, key, versionId: versionId && undefined }',
+      },
+    ],
+    why: "a user who may read only the current version copies an old one",
+  },
+  {
+    name: "next-marker-in-utf16-order",
+    engine: "unit",
+    invariant: "s3 L1",
+    test: enforcement,
+    edits: [
+      { file: "src/protocols/s3/list-operations.ts", find: ".sort(compareUtf8).at(-1)", replace: ".sort().at(-1)" },
+    ],
+    why: "the next page of a listing repeats entries with characters above U+FFFF",
+  },
+  {
+    name: "object-size-from-first-page-of-parts",
+    engine: "unit",
+    invariant: "s3 P1",
+    test: enforcement,
+    edits: [
+      {
+        file: "src/protocols/s3/multipart-operations.ts",
+        find: "after = page.isWhole ? undefined : page.parts.at(-1)?.partNumber;",
+        replace: "after = undefined;",
+      },
+    ],
+    why: "an upload with more than 1,000 parts is rejected although its announced size is right",
+  },
+];
