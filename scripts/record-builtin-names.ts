@@ -14,6 +14,9 @@ const queries = {
   configurations: "select oid, cfgname from pg_ts_config",
   dictionaries: "select oid, dictname from pg_ts_dict",
   collations: "select oid, collname from pg_collation where collname in ('default', 'C', 'POSIX', 'ucs_basic')",
+  // Settings have no OID. The ones that are listed here are hidden from pg_settings.
+  settings: `select row_number() over (order by name), name from (select lower(name) from pg_settings
+    union select unnest('{default_with_oids,seed,ssl_renegotiation_limit}'::text[])) as settings (name) where name !~ '\\.'`,
 };
 
 const LINE_CHARACTERS = 200;

@@ -6,8 +6,7 @@
  *     resolveOperator("-", undefined, int4, types)                 with one argument
  */
 import { meteredAggregate, meteredCall, meteredRows } from "../budget/metered-calls.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
-import { laterFunctions, laterOperators } from "./later-names.ts";
+import { SqlError } from "../sql-error.ts";
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { findCast } from "./casts.ts";
@@ -75,7 +74,6 @@ export function resolveOperator(
       hint: "Could not choose a best candidate operator. You might need to add explicit type casts.",
     });
   }
-  if (laterOperators.has(name)) throw notSupported(`operator ${text}`);
   const hint =
     left === undefined
       ? "No operator matches the given name and argument type. You might need to add an explicit type cast."
@@ -109,7 +107,6 @@ export function resolveFunction(
       hint: "Could not choose a best candidate function. You might need to add explicit type casts.",
     });
   }
-  if (laterFunctions.has(name) && functionsNamed(name).length === 0) throw notSupported(`function ${text}`);
   throw new SqlError("42883", `function ${text} does not exist`, {
     hint: "No function matches the given name and argument types. You might need to add explicit type casts.",
   });

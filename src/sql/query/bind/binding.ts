@@ -1,7 +1,8 @@
 /** What binding one statement knows and collects: types of parameters, numbers of variables, relations that it reads. */
+import { builtins } from "../../catalog/builtin-names.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { Oid } from "../../catalog/relation.ts";
-import { SqlError } from "../../sql-error.ts";
+import { notSupported, SqlError } from "../../sql-error.ts";
 import { positionOf } from "../../syntax/parse-statement.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Node, SelectStmt } from "@pgsql/types";
@@ -62,6 +63,8 @@ export class Binding {
     this.parameters = context.parameterTypes.map((oid) => {
       if (oid === 0) return undefined;
       const type = this.catalog.types.byOid(oid);
+      const builtin = type === undefined ? builtins("types").byOid.get(oid) : undefined;
+      if (builtin !== undefined) throw notSupported(`type ${builtin.detail}`);
       if (type === undefined) throw new SqlError("42704", `type with OID ${oid} does not exist`);
       return type.name === "unknown" ? undefined : type;
     });

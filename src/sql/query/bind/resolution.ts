@@ -1,7 +1,11 @@
 /** The binder's questions to `functions/`, and the functions of the session. */
-import { builtins } from "../../catalog/builtin-names.ts";
 import { findCast as castOf } from "../../functions/casts.ts";
-import { resolveFunction, resolveOperator, type ResolvedFunction } from "../../functions/function-resolution.ts";
+import {
+  kindOfFunction,
+  resolveFunction,
+  resolveOperator,
+  type ResolvedFunction,
+} from "../../functions/function-resolution.ts";
 import type { CastContext, ResolvedCall, ResolvedCast } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import type { SqlType } from "../../values/sql-type.ts";
@@ -9,6 +13,7 @@ import type { Expression } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { SessionFunction } from "../query-plan.ts";
 import type { Binding } from "./binding.ts";
+import { isPostgresCall, isPostgresFunction } from "./postgres-builtins.ts";
 
 export type FoundRoutine =
   | ResolvedFunction
@@ -38,7 +43,21 @@ export function findOperator(
   right: Expression,
 ): ResolvedCall {
   spend(30);
-  return resolveOperator(name, left?.dataType, right.dataType, binding.catalog.types);
+  const { types } = binding.catalog;
+  try {
+    return resolveOperator(name, left?.dataType, right.dataType, types);
+  } catch (error) {
+    const operands = left === undefined ? [right.dataType] : [left.dataType, right.dataType];
+    if (
+      !(error instanceof SqlError) ||
+      error.sqlState !== "42883" ||
+      !isPostgresCall("operators", name, operands, types)
+    )
+      throw error;
+    throw notSupported(
+      `operator ${left === undefined ? "" : `${left.dataType.sqlName} `}${name} ${right.dataType.sqlName}`,
+    );
+  }
 }
 
 /** A function of the session goes before a built-in one of its name. */
@@ -65,27 +84,14 @@ export function findFunction(
     return resolveFunction(name, types, binding.catalog.types, shape);
   } catch (error) {
     if (!(error instanceof SqlError) || (error.sqlState !== "42883" && error.sqlState !== "0A000")) throw error;
-    if (!isOnlyInPostgres(binding, name, types)) return { type: "missing", error };
+    // The name of a type with one argument is a cast: `date(x)`.
+    if (args.length === 1 && binding.catalog.types.byName(name) !== undefined) return { type: "missing", error };
+    const isKnown = kindOfFunction(name) !== undefined || binding.context.sessionFunctions?.has(name) === true;
+    if (!(isKnown ? isPostgresCall("functions", name, types, binding.catalog.types) : isPostgresFunction(name)))
+      return { type: "missing", error };
     return {
       type: "missing",
       error: notSupported(`function ${name}(${types.map(({ sqlName }) => sqlName).join(", ")})`),
     };
   }
-}
-
-/** PostgreSQL 15 has a function that takes these arguments. Names of types are left out: `date(x)` is a cast. */
-function isOnlyInPostgres({ catalog }: Binding, name: string, given: readonly SqlType[]): boolean {
-  if (catalog.types.byName(name) !== undefined) return false;
-  return (builtins("functions").byName.get(name) ?? []).some(({ detail }) => {
-    const wanted = (detail.match(/\d+/g) ?? []).map((oid) => catalog.types.byOid(Number(oid)));
-    const fits = (from: SqlType, i: number): boolean => {
-      const to = wanted[i];
-      if (to === undefined) return false;
-      if (to.name === "record") return from.representation === "record";
-      return to.name === "anyarray"
-        ? from.element !== undefined
-        : to.kind !== "pseudo" && castOf(from, to, "implicit") !== undefined;
-    };
-    return wanted.length === given.length && given.every(fits);
-  });
 }

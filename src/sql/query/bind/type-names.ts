@@ -1,10 +1,10 @@
 /** Names of types in a statement: `varchar(20)`, `int[]`, `my_schema.mood`. */
 import type { TypeName } from "@pgsql/types";
-import { laterTypes } from "../../functions/later-names.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Binding } from "./binding.ts";
+import { isPostgresType } from "./postgres-builtins.ts";
 
 export function typeOf(
   binding: Binding,
@@ -15,8 +15,8 @@ export function typeOf(
   if (setof === true) throw notSupported("SETOF here");
   const parts = namesOf(names);
   const name = parts.at(-1) ?? "";
-  const base = findType(binding, parts.length > 1 ? parts.at(-2) : undefined, name);
-  if (base === undefined && laterTypes.has(name))
+  const base = findType(binding, parts.at(-2), name);
+  if (base === undefined && isPostgresType(parts.at(-2), name))
     throw binding.error("0A000", `type ${name} is not supported`, location);
   if (base === undefined) throw binding.error("42704", `type "${parts.join(".")}" does not exist`, location);
   const modifiers = typmods.map((typmod) => {
