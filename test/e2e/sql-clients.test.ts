@@ -238,6 +238,25 @@ describe("clients", () => {
   });
 });
 
+test("the OIDs of enums and composite types in pg_type are those of the protocol", async () => {
+  const client = new pg.Client({ connectionString: `postgres://althing@${node.address}/postgres` });
+  await client.connect();
+  for (const label of ["traurig", "fröhlich"]) {
+    await client.query(`create type "mö$$d" as enum ('${label}'); create type pair as (m "mö$$d"[]);
+      create table pairs (m "mö$$d" default '${label}', ms "mö$$d"[], p pair, ps pair[])`);
+    const { fields } = await client.query("table pairs");
+    const { rows } = await client.query<{
+      oid: number;
+    }>(`select t.oid from pg_attribute join pg_type t on t.oid = atttypid
+      where attrelid = 'pairs'::regclass and attnum > 0 order by attnum`);
+    expect(rows.map(({ oid }) => oid)).toEqual(fields.map(({ dataTypeID }) => dataTypeID));
+    const labels = await client.query("select enumlabel from pg_enum where enumtypid = $1", [rows[0]?.oid]);
+    expect(labels.rows).toEqual([{ enumlabel: label }]);
+    await client.query(`drop table pairs; drop type pair; drop type "mö$$d"`);
+  }
+  await client.end();
+});
+
 test("althing sql: -c, -f, a pipe, --json, --csv, commands of the shell, and errors", async () => {
   const program = join(import.meta.dirname, "../../src/cli/main.ts");
   const shell = async (input: string, ...args: readonly string[]): Promise<string> => {

@@ -22,6 +22,27 @@ const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 /** Of a table in PostgreSQL, those that were dropped included. */
 const COLUMNS_MAX = 1_600;
 
+/**
+ * Gives a new type and its array type Althing's OIDs. Drivers look these up in `pg_type`, and then use them in Parse and
+ * to decode results. It must run before anything refers to the type. The detour over two unused OIDs avoids a collision
+ * between the old pair and the new one.
+ */
+function renumbered(name: string, { oid, arrayOid }: UserType): string {
+  return `DO ${literal(`DECLARE own oid[]; move record; BEGIN
+    SELECT ARRAY[oid, typarray] INTO own FROM pg_catalog.pg_type WHERE oid = ${literal(name)}::regtype;
+    IF EXISTS (SELECT FROM pg_catalog.pg_type WHERE oid IN (${oid}, ${arrayOid}) AND oid <> ALL (own)) THEN RETURN; END IF;
+    FOR move IN SELECT * FROM unnest(own || '{4100000000,4100000001}', '{4100000000,4100000001,${oid},${arrayOid}}'::oid[]) AS m (a, b) LOOP
+      UPDATE pg_catalog.pg_type SET typelem = move.b WHERE oid IN (own[2], 4100000001) AND typelem = move.a;
+      UPDATE pg_catalog.pg_type SET typarray = move.b WHERE oid IN (4100000000, ${oid}) AND typarray = move.a;
+      UPDATE pg_catalog.pg_class SET reltype = move.b WHERE oid = (SELECT typrelid FROM pg_catalog.pg_type WHERE oid = move.a);
+      UPDATE pg_catalog.pg_type SET oid = move.b WHERE oid = move.a;
+      UPDATE pg_catalog.pg_enum SET enumtypid = move.b WHERE enumtypid = move.a;
+      UPDATE pg_catalog.pg_depend SET objid = move.b WHERE classid = 'pg_catalog.pg_type'::regclass AND objid = move.a;
+      UPDATE pg_catalog.pg_depend SET refobjid = move.b WHERE refclassid = 'pg_catalog.pg_type'::regclass AND refobjid = move.a;
+    END LOOP;
+  END`)}`;
+}
+
 export class SchemaText {
   readonly #catalog: Catalog;
 
@@ -89,12 +110,18 @@ export class SchemaText {
     const name = this.#nameOf(type);
     if (type.kind === "enum") {
       const labels = (type.labels ?? []).toSorted((a, b) => a.order - b.order).map(({ label }) => literal(label));
-      return [`CREATE TYPE ${name} AS ENUM (${labels.join(", ")})`, ...commentOn("TYPE", name, type.comment)];
+      return [
+        `CREATE TYPE ${name} AS ENUM (${labels.join(", ")}); ${renumbered(name, type)}`,
+        ...commentOn("TYPE", name, type.comment),
+      ];
     }
     const fields = (type.fields ?? []).map(
       (field) => `${quotedName(field.name)} ${this.#typeName(field.type, field.typmod)}`,
     );
-    return [`CREATE TYPE ${name} AS (${fields.join(", ")})`, ...commentOn("TYPE", name, type.comment)];
+    return [
+      `CREATE TYPE ${name} AS (${fields.join(", ")}); ${renumbered(name, type)}`,
+      ...commentOn("TYPE", name, type.comment),
+    ];
   }
 
   /** Those of identity columns are made with their table. */
