@@ -49,3 +49,6 @@ export class SqlError extends Error {
 export function notSupported(feature: string, fields?: SqlErrorFields): SqlError {
   return new SqlError("0A000", `${feature} is not supported`, fields);
 }
+
+export const transactionFailed = (): SqlError =>
+  new SqlError("25P02", "current transaction is aborted, commands ignored until end of transaction block");

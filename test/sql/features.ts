@@ -331,6 +331,11 @@ export const testedFeatures: readonly TestedFeature[] = [
     file: "test/e2e/sql-failover.test.ts",
     title: "lists and pgbench lose nothing while leaders are killed",
   },
+  {
+    name: "errors, timeouts and cancellation in each of these drivers",
+    file: "src/protocols/pg/driver-errors.test.ts",
+    title: "reports errors of every phase, timeouts and cancellation",
+  },
   { name: "pipelining, and recovery at Sync", file: connection, title: "takes back what came since the last Sync" },
   {
     name: "passwords (SCRAM-SHA-256)",

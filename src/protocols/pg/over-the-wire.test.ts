@@ -8,7 +8,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";
 import postgres from "postgres";
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { postgresFolder, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
@@ -36,13 +36,22 @@ class TextClient extends pg.Client {
     return client;
   }
 
-  /** Of all statements of the text. */
-  async results(text: string): Promise<readonly pg.QueryArrayResult<(string | null)[]>[] | pg.DatabaseError> {
+  /** Of all statements of the text. With `rows`, `pg` sends Flush, and Sync only after the response. */
+  async results(
+    text: string,
+    options: { readonly rows?: number } = {},
+  ): Promise<readonly pg.QueryArrayResult<(string | null)[]>[] | pg.DatabaseError> {
+    let isSynced = options.rows === undefined;
+    const completed = (): void => void (isSynced = true);
+    this.connection.on("commandComplete", completed);
     try {
-      return [await this.query<(string | null)[]>({ text, rowMode: "array" })].flat();
+      return [await this.query<(string | null)[]>({ text, rowMode: "array", ...options })].flat();
     } catch (error) {
+      if (!isSynced) this.connection.sync(); // `pg` does not send it after an error
       if (error instanceof pg.DatabaseError) return error;
       throw error;
+    } finally {
+      this.connection.off("commandComplete", completed);
     }
   }
 
@@ -54,9 +63,10 @@ class TextClient extends pg.Client {
 const connect = async (port: TestPort): Promise<TextClient> =>
   await TextClient.open({ ...(await port.address()), user: "althing", database: "althing" });
 
-async function play(client: TextClient, name: string): Promise<void> {
+async function play(client: TextClient, name: string, usesFlush = false): Promise<void> {
   const run = async (sql: string): Promise<LogicOutcome> => {
-    const found = await client.results(sql);
+    const isPreparable = !/;\s*\S|\$\d/.test(sql);
+    const found = await client.results(sql, usesFlush && isPreparable ? { rows: 1_000_000 } : {});
     if (!(found instanceof pg.DatabaseError)) return found.flatMap(({ rows }) => rows);
     return `${found.code ?? ""} ${found.message}${found.position === undefined ? "" : ` @${found.position}`}`;
   };
@@ -64,10 +74,12 @@ async function play(client: TextClient, name: string): Promise<void> {
 }
 
 // Those in `catalog/` need the schema mirror, which this port has not: `test/e2e/sql-clients.test.ts` plays them.
-test.each(files.filter((name) => !name.startsWith("catalog")))("%s", async (name) => {
-  await using port = new TestPort();
-  await using client = await connect(port);
-  await play(client, name);
+describe.each(["Query", "Flush"])("with %s", (message) => {
+  test.each(files.filter((name) => !name.startsWith("catalog")))("%s", async (name) => {
+    await using port = new TestPort();
+    await using client = await connect(port);
+    await play(client, name, message === "Flush");
+  });
 });
 
 test.each([

@@ -15,6 +15,7 @@ import { MessageWriter } from "./server-messages.ts";
 import {
   bind,
   cancelRequest,
+  describePortal,
   describeStatement,
   encryptionRequest,
   execute,
@@ -30,15 +31,20 @@ import {
 const table = "create table t (id int primary key)";
 const badNumber = 'ERROR 22P02 invalid input syntax for type integer: "x"';
 
-describe("an error that the session does not see (G2)", () => {
+const endings = ["Sync", "Flush"] as const;
+
+describe.each(endings)("an error that the session does not see (G2), before %s", (ending) => {
   test("fails the transaction, so COMMIT does not keep its first half", async () => {
     await using port = new TestPort();
     const client = await port.login();
     await client.run(table);
     await client.run("begin");
     await client.run("insert into t values (1)");
-    client.send(parse("insert into t values ($1)"), bind(["x"]), execute(), sync);
-    expect(await client.ready()).toEqual(["1", badNumber, "Z E"]);
+    expect(await client.fail(ending, parse("insert into t values ($1)"), bind(["x"]), execute())).toEqual([
+      "1",
+      badNumber,
+      "Z E",
+    ]);
     expect(await client.run("commit")).toEqual(["ROLLBACK", "Z I"]);
     expect(await client.run("select * from t")).toEqual(["T", "SELECT 0", "Z I"]);
   });
@@ -48,8 +54,8 @@ describe("an error that the session does not see (G2)", () => {
     const client = await port.login();
     await client.run(table);
     const insert = parse("insert into t values ($1)", "i");
-    client.send(insert, bind(["1"], { statement: "i" }), execute(), bind(["x"], { statement: "i" }), execute(), sync);
-    expect(await client.ready()).toEqual(["1", "2", "INSERT 0 1", badNumber, "Z I"]);
+    const calls = [bind(["1"], { statement: "i" }), execute(), bind(["x"], { statement: "i" }), execute()];
+    expect(await client.fail(ending, insert, ...calls)).toEqual(["1", "2", "INSERT 0 1", badNumber, "Z I"]);
     expect(await client.run("select * from t")).toEqual(["T", "SELECT 0", "Z I"]);
   });
 });
@@ -75,8 +81,6 @@ test("COPY TO sends one row per message, and many messages per write", async () 
 });
 
 describe("a prepared query whose messages are all here", () => {
-  const describePortal = message("D", Buffer.from("P"), "");
-
   test("gets the answer that it gets message by message", async () => {
     await using port = new TestPort();
     const direct = vi.spyOn(DirectReads.prototype, "rows");
@@ -93,7 +97,7 @@ describe("a prepared query whose messages are all here", () => {
     );
     await client.ready();
     const both = async (...[values, options]: Parameters<typeof bind>): Promise<readonly string[]> => {
-      const call = [bind(values, options), describePortal, execute()];
+      const call = [bind(values, options), describePortal(), execute()];
       client.send(...call.flatMap((one) => [one, flush]), sync);
       const slow = await client.ready();
       client.send(...call, sync);
@@ -131,7 +135,7 @@ describe("a prepared query whose messages are all here", () => {
     expect(await both(["1"], { statement: "row" })).toContain("D 1|new|1.50");
     await other.run("alter table t drop column share");
     const changed = ["ERROR 0A000 cached plan must not change result type", "Z I"];
-    client.send(bind(["1"], { statement: "row" }), describePortal, execute(), sync);
+    client.send(bind(["1"], { statement: "row" }), describePortal(), execute(), sync);
     expect(await client.ready()).toEqual(changed); // of Bind, as in PostgreSQL
     client.send(bind(["1"], { statement: "row" }), flush, execute(), sync);
     expect(await client.ready()).toEqual(["2", ...changed]);
@@ -185,10 +189,11 @@ describe("a prepared query whose messages are all here", () => {
 });
 
 describe("messages that make no sense", () => {
-  test("fail alone if their end is known (G1)", async () => {
+  test.each(endings)("fail alone if their end is known (G1), before %s", async (ending) => {
     await using port = new TestPort();
     const client = await port.login();
     const sent = async (...messages: readonly Uint8Array[]) => {
+      if (messages.at(-1) === sync) return (await client.fail(ending, ...messages.slice(0, -1))).at(-2);
       client.send(...messages);
       return (await client.ready()).at(-2);
     };
@@ -228,7 +233,7 @@ describe("messages that make no sense", () => {
     }
   });
 
-  test("are named as PostgreSQL names them", async () => {
+  test.each(endings)("are named as PostgreSQL names them, before %s", async (ending) => {
     await using port = new TestPort();
     const client = await port.login();
     for (const [type, bytes, error] of [
@@ -237,11 +242,10 @@ describe("messages that make no sense", () => {
       ["numeric", [0, 1, 0, 0, 0, 0, 0, 0], "08P01 insufficient data left in message"],
       ["numeric", [0, 0, 0, 0, 9, 9, 0, 0], '22P03 invalid sign in external "numeric" value'],
     ] as const) {
-      client.send(parse(`select $1::${type}`), bind([Uint8Array.from(bytes)], { formats: [1] }), execute(), sync);
-      expect(await client.ready()).toEqual(["1", `ERROR ${error}`, "Z I"]);
+      const call = [parse(`select $1::${type}`), bind([Uint8Array.from(bytes)], { formats: [1] }), execute()];
+      expect(await client.fail(ending, ...call)).toEqual(["1", `ERROR ${error}`, "Z I"]);
     }
-    client.send(execute("p"), sync);
-    expect(await client.ready()).toEqual(['ERROR 34000 portal "p" does not exist', "Z I"]);
+    expect(await client.fail(ending, execute("p"))).toEqual(['ERROR 34000 portal "p" does not exist', "Z I"]);
   });
 
   test("33,000 parameters are described", async () => {
@@ -431,6 +435,7 @@ describe("the start of a connection", () => {
     ["protocol 2", startup({ user: "a" }, 0x20000), "0A000"],
     ["no user", startup({}), "28000"],
     ["no such database", startup({ user: "a", database: "b" }), "3D000"],
+    ["the database template1", startup({ user: "a", database: "template1" }), "0A000"],
     ["no such setting", startup({ user: "althing", nothing: "1" }), "42704"],
     ["endless questions", Buffer.concat([encryptionRequest, encryptionRequest, encryptionRequest]), "N08P01"],
   ])("is refused with %s", async (_, bytes, sqlState) => {

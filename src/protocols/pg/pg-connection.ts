@@ -18,14 +18,13 @@ import { limitErrorOf } from "../../sql/budget/budget.ts";
 import type {
   CopyInResult,
   DirectAnswer,
-  ResultColumn,
   SqlNotification,
   SqlResult,
   SqlServer,
   SqlSession,
   StatementDescription,
 } from "../../sql/session/sql-session.ts";
-import { SqlError } from "../../sql/sql-error.ts";
+import { SqlError, transactionFailed } from "../../sql/sql-error.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
@@ -406,6 +405,7 @@ export class PgConnection {
     try {
       values = parametersOf(message, description, session.environment);
     } catch (error) {
+      if (session.transaction === "failed") throw transactionFailed();
       if (isFresh || description.parameterTypes.every(({ schema }) => schema === "pg_catalog")) throw error;
       return session.refreshParameters(message.statement).then(() => this.#bind(message, session, true));
     }
@@ -416,12 +416,10 @@ export class PgConnection {
   }
 
   #describe({ kind, name }: Message<"describe" | "close">, session: SqlSession): void {
-    let columns: readonly ResultColumn[] | undefined;
-    if (kind === "statement") {
-      const description = session.describeStatement(name);
-      this.#stream.writer.parameterDescription(description.parameterTypes);
-      columns = description.columns;
-    } else columns = session.describePortal(name);
+    const description = kind === "statement" ? session.describeStatement(name) : undefined;
+    const columns = description === undefined ? session.describePortal(name) : description.columns;
+    if (columns !== undefined && session.transaction === "failed") throw transactionFailed();
+    if (description !== undefined) this.#stream.writer.parameterDescription(description.parameterTypes);
     if (columns === undefined) this.#stream.writer.plain("n");
     else this.#stream.writer.rowDescription(columns, kind === "portal" ? (this.#formats.get(name) ?? []) : []);
   }

@@ -15,6 +15,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { SessionContext, SessionExecution } from "./session-context.ts";
+import { checkOutsideBlock } from "./transaction-settings.ts";
 
 /** A third of what PostgreSQL takes, because sorting the values of a column holds up the node. */
 const SAMPLE_ROWS = 10_000;
@@ -35,8 +36,7 @@ export async function analyzeTables(
 ): Promise<string> {
   const isAnalyze = isVacuum !== true || options.some((node) => as(node, "DefElem")?.defname === "analyze");
   const tag = isVacuum === true ? "VACUUM" : "ANALYZE";
-  if (isVacuum === true && session.block?.isExplicit === true)
-    throw new SqlError("25001", "VACUUM cannot run inside a transaction block");
+  if (isVacuum === true) checkOutsideBlock(session, "VACUUM");
   const binding = await session.runner.binding(text);
   for (const node of options) {
     const { defname = "", location } = as(node, "DefElem") ?? {};

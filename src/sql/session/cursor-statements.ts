@@ -1,6 +1,6 @@
 /** DECLARE, FETCH, MOVE and CLOSE. */
 import type { DeclareCursorStmt, FetchStmt } from "@pgsql/types";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
 import { Cursor, type FetchDirection } from "./cursor.ts";
@@ -22,10 +22,10 @@ export async function declareCursor(
 ): Promise<string> {
   const { portalname: name = "", options = 0, query } = node;
   const isHeld = (options & HOLD) !== 0;
-  if (session.block === undefined && !isHeld) {
+  if (!session.isInBlock && !isHeld) {
     throw new SqlError("25P01", "DECLARE CURSOR can only be used in transaction blocks");
   }
-  if (session.cursors.has(name)) throw new SqlError("42P03", `cursor "${name}" already exists`);
+  if (session.portals.has(name)) throw new SqlError("42P03", `cursor "${name}" already exists`);
   if (query === undefined) throw new SqlError("42601", "DECLARE needs a query");
   const ctes = as(query, "SelectStmt")?.withClause?.ctes ?? [];
   if (ctes.some((cte) => as(as(cte, "CommonTableExpr")?.ctequery, "SelectStmt") === undefined))
@@ -51,6 +51,7 @@ export async function declareCursor(
 function cursorOf(session: SessionContext, name: string): Cursor {
   const cursor = session.cursors.get(name);
   if (cursor !== undefined && session.portals.has(name)) return cursor;
+  if (session.portals.has(name)) throw notSupported("FETCH or MOVE in a portal that was created with Bind");
   throw new SqlError("34000", `cursor "${name}" does not exist`);
 }
 
@@ -74,23 +75,22 @@ export async function fetchRows(session: SessionContext, statement: FetchStmt): 
     type: "rows",
     columns: cursor.columns,
     rows: givenRows(rows),
-    tag: `FETCH ${rows.length}`,
-    isWholeTag: true,
+    tag: "FETCH",
   };
 }
 
 export async function closeCursor(session: SessionContext, name: string | undefined): Promise<string> {
   if (name === undefined) {
-    for (const [each, cursor] of session.cursors) {
+    for (const [each, portal] of session.portals) {
       session.portals.delete(each);
-      await cursor.portal.close();
+      await portal.close();
     }
     session.cursors.clear();
     return "CLOSE CURSOR ALL";
   }
-  const cursor = cursorOf(session, name);
+  const portal = session.portals.get(name) ?? cursorOf(session, name).portal;
   session.cursors.delete(name);
   session.portals.delete(name);
-  await cursor.portal.close();
+  await portal.close();
   return "CLOSE CURSOR";
 }

@@ -5,10 +5,7 @@ import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { SessionContext } from "./session-context.ts";
 import { warn } from "./tell.ts";
-
-function refuseInTransaction(session: SessionContext, what: string): void {
-  if (session.block?.isExplicit === true) throw new SqlError("25001", `${what} cannot run inside a transaction block`);
-}
+import { checkOutsideBlock } from "./transaction-settings.ts";
 
 const plainLocale = /^(c|posix|c\.utf-?8)$/i;
 
@@ -28,7 +25,7 @@ const usualOptions: Readonly<Record<string, RegExp>> = {
 };
 
 export async function createDatabase(session: SessionContext, node: CreatedbStmt): Promise<string> {
-  refuseInTransaction(session, "CREATE DATABASE");
+  checkOutsideBlock(session, "CREATE DATABASE");
   const { dbname = "", options = [] } = node;
   let owner = session.user;
   for (const option of options) {
@@ -48,7 +45,7 @@ export async function dropDatabase(
   session: SessionContext,
   { dbname = "", missing_ok: isOptional }: DropdbStmt,
 ): Promise<string> {
-  refuseInTransaction(session, "DROP DATABASE");
+  checkOutsideBlock(session, "DROP DATABASE");
   if (dbname === session.database.name) throw new SqlError("55006", "cannot drop the currently open database");
   const database = (await session.parts.store.databases()).find(({ name }) => name === dbname);
   if (database === undefined) {

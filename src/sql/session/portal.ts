@@ -4,6 +4,7 @@
  */
 import type { QueryRows } from "../query/query-plan.ts";
 import { follow, type Soon } from "../soon.ts";
+import { SqlError } from "../sql-error.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type {
@@ -54,11 +55,12 @@ export class Portal {
   readonly parameters: readonly SqlValue[];
   /** WITH HOLD: outlives its transaction. */
   readonly isHeld: boolean;
+  /** Its statement has failed, so it cannot be run again, even after ROLLBACK TO. */
+  isFailed = false;
   #run: StatementRun | undefined;
   /** Rows that came in a batch and were not asked for yet. */
   #left: readonly SqlRow[] = [];
   #isAtEnd = false;
-  #count = 0;
 
   constructor(
     name: string,
@@ -77,13 +79,19 @@ export class Portal {
   }
 
   get isStarted(): boolean {
-    return this.#run !== undefined;
+    return this.#run !== undefined || this.isFailed;
   }
 
   /** Its transaction may have ended with the statement, and has closed it. */
   start(run: StatementRun): void {
     this.#run = run;
     this.#isAtEnd = false;
+    this.isFailed = false;
+  }
+
+  /** Only a portal that returns rows can be executed more than once. */
+  checkResumable(): void {
+    if (this.isFailed || this.#run?.type !== "rows") throw new SqlError("55000", `portal "${this.name}" cannot be run`);
   }
 
   /** Nothing of it has to be closed. */
@@ -100,11 +108,6 @@ export class Portal {
     const run = this.#run;
     if (run === undefined) return { type: "empty" };
     return run.type === "rows" ? new PortalRows(this, run, { rowsMax, guard }) : run;
-  }
-
-  /** How many rows were taken. */
-  get count(): number {
-    return this.#count;
   }
 
   /** Some of the next rows; undefined: there are none left. */
@@ -124,7 +127,6 @@ export class Portal {
   #takeLeft(most: number): readonly SqlRow[] {
     const rows = most >= this.#left.length ? this.#left : this.#left.slice(0, most);
     this.#left = most >= this.#left.length ? [] : this.#left.slice(most);
-    this.#count += rows.length;
     return rows;
   }
 
@@ -169,18 +171,60 @@ class PortalRows implements RowsResult {
       this.end = { type: "suspended" };
       return undefined;
     }
+    this.#portal.isFailed = true; // until the rows are here
     return follow(this.#portal.take(wanted), (rows) => this.#taken(rows));
   };
 
   #taken(rows: readonly SqlRow[] | undefined): readonly SqlRow[] | undefined {
+    this.#portal.isFailed = false;
     if (rows === undefined) {
       const { tag, isWholeTag } = this.#run;
-      const count = this.#rowsMax === 0 ? this.#portal.count : this.#given;
-      this.end = { type: "done", tag: isWholeTag === true ? tag : `${tag} ${count}` };
+      this.end = { type: "done", tag: isWholeTag === true ? tag : `${tag} ${this.#given}` };
       return undefined;
     }
     this.#given += rows.length;
     return rows;
+  }
+}
+
+/** Runs `last` after the data of a result and before its command tag, so that an error of `last` replaces the tag. */
+export async function endingWith(result: SqlResult, last: () => Promise<void>): Promise<SqlResult> {
+  const thenLast = async <T>(next: Promise<T | undefined>): Promise<T | undefined> => {
+    const data = await next;
+    if (data === undefined) await last();
+    return data;
+  };
+  switch (result.type) {
+    case "done":
+    case "empty":
+      await last();
+      return result;
+    case "rows":
+      return {
+        type: "rows",
+        columns: result.columns,
+        next: () => thenLast(result.next()),
+        get end() {
+          return result.end;
+        },
+      };
+    case "copy-out":
+      return {
+        ...result,
+        next: () => thenLast(result.next()),
+        get tag() {
+          return result.tag;
+        },
+      };
+    case "copy-in":
+      return {
+        ...result,
+        finish: async () => {
+          const tag = await result.finish();
+          await last();
+          return tag;
+        },
+      };
   }
 }
 

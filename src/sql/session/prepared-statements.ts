@@ -23,9 +23,11 @@ const PREPARED_MAX = 10_000;
 /** Out of a longer text, such as a script, a statement gets a text of its own: the whole would count against the limit, and keep its plan out of the cache. */
 const SHARED_CHARACTERS_MAX = 1_024;
 
-/** 53400 if the session has too many. The unnamed one always has a place: it takes that of the one before. */
+/** 42P05 if the name is taken, 53400 if the session has too many. The unnamed one always has a place: it takes that of the one before. */
 export function keepPrepared({ prepared }: SessionContext, statement: Prepared): void {
   if (statement.name !== "") {
+    if (prepared.has(statement.name))
+      throw new SqlError("42P05", `prepared statement "${statement.name}" already exists`);
     let characters = statement.text.length;
     for (const { text } of prepared.values()) characters += text.length;
     if (prepared.size >= PREPARED_MAX || characters > PREPARED_CHARACTERS_MAX) {
@@ -41,7 +43,6 @@ export function keepPrepared({ prepared }: SessionContext, statement: Prepared):
 export async function prepare(session: SessionContext, node: PrepareStmt, whole: ParsedStatement): Promise<string> {
   const { text } = whole;
   const { name = "", query, argtypes = [] } = node;
-  if (session.prepared.has(name)) throw new SqlError("42P05", `prepared statement "${name}" already exists`);
   if (query === undefined) throw new SqlError("42601", "PREPARE needs a statement");
   const binding = await session.runner.binding(text);
   const types = argtypes.map((argument) => typeOf(binding, as(argument, "TypeName")).type.oid);
@@ -56,7 +57,7 @@ export function executedColumns(
   session: SessionContext,
   { name = "" }: ExecuteStmt,
 ): readonly ResultColumn[] | undefined {
-  return session.preparedStatement(name).description.columns;
+  return session.prepared.get(name)?.description.columns;
 }
 
 export async function execute(
@@ -141,7 +142,7 @@ function checkArguments(binding: Binding, nodes: readonly Node[], types: readonl
 
 export function deallocate(session: SessionContext, { name, isall }: DeallocateStmt): string {
   if (isall === true || name === undefined) {
-    session.prepared.clear();
+    for (const each of session.prepared.keys()) if (each !== "") session.prepared.delete(each);
     return "DEALLOCATE ALL";
   }
   if (!session.prepared.delete(name)) throw new SqlError("26000", `prepared statement "${name}" does not exist`);

@@ -316,8 +316,7 @@ describe("a transaction", () => {
     expect(refusals).toBe(2);
     refusals = 0;
     expect(await a.run("select 1; update t set n = n + 1 returning n")).toEqual([
-      "1",
-      "3",
+      "1", // the last statement fails before its command tag
       "40001 could not serialize access due to concurrent update",
     ]);
     expect(await a.run("select n from t")).toEqual(["2"]);

@@ -14,6 +14,7 @@ import type { DdlContext } from "../ddl/ddl-context.ts";
 import type { Binding } from "../query/bind/binding.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { TemporaryFiles } from "../query/run/temporary-files.ts";
+import type { SqlError } from "../sql-error.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -66,6 +67,8 @@ export interface SessionContext {
   lastSequence: number;
 
   readonly block: TransactionBlock | undefined;
+  /** After BEGIN, or in a simple query with several statements. The messages before a Sync are not a block. */
+  readonly isInBlock: boolean;
   /** The open transaction, or a new one around the next statements. */
   begin(isExplicit?: boolean): TransactionBlock;
   /** Ends the transaction. Fails with what the commit failed with; the transaction is over then too. */
@@ -89,6 +92,8 @@ export interface SessionContext {
   guarded<T>(work: () => Promise<T>): Promise<T>;
   utility(statement: ParsedStatement, options: RunOptions): Promise<StatementRun>;
   cancel(): void;
+  /** Closes the session, and reports the error to its client as FATAL. */
+  terminate(error: SqlError): void;
   close(): Promise<void>;
 }
 

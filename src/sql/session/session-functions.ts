@@ -15,7 +15,7 @@ import type { Sequences } from "./sequence-values.ts";
 import { serverVersion } from "./settings.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { noteNotification, warn } from "./tell.ts";
-import { changeSetting, knownSetting, shownSetting } from "./transaction-settings.ts";
+import { changeSetting, resetSetting, shownSetting } from "./transaction-settings.ts";
 
 /** The session has made every execution. */
 const own = (execution: Execution): SessionExecution => execution as SessionExecution;
@@ -105,11 +105,17 @@ function lastValue({ owner }: SessionExecution): SqlValue {
 }
 
 function setting({ owner }: SessionExecution, name: SqlValue, isOptional: boolean): SqlValue {
-  return isOptional ? (knownSetting(owner, textOf(name)) ?? null) : shownSetting(owner, textOf(name));
+  try {
+    return shownSetting(owner, textOf(name));
+  } catch (error) {
+    if (isOptional && error instanceof SqlError && error.sqlState === "42704") return null;
+    throw error;
+  }
 }
 
 function setSetting({ owner }: SessionExecution, name: SqlValue, value: SqlValue, isLocal: SqlValue): SqlValue {
-  if (value === null) owner.settings = owner.settings.reset(textOf(name), isLocal === true);
+  if (name === null) throw new SqlError("22004", "SET requires parameter name");
+  if (value === null) resetSetting(owner, textOf(name), isLocal === true);
   else changeSetting(owner, textOf(name), textOf(value), isLocal === true);
   return shownSetting(owner, textOf(name));
 }
@@ -189,7 +195,8 @@ const all: readonly SessionFunction[] = [
     "name[]",
     (execution, hasSystem) => new SqlArray(schemas(execution, hasSystem === true)),
   ),
-  ...["pg_client_encoding", "getdatabaseencoding"].map((name) => define(`${name}()`, "name", () => "UTF8")),
+  define("pg_client_encoding()", "name", ({ owner }) => owner.settings.get("client_encoding")),
+  define("getdatabaseencoding()", "name", () => "UTF8"),
   define("pg_is_in_recovery()", "bool", () => false),
   define(
     "pg_notify(text,text)",
@@ -219,7 +226,7 @@ const all: readonly SessionFunction[] = [
   }),
   define("pg_terminate_backend(int4)", "bool", ({ owner }, id) => {
     const found = [...owner.parts.sessions()].find(({ processId }) => processId === id);
-    void found?.close();
+    found?.terminate(new SqlError("57P01", "terminating connection due to administrator command"));
     return found !== undefined;
   }),
   define("txid_current()", "int8", ({ block }) => block.startedAt),

@@ -12,7 +12,7 @@ import { Budget, limitErrorOf, statementTimeout } from "../budget/budget.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { follow, type Soon } from "../soon.ts";
-import { SqlError } from "../sql-error.ts";
+import { SqlError, transactionFailed } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import { openStatements, type ParsedText, parsedText } from "../syntax/packed-statements.ts";
@@ -21,7 +21,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { AdvisoryLocks } from "./advisory-locks.ts";
 import type { Cursor } from "./cursor.ts";
-import { Portal, type Prepared, type RowGuard, type StatementRun } from "./portal.ts";
+import { endingWith, givenRows, Portal, type Prepared, type RowGuard, type StatementRun } from "./portal.ts";
 import { keepPrepared, refreshParameters } from "./prepared-statements.ts";
 import type { RunOptions, SessionContext, SharedParts } from "./session-context.ts";
 import { reportedSettings, SessionSettings } from "./settings.ts";
@@ -38,7 +38,7 @@ import type {
 } from "./sql-session.ts";
 import { StatementRunner } from "./statement-runner.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
-import { describe, runUtility } from "./utility.ts";
+import { columnsOf, describe, runUtility } from "./utility.ts";
 
 /** Statements of one text between two turns for the rest of the node. Reads, and changes that are rolled back, may wait for nothing. */
 const PAUSE_STATEMENTS = 32;
@@ -93,6 +93,8 @@ export class Session implements SqlSession, SessionContext {
   #isRunning = false;
   /** A simple query runs until its last statement is done. */
   #isInQuery = false;
+  /** The running simple query has several statements, which form an implicit transaction block. */
+  #isInScript = false;
   #idleTimer: Timer | undefined;
   #isClosed = false;
   /** Why it was closed, if its client did not want that. */
@@ -142,6 +144,10 @@ export class Session implements SqlSession, SessionContext {
     return this.#block;
   }
 
+  get isInBlock(): boolean {
+    return this.#isInScript || this.#block?.isExplicit === true;
+  }
+
   /** Tells the client about settings that have another value now. */
   report(): void {
     if (this.#reportedSettings === this.settings) return;
@@ -187,7 +193,10 @@ export class Session implements SqlSession, SessionContext {
   /** Ends the transaction. Fails with what the commit failed with; the transaction is over then too. */
   async commit(): Promise<"committed" | "rolled-back"> {
     const block = this.#block;
-    if (block === undefined) return "committed";
+    if (block === undefined) {
+      this.#closeUnheld();
+      return "committed";
+    }
     if (block.isFailed) {
       this.rollBack();
       return "rolled-back";
@@ -211,7 +220,7 @@ export class Session implements SqlSession, SessionContext {
 
   rollBack(): void {
     const block = this.#block;
-    if (block === undefined) return;
+    if (block === undefined) return this.#closeUnheld();
     block.transaction.rollBack();
     this.closePortals(block.portals); // also those WITH HOLD
     this.#end(this.#settings); // settings go back with it
@@ -221,8 +230,13 @@ export class Session implements SqlSession, SessionContext {
     this.#block = undefined;
     this.advisoryLocks.unpin(0);
     this.#settings = settings.withoutLocal();
-    for (const portal of this.portals.values()) if (!portal.isHeld) this.#forget(portal);
+    this.#closeUnheld();
     this.report();
+  }
+
+  /** Also outside of a transaction: Bind does not begin one here, but its portal ends where PostgreSQL's would. */
+  #closeUnheld(): void {
+    for (const portal of this.portals.values()) if (!portal.isHeld) this.#forget(portal);
   }
 
   closePortals(since: number): void {
@@ -248,26 +262,35 @@ export class Session implements SqlSession, SessionContext {
   async *query(text: string): AsyncGenerator<SqlResult> {
     this.#start();
     this.#isInQuery = true;
+    this.prepared.delete("");
     try {
       const statements = await this.guarded(() => this.#parse(text));
       const { count } = statements;
-      if (count === 0) yield { type: "empty" };
+      this.#isInScript = count > 1;
+      if (count === 0) {
+        await this.guarded(() => this.#endImplicit());
+        yield { type: "empty" };
+      }
       for (let place = 0; place < count; place++) {
         if ((place + 1) % PAUSE_STATEMENTS === 0) await this.parts.pause?.();
         if (place > 0) this.#beginBudget();
         const statement = statements.at(place);
         const isLast = place === count - 1;
-        const run = await this.guarded(() =>
-          this.runner.run(statement, {
-            place,
-            parameters: [],
-            parameterTypes: [],
-            mayCommit: count === 1,
-          }),
-        );
+        const run = await this.guarded(() => {
+          this.#refuseInFailed(statement);
+          const unnamed = this.portals.get("");
+          if (unnamed !== undefined) this.#forget(unnamed);
+          return this.runner.run(statement, { place, parameters: [], parameterTypes: [], mayCommit: count === 1 });
+        });
         const portal = new Portal("", run, { isHeld: false });
         try {
-          yield portal.result(0, this.#guardRows);
+          const result = portal.result(0, this.#guardRows);
+          // The last command tag tells the client that the implicit transaction has committed.
+          const mayFail =
+            isLast &&
+            this.#block?.isExplicit === false &&
+            (this.#block.hasChanged || this.#block.transaction.hasWritten || run.type === "copy-in");
+          yield mayFail ? await endingWith(result, () => this.guarded(() => this.#endImplicit())) : result;
         } finally {
           await portal.close().catch(() => undefined); // the client may have left in the middle of the rows
         }
@@ -275,7 +298,9 @@ export class Session implements SqlSession, SessionContext {
       }
     } finally {
       this.#isInQuery = false;
-      if (this.#block !== undefined && !this.#block.isExplicit) this.rollBack(); // the caller left, or something failed
+      this.#isInScript = false;
+      if (this.#block === undefined) this.#closeUnheld();
+      else if (!this.#block.isExplicit) this.rollBack(); // the caller left, or something failed
       this.#ended();
     }
   }
@@ -300,9 +325,7 @@ export class Session implements SqlSession, SessionContext {
     isGuess = false,
   ): Promise<StatementDescription> {
     return await this.#call(async () => {
-      if (name !== "" && this.prepared.has(name)) {
-        throw new SqlError("42P05", `prepared statement "${name}" already exists`);
-      }
+      if (name === "") this.prepared.delete(""); // if Parse fails, Bind must not find the previous statement
       const statements = await this.#parse(text);
       const { count } = statements;
       if (count > 1) throw new SqlError("42601", "cannot insert multiple commands into a prepared statement");
@@ -338,15 +361,21 @@ export class Session implements SqlSession, SessionContext {
         const message = `bind message supplies ${parameters.length} parameters, but prepared statement "${statement}" requires ${length}`;
         throw new SqlError("08P01", message);
       }
-      if (portal !== "" && this.portals.has(portal)) throw new SqlError("42P03", `cursor "${portal}" already exists`);
+      if (prepared.statement === undefined && this.#block?.isFailed === true) throw transactionFailed();
       this.#refuseInFailed(prepared.statement);
+      if (portal !== "" && this.portals.has(portal)) throw new SqlError("42P03", `cursor "${portal}" already exists`);
       this.portals.set(portal, Portal.bound(portal, prepared, parameters));
     });
     return before === undefined || before.isDone ? undefined : this.#call(() => before.close());
   }
 
   describePortal(name: string): readonly ResultColumn[] | undefined {
-    return this.#callNow(() => this.portal(name).columns);
+    return this.#callNow(() => {
+      const { isStarted, prepared, columns } = this.portal(name);
+      const node = isStarted ? undefined : prepared?.statement?.node;
+      // The columns of FETCH and EXECUTE depend on what their name refers to now.
+      return node !== undefined && ("FetchStmt" in node || "ExecuteStmt" in node) ? columnsOf(this, node) : columns;
+    });
   }
 
   portal(name: string): Portal {
@@ -361,12 +390,14 @@ export class Session implements SqlSession, SessionContext {
     const watch = this.#enter();
     let result: SqlResult;
     try {
-      const portal = this.portal(name);
-      if (!portal.isStarted) {
+      let portal = this.portal(name);
+      if (portal.isStarted) portal = await this.#resume(portal, rowsMax);
+      else {
         const { prepared, parameters } = portal;
         if (prepared?.statement === undefined) return { type: "empty" };
         const { statement, parameterTypes, description } = prepared;
         this.#refuseInFailed(statement);
+        portal.isFailed = true; // until it has started
         const run = await this.runner.run(statement, {
           place: 0,
           parameters,
@@ -391,6 +422,17 @@ export class Session implements SqlSession, SessionContext {
     return result;
   }
 
+  /** Execute for a portal that has run before, or for a cursor, which keeps its own position. */
+  async #resume(portal: Portal, rowsMax: number): Promise<Portal> {
+    if (portal.prepared === undefined && this.#block?.isFailed === true) throw transactionFailed();
+    this.#refuseInFailed(portal.prepared?.statement);
+    portal.checkResumable();
+    const cursor = this.cursors.get(portal.name);
+    if (cursor === undefined) return portal;
+    const rows = givenRows(await cursor.fetch("forward", rowsMax === 0 ? Number.POSITIVE_INFINITY : rowsMax));
+    return new Portal("", { type: "rows", columns: cursor.columns, rows, tag: "SELECT" }, { isHeld: false });
+  }
+
   async closeStatement(name: string): Promise<void> {
     await this.#call(() => Promise.resolve(void this.prepared.delete(name)));
   }
@@ -406,6 +448,7 @@ export class Session implements SqlSession, SessionContext {
 
   sync(): Promise<void> | undefined {
     if (this.#block !== undefined && !this.#block.isExplicit) return this.#call(() => this.#endImplicit());
+    if (this.#block === undefined && this.portals.size > 0) this.#closeUnheld();
     return this.#callNow(() => undefined);
   }
 
@@ -423,7 +466,7 @@ export class Session implements SqlSession, SessionContext {
       transaction === "TRANS_STMT_ROLLBACK_TO"
     )
       return;
-    throw new SqlError("25P02", "current transaction is aborted, commands ignored until end of transaction block");
+    throw transactionFailed();
   }
 
   utility(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
@@ -553,8 +596,8 @@ export class Session implements SqlSession, SessionContext {
 
   #failed(): void {
     const block = this.#block;
-    if (block === undefined) return;
-    if (block.isExplicit) this.advisoryLocks.unpin(block.fail().advisoryPins ?? 0);
+    if (block === undefined) this.#closeUnheld();
+    else if (block.isExplicit) this.advisoryLocks.unpin(block.fail().advisoryPins ?? 0);
     else this.rollBack();
   }
 

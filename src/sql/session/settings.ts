@@ -7,6 +7,7 @@
  */
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
+import { builtins } from "../catalog/builtin-names.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import type { ValueSettings } from "../values/value-environment.ts";
@@ -66,7 +67,13 @@ const definitions: readonly Definition[] = [
   },
   { name: "bytea_output", kind: choice("hex", "escape"), value: "hex", description: "How bytea is written." },
   { name: "check_function_bodies", kind: boolean, value: "on", description: "Has no effect." },
-  { name: "client_encoding", kind: text, value: "UTF8", isReported: true, description: "Always UTF8." },
+  {
+    name: "client_encoding",
+    kind: text,
+    value: "UTF8",
+    isReported: true,
+    description: "UTF8, or SQL_ASCII for no conversion.",
+  },
   {
     name: "client_min_messages",
     kind: choice(...messages),
@@ -187,12 +194,13 @@ const definitions: readonly Definition[] = [
   },
   { name: "max_index_keys", kind: integer(32, 32), value: "32", isFixed: true, description: "Columns of an index." },
   {
-    name: "password_encryption",
-    kind: choice("scram-sha-256"),
-    value: "scram-sha-256",
+    name: "max_prepared_transactions",
+    kind: integer(0, 0),
+    value: "0",
     isFixed: true,
-    description: "How passwords are kept.",
+    description: "PREPARE TRANSACTION is not supported.",
   },
+  { name: "password_encryption", kind: text, value: "scram-sha-256", description: "Always scram-sha-256." },
   { name: "role", kind: text, value: "none", description: "Always none." },
   { name: "session_replication_role", kind: text, value: "origin", description: "Always origin." },
   { name: "row_security", kind: boolean, value: "on", description: "Has no effect." },
@@ -287,12 +295,9 @@ function hints(kind: Kind, value: string, names: string): readonly Definition[] 
   return names.split(" ").map((name) => ({ name, kind, value, description: "Has no effect." }));
 }
 
-/** PostgreSQL has them, and Althing has not. */
-const laterSettings =
-  /^(array_nulls|backslash_quote|constraint_exclusion|deadlock_timeout|default_(statistics_target|text_search_config|toast_compression)|effective_\w+|log_\w+|quote_all_identifiers|\w+_cost|temp_\w+|timezone_abbreviations|transform_null_equals)$/;
-
 /** Settings that can only have their default. */
 const onlyValues: ReadonlyMap<string, readonly string[]> = new Map([
+  ["password_encryption", ["scram-sha-256"]],
   ["role", ["none"]],
   ["session_replication_role", ["origin"]],
   ["default_tablespace", ["", "pg_default"]],
@@ -319,6 +324,8 @@ interface SettingsState {
   readonly session: ReadonlyMap<string, string>;
   readonly local: ReadonlyMap<string, string>;
 }
+
+const CUSTOM_NAME = /^[a-z_\u0080-\uffff][\w$\u0080-\uffff]*(\.[a-z_\u0080-\uffff][\w$\u0080-\uffff]*)+$/i;
 
 const nothing: ReadonlyMap<string, string> = new Map();
 /** Names may come from clients, in any spelling. */
@@ -386,7 +393,15 @@ export class SessionSettings {
     const definition = byName.get(key);
     // Names with a dot belong to programs: `SET app.tenant = '7'`.
     if (definition === undefined && !key.includes(".")) throw unknownSetting(name);
-    if (definition?.isFixed === true) throw new SqlError("55P02", `parameter "${definition.name}" cannot be changed`);
+    if (definition === undefined && !CUSTOM_NAME.test(name)) {
+      throw new SqlError("42602", `invalid configuration parameter name "${name}"`, {
+        detail: "Custom parameter names must be two or more simple identifiers separated by dots.",
+      });
+    }
+    if (definition?.isFixed === true) {
+      if (key !== "session_authorization") throw fixedSetting(definition.name);
+      if (value !== this.#state.user) throw notSupported("SET SESSION AUTHORIZATION to another user");
+    }
     const checked = definition === undefined ? value : this.#check(definition, value);
     return this.#with(key, checked, isLocal);
   }
@@ -396,6 +411,7 @@ export class SessionSettings {
     const key = keyOf(name);
     const value = this.#state.initial.get(key) ?? byName.get(key)?.value ?? (key.includes(".") ? "" : undefined);
     if (value === undefined) throw unknownSetting(name);
+    if (byName.get(key)?.isFixed === true && key !== "session_authorization") throw fixedSetting(name);
     return this.#with(key, value, isLocal);
   }
 
@@ -422,10 +438,7 @@ export class SessionSettings {
     switch (kind.type) {
       case "text":
         if (onlyValues.get(name)?.includes(value) === false) throw notSupported(`SET ${name} = ${value}`);
-        if (name === "client_encoding" && !/^(utf-?8|unicode|sql_ascii)$/i.test(value)) {
-          throw new SqlError("0A000", `client_encoding ${value} is not supported`, { hint: "Use UTF8." });
-        }
-        return name === "client_encoding" ? "UTF8" : value;
+        return name === "client_encoding" ? (encodingOf(value) ?? raise(invalid())) : value;
       case "boolean": {
         const meant = booleanOf(value);
         if (meant === undefined) throw new SqlError("22023", `parameter "${name}" requires a Boolean value`);
@@ -512,10 +525,22 @@ export function isolationLevel(text: string): IsolationLevel {
 
 const keyOf = (name: string): string => (name.toLowerCase() === "time zone" ? "timezone" : name.toLowerCase());
 
+const fixedSetting = (name: string): SqlError => new SqlError("55P02", `parameter "${name}" cannot be changed`);
+
 const unknownSetting = (name: string): SqlError =>
-  laterSettings.test(keyOf(name))
+  builtins("settings").byName.has(keyOf(name))
     ? notSupported(`the setting ${name}`)
     : new SqlError("42704", `unrecognized configuration parameter "${name}"`);
+
+/** As in PostgreSQL, punctuation in the name is ignored. undefined: PostgreSQL has no such encoding either. */
+function encodingOf(value: string): string | undefined {
+  const name = value.toLowerCase().replace(/[^a-z0-9]/g, "");
+  if (name === "utf8" || name === "unicode") return "UTF8";
+  if (name === "sqlascii") return "SQL_ASCII";
+  if (!/^(abc|alt|big5|euc|gb|iso8859|johab|koi8|latin|mskanji|mule|shiftjis|sjis|tcvn|uhc|vscii|win)/.test(name))
+    return undefined;
+  throw new SqlError("0A000", `client_encoding ${value} is not supported`, { hint: "Use UTF8." });
+}
 
 function raise(error: Error): never {
   throw error;

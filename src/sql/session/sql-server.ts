@@ -10,7 +10,7 @@ import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { StorageCleaner } from "../catalog/dropped-storages.ts";
 import { LogLanes } from "../change/change-log.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { LongTransactions } from "./long-transactions.ts";
@@ -93,6 +93,8 @@ export class LocalSqlServer implements SqlServer {
   async #database(wanted: string): Promise<SqlDatabase> {
     const database = (await this.#parts.store.databases()).find(({ name }) => name === wanted);
     if (database !== undefined) return database;
+    if (wanted === "template1")
+      throw notSupported(`a connection to template1; use the database "${MAINTENANCE_DATABASE}"`);
     throw new SqlError("3D000", `database "${wanted}" does not exist`);
   }
 

@@ -65,6 +65,7 @@ import type { DirectAnswer, ParameterReader, SqlNotice, SqlRow, StatementDescrip
 import { Attempts, afterWrites, StatementSetup } from "./statement-setup.ts";
 import { tell } from "./tell.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
+import { checkOutsideBlock } from "./transaction-settings.ts";
 
 /** A plan, and what it depends on: as long as all of it is the same, a statement is neither bound nor planned nor checked again. */
 interface KnownPlan {
@@ -130,9 +131,7 @@ export class StatementRunner implements StatementServices {
     }
     const isAlone = options.mayCommit && session.begin().isUntouched;
     if ("IndexStmt" in node && node.IndexStmt.concurrent === true) {
-      if (!isAlone) {
-        throw new SqlError("25001", "CREATE INDEX CONCURRENTLY cannot run inside a transaction block");
-      }
+      checkOutsideBlock(session, "CREATE INDEX CONCURRENTLY");
       return createIndexOnline(session, statement, node.IndexStmt).then((tag) => ({ type: "done", tag }));
     }
     if (isAlone && ("AlterTableStmt" in node || "IndexStmt" in node) && session.begin().level === "read-committed") {
@@ -250,10 +249,9 @@ export class StatementRunner implements StatementServices {
     // A deposed leader would fail the commit. Without BEGIN no client expects that, so the statement has to be able to run again (R1).
     if (isAlone || block.isExplicit) execution.checked.willChange(byKey, columns !== undefined && !isAlone);
     const { rows, count } = await this.#change(planned, execution);
-    const tag = `${verb} ${count}`;
     return columns === undefined
-      ? { type: "done", tag }
-      : { type: "rows", columns, rows: givenRows(rows), tag, isWholeTag: true, isComplete: true };
+      ? { type: "done", tag: `${verb} ${count}` }
+      : { type: "rows", columns, rows: givenRows(rows), tag: verb, isComplete: true };
   }
 
   #known(

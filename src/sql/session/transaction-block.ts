@@ -54,6 +54,8 @@ export class TransactionBlock {
   isReadOnly: boolean;
   /** Only reported by SHOW. undefined: as `default_transaction_deferrable`. */
   isDeferrable: boolean | undefined;
+  /** READ UNCOMMITTED was requested. It behaves as READ COMMITTED, and only SHOW reports the difference. */
+  isUncommitted: boolean;
   isFailed = false;
   /** A statement has run, so the level is fixed. */
   isUsed = false;
@@ -82,6 +84,7 @@ export class TransactionBlock {
     this.startedAt = options.startedAt;
     this.isExplicit = options.isExplicit;
     this.isReadOnly = options.isReadOnly;
+    this.isUncommitted = options.state.settings.get("default_transaction_isolation") === "read uncommitted";
     this.state = options.state;
     this.#first = options.state;
   }

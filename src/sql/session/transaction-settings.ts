@@ -3,10 +3,13 @@ import { SqlError } from "../sql-error.ts";
 import type { SessionContext } from "./session-context.ts";
 import { isolationLevel } from "./settings.ts";
 
+const ofTransaction = /^transaction_(isolation|read_only|deferrable)$/i;
+
 /** As SHOW and `current_setting` give it. 42704 for a name that does not exist. */
 export function shownSetting({ block, settings }: SessionContext, name: string): string {
   switch (name.toLowerCase()) {
     case "transaction_isolation":
+      if (block?.isUncommitted === true) return "read uncommitted";
       return block?.level.replace("-", " ") ?? settings.show("default_transaction_isolation");
     case "transaction_read_only":
       return block === undefined ? settings.show("default_transaction_read_only") : block.isReadOnly ? "on" : "off";
@@ -30,17 +33,18 @@ export function knownSetting(session: SessionContext, name: string): string | un
 /** SET and `set_config`. Without a transaction nothing is left of a local setting, but its value is checked. */
 export function changeSetting(session: SessionContext, name: string, value: string, isLocal: boolean): void {
   const key = name.toLowerCase();
-  const isOfTransaction = /^transaction_(isolation|read_only|deferrable)$/.test(key);
+  const isOfTransaction = ofTransaction.test(key);
   const settings = session.settings.set(name, value, isLocal || isOfTransaction);
   const { block } = session;
   if (block === undefined && (isLocal || isOfTransaction)) return;
   if (block !== undefined && key === "transaction_isolation") {
     const level = isolationLevel(settings.get(key));
-    if (block.level === level) return;
+    if (shownSetting(session, key) === settings.get(key)) return;
     if (block.isUsed) throw new SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must be called before any query");
     if (block.hasSavepoints)
       throw new SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must not be called in a subtransaction");
     session.restartBlock(level);
+    session.begin().isUncommitted = settings.get(key) === "read uncommitted";
   } else if (block !== undefined && key === "transaction_read_only") {
     const isReadOnly = settings.isOn(key);
     if (block.isReadOnly && !isReadOnly && block.hasSavepoints)
@@ -49,8 +53,21 @@ export function changeSetting(session: SessionContext, name: string, value: stri
       throw new SqlError("25001", "transaction read-write mode must be set before any query");
     block.isReadOnly = isReadOnly;
   } else if (block !== undefined && key === "transaction_deferrable") {
-    if (block.isUsed || block.hasSavepoints)
-      throw new SqlError("25001", "SET TRANSACTION [NOT] DEFERRABLE must be called before any query or savepoint");
+    const when = block.hasSavepoints ? "cannot be called within a subtransaction" : "must be called before any query";
+    if (block.isUsed || block.hasSavepoints) throw new SqlError("25001", `SET TRANSACTION [NOT] DEFERRABLE ${when}`);
     block.isDeferrable = settings.isOn(key);
   } else session.settings = settings;
+}
+
+/** RESET, SET … TO DEFAULT, and `set_config` with null. */
+export function resetSetting(session: SessionContext, name: string, isLocal: boolean): void {
+  const settings = session.settings.reset(name, isLocal);
+  if (ofTransaction.test(name)) changeSetting(session, name, settings.get(name), true);
+  else if (!isLocal || session.block !== undefined) session.settings = settings;
+}
+
+/** 25001 for a statement that a rollback cannot undo, unless it is the first of its transaction. */
+export function checkOutsideBlock({ isInBlock, block }: SessionContext, what: string): void {
+  if (isInBlock) throw new SqlError("25001", `${what} cannot run inside a transaction block`);
+  if (block?.isUntouched === false) throw new SqlError("25001", `${what} cannot be executed within a pipeline`);
 }

@@ -23,7 +23,7 @@ import { deallocate, execute, executedColumns, prepare } from "./prepared-statem
 import type { RunOptions, SessionContext } from "./session-context.ts";
 import { noteNotification, textColumn, warn } from "./tell.ts";
 import type { ResultColumn, StatementDescription } from "./sql-session.ts";
-import { changeSetting, shownSetting } from "./transaction-settings.ts";
+import { changeSetting, checkOutsideBlock, resetSetting, shownSetting } from "./transaction-settings.ts";
 
 const done = (tag: string): StatementRun => ({ type: "done", tag });
 
@@ -34,16 +34,20 @@ export async function describe(
   given: readonly number[],
   isGuess: boolean,
 ): Promise<StatementDescription> {
-  if (statement === undefined) return { parameterTypes: [], columns: undefined };
-  if (isPlannable(statement.node)) return await session.runner.describe(statement, given, isGuess);
-  const columns = columnsOf(session, statement.node);
-  const query = statement.text.includes("$") ? queryIn(statement.node) : undefined;
-  if (query === undefined) return { parameterTypes: [], columns };
+  if (statement !== undefined && isPlannable(statement.node))
+    return await session.runner.describe(statement, given, isGuess);
+  const columns = statement && columnsOf(session, statement.node);
+  const query = statement?.text.includes("$") === true ? queryIn(statement.node) : undefined;
+  if (statement === undefined || query === undefined) {
+    // Parameters that the client has declared are bound even though the statement cannot use them.
+    const { types } = session.environment;
+    return { parameterTypes: given.map((oid) => types.byOid(oid) ?? textColumn("").type), columns };
+  }
   const { parameterTypes } = await session.runner.describe(innerStatement(query, statement), given);
   return { parameterTypes, columns };
 }
 
-function columnsOf(session: SessionContext, node: Node): readonly ResultColumn[] | undefined {
+export function columnsOf(session: SessionContext, node: Node): readonly ResultColumn[] | undefined {
   if ("VariableShowStmt" in node) return shownColumns(node.VariableShowStmt.name ?? "");
   if ("ExplainStmt" in node) return [textColumn("QUERY PLAN")];
   if ("ExecuteStmt" in node) return executedColumns(session, node.ExecuteStmt);
@@ -189,11 +193,13 @@ function setModes(session: SessionContext, options: readonly Node[], prefix = ""
 
 /** AND CHAIN: the next transaction begins at once, with the modes of this one. */
 async function endAndChain(session: SessionContext, isCommit: boolean): Promise<StatementRun> {
-  const { level, isReadOnly, isDeferrable } = explicitBlock(session, `${isCommit ? "COMMIT" : "ROLLBACK"} AND CHAIN`);
+  explicitBlock(session, `${isCommit ? "COMMIT" : "ROLLBACK"} AND CHAIN`);
+  const modes = ["isolation", "read_only", "deferrable"].map((mode) => `transaction_${mode}`);
+  const values = modes.map((name) => shownSetting(session, name));
   const isCommitted = isCommit && (await session.commit()) === "committed";
   session.rollBack();
-  Object.assign(session.begin(true), { isReadOnly, isDeferrable });
-  if (session.block?.level !== level) session.restartBlock(level);
+  session.begin(true);
+  for (const [i, name] of modes.entries()) changeSetting(session, name, values[i] ?? "", true);
   return done(isCommitted ? "COMMIT" : "ROLLBACK");
 }
 
@@ -209,21 +215,19 @@ function setVariable(
       return "RESET";
     case "VAR_RESET":
     case "VAR_SET_DEFAULT":
-      session.settings = session.settings.reset(name, isLocal);
+      resetSetting(session, name, isLocal);
       return kind === "VAR_RESET" ? "RESET" : "SET";
     case "VAR_SET_CURRENT":
       changeSetting(session, name, shownSetting(session, name), isLocal);
       return "SET";
     case "VAR_SET_MULTI":
       if (name !== "TRANSACTION" && name !== "SESSION CHARACTERISTICS") throw notSupported(`SET ${name}`);
-      if (name === "TRANSACTION" && session.block === undefined)
+      if (name === "TRANSACTION" && !session.isInBlock)
         warn(session, "25P01", "SET TRANSACTION can only be used in transaction blocks");
       setModes(session, args, name === "TRANSACTION" ? "" : "default_");
       return "SET";
     default: {
-      // Several statements in one query are a transaction too.
-      if (isLocal && session.block === undefined)
-        warn(session, "25P01", "SET LOCAL can only be used in transaction blocks");
+      if (isLocal && !session.isInBlock) warn(session, "25P01", "SET LOCAL can only be used in transaction blocks");
       if (args.length > 1 && !/^(search_path|datestyle)$/i.test(name))
         throw new SqlError("22023", `SET ${name} takes only one argument`);
       const isList = name.toLowerCase() === "search_path";
@@ -279,10 +283,9 @@ function show(session: SessionContext, name: string): StatementRun {
 
 function discard(session: SessionContext, target: string | undefined): string {
   if (target === "DISCARD_ALL") {
-    if (session.block?.isExplicit === true)
-      throw new SqlError("25001", "DISCARD ALL cannot run inside a transaction block");
+    checkOutsideBlock(session, "DISCARD ALL");
     session.settings = session.settings.resetAll();
-    session.prepared.clear();
+    deallocate(session, { isall: true });
     session.closePortals(0);
     session.sequenceValues.clear();
     session.channels.clear();
@@ -312,10 +315,8 @@ async function setConstraints(
   { constraints, deferred }: { readonly constraints?: Node[]; readonly deferred?: boolean },
 ): Promise<string> {
   const { block } = session;
-  if (block === undefined) {
-    warn(session, "25P01", "SET CONSTRAINTS can only be used in transaction blocks");
-    return "SET CONSTRAINTS";
-  }
+  if (!session.isInBlock) warn(session, "25P01", "SET CONSTRAINTS can only be used in transaction blocks");
+  if (block === undefined) return "SET CONSTRAINTS";
   const names = constraints?.flatMap((node) => as(node, "RangeVar") ?? []);
   await session.runner.constraints.setMode(block, names, deferred === true ? "deferred" : "immediate");
   return "SET CONSTRAINTS";
@@ -326,7 +327,8 @@ async function lockTables(
   { relations = [], mode = 8, nowait }: { relations?: Node[]; mode?: number; nowait?: boolean },
 ): Promise<string> {
   const block = session.block;
-  if (block === undefined) throw new SqlError("25P01", "LOCK TABLE can only be used in transaction blocks");
+  if (block === undefined || !session.isInBlock)
+    throw new SqlError("25P01", "LOCK TABLE can only be used in transaction blocks");
   for (const node of relations) {
     const range = as(node, "RangeVar");
     await session.runner.lockTable(block, range, mode, nowait === true);

@@ -121,7 +121,8 @@ export function compositeType({ fields, ...definition }: CompositeDefinition, ty
     textOf: (value: SqlRecord, environment) => recordText(value, environment, types),
     parse: (text, _typmod, environment) => {
       const parts = fieldTexts(text);
-      if (parts.length !== fields.length) {
+      const isEmpty = fields.length === 0 && parts.length === 1 && parts[0] === undefined; // `()`
+      if (parts.length !== fields.length && !isEmpty) {
         throw malformed(text, parts.length < fields.length ? "Too few columns." : "Too many columns.");
       }
       const values = fields.map((field, i) => {

@@ -49,6 +49,7 @@ export const bind = (
     ...results.map(int16),
   );
 export const describeStatement = (name = ""): Buffer => message("D", Buffer.from("S"), name);
+export const describePortal = (name = ""): Buffer => message("D", Buffer.from("P"), name);
 export const execute = (portal = "", rowsMax = 0): Buffer => message("E", portal, int32(rowsMax));
 export const sync: Buffer = message("S");
 export const flush: Buffer = message("H");
@@ -87,7 +88,7 @@ export class TestPort {
       startMs: 10_000,
       ...options,
     });
-    this.#listener = createServer({ allowHalfOpen: true }, (socket) => {
+    this.#listener = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
       socket.on("error", () => undefined);
       this.pg.take(socket);
     });
@@ -109,7 +110,7 @@ export class TestPort {
   }
 
   async connect(): Promise<RawClient> {
-    const client = new RawClient(connect({ ...(await this.address()), allowHalfOpen: true }));
+    const client = new RawClient(connect({ ...(await this.address()), allowHalfOpen: true, noDelay: true }));
     this.#clients.push(client);
     return client;
   }
@@ -177,12 +178,18 @@ export class RawClient {
 
   /** The next message as text: its letter, and what is of interest in it. undefined: the server has ended the connection. */
   async next(): Promise<string | undefined> {
+    const bytes = await this.nextBytes();
+    return bytes && this.#textOf(bytes);
+  }
+
+  /** The next message, with its header. */
+  async nextBytes(): Promise<Buffer | undefined> {
     for (;;) {
       const length = this.#bytes.length < 5 ? 5 : this.#bytes.readUInt32BE(1) + 1;
       if (this.#bytes.length >= length) {
         const found = this.#bytes.subarray(0, length);
         this.#bytes = this.#bytes.subarray(length);
-        return this.#textOf(found);
+        return found;
       }
       if (this.#isClosed) return undefined;
       await this.#more();
@@ -225,6 +232,17 @@ export class RawClient {
       if (next.startsWith("Z")) return found;
     }
     return [...found, "closed"];
+  }
+
+  /** Sends messages that fail, and then Sync. With Flush, Sync is withheld until the error has arrived. */
+  async fail(ending: "Sync" | "Flush", ...messages: readonly Uint8Array[]): Promise<readonly string[]> {
+    const found: string[] = [];
+    this.send(...messages, ending === "Sync" ? sync : flush);
+    if (ending === "Flush") {
+      while (!/^(ERROR|closed)/.test(found.at(-1) ?? "")) found.push((await this.next()) ?? "closed");
+      this.send(sync);
+    }
+    return [...found, ...(await this.ready())];
   }
 
   async run(text: string): Promise<readonly string[]> {
