@@ -24,6 +24,22 @@ describe("simTimeZones", () => {
 });
 
 describe("nodeTimeZones", () => {
+  it.each(["Etc/UTC", "Etc/GMT+5", "US/Eastern", "Japan", "PST8PDT", "Australia/West"])("spells %s", (name) => {
+    expect(nodeTimeZones.nameOf(name.toLowerCase())).toBe(name);
+  });
+
+  it.each([
+    ["Asia/Tokyo", "JST"],
+    ["Europe/Moscow", "MSK"],
+    ["Africa/Nairobi", "EAT"],
+    ["Africa/Cairo", "EEST"],
+    ["America/St_Johns", "NDT"],
+    ["GMT", "GMT"],
+    ["Asia/Dubai", "+04"],
+  ])("abbreviates %s in July as %s", (zone, abbreviation) => {
+    expect(shown(zone, Date.UTC(2024, 6) / 1_000).abbreviation).toBe(abbreviation);
+  });
+
   it("knows older names in any case, and no offsets", () => {
     expect(nodeTimeZones.nameOf("asia/calcutta")).toBe("Asia/Calcutta");
     expect(nodeTimeZones.nameOf("+03:00")).toBeUndefined();

@@ -13,6 +13,30 @@ const letters = new Set(
 const LETTERS_SINCE = Date.UTC(1970, 1);
 /** The three-letter names of the time zone database. The engine also accepts Java's, where BST means Bangladesh. */
 const shortNames = /^(CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|WET)$/i;
+/** Words in the names of zones that are written in capitals: US/Eastern, Etc/GMT+5, PST8PDT. */
+const capitals = /^(.[sd]t|.et|gmt|utc|uct|us|gb|nz|chat|su|in|act|lhi|nsw|prc|ro[ck])$/;
+/** Abbreviations that the engine has in none of the regions: zones, and the abbreviation by hours east of UTC. */
+const otherLetters: readonly (readonly [RegExp, Readonly<Record<number, string>>])[] = [
+  [/^Africa\/(Johannesburg|Maseru|Mbabane)/, { 2: "SAST" }],
+  [/^(Africa\/(?!Casablanca|El_Aaiun)|Indian\/(Antananarivo|Comoro|Mayotte))/, { 1: "WAT", 2: "CAT", 3: "EAT" }],
+  [/Adak|Atka|Aleutian/, { [-10]: "HST", [-9]: "HDT" }],
+  [/Dawson$|Hermosillo|Mazatlan|Whitehorse|Yukon/, { [-7]: "MST" }],
+  [/Havana|Cuba/, { [-5]: "CST", [-4]: "CDT" }],
+  [/St_Johns|Newfoundland/, { [-3.5]: "NST", [-2.5]: "NDT" }],
+  [/Shanghai|Chongqing|Chungking|Harbin|Maca[ou]|Taipei|PRC|ROC/, { 8: "CST", 9: "CDT" }],
+  [/Hong_?kong/i, { 8: "HKT" }],
+  [/Jakarta|Pontianak|Makassar|Ujung_Pandang|Jayapura/, { 7: "WIB", 8: "WITA", 9: "WIT" }],
+  [/Jerusalem|Tel_Aviv|Israel/, { 2: "IST", 3: "IDT" }],
+  [/Karachi/, { 5: "PKT" }],
+  [/Manila/, { 8: "PST" }],
+  [/Seoul|Pyongyang|ROK/, { 9: "KST" }],
+  [/Tokyo|Japan/, { 9: "JST" }],
+  [/Dublin|Eire$/, { 1: "IST" }],
+  [/Guernsey|Isle_of_Man|Jersey/, { 1: "BST" }],
+  [/Moscow|Kirov|Simferopol|Volgograd|W-SU/, { 3: "MSK" }],
+  [/Guam|Saipan/, { 10: "ChST" }],
+  [/Midway|Pago_Pago|Samoa/, { [-11]: "SST" }],
+];
 const UTC: ZoneOffset = { eastSeconds: 0, abbreviation: "UTC" };
 
 /** Made when the first zone but UTC is used, so that a node without them starts faster. */
@@ -33,9 +57,11 @@ export const nodeTimeZones: TimeZones = {
       return undefined;
     }
     // An older name, such as Asia/Calcutta, which the engine would answer with the new one.
-    const name = text.includes("/")
-      ? text.toLowerCase().replace(/(^|[/_-])([a-z])/g, (part) => part.toUpperCase())
-      : text.toUpperCase();
+    const name = text
+      .toLowerCase()
+      .replace(/[a-z]+/g, (word) =>
+        capitals.test(word) ? word.toUpperCase() : word.charAt(0).toUpperCase() + word.slice(1),
+      );
     if (names.size < 2_000) names.set(text.toLowerCase(), name);
     return name;
   },
@@ -73,9 +99,11 @@ class NodeZoneOffset implements ZoneOffset {
     const at = this.#lettersAt();
     for (const region of REGIONS) {
       const text = partOf(formatOf(region, this.#zone, "short"), at);
+      if (text === "UTC" && this.#zone.includes("GMT")) return "GMT";
       if (letters.has(text) && (text !== "GMT" || this.eastSeconds === 0)) return text;
     }
-    return numericAbbreviation(this.eastSeconds);
+    const other = otherLetters.find(([zones]) => zones.test(this.#zone))?.[1][this.eastSeconds / 3_600];
+    return other ?? numericAbbreviation(this.eastSeconds);
   }
 }
 
