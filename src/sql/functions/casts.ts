@@ -143,7 +143,7 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
   if (from.kind === "pseudo" && from.name !== "record") return undefined;
   // Everything has a text, and text can be read as everything.
   const throughText: Convert = (environment, value, typmod, isExplicit) => {
-    const parsed = to.parse(from.textOf(value, environment), to.name === "interval" ? typmod : -1, environment);
+    const parsed = to.parse(from.textOf(value, environment), -1, environment);
     return typmod < 0 ? parsed : to.coerce(parsed, typmod, isExplicit);
   };
   if (isString(to)) return cast("assignment", throughText, false, volatilityOfText(from, fixedTexts));

@@ -144,10 +144,10 @@ export function justify(interval: Interval, areHours: boolean, areDays: boolean)
     months += Math.trunc(days / 30);
     days %= 30;
   }
-  if (areDays && months > 0 && (days < 0 || (days === 0 && micros < 0n))) {
+  if (areDays && months > 0 && (days < 0 || (areHours && days === 0 && micros < 0n))) {
     days += 30;
     months--;
-  } else if (areDays && months < 0 && (days > 0 || (days === 0 && micros > 0n))) {
+  } else if (areDays && months < 0 && (days > 0 || (areHours && days === 0 && micros > 0n))) {
     days -= 30;
     months++;
   }

@@ -110,7 +110,7 @@ export function prepare(text: string, isInput = false): Pattern {
       has.scientific = true;
     }
   }
-  if (sign === "before" && signAt === pre && !isInput) sign = "after";
+  if (sign === "before" && signAt === pre + multi && !isInput) sign = "after";
   return {
     tokens,
     pre,

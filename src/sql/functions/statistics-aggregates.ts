@@ -90,12 +90,14 @@ function addPoint(state: Moments, y: number, x: number): Moments {
   const [dx, dy] = [x * count - sums.x, y * count - sums.y];
   const scale = 1 / (count * state.count);
   const [xx, yy, xy] = [state.xx + dx * dx * scale, state.yy + dy * dy * scale, state.xy + dx * dy * scale];
-  if ((isInfinite(xx) && Number.isFinite(x)) || (isInfinite(yy) && Number.isFinite(y)))
+  if (overflows(state.x, x, xx) || overflows(state.y, y, yy))
     throw new SqlError("22003", "value out of range: overflow");
   return { ...sums, xx, yy, xy };
 }
 
-const isInfinite = (value: number): boolean => Math.abs(value) === Number.POSITIVE_INFINITY;
+/** An infinite sum makes the sum of squares infinite or NaN, so finite input must give a finite one. */
+const overflows = (sum: number, value: number, squares: number): boolean =>
+  !Number.isFinite(squares) && Number.isFinite(sum) && Number.isFinite(value);
 
 function mergeMoments(left: unknown, right: unknown): Moments {
   const [a, b] = [left as Moments, right as Moments];

@@ -118,10 +118,9 @@ class TimeParser {
     this.#checkClock();
     if (!this.#has(TIME)) fail("syntax");
     if (this.#has(DATE)) return this.#fields(daysOfCivil(this.#year, this.#month, this.#day));
-    // The offset of a zone with daylight saving time depends on the date.
-    if (this.#zone === undefined ? (this.#seen & DATE) !== 0 : this.#isZoneName && !hasOneOffset(this.#zone)) {
-      fail("syntax");
-    }
+    // The offset of a zone depends on the date. Only the session's zone and abbreviations may use the current one.
+    if (this.#zone !== undefined && this.#isZoneName && !hasOneOffset(this.#zone)) fail("syntax");
+    if ((this.#seen & DATE) !== 0 && (this.#zone === undefined || this.#zone.isAbbreviation === true)) fail("syntax");
     return this.#fields(this.#now().days);
   }
 

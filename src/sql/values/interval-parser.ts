@@ -195,7 +195,7 @@ const isoTime: IsoSection = {
 };
 
 function parseIso(text: string): Interval {
-  if (text.length < 2) fail("syntax");
+  if (text.length < 2 || /[\d.]T/.test(text.slice(text.indexOf("T")))) fail("syntax");
   const parts = new IntervalParts();
   for (const [i, section] of text.slice(1).split("T").entries()) readIso(section, i === 0 ? isoDate : isoTime, parts);
   return parts.finish(1);

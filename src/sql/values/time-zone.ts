@@ -22,6 +22,8 @@ const CYCLE = 146_097 * DAY;
 /** A time zone in use. Instants are seconds since 2000-01-01 00:00 UTC. */
 export interface Zone {
   readonly name: string;
+  /** An abbreviation whose meaning has changed over time, such as MSK. */
+  readonly isAbbreviation?: boolean;
   at(seconds: number): ZoneOffset;
 }
 
@@ -130,7 +132,7 @@ export function offsetText(eastSeconds: number): string {
 
 /**
  * The offset that clocks have when they show a local time. Clocks that go forward never show some times, and those that go back show some twice:
- * then the standard time counts, as in PostgreSQL.
+ * then the standard time counts, as in PostgreSQL. An abbreviation has its new meaning in both cases.
  *
  *     Berlin, 2024-03-31 02:30 does not exist: +01, so it is 01:30 UTC, and clocks show 03:30
  *     Berlin, 2024-10-27 02:30 exists twice:   +01, so it is 01:30 UTC, the later one
@@ -142,7 +144,7 @@ export function offsetOfLocal(zone: Zone, localSeconds: number): number {
   const fits = (offset: number): boolean => zone.at(localSeconds - offset).eastSeconds === offset;
   const [isBefore, isAfter] = [fits(before), fits(after)];
   if (isBefore !== isAfter) return isBefore ? before : after;
-  return Math.min(before, after);
+  return zone.isAbbreviation === true ? after : Math.min(before, after);
 }
 
 /** Minutes east of Greenwich, or the zone to follow where the meaning has changed over time, as in PostgreSQL. */
@@ -184,7 +186,8 @@ export function findAbbreviation(zones: TimeZones, text: string): Zone | undefin
   if (meaning === undefined) return undefined;
   if (!meaning.includes("/")) return fixedZone(Number(meaning) * 60);
   const zone = findZone(zones, meaning);
+  if (zone === undefined) return undefined;
   // Moscow's summer time has its own abbreviation, MSD.
-  if (name !== "MSK" || zone === undefined) return zone;
-  return { name, at: (seconds) => zone.at(Math.max(seconds, MOSCOW_STANDARD_SINCE)) };
+  const since = name === "MSK" ? MOSCOW_STANDARD_SINCE : Number.NEGATIVE_INFINITY;
+  return { name, isAbbreviation: true, at: (seconds) => zone.at(Math.max(seconds, since)) };
 }

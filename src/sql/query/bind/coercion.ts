@@ -94,7 +94,8 @@ function giveType(binding: Binding, e: Expression, to: SqlType, typmod: number):
   const isPlain =
     !("DRC".includes(category) || name.startsWith("reg")) || (to.name !== "timestamptz" && fixedDate.test(text));
   spend(category === "D" || category === "T" ? 40 : 2);
-  if (!isPlain) binding.isForOneRun();
+  // IntervalStyle decides whether the minus of `-1 day 2 hours` also applies to the hours.
+  if (!isPlain || (category === "T" && text.includes("-") && /\d[^\d.]+\d/.test(text))) binding.isForOneRun();
   const value = binding.at(e.location, () =>
     to.parse(text, to.name === "interval" ? typmod : -1, binding.context.environment),
   );
