@@ -1,0 +1,65 @@
+/**
+ * Every function, operator, aggregate and cast of the catalog, with generated arguments, against PostgreSQL 15: once
+ * with literals and once with stored values. The result or the SQLSTATE must be the same.
+ *
+ * `ALTHING_LONG=1` runs more seeds and more calls. `SQL_SEED=17` runs one seed.
+ */
+import { beforeAll, describe, expect, it } from "vitest";
+import { Prng } from "../../base/prng.ts";
+import { postgresFolder, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
+import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
+import { Oracle } from "../values/testing/oracle.ts";
+import { compareCalls, TEST_TYPES } from "./testing/compare-calls.ts";
+import { isKnownDifference } from "./testing/known-differences.ts";
+import { callSources } from "./testing/random-calls.ts";
+
+const isLong = process.env["ALTHING_LONG"] === "1";
+const only = process.env["SQL_SEED"];
+const seeds = only === undefined ? Array.from({ length: isLong ? 6 : 3 }, (_, i) => i) : [Number(only)];
+const [plainCount, richCount] = isLong ? [10, 150] : [2, 16];
+
+/** One for each seed, in turn. */
+const profiles: readonly Readonly<Record<string, string>>[] = [
+  { timezone: "UTC" },
+  {
+    timezone: "Europe/Berlin",
+    datestyle: "SQL, DMY",
+    intervalstyle: "sql_standard",
+    extra_float_digits: "0",
+    bytea_output: "escape",
+  },
+  { timezone: "America/New_York", datestyle: "Postgres, YMD", intervalstyle: "iso_8601" },
+];
+
+whenInstalled(postgresFolder !== undefined, "random calls (PostgreSQL, Debian: postgresql)", () => {
+  describe("random calls", () => {
+    let url: string;
+    beforeAll(async () => {
+      const admin = await Oracle.open();
+      await admin.query("create database calls template template0 lc_ctype 'C.UTF-8'");
+      await admin.close();
+      url = (await sharedPostgres()).url.replace(/postgres$/, "calls");
+      const owner = await Oracle.open({}, url);
+      await owner.query(TEST_TYPES);
+      await owner.close();
+    });
+
+    it.each(seeds)("return PostgreSQL's results and errors, seed %i", async (seed) => {
+      const settings = profiles[seed % profiles.length] ?? {};
+      const prng = new Prng(seed);
+      const calls = callSources
+        // A time without an offset gets that of the current date, and the two servers have different clocks.
+        .filter(({ name }) => settings["timezone"] === "UTC" || !/^cast\((text|time)\) timetz/.test(name))
+        .flatMap(({ isRich, draw }) => Array.from({ length: isRich ? richCount : plainCount }, () => draw(prng)));
+      const oracle = await Oracle.open(settings, url);
+      const outcomes = await compareCalls(calls, oracle, settings);
+      await oracle.close();
+
+      const different = outcomes.filter(({ wanted, literal, stored }) => literal !== wanted || stored !== wanted);
+      expect(different.filter((each) => !isKnownDifference(each))).toEqual([]);
+      // Equal errors prove little, and the known differences must stay rare.
+      expect(outcomes.filter(({ wanted }) => wanted.startsWith("(")).length).toBeGreaterThan(0.7 * calls.length);
+      expect(different.length).toBeLessThan(0.01 * calls.length);
+    });
+  });
+});

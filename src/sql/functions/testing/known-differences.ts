@@ -1,0 +1,45 @@
+/** The differences from PostgreSQL 15 that generated calls may show. docs/guide/sql.md lists them for users. */
+import type { Outcomes } from "./compare-calls.ts";
+
+const isValue = (outcome: string): boolean => outcome.startsWith("(");
+
+/** At most a few units in the last of 15 digits. */
+function isClose(wanted: string, got: string): boolean {
+  const [a = 0, b = 0] = [wanted, got].map((text) => Number(text.slice(1, -1)));
+  return isValue(wanted) && isValue(got) && Math.abs(a - b) <= 1e-14 * Math.abs(a) + 1e-320;
+}
+
+const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
+  // V8 and the C library round these differently, and a C compiler may fuse a multiplication with an addition.
+  ({ name, wanted, literal }) =>
+    /^(a?(sin|cos|tan|cot)[hd2]*|cbrt|\|\|\/|exp|ln|log\d*|pow\w*|\^|var\w+|stddev\w*)\(float/.test(name) &&
+    isClose(wanted, literal),
+  // PostgreSQL overflows without an error.
+  ({ name, sql, wanted, literal }) =>
+    isValue(wanted) &&
+    ((literal === "22008" && (name.startsWith("make_interval") || /"age".*infinity|"timezone".*807 us/.test(sql))) ||
+      (name.startsWith("to_char(interval") && /214748364|807 us/.test(sql))),
+  ({ name, sql }) => /\btime\b/.test(name) && sql.includes("807 us"),
+  ({ name, sql }) => /^to_char\(int[48]/.test(name) && /\d{5}.*V/.test(sql),
+  // PostgreSQL reads malformed input up to the first mistake.
+  ({ name, sql, literal }) =>
+    (name === "cast(text) xid" && literal.startsWith("22")) ||
+    (name.startsWith("decode") && literal === "22023" && /=[^=']/.test(sql)) ||
+    (name.endsWith("[]") && literal === "22P02" && /^\('\[[^=]*(\d[+-]|[+-]\D)/.test(sql)),
+  // PostgreSQL computes a variance for avg, which can overflow.
+  ({ name, wanted, literal }) => name.startsWith("avg(float") && wanted === "22003" && isValue(literal),
+  // Input that is both malformed and out of range.
+  ({ name, wanted, literal }) => name.startsWith("cast(text)") && wanted === "22003" && literal === "22P02",
+  // PostgreSQL ignores a day of the year that does not exist if the month is also given.
+  ({ name, sql, literal }) => /^to_(date|timestamp)/.test(name) && literal === "22008" && /366.*DDD|53.*WW/s.test(sql),
+  // PostgreSQL treats an interval as a date in the year 0.
+  ({ name, sql, literal }) => name.startsWith("to_char(interval") && literal === "22007" && /I[DYW]|J/.test(sql),
+  // In PostgreSQL the type name has the collation C, in which only ASCII characters are letters.
+  ({ name, sql, literal }) => /^!?~(\*?|~\*)\(name/.test(name) && /[^\0-~]|u00e9/.test(sql) && isValue(literal),
+  // These are reported as not supported.
+  ({ sql, literal }) => literal === "0A000" && /\\[1-9]|\(\?[a-z]*[be]/.test(sql),
+];
+
+/** Literals and stored values must agree in any case. */
+export const isKnownDifference = (outcomes: Outcomes): boolean =>
+  outcomes.literal === outcomes.stored && differences.some((applies) => applies(outcomes));

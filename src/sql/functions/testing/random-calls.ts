@@ -1,0 +1,167 @@
+/** Random calls of every function, operator and cast in the catalog. A new function is covered without a change here. */
+import type { Prng } from "../../../base/prng.ts";
+import type { SqlType } from "../../values/sql-type.ts";
+import { builtinTypes } from "../../values/type-registry.ts";
+import { findCast } from "../casts.ts";
+import type { FunctionDefinition } from "../define-function.ts";
+import { allFunctions } from "../function-catalog.ts";
+import * as texts from "./random-texts.ts";
+import { arrayOf, damaged, type Draw, inputTexts, listed, oneOf, smallInteger, valueTexts } from "./random-texts.ts";
+
+export interface Argument {
+  readonly type: string;
+  readonly text: string | null;
+}
+
+export interface RandomCall {
+  /** A signature, or `cast(from) to`. */
+  readonly name: string;
+  readonly args: readonly Argument[];
+  /** The expression, given those of the arguments. */
+  readonly sql: (args: readonly string[]) => string;
+}
+
+export interface CallSource {
+  readonly name: string;
+  /** Its arguments are written in a language of their own, so it needs more calls. */
+  readonly isRich: boolean;
+  readonly draw: (prng: Prng) => RandomCall;
+}
+
+/** Their results depend on the clock or on the catalog, or they have a syntax of their own. */
+const notComparable =
+  /^(now|\w+_timestamp\(\)|current_\w+|localtime\w*|age\(\w+\)|to_reg\w+|format_type|percentile_\w+|mode\(|rank|dense_rank)/;
+
+const { regex, regexSubject, regexFlags, jsonKey, timeUnit, zone, likePattern, similarPattern } = texts;
+const position = listed("1|1|1|2|3|0|-1|20");
+const option = listed("0|0|1|1|2|-1");
+const escape = listed("#|#|\\||😀|ab");
+const path = arrayOf(jsonKey);
+const encoding = listed("hex|base64|escape|HEX|constructor");
+const timePattern: Draw = (prng) => texts.formattedTime(prng)[1];
+const _ = undefined;
+
+/** Arguments that have a meaning beyond their type, by signature and position. The first entry that matches applies. */
+const roles: readonly (readonly [RegExp, ...(Draw | undefined)[]])[] = [
+  [/^regexp_replace\(text, text, text, int4/, regexSubject, regex, listed("-|[\\1]|\\&"), position, option, regexFlags],
+  [/^regexp_replace/, regexSubject, regex, listed("|<\\1,\\2>|\\&\\&|\\0|\\\\|$&😀|\\"), regexFlags],
+  [/^regexp_count/, regexSubject, regex, position, regexFlags],
+  [/^regexp_instr/, regexSubject, regex, position, position, option, regexFlags, option],
+  [/^regexp_substr/, regexSubject, regex, position, position, regexFlags, option],
+  [/^(regexp_|!?~\*?\(\w+, text|substring\(text, text\))/, regexSubject, regex, regexFlags],
+  [/^substring\(text, text, text/, regexSubject, similarPattern, escape],
+  [/^similar_/, similarPattern, escape],
+  [/^like_escape/, likePattern, escape],
+  [/^(!?~~\*?|like|notlike)\((?!bytea)/, regexSubject, likePattern],
+  [/^to_char\((time|interval)/, _, timePattern],
+  [/^to_char/, _, texts.numberPattern],
+  [/^to_number/, texts.formattedNumber, texts.numberPattern],
+  [/^(extract|date_part|date_trunc)/, timeUnit, _, zone],
+  [/^timezone\(text/, zone],
+  [/^make_(date|timestamp)/, listed("2024|1|-1|0|294276"), ...Array.from({ length: 5 }, () => position), zone],
+  [/^format\(/, texts.formatString, smallInteger, smallInteger, smallInteger],
+  [/^encode/, _, encoding],
+  [/^decode/, texts.encoded, encoding],
+  [/^convert_/, _, listed("UTF8|utf-8|constructor")],
+  [/^(is_)?normalize/, _, listed("NFC|nfd|NFKC|NFKD|other")],
+  [/^parse_ident/, damaged(listed('a.B|"A b".c|É.😀| a . b |a[]|"a""b"'))],
+  [/^(jsonb_(set|insert|exists_a)|\S+\(jsonb?, text\[\])/, _, path],
+  [/^\S+\(jsonb?, text/, _, jsonKey, jsonKey, jsonKey],
+  // These numbers decide the size of the result.
+  [/^(repeat|[lr]pad)\(/, _, smallInteger],
+  [/^factorial/, smallInteger],
+  [/^array_fill/, _, arrayOf(listed("0|1|2|3|-1")), arrayOf(oneOf(smallInteger, "2147483647"))],
+];
+
+const scalarTypes = [...valueTexts.keys()];
+/** Arrays of json have no equality, and xid has no order. */
+const elementTypes = scalarTypes.filter((type) => type !== "json" && type !== "xid");
+
+function drawOf(type: string): Draw {
+  const draw = type.endsWith("[]") ? arrayOf(drawOf(type.slice(0, -2))) : valueTexts.get(type);
+  if (draw === undefined) throw new Error(`Cannot generate values of type ${type}: add it to valueTexts`);
+  return draw;
+}
+
+function actualType(declared: string, element: string, prng: Prng): string {
+  if (declared === "any") return prng.pick([...scalarTypes, "text", "text", "int4[]", "text[]"]);
+  if (declared === "anyenum") return "mood";
+  if (declared === "record") return "pair";
+  if (!declared.startsWith("any")) return declared;
+  return /(?<!non)array$/.test(declared) ? `${element}[]` : element;
+}
+
+export const typeSql = (type: string): string => type.replace(/^char\b/, '"char"');
+
+function callSql({ name, type }: FunctionDefinition, args: readonly string[]): string {
+  if (!/^\w/.test(name)) return args.length === 1 ? `${name} (${args.join()})` : `(${args.join(`) ${name} (`)})`;
+  if (type === "scalar") return `pg_catalog."${name}"(${args.join(", ")})`;
+  if (type === "set") return `array(select pg_catalog."${name}"(${args.join(", ")})::text limit 20)`;
+  // An aggregate gets one array for each argument.
+  const columns = args.map((_arg, i) => `x${i}`).join(", ");
+  return `(select ${name}(${columns}) from rows from (${args.map((arg) => `unnest(${arg})`).join(", ")}) u(${columns}))`;
+}
+
+function functionSource(definition: FunctionDefinition): CallSource {
+  const name = `${definition.name}(${definition.arguments.join(", ")})`;
+  const [, ...draws] = roles.find(([pattern]) => pattern.test(name)) ?? [];
+  const isFormatted = /^to_(date|timestamp)\(text/.test(name);
+  const draw = (prng: Prng): RandomCall => {
+    const count = definition.arguments.length - prng.between(0, definition.optionalCount);
+    const element = prng.pick(elementTypes);
+    const given = isFormatted ? texts.formattedTime(prng) : [];
+    const args: Argument[] = [];
+    for (let i = 0; i < count + (definition.isVariadic ? prng.below(3) : 0); i++) {
+      let type = actualType(definition.arguments[i] ?? definition.arguments.at(-1) ?? "", element, prng);
+      if (definition.type === "aggregate") type = `${type.replace("[]", "")}[]`;
+      const same = args.find((arg) => arg.type === type && draws.length === 0 && prng.chance(0.15));
+      args.push(same ?? { type, text: prng.chance(0.04) ? null : (given[i] ?? (draws[i] ?? drawOf(type))(prng)) });
+    }
+    return { name, args, sql: (list) => callSql(definition, list) };
+  };
+  return { name, isRich: isFormatted || draws.length > 0, draw };
+}
+
+const modifiers = new Map(
+  Object.entries({
+    numeric: "numeric(5,2)|numeric(3)|numeric(2,-1)|numeric(2,4)",
+    varchar: "varchar(1)|varchar(3)",
+    bpchar: "char(1)|char(4)",
+    time: "time(0)|time(3)",
+    timetz: "timetz(0)",
+    timestamp: "timestamp(0)|timestamp(2)",
+    timestamptz: "timestamptz(0)|timestamptz(5)",
+    interval: "interval year|interval day to hour|interval minute to second|interval second(1)|interval(0)",
+  }),
+);
+
+function castSource(from: string, to: string): CallSource {
+  const name = `cast(${from}) ${to}`;
+  const isInput = from === "text";
+  const value = isInput ? damaged(inputTexts.get(to) ?? drawOf(to)) : drawOf(from);
+  const plain = typeSql(to);
+  const target = oneOf(plain, plain, listed(modifiers.get(to) ?? plain));
+  const draw = (prng: Prng): RandomCall => {
+    const type = target(prng);
+    return { name, args: [{ type: from, text: value(prng) }], sql: ([arg]) => `(${arg})::${type}` };
+  };
+  return { name, isRich: isInput, draw };
+}
+
+function hasCast(from: string, to: string): boolean {
+  const [source, target] = [from, to].map((name): SqlType | undefined => builtinTypes.byName(name));
+  if (source === undefined || target === undefined) return from === "text" || to === "text";
+  // Casts through text are the same for all string types.
+  if ([source, target].filter((type) => type.category === "S").length === 1) return from === "text" || to === "text";
+  return findCast(source, target, "explicit") !== undefined;
+}
+
+const castTypes = [...scalarTypes, "text[]", "int4[]", "numeric[]", "pair[]"];
+
+export const callSources: readonly CallSource[] = [
+  ...allFunctions
+    .filter((it) => it.type !== "window" && it.volatility !== "volatile" && it.arguments.length > 0)
+    .map(functionSource)
+    .filter(({ name }) => !notComparable.test(name)),
+  ...castTypes.flatMap((from) => castTypes.filter((to) => hasCast(from, to)).map((to) => castSource(from, to))),
+];
