@@ -115,7 +115,7 @@ function jsonList({ typeOf }: CallTypes): AggregateBody {
   const between = isStructured(typeOf(0)) ? ", \n " : ", ";
   return collecting(
     (environment, [value = null]) => toJsonText(value, typeOf(0), environment),
-    (texts) => `[${texts.join(between)}]`,
+    (texts) => `[${texts.map((text, i) => (i === 0 ? text : (text === "null" ? ", " : between) + text)).join("")}]`,
   );
 }
 

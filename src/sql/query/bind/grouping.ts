@@ -172,14 +172,12 @@ class GroupedScope implements Grouping {
 
   readonly map = (e: Expression): Expression => this.#map(e, false);
 
-  readonly over = (input: QueryNode): QueryNode => ({
-    type: "aggregate",
-    input,
-    keys: this.#keys,
-    sets: this.#sets,
-    aggregates: this.#scope.aggregates,
-    setNumber: this.#setNumber,
-  });
+  readonly over = (input: QueryNode): QueryNode => {
+    const { aggregates } = this.#scope;
+    // The fraction of `percentile_cont` must be the same for the whole group.
+    for (const { directArgs } of aggregates) for (const arg of directArgs) this.map(arg);
+    return { type: "aggregate", input, keys: this.#keys, sets: this.#sets, aggregates, setNumber: this.#setNumber };
+  };
 
   #map(e: Expression, isInner: boolean): Expression {
     const group = this.#byKey.get(keyOf(e));

@@ -170,6 +170,10 @@ export function distinct(
   // IS DISTINCT FROM NULL works for types without an equality
   if (isNull(left) || isNull(right)) {
     const argument = toKnown(binding, isNull(right) ? left : right);
+    // IS NULL would also be true for a row whose fields are all null.
+    if (argument.dataType.representation === "record") {
+      return distinct(binding, argument, constantOf(null, argument.dataType), isNegated, location);
+    }
     return { type: "is-null", argument, isNegated: !isNegated, dataType: bool, typmod: -1, location };
   }
   const equal = binding.at(location, () => findOperator(binding, "=", left, right));

@@ -129,12 +129,14 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
   const distinctOn = on?.map(beside);
   for (const { key } of locks) computed.push({ variable: key, expression: variableOf(key) });
 
-  if (distinctOn !== undefined) node = firstOfEach(node, sets, computed, keys, distinctOn);
-  else {
-    node = { type: "project", input: withSets(node, sets), outputs: computed };
-    if (isDistinct) node = { type: "distinct", input: node, on: undefined };
+  if (isDistinct && distinctOn === undefined) {
+    node = {
+      type: "distinct",
+      input: { type: "project", input: withSets(node, sets), outputs: computed },
+      on: undefined,
+    };
     if (keys.length > 0) node = { type: "sort", input: node, keys };
-  }
+  } else node = sortedList(node, sets, computed, keys, distinctOn);
   if (locks.length > 0) node = { type: "lock", input: node, locks };
   node = limited(binding, scope, statement, node, keys);
   const columns = outputs.map(({ variable }) => variable);
@@ -149,26 +151,28 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
 }
 
 /**
- * DISTINCT ON. With ORDER BY, set-returning and volatile functions run only for the rows that stay, unless a key needs
- * them: `SELECT DISTINCT ON (k) k, unnest(tags) … ORDER BY k` returns all tags of one row for each k.
+ * The select list with ORDER BY and DISTINCT ON. With ORDER BY, set-returning and volatile functions run after both,
+ * unless a key needs them: `SELECT DISTINCT ON (k) k, unnest(tags) … ORDER BY k` returns all tags of one row for each k.
  * Source  PostgreSQL 15, src/backend/optimizer/plan/planner.c, make_sort_input_target().
  */
-function firstOfEach(
+function sortedList(
   from: QueryNode,
   sets: readonly SetFunction[],
   outputs: readonly Computed[],
   order: readonly SortKey[],
-  on: readonly Expression[],
+  on: readonly Expression[] | undefined,
 ): QueryNode {
-  // without ORDER BY any row of a group may stay; sorting makes it the same one each time
-  const keys =
-    order.length > 0 ? order : on.map((expression) => ({ expression, isDescending: false, nullsFirst: false }));
-  const first = (input: QueryNode, columns: readonly Computed[]): QueryNode => ({
-    type: "distinct",
-    input: { type: "sort", input: { type: "project", input, outputs: columns }, keys },
-    on,
-  });
-  const keyIds = new Set([...on, ...keys.map(({ expression }) => expression)].flatMap((e) => [...variablesIn(e)]));
+  // DISTINCT ON also sorts by the keys that ORDER BY omits.
+  const omitted = (on ?? []).filter((e) => !order.some(({ expression }) => keyOf(expression) === keyOf(e)));
+  const keys = [...order, ...omitted.map((expression) => ({ expression, isDescending: false, nullsFirst: false }))];
+  const first = (input: QueryNode, columns: readonly Computed[]): QueryNode => {
+    const list: QueryNode = { type: "project", input, outputs: columns };
+    const sorted: QueryNode = keys.length === 0 ? list : { type: "sort", input: list, keys };
+    return on === undefined ? sorted : { type: "distinct", input: sorted, on };
+  };
+  // Without DISTINCT ON the planner postpones volatile columns itself.
+  if (order.length === 0 || (sets.length === 0 && on === undefined)) return first(withSets(from, sets), outputs);
+  const keyIds = new Set(keys.flatMap(({ expression }) => [...variablesIn(expression)]));
   const keyColumns = outputs.filter(({ variable }) => keyIds.has(variable.id));
   const areSetsLate =
     sets.length > 0 &&
@@ -177,7 +181,7 @@ function firstOfEach(
       sets,
     ).length === 0;
   const hasLateColumns = areSetsLate || outputs.some(({ expression }) => isVolatile(expression));
-  if (order.length === 0 || !hasLateColumns) return first(withSets(from, sets), outputs);
+  if (!hasLateColumns) return first(withSets(from, sets), outputs);
   const unchanged = (variable: Variable): Computed => ({ variable, expression: variableOf(variable) });
   const input = areSetsLate ? from : withSets(from, sets);
   const rows = first(input, [...keyColumns, ...variablesOf(input).map(unchanged)]);

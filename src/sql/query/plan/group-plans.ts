@@ -1,6 +1,6 @@
 /** GROUP BY and window functions: operators that keep rows, and compute with plain closures only. */
 import type { SqlType } from "../../values/sql-type.ts";
-import type { AggregateCall, Expression, FrameBound, QueryNode, Variable } from "../bound/bound-tree.ts";
+import type { AggregateCall, Expression, FrameBound, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, constantOf, variableOf } from "../bound/expression.ts";
 import { statesColumn } from "../programs/row-program.ts";
 import { aggregate } from "../run/aggregate.ts";
@@ -164,7 +164,7 @@ function readyWithFilters(
   planner: Planning,
   below: Operator,
   expressions: readonly (Expression | undefined)[],
-  calls: readonly Pick<AggregateCall, "args" | "filter">[],
+  calls: readonly (Pick<AggregateCall, "args" | "filter"> & { readonly order?: readonly SortKey[] })[],
   frame: Frame | undefined,
 ): Ready {
   const columns = new Map<Expression, Variable>();
@@ -172,7 +172,11 @@ function readyWithFilters(
     const column = columns.get(e);
     return column === undefined ? e : variableOf(column);
   };
-  const filters = new Map(calls.flatMap(({ args, filter }) => args.map((arg) => [arg, filter] as const)));
+  const filters = new Map(
+    calls.flatMap(({ args, order = [], filter }) =>
+      [...args, ...order.map(({ expression }) => expression)].map((e) => [e, filter] as const),
+    ),
+  );
   const guarded = (e: Expression): Expression => {
     const filter = filters.get(e);
     if (filter === undefined) return e;

@@ -5,6 +5,7 @@
 import { BATCH_BYTES, LONG_WORK } from "../../budget/budget.ts";
 import { checked, ITEM_BYTES, sizeOf } from "../../budget/value-size.ts";
 import { follow, type Soon } from "../../soon.ts";
+import { SqlError } from "../../sql-error.ts";
 import type { MapKey, SqlType } from "../../values/sql-type.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
@@ -63,12 +64,7 @@ export function compile(e: Expression, place: Place): Compute {
     case "or": {
       const args = e.args.map((arg) => compile(arg, place));
       const decisive = e.type === "or";
-      if (e.isFilter === true) {
-        return (row, runtime) => {
-          for (const arg of args) if (arg(row, runtime) !== true) return false;
-          return true;
-        };
-      }
+      if (e.isFilter === true) return allTrue(args);
       return (row, runtime) => {
         let result: SqlValue = !decisive;
         for (const arg of args) {
@@ -215,6 +211,26 @@ function isFoldable(e: Expression): boolean {
   if (e.type === "call")
     return e.call.volatility === "immutable" && e.args.findLast((arg) => !isFoldable(arg)) === undefined;
   return e.type === "constant";
+}
+
+/**
+ * A data exception counts only if no other condition rejects the row. PostgreSQL runs cheap conditions first, so
+ * `val::int > 0 AND kind % 2 = 0` works there although the guard is written last.
+ */
+function allTrue(conditions: readonly Compute[]): Compute {
+  return (row, runtime) => {
+    let failure: SqlError | undefined;
+    for (const condition of conditions) {
+      try {
+        if (condition(row, runtime) !== true) return false;
+      } catch (error) {
+        if (!(error instanceof SqlError) || !error.sqlState.startsWith("22")) throw error;
+        failure ??= error;
+      }
+    }
+    if (failure !== undefined) throw failure;
+    return true;
+  };
 }
 
 /** IS NULL of a record asks for all of its fields, and IS NOT NULL too: neither may be true. */
