@@ -165,6 +165,7 @@ class JobExhibit implements Exhibit, WordWorld {
           remove: () => Promise.resolve(),
           removeStages: () => Promise.resolve(),
         },
+        warn: (why) => ports.observer.observe({ type: "job-worker-failed", level: "warn", why }),
         openProcesses: () => Promise.resolve(new WordProcesses(this, node, ports.clock)),
       },
       { node: `${node}`, slots: 2, timings: { ...jobTimings, idleMs: DAY_MS }, keepMs: DAY_MS },

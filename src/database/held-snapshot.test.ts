@@ -2,11 +2,14 @@ import { expect, test } from "vitest";
 import { fromUtf8 } from "../base/bytes.ts";
 import { Prng } from "../base/prng.ts";
 import { EVERY_KEY } from "../keyspace/key-range.ts";
+import { FakeObserver } from "../sim/testing/fake-ports.ts";
 import type { Row } from "../txn/transaction-service.ts";
 import type { Database } from "./database.ts";
 import { decodeKey } from "./database-key.ts";
 import { type HeldSnapshot, holdSnapshot, keepHolding, rowsAt, SILENT_MS, SnapshotHolds } from "./held-snapshot.ts";
+import { garbageKeys, garbageValues } from "./testing/garbage-rows.ts";
 import { MemoryCluster } from "./testing/memory-database.ts";
+import { byteValues, jsonValues } from "./value-codec.ts";
 
 const prng = new Prng(1);
 const random = {
@@ -39,7 +42,7 @@ test("H3 the rows of a held snapshot are those of its time, on every page and at
 test("H1 H2 a hold counts while it is renewed, and for some minutes after its holder has died", async () => {
   const cluster = new MemoryCluster();
   const { db, link } = cluster;
-  const holds = new SnapshotHolds(db, link.clock);
+  const holds = new SnapshotHolds(db, { clock: link.clock, observer: new FakeObserver() });
   const oldest = (): Promise<number | undefined> => cluster.until(holds.oldest());
   expect(await oldest()).toBeUndefined();
   const [first, second] = [await hold(cluster), await hold(cluster)];
@@ -70,7 +73,7 @@ test("H1 a hold counts if its holder comes back just when it would be removed", 
       return await db.transaction(work);
     },
   };
-  const holds = new SnapshotHolds(late, link.clock);
+  const holds = new SnapshotHolds(late, { clock: link.clock, observer: new FakeObserver() });
   expect(await cluster.until(holds.oldest())).toBe(at);
   await cluster.pass(2 * SILENT_MS);
   expect(await cluster.until(holds.oldest())).toBe(at);
@@ -102,4 +105,28 @@ test("rowsAt() goes on behind a key of the greatest length", async () => {
   const service = { limits: { ...gateway.limits, pageRowsMax: 1 }, begin: gateway.begin.bind(gateway) };
   const pages = await cluster.collect(rowsAt(service, EVERY_KEY, at));
   expect(pages.flat().map(([key]) => decodeKey(key))).toEqual([longest, "z"]);
+});
+
+test("H4 invalid rows are reported and removed, and the valid holds among them count", async () => {
+  const cluster = new MemoryCluster();
+  const { db, link } = cluster;
+  const observer = new FakeObserver();
+  const holds = new SnapshotHolds(db, { clock: link.clock, observer });
+  const held = await hold(cluster);
+  const holding = keepHolding(db, { clock: link.clock, random }, held);
+  const valid = { at: held.at - 1, beat: 7 };
+  const values = garbageValues(valid);
+  await cluster.until(
+    db.withValues(byteValues).transaction((tx) => {
+      // The names differ only at their ends.
+      for (const [i, value] of values.entries()) tx.put(["althing history", `${"é".repeat(200)}${i}`], value);
+      for (const key of garbageKeys(["althing history", "x"])) tx.withValues(jsonValues).put(key, valid);
+    }),
+  );
+  await cluster.until(holds.oldest());
+  expect(observer.of("row-invalid").length).toBeGreaterThan(values.length / 2);
+  await cluster.pass(SILENT_MS); // some of the rows are valid holds that nobody renews
+  expect(await cluster.until(holds.oldest())).toBe(held.at);
+  expect(await cluster.collect(db.scan({ prefix: ["althing history"] }))).toHaveLength(1);
+  await cluster.until(holding.end());
 });

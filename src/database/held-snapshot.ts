@@ -7,23 +7,25 @@
  *     (`node/tablets/gc-controller.ts`) looks at these rows before each round, and goes no further than the oldest.
  * H2. A hold ends also if its holder dies: if a row has not changed for `SILENT_MS`, it is removed.
  * H3. A reader gets the rows of its snapshot or an error, and never newer ones.
+ * H4. Any client can write these rows. An invalid one holds nothing, and is removed.
  *
  * Example for H1: a job reads all users at timestamp 5,000, which takes an hour. Somebody deletes the user Ada at 6,000. The tablet would remove Ada's
  * last version ten minutes later. Its orders say "up to 5,000", so the task that comes to Ada after half an hour still finds her.
  */
 import { assert } from "../base/assert.ts";
-import { hexOf } from "../base/bytes.ts";
+import { equalBytes, hexOf } from "../base/bytes.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type Timestamp, timestamp } from "../base/timestamp.ts";
 import { isEmptyRange, type KeyRange } from "../keyspace/key-range.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
+import type { Observer } from "../ports/observer.ts";
 import type { Random } from "../ports/random.ts";
 import type { Row, TransactionService } from "../txn/transaction-service.ts";
 import type { Database } from "./database.ts";
 import { type Key, textOfKey } from "./database-key.ts";
 import { nextPageRows, PAGE_ROWS, rangeAfter } from "./database-transaction.ts";
 import { TransactionCalls } from "./transaction-calls.ts";
-import { jsonOf } from "./value-codec.ts";
+import { byteValues, jsonFields, jsonOf } from "./value-codec.ts";
 
 export interface HeldSnapshot {
   readonly id: string;
@@ -95,26 +97,35 @@ export function keepHolding(
 /** The holds, as who removes old versions sees them. */
 export class SnapshotHolds {
   readonly #db: Pick<Database, "withValues" | "transaction">;
-  readonly #clock: Clock;
+  readonly #ports: { readonly clock: Clock; readonly observer: Observer };
   /** H2 */
   #seen: ReadonlyMap<string, { readonly beat: number; readonly sinceMs: number }> = new Map();
 
-  constructor(db: Pick<Database, "withValues" | "transaction">, clock: Clock) {
+  constructor(
+    db: Pick<Database, "withValues" | "transaction">,
+    ports: { readonly clock: Clock; readonly observer: Observer },
+  ) {
     this.#db = db;
-    this.#clock = clock;
+    this.#ports = ports;
   }
 
   /** The timestamp of the oldest snapshot that is held. Fails as reads of the database do, and then nothing may be removed. */
   async oldest(): Promise<Timestamp | undefined> {
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = this.#ports.clock.monotonicMs();
     const seen = new Map<string, { readonly beat: number; readonly sinceMs: number }>();
     let oldest: number | undefined;
-    for await (const [key, { at, beat }] of this.#db.withValues(rows, "own").scan({ prefix: [SPACE] })) {
-      const name = textOfKey(key);
+    for await (const [key, stored] of this.#db.withValues(byteValues, "own").scan({ prefix: [SPACE] })) {
+      const [, name] = key;
+      const { at, beat } = jsonFields(stored);
+      if (key.length !== 2 || typeof name !== "string" || !isCount(at) || !isCount(beat)) {
+        this.#ports.observer.observe({ type: "row-invalid", level: "warn", key: textOfKey(key) }); // H4
+        await this.#remove(key, stored);
+        continue;
+      }
       const known = this.#seen.get(name);
       const sinceMs = known?.beat === beat ? known.sinceMs : nowMs;
       seen.set(name, { beat, sinceMs });
-      if (nowMs - sinceMs >= SILENT_MS && (await this.#remove(key, beat))) continue;
+      if (nowMs - sinceMs >= SILENT_MS && (await this.#remove(key, stored))) continue;
       if (oldest === undefined || at < oldest) oldest = at;
     }
     this.#seen = seen;
@@ -122,13 +133,14 @@ export class SnapshotHolds {
   }
 
   /** H2. False: its holder has just come back, and still needs the snapshot. */
-  async #remove(key: Key, beat: number): Promise<boolean> {
+  async #remove(key: Key, seen: Uint8Array): Promise<boolean> {
     try {
       return await this.#db.transaction(async (tx) => {
-        const holds = tx.withValues(rows, "own");
+        const holds = tx.withValues(byteValues, "own");
         const last = await holds.get(key);
-        if (last?.beat === beat) holds.delete(key);
-        return last === undefined || last.beat === beat;
+        if (last !== undefined && !equalBytes(last, seen)) return false;
+        holds.delete(key);
+        return true;
       });
     } catch (error) {
       if (hasCode(error, "DISK_FULL")) return true; // the row stays until there is room, which only a higher horizon makes
@@ -191,6 +203,8 @@ async function pageAt(
     calls.giveUp();
   }
 }
+
+const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && Number(value) >= 0;
 
 function ignoreOperating(error: unknown): void {
   if (!(error instanceof AlthingError)) throw error;

@@ -96,6 +96,18 @@ function callsWith(key: Uint8Array): readonly TransactionCall[] {
   ];
 }
 
+test("O3 a client cannot write a key among Althing's rows that is not a tuple, but can delete it", () => {
+  const prefix = encodeTuple(["althing history"]);
+  for (const rest of [[0xfe], [0x30, 0xc3, 0], [0x30, 0x61]]) {
+    const key = Uint8Array.of(...prefix, ...rest);
+    const writes = [{ key, value: EMPTY_BYTES }];
+    for (const call of [callOf({ type: "commit", writes }), run({ type: "write", writes })]) {
+      expect(() => checkRows(call)).toThrow(/not a valid tuple/);
+    }
+    for (const call of callsWith(key)) expect(checkRows(call)).toBeUndefined();
+  }
+});
+
 test("O2 no call of a client names a row of files or SQL; only scans of tables have a door", () => {
   const denied = expect.objectContaining({ code: "ACCESS_DENIED" }) as Error;
   const mayRead = (): Promise<void> => Promise.resolve();

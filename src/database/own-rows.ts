@@ -7,11 +7,13 @@
  *
  * O1. The database of a program refuses such keys, and its scans leave them out.
  * O2. A node refuses every call of a client that names a row of files or of SQL, whatever the client is. Only who may save everything may scan tables.
+ * O3. A node rejects a write to the rows of sagas, jobs and held snapshots whose key is not a tuple: no scan could pass it,
+ *     and no `Key` could delete it. Their values and the shapes of their keys are input, which each reader validates.
  */
-import { EMPTY_BYTES } from "../base/bytes.ts";
+import { BytesError, EMPTY_BYTES } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { containsKey, intersectRanges, type KeyRange, prefixRange, rangesOverlap } from "../keyspace/key-range.ts";
-import { encodeTuple, tupleRange } from "../keyspace/tuple.ts";
+import { decodeTuple, encodeTuple, tupleRange } from "../keyspace/tuple.ts";
 import { encodeKey, type Key, textOfKey } from "./database-key.ts";
 
 /** Which rows a database has. `own`: also Althing's own. */
@@ -49,6 +51,18 @@ export function partsIn(reach: Reach, range: KeyRange, reverse = false): readonl
 
 /** O2. Whether the row belongs to files or to SQL, which have rights of their own. */
 export const isGuardedKey = (key: Uint8Array): boolean => containsKey(FILE_ROWS, key) || containsKey(SQL_ROWS, key);
+
+/** O3 */
+export function isMalformedOwnKey(key: Uint8Array): boolean {
+  if (!containsKey(services, key)) return false;
+  try {
+    decodeTuple(key);
+    return false;
+  } catch (error) {
+    if (!(error instanceof BytesError)) throw error;
+    return true;
+  }
+}
 
 export const hasGuardedKeys = (range: KeyRange): boolean =>
   rangesOverlap(FILE_ROWS, range) || rangesOverlap(SQL_ROWS, range);

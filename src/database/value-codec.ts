@@ -54,6 +54,16 @@ export function jsonOf<V extends JsonCompatible>(): ValueCodec<V> {
   return jsonValues as ValueCodec<JsonCompatible> as ValueCodec<V>; // the caller's claim
 }
 
+/** The fields of a stored JSON object, for the caller to validate. Any other value has none. */
+export function jsonFields(bytes: Uint8Array): Readonly<Record<string, unknown>> {
+  try {
+    const value = jsonValues.decode(bytes);
+    return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {}; // keys are strings
+  } catch {
+    return {}; // not JSON, or nested too deeply
+  }
+}
+
 /** Fails with AlthingError REQUEST_INVALID or VALUE_TOO_DEEP. */
 export function encodeValue<V>(doing: string, codec: ValueCodec<V>, value: V): Uint8Array {
   if (value === undefined) throw invalid(doing, "the value is undefined; delete() removes a key", undefined);

@@ -196,6 +196,9 @@ export const named = (key: Tuple): NamedKey => ({ key, name: nameOf(key) });
 /** A text for each key, as maps need it. Lengths stand before texts, so that no two keys have the same one. */
 export function nameOf(key: Tuple): string {
   let name = "";
-  for (const part of key) name += typeof part === "string" ? `${part.length}:${part}` : `,${JSON.stringify(part)}`;
+  for (const part of key) {
+    if (typeof part === "string") name += `${part.length}:${part}`;
+    else name += `,${typeof part === "object" ? JSON.stringify(part) : part}`;
+  }
   return name;
 }

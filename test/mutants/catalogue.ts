@@ -10,6 +10,7 @@ import { keyspaceMutants } from "./keyspace.ts";
 import type { Mutant } from "./mutant.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
 import { nodeMutants } from "./node.ts";
+import { fileSpaceMutants } from "./file-space.ts";
 import { objectMutants } from "./objects.ts";
 import { oracleMutants } from "./oracle.ts";
 import { paxosMutants } from "./paxos.ts";
@@ -40,6 +41,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaJournalMutants,
   ...unitMutants,
   ...objectMutants,
+  ...fileSpaceMutants,
   ...fileSnapshotMutants,
   ...accessMutants,
   ...mapreduceMutants,

@@ -48,6 +48,7 @@ export const invariantFolders: ReadonlyMap<string, string> = new Map([
   ["group", "src/group"],
   ["s3", "src/protocols/s3"],
   ["wal", "src/storage/wal"],
+  ["blobs", "src/storage/blobs"],
   ["coordination", "src/coordination"],
   ["txn", "src/txn"],
   ["node", "src/node"],

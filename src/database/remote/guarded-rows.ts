@@ -1,12 +1,12 @@
-/** What a node checks before it carries out a call of a client: O2 of `own-rows.ts`. */
+/** What a node checks before it carries out a call of a client: O2 and O3 of `own-rows.ts`. */
 import { AlthingError } from "../../base/errors.ts";
 import { containsRange } from "../../keyspace/key-range.ts";
 import type { TransactionStep } from "../../txn/transaction-service.ts";
-import { hasGuardedKeys, isGuardedKey, SQL_ROWS } from "../own-rows.ts";
+import { hasGuardedKeys, isGuardedKey, isMalformedOwnKey, SQL_ROWS } from "../own-rows.ts";
 import type { TransactionCall } from "./call-wire.ts";
 
 /**
- * Fails with ACCESS_DENIED. So does `checkReader`, if the client may not read all tables: the input of a job may be one. Its promise is returned if it was
+ * Fails with REQUEST_INVALID or ACCESS_DENIED. So does `checkReader`, if the client may not read all tables: the input of a job may be one. Its promise is returned if it was
  * asked.
  */
 export function checkRows(
@@ -15,17 +15,26 @@ export function checkRows(
 ): Promise<void> | undefined {
   if (options.readBefore?.keys.some(isGuardedKey) === true) refuse();
   if (action.type === "watch" && action.keys.some(namesGuardedKey)) refuse();
-  if ("writes" in action && action.writes.some(namesGuardedKey)) refuse();
+  if ("writes" in action) checkWrites(action.writes);
   return "step" in action ? checkStep(action.step, checkReader) : undefined;
 }
 
 function checkStep(step: TransactionStep, checkReader: () => Promise<void>): Promise<void> | undefined {
   if ("keys" in step && step.keys.some(isGuardedKey)) refuse();
-  if ("writes" in step && step.writes.some(namesGuardedKey)) refuse();
+  if ("writes" in step) checkWrites(step.writes);
   if (!("range" in step) || !hasGuardedKeys(step.range)) return undefined;
   return step.type === "scan" && step.lock === undefined && containsRange(SQL_ROWS, step.range)
     ? checkReader()
     : refuse();
+}
+
+function checkWrites(writes: readonly { readonly key: Uint8Array; readonly value: Uint8Array | undefined }[]): void {
+  for (const { key, value } of writes) {
+    if (isGuardedKey(key)) refuse();
+    if (value === undefined || !isMalformedOwnKey(key)) continue;
+    const why = `it writes a key that begins with "althing " and is not a valid tuple; nothing was written`;
+    throw new AlthingError("REQUEST_INVALID", `Cannot carry out the call: ${why}`);
+  }
 }
 
 const namesGuardedKey = ({ key }: { readonly key: Uint8Array }): boolean => isGuardedKey(key);

@@ -8,7 +8,7 @@ import { fakePorts } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
-import type { BlobNodes, BlobPlacement } from "./blob-nodes.ts";
+import { type BlobNodes, type BlobPlacement, BLOBS_A_REQUEST } from "./blob-nodes.ts";
 import { BodyBuffers } from "./body-buffers.ts";
 import { FIRST_RUN, partsOf, RUN_BLOBS } from "./content-blobs.ts";
 import type { Content, ContentWriter } from "./content-store.ts";
@@ -60,7 +60,7 @@ class MemoryNodes implements BlobNodes {
     }
   }
 
-  async beingRead(node: NodeId): Promise<readonly number[]> {
+  async beingRead(node: NodeId, _ids: readonly BlobId[]): Promise<readonly number[]> {
     await this.#reach(node);
     return node === nodeId(3) ? this.reading : [];
   }
@@ -401,6 +401,38 @@ describe("ContentStore.release()", () => {
     nodes.reading = [];
     await clock.advance(15_000);
     expect(nodes.counts).toEqual([0, 0, 0, 0]);
+  });
+
+  it.each([0, BLOBS_A_REQUEST - 1, BLOBS_A_REQUEST, 2 * BLOBS_A_REQUEST])(
+    "E2: of many contents, only the one that is read stays, at position %d",
+    async (position) => {
+      const deleted = new Set<number>();
+      nodes.beingRead = async (_, ids) => ids.flatMap(({ counter }, i) => (counter === 2 * position + 1 ? [i] : []));
+      nodes.delete = async (_, runs) => {
+        expect(runs.length).toBeLessThanOrEqual(BLOBS_A_REQUEST);
+        for (const { first } of runs) deleted.add(first);
+      };
+      const all = 2 * BLOBS_A_REQUEST + 1;
+      for (let i = 0; i < all; i++) {
+        const extents = [2 * i, 2 * i + 1].map((first) => ({ session: 7, first, byteCount: 5 }));
+        contents.release([{ type: "blobs", byteCount: 10, extents }]);
+      }
+      await clock.advance(2_000);
+      expect([deleted.size, deleted.has(2 * position), contents.releases.bytes]).toEqual([2 * all - 2, false, 10]);
+    },
+  );
+
+  it("E4: asks for an audit once, when a node that has missed a deletion is back", async () => {
+    const content = await written(20_000);
+    nodes.delete = (node) =>
+      node === nodeId(3) ? Promise.reject(new AlthingError("UNREACHABLE", "Cannot delete")) : Promise.resolve();
+    contents.release([content]);
+    await clock.advance(2_000);
+    expect([false, true, true].map((isBack) => contents.releases.takeMissed(() => isBack))).toEqual([
+      false,
+      true,
+      false,
+    ]);
   });
 
   it("knows what is read here, by any blob of the content", async () => {

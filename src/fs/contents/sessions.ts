@@ -17,7 +17,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
-import { jsonOf } from "../../database/value-codec.ts";
+import { byteValues, jsonFields, jsonOf } from "../../database/value-codec.ts";
 import type { Random } from "../../ports/random.ts";
 
 interface SessionRow {
@@ -63,7 +63,8 @@ export async function beginSession(
   return await db.transaction(async (tx) => {
     const sessions = tx.withValues(rows);
     const made = tx.withValues(counts);
-    for await (const [key, row] of sessions.scan({ prefix: [...SESSIONS] })) {
+    for await (const [key, stored] of tx.withValues(byteValues).scan({ prefix: [...SESSIONS] })) {
+      const row = { node: jsonFields(stored)["node"] };
       if (row.node === node && key.at(-1) !== kept) sessions.delete(key);
     }
     const count = ((await made.get(COUNT)) ?? 0) + 1;
@@ -101,17 +102,19 @@ export async function sessionCount(db: Database): Promise<number> {
 }
 
 /**
- * The sessions whose writers can still commit, each with its node. Ends those of nodes that left the cluster. If this node has not heard of a new member yet, that
+ * The sessions whose writers can still commit, each with its node. Ends those of nodes that left the cluster, and those with invalid rows. If this node has not heard of a new member yet, that
  * one has to make another session, and nothing else happens.
  */
 export async function liveSessions(
   db: Database,
   isMember: (node: number) => boolean,
 ): Promise<ReadonlyMap<number, number>> {
-  const sessions = db.withValues(rows);
+  const sessions = db.withValues(byteValues);
   const live = new Map<number, number>();
-  for await (const [key, { node }] of sessions.scan({ prefix: [...SESSIONS] })) {
-    if (isMember(node)) live.set(Number(key.at(-1)), node);
+  for await (const [key, stored] of sessions.scan({ prefix: [...SESSIONS] })) {
+    const { node } = jsonFields(stored);
+    const session = key.length === SESSIONS.length + 1 ? key.at(-1) : undefined;
+    if (typeof session === "number" && typeof node === "number" && isMember(node)) live.set(session, node);
     else await sessions.delete(key);
   }
   return live;

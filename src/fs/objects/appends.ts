@@ -28,7 +28,7 @@ import { byteCountOf, type StoredContent } from "./stored-content.ts";
 import type { TailJoiner } from "./tail-joiner.ts";
 
 /** P2 */
-const TOKENS_MAX = 4_096;
+export const TOKENS_MAX = 4_096;
 /** The token is a part of a key, behind a name of up to 800 bytes. */
 const TOKEN_BYTES_MAX = 64;
 
@@ -85,7 +85,7 @@ export async function append(
 }
 
 async function attemptIn(
-  { versions, clock, kernels, newId }: StoreParts,
+  { versions, clock, kernels, newId, tokensMax }: StoreParts,
   work: Work,
   name: ObjectName,
   {
@@ -120,7 +120,7 @@ async function attemptIn(
     const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = old;
     await versions.grow(work, target, found, { ...rest, etag, content: joined, modifiedMs });
   }
-  if (token !== undefined) await remember(work, versions, target, token, result);
+  if (token !== undefined) await remember(work, { versions, tokensMax }, target, token, result);
   return { type: "done", result, extents: joined.type === "blobs" ? joined.extents : [] };
 }
 
@@ -147,7 +147,7 @@ function join(before: StoredContent, added: Content, head: Head | undefined): St
 /** P2. The oldest token makes room. */
 async function remember(
   work: Work,
-  versions: StoreParts["versions"],
+  { versions, tokensMax }: Pick<StoreParts, "versions" | "tokensMax">,
   target: Target,
   token: string,
   result: Appended,
@@ -159,7 +159,7 @@ async function remember(
     return { ...row, tokenCount: count + 1 };
   });
   const { place } = (await versions.find(rows, target)) as FoundObject; // it was just written
-  const numbered = numberedTokenKey(place.key, count % TOKENS_MAX);
+  const numbered = numberedTokenKey(place.key, count % tokensMax);
   const oldest = await rows.get(numbered);
   if (oldest !== undefined) await remove(rows, tokenKey(place.key, fromUtf8(decodeFile(oldest).value)));
   rows.put(numbered, encodeFile({ isHidden: false, value: utf8(token) }));

@@ -108,6 +108,12 @@ export class BucketTable {
     this.#ids.delete(name);
   }
 
+  async names(): Promise<readonly string[]> {
+    const names: string[] = [];
+    for await (const [key] of this.#database.scan(allBuckets)) names.push(key.at(-1) as string); // `bucketKey` ends in it
+    return names;
+  }
+
   async list(): Promise<readonly BucketInfo[]> {
     const buckets: BucketInfo[] = [];
     for await (const [key, value] of this.#database.scan(allBuckets)) {

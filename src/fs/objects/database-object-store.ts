@@ -10,12 +10,13 @@ import type { DatabaseTransaction } from "../../database/database-transaction.ts
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
+import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
 import { NameTree } from "../name-tree.ts";
 import { storedRows, TransactionRows } from "../transaction-rows.ts";
-import { append } from "./appends.ts";
+import { append, TOKENS_MAX } from "./appends.ts";
 import { countedIn } from "./bucket-counts.ts";
 import { checkBucketName, checkObjectKey } from "./bucket-names.ts";
 import {
@@ -77,6 +78,7 @@ export interface ObjectStoreOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly kernels: Kernels;
+  readonly observer: Observer;
   /** This node, in what it counts (`bucket-counts.ts`). Two nodes with one name only wait for each other. */
   readonly node: string;
   /**
@@ -97,6 +99,8 @@ export interface ObjectStoreTuning {
   readonly partBytesMin?: number;
   /** Extents in the row of an object. */
   readonly extentsMax?: number;
+  /** The appends that an object remembers. */
+  readonly tokensMax?: number;
   /** Extents in a row of a layout. */
   readonly rowExtents?: number;
   /** Rows that one transaction removes from the trash or as garbage. */
@@ -143,7 +147,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   readonly #lifecycle: Lifecycle;
 
   constructor(options: ObjectStoreOptions) {
-    const { contents, clock, random, kernels, node, demandSessions, tuning = {} } = options;
+    const { contents, clock, random, kernels, observer, node, demandSessions, tuning = {} } = options;
     this.contents = contents;
     const database = options.database.withValues(storedRows);
     const newId = idsOf(random);
@@ -192,6 +196,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       newId,
       blobBytes,
       partBytesMin: tuning.partBytesMin ?? PART_BYTES_MIN,
+      tokensMax: tuning.tokensMax ?? TOKENS_MAX,
     };
     this.trash = new DatabaseTrash({ ...tuning, ...this.#parts, node });
     this.#joiner = new TailJoiner(this.#parts, tuning);
@@ -199,6 +204,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       ...tuning,
       changes: this.#parts.changes,
       clock,
+      observer,
       layouts,
       node,
       abortSome: (work, bucket, limit) => this.#uploads.abortSome(work, bucket, limit),
@@ -212,6 +218,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       garbage: this.#garbage,
       trash: this.trash,
       random,
+      observer,
       node,
     });
   }
@@ -349,12 +356,10 @@ class DatabaseObjectStore implements OpenObjectStore {
     if (conditions !== undefined) checkRead(conditions, row, key);
     const info = infoOf(key, row);
     if (row.content.type === "inline") return { info, content: row.content };
-    return this.#parts.versions.layouts
-      .load(rows, row)
-      .then(({ content, ...parts }) => ({
-        info: parts.partSizes === undefined ? info : { ...info, ...parts },
-        content,
-      }));
+    return this.#parts.versions.layouts.load(rows, row).then(({ content, ...parts }) => ({
+      info: parts.partSizes === undefined ? info : { ...info, ...parts },
+      content,
+    }));
   }
 
   async delete(name: ObjectName, options: Parameters<ObjectStore["delete"]>[1] = {}): Promise<DeleteResult> {

@@ -6,13 +6,16 @@
  * W1. References to blobs are dropped in the transaction that removes their row. The parts that a completed upload
  *     uses have passed their references to the object.
  * W2. A bucket counts the bytes of unused parts and kept rows until they are removed.
+ * W3. An entry that cannot be processed is logged and skipped, so it does not block the others.
  */
-import { AlthingError } from "../../base/errors.ts";
+import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { Observer } from "../../ports/observer.ts";
+import { reportTaskFailure } from "../../ports/task-failure.ts";
 import type { TransactionRows } from "../transaction-rows.ts";
 import { type Amount, countChange } from "./bucket-counts.ts";
 import { type BucketRow, decodeBucket, trashOf } from "./bucket-table.ts";
-import type { ChangeQueue, Work } from "./change-queue.ts";
+import { type ChangeQueue, isAboutContents, type Work } from "./change-queue.ts";
 import { removeSomeQuotas } from "./folder-quotas.ts";
 import {
   type CountingBucket,
@@ -38,6 +41,7 @@ const EXTENTS_PER_ROW = 4;
 export interface GarbageOptions {
   readonly changes: ChangeQueue;
   readonly clock: Clock;
+  readonly observer: Observer;
   readonly layouts: Layouts;
   readonly node: string;
   /** Aborts some uploads of a bucket that is gone. Returns whether there may be more. */
@@ -73,29 +77,37 @@ export class Garbage {
         await this.removeAll();
       }
     } catch (error) {
-      if (!(error instanceof AlthingError)) throw error;
+      reportTaskFailure(this.#options.observer, "file-garbage", error);
     } finally {
       this.#isRunning = false;
     }
   }
 
   async removeAll(): Promise<void> {
-    while (await this.#step());
+    for (let from: Tuple | undefined = allGarbage.from; from !== undefined; ) from = await this.#step(from);
   }
 
-  /** Returns whether there may be more. */
-  #step(): Promise<boolean> {
-    return this.#options.changes.alone({
-      objects: [],
-      run: async (work) => {
-        for await (const [key, value] of work.rows.scan({ ...allGarbage, limit: 1 })) {
-          const id = key.at(-1) as string; // `garbageKey` ends in it
-          if (!(await this.#removeSome(work, id, decodeGarbage(value)))) work.rows.delete(key);
-          return true;
-        }
-        return false;
-      },
-    });
+  /** Works on the first entry from `from` on. Returns where to continue; undefined: there was none. */
+  async #step(from: Tuple): Promise<Tuple | undefined> {
+    let entry: Tuple | undefined;
+    try {
+      return await this.#options.changes.alone({
+        objects: [],
+        run: async (work) => {
+          for await (const [key, value] of work.rows.scan({ from, to: allGarbage.to, limit: 1 })) {
+            entry = key;
+            const id = key.at(-1) as string; // `garbageKey` ends in it
+            if (!(await this.#removeSome(work, id, decodeGarbage(value)))) work.rows.delete(key);
+            return from;
+          }
+          return undefined;
+        },
+      });
+    } catch (error) {
+      if (entry === undefined || !isAboutContents(error)) throw error;
+      reportTaskFailure(this.#options.observer, "file-garbage", error);
+      return [...entry, null]; // W3: null is the smallest element
+    }
   }
 
   /** Returns whether the entry may have more rows. So do the methods below. */

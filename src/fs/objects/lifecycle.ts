@@ -10,13 +10,16 @@
  *
  * X1. A version that was changed or replaced after it was judged stays. So does an old one that became the newest again, because somebody has removed
  *     the delete marker above it.
+ * X2. A bucket whose rules fail, for example because it was deleted meanwhile, does not keep other buckets waiting.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
+import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
+import { reportTaskFailure } from "../../ports/task-failure.ts";
 import { listTree, type TreeListing, type TreeListOptions } from "../tree-list.ts";
 import type { BucketTable } from "./bucket-table.ts";
+import { isAboutContents } from "./change-queue.ts";
 import type { Garbage } from "./garbage.ts";
 import { isUploadDue, type Verdict, verdictOn } from "./lifecycle-rules.ts";
 import { DUTY, VERSION } from "./object-keys.ts";
@@ -34,6 +37,7 @@ export interface LifecycleOptions {
   readonly garbage: Garbage;
   readonly trash: TrashStore;
   readonly random: Random;
+  readonly observer: Observer;
   readonly node: string;
   /** How often a node looks whether there is something to do. Default: an hour. */
   readonly everyMs?: number;
@@ -85,7 +89,7 @@ export class Lifecycle {
     try {
       if (await this.#takeDuty()) await this.run();
     } catch (error) {
-      if (!(error instanceof AlthingError)) throw error; // otherwise the next look goes on
+      reportTaskFailure(this.#options.observer, "lifecycle", error); // the next round continues
     }
     if (!this.#stop.signal.aborted) this.begin();
   }
@@ -107,7 +111,7 @@ export class Lifecycle {
       const stored = await tx.get(DUTY);
       const now = stored === undefined ? "" : fromUtf8(stored);
       if (now !== this.#seen) return undefined;
-      const text = `${now === "" ? 1 : Number.parseInt(now, 10) + 1} ${node}`;
+      const text = `${Number(/^\d{1,15}/.exec(now)?.[0] ?? 0) + 1} ${node}`;
       tx.put(DUTY, utf8(text));
       return text;
     });
@@ -119,14 +123,21 @@ export class Lifecycle {
   async run(): Promise<void> {
     const { garbage, buckets } = this.#options;
     await garbage.removeAll();
-    for (const { name } of await buckets.list()) {
-      if (!(await this.#trashOf(name))) return;
-      const { settings } = await buckets.get(name).catch(() => ({ settings: { lifecycle: [] } })); // deleted meanwhile
-      const rules = settings.lifecycle.filter(({ isEnabled }) => isEnabled);
-      if (rules.length === 0) continue;
-      if (!(await this.#objectsOf(name, rules))) return;
-      if (!(await this.#uploadsOf(name, rules))) return;
+    for (const name of await buckets.names()) {
+      try {
+        if (!(await this.#bucket(name))) return;
+      } catch (error) {
+        if (!isAboutContents(error)) throw error;
+        reportTaskFailure(this.#options.observer, "lifecycle", error); // X2
+      }
     }
+  }
+
+  async #bucket(name: string): Promise<boolean> {
+    if (!(await this.#trashOf(name))) return false;
+    const { settings } = await this.#options.buckets.get(name);
+    const rules = settings.lifecycle.filter(({ isEnabled }) => isEnabled);
+    return rules.length === 0 || ((await this.#objectsOf(name, rules)) && (await this.#uploadsOf(name, rules)));
   }
 
   /** False: this node is to stop, or another one works. */
@@ -138,7 +149,7 @@ export class Lifecycle {
   async #trashOf(bucket: string): Promise<boolean> {
     for (let next: string | undefined; ; ) {
       const request = { dueMs: this.#clock.wallMs(), ...(next !== undefined && { next }) };
-      const page = await this.#options.trash.removeSome(bucket, request).catch(ignoreMissing);
+      const page = await this.#options.trash.removeSome(bucket, request);
       if (page.next === undefined) return true;
       ({ next } = page);
       if (!(await this.#pause())) return false;
@@ -204,12 +215,6 @@ export class Lifecycle {
       if (!(await this.#pause())) return false;
     }
   }
-}
-
-/** The bucket was deleted meanwhile. */
-function ignoreMissing(error: unknown): { readonly next: undefined } {
-  if (hasCode(error, "NOT_FOUND")) return { next: undefined };
-  throw error;
 }
 
 /** Takes the versions of a bucket in their order, the newest of each object first, and judges each when the next one is known. */

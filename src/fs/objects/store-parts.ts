@@ -25,4 +25,6 @@ export interface StoreParts {
   readonly blobBytes: number;
   /** The least that a part of an upload has, except the last one. */
   readonly partBytesMin: number;
+  /** The appends that an object remembers. */
+  readonly tokensMax: number;
 }

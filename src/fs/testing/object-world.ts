@@ -3,6 +3,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
+import { FakeObserver } from "../../sim/testing/fake-ports.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import { INLINE_BYTES_MAX } from "../contents/content-store.ts";
 import { type ObjectStoreOptions, type OpenObjectStore, openObjectStore } from "../objects/database-object-store.ts";
@@ -15,6 +16,7 @@ export class ObjectWorld {
   readonly cluster: MemoryCluster;
   readonly contents: MemoryContents;
   readonly store: OpenObjectStore;
+  readonly observer: FakeObserver = new FakeObserver();
   #nodes = 0;
 
   /** Without `tuning` everything is small: blobs have 4 bytes. */
@@ -39,6 +41,7 @@ export class ObjectWorld {
         bytes: (length) => Uint8Array.from({ length }, () => prng.below(256)),
       },
       kernels: nodeKernels,
+      observer: this.observer,
       node: `n${node}`,
       tuning: TINY,
       demandSessions: () => Promise.resolve(),

@@ -11,13 +11,14 @@
  * Example for J1: a backup begins its hold, and takes its snapshot, which names film.mp4. Somebody deletes the film. Its node finds the
  * row and keeps the blobs. The backup comes to the film an hour later, saves it, and ends. Now the blobs are deleted.
  */
+import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
-import { jsonOf } from "../../database/value-codec.ts";
+import { byteValues, jsonFields, jsonOf } from "../../database/value-codec.ts";
+import { encodeTuple } from "../../keyspace/tuple.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
-import { nameOf } from "../transaction-rows.ts";
 
 export interface Hold {
   /** Aborts when the hold has ended and not by `end` (J3). */
@@ -66,8 +67,9 @@ export class Holds {
     const { db, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const seen = new Map<string, { readonly beat: number; readonly sinceMs: number }>();
-    for await (const [key, { beat }] of db.withValues(rows).scan({ prefix: [...HOLDS] })) {
-      const name = nameOf(key);
+    for await (const [key, stored] of db.withValues(byteValues).scan({ prefix: [...HOLDS] })) {
+      const beat = beatIn(stored);
+      const name = hexOf(encodeTuple(key));
       const known = this.#seen.get(name);
       const sinceMs = known?.beat === beat ? known.sinceMs : nowMs;
       if (nowMs - sinceMs < SILENT_MS) {
@@ -75,8 +77,9 @@ export class Holds {
         continue;
       }
       await db.transaction(async (tx) => {
-        const holds = tx.withValues(rows);
-        if ((await holds.get(key))?.beat === beat) holds.delete(key);
+        const holds = tx.withValues(byteValues);
+        const last = await holds.get(key);
+        if (last !== undefined && beatIn(last) === beat) holds.delete(key);
       });
     }
     this.#seen = seen;
@@ -129,6 +132,12 @@ export class Holds {
     }
     if (this.#closing.signal.aborted) lost.abort();
   }
+}
+
+/** J2: an invalid row is a hold that never changes. */
+function beatIn(stored: Uint8Array): number {
+  const { beat } = jsonFields(stored);
+  return typeof beat === "number" ? beat : -1;
 }
 
 function ignoreOperating(error: unknown): void {

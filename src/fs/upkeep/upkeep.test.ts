@@ -309,6 +309,32 @@ describe("Upkeep", () => {
     expect(orphans).toHaveLength(100);
   });
 
+  it("U1: sees each blob of an extent that is longer than a step", async () => {
+    const named = [0, 999, 1_000, 1_999, 2_000];
+    for (const counter of [...named, 2_001]) await put(1, blob(counter));
+    const { orphans, missing } = await audit({
+      ...{ clock: { laterTurn: (next) => next() }, store: site(1).world.store, seed: 1, blobBytes: 8 },
+      signal: new AbortController().signal,
+      references: async function* () {
+        yield [{ session: 7, first: 0, skip: 7, byteCount: 2_000 * 8 - 6 }];
+      },
+      liveSessions: async () => new Map([[99, undefined]]),
+      mustHave: () => true,
+      version: () => 1,
+    });
+    expect([orphans, missing.length]).toEqual([[blob(2_001)], 2_001 - named.length]);
+  });
+
+  it("continues after a row that the audit cannot decode, and deletes nothing meanwhile", async () => {
+    await put(1, blob(2));
+    duringScan = () => Promise.reject(new SyntaxError("not JSON"));
+    await untilAudited();
+    expect([placesOf(blob(2)), observer.of("task-failed").length > 0]).toEqual([[1], true]);
+    duringScan = async () => undefined;
+    await untilAudited();
+    expect(placesOf(blob(2))).toEqual([]);
+  });
+
   it("U3: does not touch a session that has begun during the audit", async () => {
     duringScan = async () => {
       if (live.has(9)) return;

@@ -30,6 +30,7 @@ import type { NodeId } from "../../base/ids.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
+import { reportTaskFailure } from "../../ports/task-failure.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { BlobStore } from "../../storage/blobs/blob-store.ts";
 import {
@@ -177,8 +178,9 @@ export class Upkeep {
       try {
         await this.#look();
       } catch (error) {
-        if (!(error instanceof AlthingError)) throw error;
-        if (error.code !== "CLOSED") observer.observe({ type: "audit-delayed", level: "info", why: error.message });
+        if (!(error instanceof AlthingError)) reportTaskFailure(observer, "audit", error);
+        else if (error.code !== "CLOSED")
+          observer.observe({ type: "audit-delayed", level: "info", why: error.message });
       }
     }
   }

@@ -7,6 +7,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { certain } from "../../database/certain.ts";
 import type { Database } from "../../database/database.ts";
+import { type Key, textOfKey } from "../../database/database-key.ts";
 import type { Reader } from "../../database/database-transaction.ts";
 import { textValues } from "../../database/value-codec.ts";
 import type { RunningTask } from "../master/job-events.ts";
@@ -18,10 +19,12 @@ import {
   type JobView,
   key,
   pack,
+  readRow,
   restOf,
   rowsBelow,
-  unpack,
+  validRow,
 } from "./job-rows.ts";
+import { invalidRow, isInvalidRow, isStagingOf, isValidKey } from "./row-schemas.ts";
 
 interface Upload {
   readonly staging: string;
@@ -46,8 +49,11 @@ const PAGE = 500;
 
 export class JobBook {
   readonly #db: Database<string>;
+  readonly #warn: (text: string) => void;
 
-  constructor(db: Pick<Database, "withValues">) {
+  /** `warn` is called for each invalid row that is removed. */
+  constructor(db: Pick<Database, "withValues">, warn: (text: string) => void = () => undefined) {
+    this.#warn = warn;
     this.#db = db.withValues(textValues, "own");
   }
 
@@ -61,21 +67,26 @@ export class JobBook {
   async renewUpload(id: string, nowMs: number): Promise<boolean> {
     return await certain(() =>
       this.#db.transaction(async (tx) => {
-        const text = await tx.get(key("upload", id));
-        if (text === undefined || unpack<Upload>(text).isAbandoned) return false;
-        tx.put(key("upload", id), pack({ ...unpack<Upload>(text), createdMs: nowMs }));
+        const upload = validRow<Upload>("upload", await tx.get(key("upload", id)));
+        if (upload?.isAbandoned !== false) return false;
+        tx.put(key("upload", id), pack({ ...upload, createdMs: nowMs }));
         return true;
       }),
     );
   }
 
-  /** K2. Uploads from before this time. They cannot become jobs any more, and the caller removes their folders. */
+  /** K2. Uploads from before this time. They cannot become jobs any more, and the caller removes their folders. Invalid rows are removed. */
   async abandoned(beforeMs: number): Promise<readonly { readonly id: string; readonly staging: string }[]> {
     const rows = await this.#db.snapshot((snapshot) => rowsBelow(snapshot, ["upload"], PAGE));
     const found: { id: string; staging: string }[] = [];
     for (const { rest, value } of rows) {
-      const id = String(rest[0]);
-      const { staging, createdMs, isAbandoned } = unpack<Upload>(value);
+      const id = rest[0] as string; // if the key is valid
+      const upload = isValidKey("upload", rest) ? validRow<Upload>("upload", value) : undefined;
+      if (upload === undefined || !isStagingOf(id, upload.staging)) {
+        await this.#remove(key("upload", ...rest));
+        continue;
+      }
+      const { staging, createdMs, isAbandoned } = upload;
       if (createdMs >= beforeMs) continue;
       const isOurs =
         isAbandoned ||
@@ -89,6 +100,11 @@ export class JobBook {
     return found;
   }
 
+  async #remove(row: Key): Promise<void> {
+    await this.#db.transaction((tx) => tx.delete(row));
+    this.#warn(`removed the invalid row ${textOfKey(row)}`);
+  }
+
   async forgetUpload(id: string): Promise<void> {
     await certain(() => this.#db.transaction((tx) => tx.delete(key("upload", id))));
   }
@@ -100,7 +116,7 @@ export class JobBook {
       this.#db.transaction(async (tx) => {
         const [known, upload] = await tx.getMany([key("job", header.id), key("upload", header.id)]);
         if (known !== undefined) return;
-        if (upload === undefined || unpack<Upload>(upload).isAbandoned)
+        if (validRow<Upload>("upload", upload)?.isAbandoned !== false)
           throw new AlthingError(
             "CONFLICT",
             "Cannot submit the job: its upload took too long, and was removed; submit it again",
@@ -120,21 +136,24 @@ export class JobBook {
     return await this.#db.get(key("s3", id));
   }
 
+  /** Fails with DATA_CORRUPT if its rows are invalid. */
   async look(id: string): Promise<JobView | undefined> {
     return await this.#db.snapshot((snapshot) => viewOf(snapshot, id));
   }
 
-  /** The jobs that run, and then the others, the last one first. */
+  /** The jobs that run, and then the others, the last one first. Those with invalid rows are left out. */
   async list(limit: number): Promise<readonly JobView[]> {
     return await this.#db.snapshot(async (snapshot) => {
       const open = await rowsBelow(snapshot, ["open"], limit);
-      const ids = open.map(({ rest }) => String(rest[0]));
+      const ids = open.filter(({ rest }) => isValidKey("open", rest)).map(({ rest }) => String(rest[0]));
       const prefix = key("ended");
       if (ids.length < limit) {
-        for await (const [row] of snapshot.scan({ prefix, reverse: true, limit: limit - ids.length }))
-          ids.push(String(restOf(row, prefix.length)[1]));
+        for await (const [row] of snapshot.scan({ prefix, reverse: true, limit: limit - ids.length })) {
+          const rest = restOf(row, prefix.length);
+          if (isValidKey("ended", rest)) ids.push(String(rest[1]));
+        }
       }
-      const found = await Promise.all(ids.map((id) => viewOf(snapshot, id)));
+      const found = await Promise.all(ids.map((id) => viewOf(snapshot, id).catch(ignoreInvalidRow)));
       return found.filter((view) => view !== undefined);
     });
   }
@@ -145,7 +164,7 @@ export class JobBook {
       this.#db.transaction(async (tx) => {
         const text = await tx.get(key("state", id));
         if (text === undefined) throw unknownJob(id);
-        const { status } = unpack<JobState>(text);
+        const { status } = readRow<JobState>("state", text);
         if (status !== "running") throw new AlthingError("CONFLICT", `Cannot cancel the job ${id}: it is ${status}`);
         tx.put(key("cancel", id), "");
       }),
@@ -155,7 +174,9 @@ export class JobBook {
   /** What its functions have printed, and why tasks were tried again. */
   async lines(id: string): Promise<readonly string[]> {
     const rows = await this.#db.snapshot((snapshot) => rowsBelow(snapshot, ["line", id]));
-    const lines = rows.flatMap(({ value }) => unpack<readonly (readonly [ms: number, text: string])[]>(value));
+    const lines = rows.flatMap(
+      ({ value }) => validRow<readonly (readonly [ms: number, text: string])[]>("line", value) ?? [],
+    );
     return lines.sort(([a], [b]) => a - b).map(([, text]) => text);
   }
 
@@ -167,10 +188,15 @@ export class JobBook {
         rowsBelow(snapshot, ["progress", id], TASKS_SHOWN),
       ]);
       const reports = new Map(
-        progress.map(({ rest, value }) => [rest.join("/"), unpack<readonly [number, TaskReport]>(value)[1]]),
+        progress.map(({ rest, value }) => [
+          rest.join("/"),
+          validRow<readonly [number, TaskReport]>("progress", value)?.[1],
+        ]),
       );
-      return orders.map(({ rest, value }) => {
-        const { task, attempt } = unpack<RunningTask>(value);
+      return orders.flatMap(({ rest, value }) => {
+        const order = validRow<RunningTask>("order", value);
+        if (order === undefined) return [];
+        const { task, attempt } = order;
         const report = reports.get(rest.join("/"));
         const isOfThis = report?.type === "progress" && report.attempt === attempt;
         const done = isOfThis ? { fraction: report.fraction, records: report.records } : { fraction: 0, records: 0 };
@@ -186,11 +212,15 @@ export class JobBook {
 
   /** Deletes the oldest job that ended before this time. Resolves with whether there was one. */
   async forget(beforeMs: number): Promise<boolean> {
-    let old: readonly (string | number)[] = [];
+    let old: readonly (string | number)[] | undefined;
     for await (const [row] of this.#db.scan({ from: key("ended"), to: key("ended", beforeMs), limit: 1 }))
       old = restOf(row, 2);
-    const [endedMs, id] = old;
-    if (endedMs === undefined || id === undefined) return false;
+    if (old === undefined) return false;
+    if (!isValidKey("ended", old)) {
+      await this.#remove(key("ended", ...old));
+      return true;
+    }
+    const [endedMs = 0, id = ""] = old;
     for (const part of ["line", "log", "plan", "mail", "executor", "order", "task", "progress"]) {
       while (await this.#deletePage([part, id]));
     }
@@ -214,11 +244,17 @@ export class JobBook {
 export async function viewOf(reader: Reader<string>, id: string): Promise<JobView | undefined> {
   const [header, state, summary] = await reader.getMany([key("job", id), key("state", id), key("summary", id)]);
   if (header === undefined || state === undefined) return undefined;
-  return {
-    header: unpack<JobHeader>(header),
-    state: unpack<JobState>(state),
-    summary: summary === undefined ? undefined : unpack<JobSummary>(summary),
+  const view = {
+    header: readRow<JobHeader>("job", header),
+    state: readRow<JobState>("state", state),
+    summary: validRow<JobSummary>("summary", summary), // its master writes the next one
   };
+  if (view.header.id === id && isStagingOf(id, view.header.staging)) return view;
+  throw invalidRow("job", "its id or its staging directory is that of another job");
+}
+
+export function ignoreInvalidRow(error: unknown): undefined {
+  if (!isInvalidRow(error)) throw error;
 }
 
 export const unknownJob = (id: string): AlthingError =>

@@ -25,6 +25,7 @@ import type { Executors, ExecutorUser, TaskOrder } from "../master/task-messages
 import { storeRows, withdrawRows } from "../row-output.ts";
 import type { JobSummary } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
+import { breaksJob } from "./row-schemas.ts";
 import { type ClaimedJob, type ExecutorRow, isReplaced, type MailRow, type WorkBoard } from "./work-board.ts";
 
 export interface MasterPorts {
@@ -67,6 +68,8 @@ export class JobMaster implements Executors {
   #stopped: string[] = [];
   #told: (readonly [string, RunningTask, TaskOrder])[] = [];
   #isTelling = false;
+  /** Why reports can no longer be collected. */
+  #failure: { readonly error: unknown } | undefined;
   #stage: { readonly run: StageRun; readonly index: number; readonly inputBytes: number } | undefined;
   #last: JobSummary | undefined;
   /** Reports that were heard, and are not cleared yet. */
@@ -79,7 +82,7 @@ export class JobMaster implements Executors {
     this.#hold = new InputHold(storages);
   }
 
-  /** Resolves when the job has ended, or when this is not its master any more. Fails only because of a bug. */
+  /** Resolves when the job has ended, or when this is not its master any more. Fails if the job cannot continue, for example because of an invalid row. */
   async run(): Promise<void> {
     const collecting = this.#collectAll();
     try {
@@ -105,6 +108,7 @@ export class JobMaster implements Executors {
       this.kill();
       await collecting;
     }
+    if (this.#failure !== undefined) throw this.#failure.error;
   }
 
   /** As if the process died. */
@@ -351,8 +355,8 @@ export class JobMaster implements Executors {
           await this.#summarize();
         }
       } catch (error) {
-        if (isReplaced(error)) this.kill();
-        if (!(error instanceof AlthingError)) throw error;
+        if (breaksJob(error)) this.#failure = { error };
+        if (isReplaced(error) || this.#failure !== undefined) this.kill();
         pauseMs = timings.failureMs;
       }
       await sleep(clock, pauseMs, signal);

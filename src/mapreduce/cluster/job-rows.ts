@@ -21,6 +21,8 @@
  *     upload, id                     a job whose program is on its way: a folder that somebody must remove if it never comes
  *     worker, id                     a process of a node that starts executors and may be master, with its slots: its fence
  *     beat, id                       a number that changes
+ *
+ * `row-schemas.ts` validates them.
  */
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import type { Key } from "../../database/database-key.ts";
@@ -29,6 +31,7 @@ import type { Counters } from "../engine/task.ts";
 import type { Place } from "../job-storage.ts";
 import type { PhaseProgress } from "../master/stage-run.ts";
 import type { StageDescription } from "../master/task-messages.ts";
+import { invalidRow, isInvalidRow, isValidKey, type KeyKind, problemIn, type ValueKind } from "./row-schemas.ts";
 
 export interface JobHeader {
   readonly id: string;
@@ -113,8 +116,42 @@ const withBytes = (_: string, field: unknown): unknown => (isBytes(field) ? from
 const isBytes = (field: unknown): field is { readonly $bytes: string } =>
   typeof field === "object" && field !== null && "$bytes" in field && typeof field.$bytes === "string";
 
+/** As `unpack`, for a stored row. Fails with DATA_CORRUPT (`isInvalidRow`). */
+export function readRow<T>(kind: ValueKind, text: string): T {
+  let value: T;
+  try {
+    value = unpack<T>(text);
+  } catch {
+    throw invalidRow(kind, "it is not JSON"); // or it has invalid base64, or is nested too deeply
+  }
+  const problem = problemIn(kind, value);
+  if (problem !== undefined) throw invalidRow(kind, problem);
+  return value;
+}
+
+/** Undefined: the row is absent or invalid. */
+export function validRow<T>(kind: ValueKind, text: string | undefined): T | undefined {
+  try {
+    return text === undefined ? undefined : readRow<T>(kind, text);
+  } catch (error) {
+    if (!isInvalidRow(error)) throw error;
+    return undefined;
+  }
+}
+
+/** As `rowsBelow`, for the rows of one job. Fails with DATA_CORRUPT if a key has another shape. */
+export async function rowsOfJob(
+  reader: Reader<string>,
+  kind: KeyKind,
+  ...below: readonly string[]
+): Promise<readonly Row[]> {
+  const rows = await rowsBelow(reader, [kind, ...below]);
+  if (rows.every(({ rest }) => isValidKey(kind, [...below, ...rest]))) return rows;
+  throw invalidRow(kind, "its key is not valid");
+}
+
 export interface Row {
-  /** What follows the prefix. */
+  /** What follows the prefix. The parts may have other types until `isValidKey` has checked them. */
   readonly rest: readonly (string | number)[];
   readonly value: string;
 }

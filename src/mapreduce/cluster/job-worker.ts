@@ -12,20 +12,24 @@
  * O5. A job whose functions cannot be fetched does not keep this worker from other jobs. If its program is gone or was changed, it ends.
  * O6. What maps have left on this node's disk is removed when its stage or its job has ended, also by the next worker after a restart.
  * O7. Each line that a function prints is in the job's log once. A write that has failed is repeated with the same key.
+ * O8. A job whose rows are invalid, or whose master fails, ends as failed. The worker and other jobs continue.
  *
  * Example for O2: a job with 1,000 tasks has all 3 slots of the cluster. Somebody submits one with 2 tasks. The next task that ends gives its slot to the
  * second job, which has none; the one after does not, because 1 against 2 is as fair as 2 against 1.
  */
 import { hexOf } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, messageOf } from "../../base/errors.ts";
+import { textOfKey } from "../../database/database-key.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
-import type { JobBook } from "./job-book.ts";
+import type { Place } from "../job-storage.ts";
+import { ignoreInvalidRow, type JobBook } from "./job-book.ts";
 import { JobMaster, type MasterPorts, removeAll } from "./job-master.ts";
 import type { JobHeader, JobView } from "./job-rows.ts";
 import { type JobProcesses, JobTasks } from "./job-tasks.ts";
 import type { JobTimings } from "./job-timings.ts";
 import type { NodeRuns } from "./node-runs.ts";
+import { breaksJob } from "./row-schemas.ts";
 import { isReplaced, type Survey, type TimedLine, type WorkBoard, type WorkerView } from "./work-board.ts";
 
 export interface WorkerPorts {
@@ -35,6 +39,8 @@ export interface WorkerPorts {
   readonly random: Random;
   readonly storages: MasterPorts["storages"];
   readonly runs: NodeRuns;
+  /** Writes a line to the node's log. */
+  readonly warn: (text: string) => void;
   /** Fetches the functions of the job, and prepares processes that run them. */
   readonly openProcesses: (job: JobHeader, print: (line: string) => void) => Promise<JobProcesses>;
 }
@@ -67,6 +73,7 @@ interface Seen {
 const LINES_MAX = 1_000;
 /** Lines of a row. It must take them also if each character needs six, as control characters do in JSON. */
 const ROW_LINES = 100;
+const REASON_CHARACTERS = 4_000;
 const FORGET_MS = 60_000;
 /** O4 */
 const LAST_JOBS = 20;
@@ -169,12 +176,17 @@ export class JobWorker {
     }
   }
 
-  async #look({ workers, open }: Survey): Promise<void> {
+  async #look({ workers, open, broken, stray }: Survey): Promise<void> {
     const { board } = this.#ports;
     if (this.#over.signal.aborted) return;
     if (!workers.some(({ id }) => id === this.#id)) {
       this.#ended();
       return;
+    }
+    for (const [job, why] of broken) await this.#abort(job, why);
+    for (const row of stray) {
+      await board.remove(row);
+      this.#ports.warn(`removed the invalid row ${textOfKey(row)}`);
     }
     if (open.length > 0) this.#busyMs = this.#ports.clock.monotonicMs();
     for (const { id } of workers.filter((worker) => this.#isSilent(worker))) await board.end(id);
@@ -182,14 +194,45 @@ export class JobWorker {
     const live = new Set(workers.map(({ id }) => id));
     for (const { header, state } of open) {
       if (state.owner === this.#id ? !this.#masters.has(header.id) : !live.has(state.owner))
-        await this.#claim(header.id, state.owner);
+        await this.#forJob(header, () => this.#claim(header.id, state.owner));
     }
     await this.#cleanUp(new Set(open.map(({ header }) => header.id)));
     await this.#sweep(open);
     await this.#share(open, workers.length);
-    await Promise.all([...this.#tasks.values()].map((tasks) => tasks.look()));
+    await Promise.all([...this.#tasks.values()].map((tasks) => this.#forJob(tasks.header, () => tasks.look())));
     await this.#print();
     await this.#forget();
+  }
+
+  /** O8 */
+  async #forJob(header: JobHeader, work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (!breaksJob(error)) throw error;
+      await this.#abort(header.id, messageOf(error));
+      this.#left.set(header.id, header);
+    }
+  }
+
+  async #abort(job: string, why: string): Promise<void> {
+    const { board, clock, warn } = this.#ports;
+    const reason = why.slice(0, REASON_CHARACTERS);
+    warn(`job ${job} failed: ${reason}`);
+    await board.abort(job, reason, Math.floor(clock.wallMs()));
+  }
+
+  /** O8. After an error that may be temporary the job is claimed again. */
+  async #runMaster(header: JobHeader, master: JobMaster): Promise<void> {
+    try {
+      await master.run();
+    } catch (error) {
+      if (error instanceof AlthingError && error.retry !== "never") return;
+      await this.#abort(header.id, messageOf(error)).catch(() => undefined); // the next master fails in the same way
+      this.#left.set(header.id, header);
+    } finally {
+      if (this.#masters.get(header.id) === master) this.#masters.delete(header.id);
+    }
   }
 
   async #cleanUp(open: ReadonlySet<string>): Promise<void> {
@@ -204,12 +247,18 @@ export class JobWorker {
     }
     for (const [id, { output, staging }] of this.#left) {
       if (open.has(id) || (await this.#runs(id))) continue;
-      try {
-        await removeAll(await this.#ports.storages.at(output.type), staging); // O4
-      } catch (error) {
-        if (!(error instanceof AlthingError) || error.retry !== "never") throw error; // M2: its master has told of it
-      }
+      await this.#removeStaging(output.type, staging); // O4
       this.#left.delete(id);
+    }
+  }
+
+  /** Fails only if a retry may succeed: a directory that cannot be removed must not block other work. */
+  async #removeStaging(type: Place["type"], staging: string): Promise<void> {
+    try {
+      await removeAll(await this.#ports.storages.at(type), staging);
+    } catch (error) {
+      if (error instanceof AlthingError && error.retry !== "never") throw error;
+      this.#ports.warn(`${staging} is left: ${messageOf(error)}`);
     }
   }
 
@@ -231,7 +280,7 @@ export class JobWorker {
 
   /** A survey has only the first of many open jobs. */
   async #runs(job: string): Promise<boolean> {
-    return (await this.#ports.book.look(job))?.state.status === "running";
+    return (await this.#ports.book.look(job).catch(ignoreInvalidRow))?.state.status === "running";
   }
 
   #isSilent({ id, beat }: WorkerView): boolean {
@@ -249,9 +298,7 @@ export class JobWorker {
     const { timings } = this.#settings;
     const master = new JobMaster({ ...this.#ports, timings, slots, tell: (id, line) => this.#say(id, line) }, claimed);
     this.#masters.set(job, master);
-    void master.run().finally(() => {
-      if (this.#masters.get(job) === master) this.#masters.delete(job);
-    });
+    void this.#runMaster(claimed.header, master);
   }
 
   /** O1, O2 */
@@ -278,7 +325,7 @@ export class JobWorker {
     if (next === undefined) return;
     const used = [...this.#tasks.values()].reduce((sum, { slots }) => sum + slots, 0);
     if (used < this.#settings.slots) {
-      await this.#grow(next.header);
+      await this.#forJob(next.header, () => this.#grow(next.header));
       return;
     }
     const rich = jobs.filter(({ header }) => here(header.id) > 0).sort((a, b) => shareOf(b, 0) - shareOf(a, 0))[0];
@@ -370,7 +417,7 @@ export class JobWorker {
     const wallMs = Math.floor(clock.wallMs());
     while (await book.forget(wallMs - this.#settings.keepMs));
     for (const { id, staging } of await book.abandoned(wallMs - ABANDONED_MS)) {
-      await removeAll(await this.#ports.storages.at("cluster"), staging);
+      await this.#removeStaging("cluster", staging);
       await book.forgetUpload(id);
     }
   }

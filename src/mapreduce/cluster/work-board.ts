@@ -12,6 +12,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { certain } from "../../database/certain.ts";
 import type { Database } from "../../database/database.ts";
+import type { Key } from "../../database/database-key.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { textValues } from "../../database/value-codec.ts";
 import type { JobEntry, RunningTask } from "../master/job-events.ts";
@@ -25,9 +26,13 @@ import {
   type JobView,
   key,
   pack,
+  type Row,
+  readRow,
   rowsBelow,
-  unpack,
+  rowsOfJob,
+  validRow,
 } from "./job-rows.ts";
+import { isInvalidRow, isValidKey } from "./row-schemas.ts";
 
 export interface WorkerPlace {
   readonly node: string;
@@ -44,6 +49,9 @@ export interface WorkerView extends WorkerPlace {
 export interface Survey {
   readonly workers: readonly WorkerView[];
   readonly open: readonly JobView[];
+  /** Q1 of `row-schemas.ts`: open jobs that cannot run, and rows that belong to no job or worker. */
+  readonly broken: readonly (readonly [job: string, why: string])[];
+  readonly stray: readonly Key[];
 }
 
 /** The right to write as the master of a job. */
@@ -143,16 +151,48 @@ export class WorkBoard {
         rowsBelow(snapshot, ["beat"]),
         rowsBelow(snapshot, ["open"], this.#openMax),
       ]);
-      const beatOf = new Map(beats.map(({ rest, value }) => [rest[0], Number(value)]));
-      const views = await Promise.all(open.map(({ rest }) => viewOf(snapshot, String(rest[0]))));
+      const beatOf = new Map(
+        beats.map(({ rest, value }) => [rest[0], Number.isFinite(Number(value)) ? Number(value) : 0]),
+      );
+      const places = placesIn(workers);
+      const stray = workers
+        .filter(({ rest }) => rest.length !== 1 || !places.has(rest[0] ?? ""))
+        .map(({ rest }) => key("worker", ...rest));
+      const broken: (readonly [string, string])[] = [];
+      const views = open.map(async ({ rest }): Promise<JobView | undefined> => {
+        try {
+          const view = isValidKey("open", rest) ? await viewOf(snapshot, String(rest[0])) : undefined;
+          if (view?.state.status === "running") return view;
+          stray.push(key("open", ...rest));
+        } catch (error) {
+          if (!isInvalidRow(error)) throw error;
+          broken.push([String(rest[0]), error.message]);
+        }
+        return undefined;
+      });
       return {
-        workers: workers.map(({ rest: [id = ""], value }) => ({
-          ...unpack<WorkerPlace>(value),
+        workers: [...places].map(([id, { node, slots }]) => ({
+          node,
+          slots,
           id: String(id),
           beat: beatOf.get(id) ?? 0,
         })),
-        open: views.filter((view) => view !== undefined),
+        open: (await Promise.all(views)).filter((view) => view !== undefined),
+        broken,
+        stray,
       };
+    });
+  }
+
+  async remove(row: Key): Promise<void> {
+    await this.#db.transaction((tx) => tx.delete(row));
+  }
+
+  /** Ends a job as failed, whoever its master is and whatever its rows contain. Does nothing if it has ended. */
+  async abort(job: string, reason: string, endedMs: number): Promise<void> {
+    await this.#db.transaction(async (tx) => {
+      if ((await tx.get(key("open", job))) === undefined) return;
+      endJob(tx, job, { status: "failed", owner: "", epoch: 0, reason, counters: {}, endedMs });
     });
   }
 
@@ -160,14 +200,14 @@ export class WorkBoard {
   async attemptsOf(worker: string, job: string): Promise<ReadonlyMap<string, string | undefined>> {
     return await this.#db.snapshot(async (snapshot) => {
       const [executors, orders] = await Promise.all([
-        rowsBelow(snapshot, ["executor", job, worker]),
-        rowsBelow(snapshot, ["order", job, worker]),
+        rowsOfJob(snapshot, "executor", job, worker),
+        rowsOfJob(snapshot, "order", job, worker),
       ]);
       const told = new Map(orders.map(({ rest, value }) => [rest[0], value]));
       return new Map(
         executors.map(({ rest: [name = ""] }) => {
           const order = told.get(name);
-          return [String(name), order === undefined ? undefined : unpack<RunningTask>(order).attempt];
+          return [String(name), order === undefined ? undefined : readRow<RunningTask>("order", order).attempt];
         }),
       );
     });
@@ -175,15 +215,14 @@ export class WorkBoard {
 
   async orderOf(worker: string, job: string, name: string): Promise<TaskOrder | undefined> {
     const text = await this.#db.get(key("task", job, worker, name));
-    return text === undefined ? undefined : unpack<TaskOrder>(text);
+    return text === undefined ? undefined : readRow<TaskOrder>("task", text);
   }
 
   async offer(worker: string, job: string, name: string): Promise<void> {
     await certain(() =>
       this.#db.transaction(async (tx) => {
         await checkWorker(tx, worker);
-        const state = await tx.get(key("state", job));
-        if (state !== undefined && unpack<JobState>(state).status === "running")
+        if (stateIn(await tx.get(key("state", job)))?.status === "running")
           tx.put(key("executor", job, worker, name), "");
       }),
     );
@@ -250,8 +289,7 @@ export class WorkBoard {
     const mastership = await certain(() =>
       this.#db.transaction(async (tx): Promise<Mastership | undefined> => {
         await checkWorker(tx, worker);
-        const text = await tx.get(key("state", job));
-        const state = text === undefined ? undefined : unpack<JobState>(text);
+        const state = stateIn(await tx.get(key("state", job)));
         if (state?.status !== "running") return undefined;
         if (state.owner === worker) return { job, worker, epoch: state.epoch }; // a repeated claim
         if (state.owner !== from) return undefined;
@@ -262,7 +300,7 @@ export class WorkBoard {
     );
     if (mastership === undefined) return undefined;
     const [view, plans, logs] = await this.#db.snapshot((snapshot) =>
-      Promise.all([viewOf(snapshot, job), rowsBelow(snapshot, ["plan", job]), rowsBelow(snapshot, ["log", job])]),
+      Promise.all([viewOf(snapshot, job), rowsOfJob(snapshot, "plan", job), rowsOfJob(snapshot, "log", job)]),
     );
     if (view === undefined) throw unknownJob(job);
     return { header: view.header, mastership, plans: plansIn(plans), logs: logsIn(logs) };
@@ -311,25 +349,24 @@ export class WorkBoard {
         snapshot.get(key("state", job)),
         snapshot.get(key("cancel", job)),
         rowsBelow(snapshot, ["worker"]),
-        rowsBelow(snapshot, ["executor", job]),
-        rowsBelow(snapshot, ["order", job]),
-        rowsBelow(snapshot, ["mail", job]),
-        rowsBelow(snapshot, ["progress", job]),
+        rowsOfJob(snapshot, "executor", job),
+        rowsOfJob(snapshot, "order", job),
+        rowsOfJob(snapshot, "mail", job),
+        rowsOfJob(snapshot, "progress", job),
       ]);
-      if (state === undefined || !isMaster(unpack<JobState>(state), { job, worker: master, epoch }))
-        throw replacedError(job);
-      const nodes = new Map(workers.map(({ rest, value }) => [String(rest[0]), unpack<WorkerPlace>(value).node]));
+      if (!isMaster(stateIn(state), { job, worker: master, epoch })) throw replacedError(job);
+      const nodes = new Map([...placesIn(workers)].map(([id, { node }]) => [String(id), node]));
       const nodeOf = new Map(nodes);
       const mail = letters.map(({ rest: [worker = "", number = 0], value }): MailRow => {
         const {
           name,
           node,
           mail: letter,
-        } = unpack<{ readonly name: string; readonly node: string; readonly mail: Mail }>(value);
+        } = readRow<{ readonly name: string; readonly node: string; readonly mail: Mail }>("mail", value);
         nodeOf.set(String(worker), node); // the worker may have ended since, and its runs are still there
         return { executor: `${worker}/${name}`, mail: letter, row: [String(worker), Number(number)] };
       });
-      const running = new Map(orders.map(({ rest, value }) => [rest.join("/"), unpack<RunningTask>(value)]));
+      const running = new Map(orders.map(({ rest, value }) => [rest.join("/"), readRow<RunningTask>("order", value)]));
       // Of a worker that was ended nothing more comes, but what it has reported counts.
       const isThere = new Set(there.filter(({ rest }) => nodes.has(String(rest[0]))).map(({ rest }) => rest.join("/")));
       const names = new Set([...isThere, ...mail.map(({ executor }) => executor)]);
@@ -341,7 +378,10 @@ export class WorkBoard {
           running: running.get(executor),
         })),
         mail,
-        progress: progress.map(({ rest, value }) => [rest.join("/"), ...unpack<[number, TaskReport]>(value)]),
+        progress: progress.map(({ rest, value }) => [
+          rest.join("/"),
+          ...readRow<[number, TaskReport]>("progress", value),
+        ]),
         isCancelled: cancel !== undefined,
       };
     });
@@ -375,7 +415,7 @@ export class WorkBoard {
           tx.delete(key("mail", master.job, ...row));
           const order = orders[i];
           if (order === undefined) continue;
-          const { attempt } = unpack<RunningTask>(order);
+          const { attempt } = readRow<RunningTask>("order", order);
           // Of an executor that was told something new meanwhile, the new order stays.
           if (letter.type === "lost" || attemptOf(letter) === attempt)
             for (const part of ["order", "task"]) tx.delete(rowOf(part, master.job, executor));
@@ -406,17 +446,32 @@ export class WorkBoard {
     const { job } = master;
     await certain(() =>
       this.#db.transaction(async (tx) => {
-        const text = await tx.get(key("state", job));
-        if (text === undefined) return;
-        const state = unpack<JobState>(text);
-        if (state.status !== "running") return;
+        const state = stateIn(await tx.get(key("state", job)));
+        if (state?.status !== "running") return;
         if (!isMaster(state, master)) throw replacedError(job);
-        tx.put(key("state", job), pack({ ...state, ...end }));
-        for (const part of ["open", "cancel", "receipt", "s3"]) tx.delete(key(part, job));
-        tx.put(key("ended", end.endedMs, job), "");
+        endJob(tx, job, { ...state, ...end });
       }),
     );
   }
+}
+
+function endJob(tx: Tx, job: string, state: JobState & { readonly endedMs: number }): void {
+  tx.put(key("state", job), pack(state));
+  for (const part of ["open", "cancel", "receipt", "s3"]) tx.delete(key(part, job));
+  tx.put(key("ended", state.endedMs, job), "");
+}
+
+/** A job with an invalid state has no master, and the next survey reports it. */
+const stateIn = (text: string | undefined): JobState | undefined => validRow<JobState>("state", text);
+
+/** The workers with valid rows, by id. */
+function placesIn(rows: readonly Row[]): ReadonlyMap<string | number, WorkerPlace> {
+  const places = new Map<string | number, WorkerPlace>();
+  for (const { rest, value } of rows) {
+    const place = isValidKey("worker", rest) ? validRow<WorkerPlace>("worker", value) : undefined;
+    if (place !== undefined) places.set(String(rest[0]), place);
+  }
+  return places;
 }
 
 const rowOf = (part: string, job: string, executor: string): readonly (string | number)[] => {
@@ -424,27 +479,23 @@ const rowOf = (part: string, job: string, executor: string): readonly (string | 
   return key(part, job, executor.slice(0, slash), executor.slice(slash + 1));
 };
 
-function plansIn(
-  rows: readonly { readonly rest: readonly (string | number)[]; readonly value: string }[],
-): readonly PlannedStage[] {
+function plansIn(rows: readonly Row[]): readonly PlannedStage[] {
   const plans: PlannedStage[] = [];
   let text = "";
   for (const { rest, value } of rows) {
     if (rest[1] === 0) text = "";
     if (value !== "")
-      text += JSON.parse(value) as string; // a piece, as `putPlan` writes it
-    else plans[Number(rest[0])] = unpack<PlannedStage>(text);
+      text += readRow<string>("piece", value); // a piece, as `putPlan` writes it
+    else plans[Number(rest[0])] = readRow<PlannedStage>("plan", text);
   }
   return plans;
 }
 
-function logsIn(
-  rows: readonly { readonly rest: readonly (string | number)[]; readonly value: string }[],
-): readonly (readonly JobEntry[])[] {
+function logsIn(rows: readonly Row[]): readonly (readonly JobEntry[])[] {
   const logs: JobEntry[][] = [];
   for (const { rest, value } of rows) {
     const stage = Number(rest[0]);
-    (logs[stage] ??= []).push(unpack<JobEntry>(value));
+    (logs[stage] ??= []).push(readRow<JobEntry>("log", value));
   }
   return logs;
 }
@@ -455,20 +506,19 @@ function attemptOf(report: TaskReport): string | undefined {
   return report.type === "aligned" ? "align" : report.attempt;
 }
 
-const isMaster = ({ status, owner, epoch }: JobState, master: Mastership): boolean =>
-  status === "running" && owner === master.worker && epoch === master.epoch;
+const isMaster = (state: JobState | undefined, master: Mastership): boolean =>
+  state?.status === "running" && state.owner === master.worker && state.epoch === master.epoch;
 
 /** W1 */
 async function checkMaster(tx: Tx, master: Mastership): Promise<void> {
-  const text = await tx.get(key("state", master.job));
-  if (text === undefined || !isMaster(unpack<JobState>(text), master)) throw replacedError(master.job);
+  if (!isMaster(stateIn(await tx.get(key("state", master.job))), master)) throw replacedError(master.job);
 }
 
 /** W2 */
 async function checkWorker(tx: Tx, worker: string): Promise<WorkerPlace> {
-  const text = await tx.get(key("worker", worker));
-  if (text === undefined) throw endedError();
-  return unpack<WorkerPlace>(text);
+  const place = validRow<WorkerPlace>("worker", await tx.get(key("worker", worker)));
+  if (place === undefined) throw endedError();
+  return place;
 }
 
 const replacedError = (job: string): AlthingError =>

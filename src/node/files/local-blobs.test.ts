@@ -66,6 +66,31 @@ describe("LocalBlobs", () => {
     expect(await codeOf(blobs.read(blob(1).id, 0, 3))).toBe("NOT_FOUND");
   });
 
+  it.each([499, 500, 501, 1_001])("deletes a run of %d blobs in steps, and none beside it", async (count) => {
+    await Promise.all(Array.from({ length: count + 2 }, (_, i) => blobs.put(blob(FIRST_RUN + i))));
+    const deleted = blobs.delete([{ session: 7, first: FIRST_RUN + 1, count }]);
+    await ports.clock.advance(10);
+    await deleted;
+    const store = await blobs.store();
+    const beside = [FIRST_RUN, FIRST_RUN + count + 1].map((counter) => store?.isIntact(blob(counter).id));
+    expect([store?.stats.blobs, beside]).toEqual([2, [true, true]]);
+  });
+
+  it("X4: a blob waits for the space of deleted ones, and is rejected at once if there is none", async () => {
+    const large = (counter: number) => ({ ...blob(counter), parts: [new Uint8Array(5_000_000)] });
+    await blobs.put(large(1));
+    await blobs.delete([{ session: 7, first: 1, count: 1 }]);
+    hasRoom = false;
+    const stored = codeOf(blobs.put(blob(2)));
+    await ports.clock.advance(60);
+    expect((await blobs.store())?.stats.bytes).toBeLessThan(10_000);
+    hasRoom = true; // the next measurement
+    await ports.clock.advance(60);
+    expect(await stored).toBe("done");
+    hasRoom = false;
+    expect(await codeOf(blobs.put(blob(3)))).toBe("DISK_FULL");
+  });
+
   it("X2: a blob waits while the log waits for the disk, but not for ever", async () => {
     logWaitsMs = 150;
     let isStored = false;

@@ -135,6 +135,7 @@ export class NodeFiles implements BlobExport {
       clock: ports.clock,
       random: ports.random,
       kernels: ports.kernels,
+      observer: ports.observer,
       node: String(self),
       demandSessions: demandSession,
       tuning: options.tuning,

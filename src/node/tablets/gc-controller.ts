@@ -12,6 +12,7 @@ import { SILENT_MS } from "../../database/held-snapshot.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import { sleep, type Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
+import { reportTaskFailure } from "../../ports/task-failure.ts";
 import { type GcMarks, GcSafePoint, type SettledKeys } from "../../txn/gc-safe-point.ts";
 import { decodeResult } from "../../txn/tablet/tablet-command-codec.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
@@ -102,8 +103,8 @@ export class GcController {
       const marks = safePoint.next(now, ports.clock.monotonicMs(), await this.#oldestHeld(keptMs < historyMs), keptMs);
       if (marks !== undefined) safePoint.answered(await this.#callAll(marks));
     } catch (error) {
-      if (!(error instanceof AlthingError)) throw error;
-      if (error.code !== "CLOSED")
+      if (!(error instanceof AlthingError)) reportTaskFailure(ports.observer, "gc", error);
+      else if (error.code !== "CLOSED")
         ports.observer.observe({ type: "gc-horizon-delayed", level: "warn", why: error.message });
     }
   }

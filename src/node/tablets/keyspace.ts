@@ -231,7 +231,7 @@ export class Keyspace {
     this.admin = admin;
     this.checkRemovable = (member) => admin.checkRemovable(member);
     this.database = openDatabase(this.service, ports);
-    this.#holds = new SnapshotHolds(this.database, clock);
+    this.#holds = new SnapshotHolds(this.database, ports);
   }
 
   /** Transactions over bytes. The first one creates the keyspace. */

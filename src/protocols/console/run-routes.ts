@@ -5,6 +5,7 @@ import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { JobBook, unknownJob } from "../../mapreduce/cluster/job-book.ts";
 import { type JobSummary, type JobView, outputOf } from "../../mapreduce/cluster/job-rows.ts";
+import type { Ports } from "../../ports/ports.ts";
 import type { RunView } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { SagaEngine } from "../../saga/engine/saga-engine.ts";
@@ -53,8 +54,10 @@ const runsFields = fields({ from: v.exactOptional(text), status: v.exactOptional
 const stepFields = fields({ path: text });
 const answerFields = fields({ name: text, ok: flag });
 
-export function runRoutes(service: TransactionService): readonly ApiRoute[] {
-  const ports = { clock: new NodeClock(), random: new NodeRandom() };
+export function runRoutes(
+  service: TransactionService,
+  ports: Pick<Ports, "clock" | "random"> = { clock: new NodeClock(), random: new NodeRandom() },
+): readonly ApiRoute[] {
   const db: Database = openDatabase(service, ports);
   return [...jobRoutes(new JobBook(db)), ...sagaRoutes(db, ports)];
 }
@@ -92,10 +95,7 @@ function jobRoutes(book: JobBook): readonly ApiRoute[] {
   ];
 }
 
-function sagaRoutes(
-  db: Database,
-  ports: { readonly clock: NodeClock; readonly random: NodeRandom },
-): readonly ApiRoute[] {
+function sagaRoutes(db: Database, ports: Pick<Ports, "clock" | "random">): readonly ApiRoute[] {
   let opened: SagaEngine | undefined;
   // It executes nothing, because it knows no sagas. So it need not be opened, and holds nothing that would have to be closed.
   const engine = (): SagaEngine =>

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { newSnapshot, SILENT_MS, SnapshotHolds } from "../../database/held-snapshot.ts";
+import { silentObserver } from "../../ports/observer.ts";
 import { MemoryServer } from "./testing/memory-server.ts";
 
 const MINUTE_MS = 60_000;
@@ -7,7 +8,7 @@ const MINUTE_MS = 60_000;
 test("a transaction that stays open holds the GC horizon below its snapshot, until it ends", async () => {
   const server = new MemoryServer();
   const { cluster } = server;
-  const holds = new SnapshotHolds(cluster.db, cluster.link.clock);
+  const holds = new SnapshotHolds(cluster.db, { clock: cluster.link.clock, observer: silentObserver });
   const held = (): Promise<number | undefined> => server.until(holds.oldest());
   const [reader, writer] = [await server.connect(), await server.connect()];
   await writer.run("create table t (n int); insert into t values (1)");

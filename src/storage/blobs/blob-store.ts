@@ -39,7 +39,7 @@ import type { SegmentTable } from "./segment-table.ts";
 
 const SEGMENT_BYTES = 256 * 1024 * 1024;
 const COPY_BYTES = 4 * 1024 * 1024;
-const TIDY_MS = 30_000;
+export const TIDY_MS = 30_000;
 const OPEN_FILES_MAX = 256;
 /** Bodies that wait for the disk. More would only wait longer. */
 const PENDING_BYTES_MAX = 64 * 1024 * 1024;

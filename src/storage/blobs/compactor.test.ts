@@ -4,6 +4,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
+import { TIDY_MS } from "./blob-store.ts";
 import { BlobWorld, blob, contentOf } from "./testing/blob-world.ts";
 
 const BLOBS = 16;
@@ -185,4 +186,81 @@ test.each([
     for (const id of deleted) expect(world.store.find(id), `blob ${id.counter}, tick ${ticks}`).toBeUndefined();
   }
   expect(ticks).toBeGreaterThan(100);
+});
+
+test("B3: a deletion during a compaction survives a power failure at each later disk operation", async () => {
+  for (let nth = 1; nth <= 12; nth++) {
+    for (let operations = 0; operations < 12; operations++) {
+      const world = await prepared();
+      let isDeleted = false;
+      at(world, nth, () => {
+        void microtasks(1).then(async () => {
+          await world.store.delete([blob(2)]);
+          isDeleted = true;
+          world.disk.losePowerAfter(operations);
+        });
+      });
+      void world.store.delete(first).catch(() => undefined);
+      await settle();
+      world.disk.before = () => undefined;
+      world.disk.crash(new Prng(operations));
+      await world.open();
+      expect([isDeleted, world.store.find(blob(2))], `at ${nth}, ${operations} later`).toEqual([true, undefined]);
+    }
+  }
+});
+
+test.each([1, 1_271, 1_272, 1_273, 5_000, 1_000_000])(
+  "B3, B4: compactions that copy %d bytes at once keep every blob and every mark",
+  async (copyBytes) => {
+    const world = new BlobWorld(kernels);
+    world.copyBytes = copyBytes; // a record has 1,272 bytes
+    await world.open();
+    const prng = new Prng(copyBytes);
+    const live = new Set<number>();
+    for (let counter = 1; counter <= 120; counter++) {
+      await world.put(blob(counter), BYTES);
+      live.add(counter);
+      const victim = prng.pick([...live]);
+      if (prng.below(3) > 0 && live.delete(victim)) await world.store.delete([blob(victim)]);
+      if (counter % 20 !== 0) continue;
+      await world.clock.advance(2 * TIDY_MS);
+      await world.store.close();
+      await world.open();
+      expect(world.store.stats.blobs).toBe(live.size);
+    }
+    for (const counter of live) expect(await world.store.read(blob(counter))).toEqual(contentOf(blob(counter), BYTES));
+  },
+);
+
+test("garbage in the open segment is freed after a while, also while puts continue", async () => {
+  const world = new BlobWorld(kernels);
+  world.segmentBytes = 1_000_000;
+  await world.open();
+  for (let counter = 1; counter <= 10; counter++) await world.put(blob(counter), 10_000);
+  await world.store.delete([1, 2, 3, 4, 5].map((counter) => blob(counter)));
+  await world.clock.advance(TIDY_MS - 1);
+  await world.put(blob(11), 10);
+  expect(world.disk.usedBytes).toBeGreaterThan(100_000);
+  await world.clock.advance(1);
+  expect(world.disk.usedBytes).toBeLessThan(55_000);
+});
+
+test("only an idle store compacts segments with little garbage, and then it writes nothing more", async () => {
+  const world = new BlobWorld(kernels);
+  world.segmentBytes = 105_000;
+  world.copyBytes = 50_000;
+  await world.open();
+  for (let counter = 1; counter <= 31; counter++) await world.put(blob(counter), 10_000);
+  await world.store.delete([1, 2, 11, 12, 21, 22].map((counter) => blob(counter)));
+  for (let counter = 32; counter < 36; counter++) {
+    await world.put(blob(counter), 10);
+    await world.clock.advance(TIDY_MS);
+  }
+  expect(world.disk.usedBytes).toBeGreaterThan(310_000);
+  await world.clock.advance(TIDY_MS);
+  expect(world.disk.usedBytes).toBeLessThan(265_000);
+  const hasWritten = at(world, 1, () => undefined);
+  await world.clock.advance(100 * TIDY_MS);
+  expect(hasWritten()).toBe(false);
 });

@@ -13,7 +13,7 @@ const FULL_RETRY_MS = 250;
 export const MARKS_MAX = 100_000;
 
 export class MarkQueue {
-  readonly #log: BlobLog;
+  readonly #log: Pick<BlobLog, "append">;
   readonly #clock: Clock;
   readonly #waiting: { readonly places: readonly Place[]; readonly done: Deferred<void> }[] = [];
   #writer: Promise<void> | undefined;
@@ -22,7 +22,7 @@ export class MarkQueue {
   /** Called with marks and their segment when they are durable. */
   onWritten: (segment: number, marks: readonly Place[]) => void = () => undefined;
 
-  constructor(log: BlobLog, clock: Clock) {
+  constructor(log: Pick<BlobLog, "append">, clock: Clock) {
     this.#log = log;
     this.#clock = clock;
   }

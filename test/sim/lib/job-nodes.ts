@@ -71,6 +71,8 @@ export class JobNodes implements ProcessWorld {
   readonly faults: readonly Fault[];
   /** What no fault may cause. */
   readonly violations: string[] = [];
+  /** What workers have logged. */
+  readonly warnings: string[] = [];
   points = 0;
   /** When the last pause of a node ends. */
   awakeMs = 0;
@@ -118,10 +120,12 @@ export class JobNodes implements ProcessWorld {
     const storage = new Proxy(mortal, {
       get: (target, name) => (name === "read" ? files.read.bind(files) : (Reflect.get(target, name) as unknown)), // it returns no promise
     });
+    const warn = (text: string): void => void this.warnings.push(text);
     const worker = new JobWorker(
       {
         board: this.#unsure(faulty(new WorkBoard(db, this.openMax), process, boardWrites)),
-        book: new JobBook(db),
+        book: new JobBook(db, warn),
+        warn,
         clock,
         random: this.random,
         storages: { at: (type) => Promise.resolve(type === "keyspace" ? this.#keyspace(process) : storage) },

@@ -10,7 +10,8 @@ import { API_PREFIX, LIMITS_NAME } from "../../../database/remote/api-path.ts";
 import { NodeClock } from "../../../host/node-clock.ts";
 import { NodeRandom } from "../../../host/node-random.ts";
 import { JobBook, unknownJob } from "../../../mapreduce/cluster/job-book.ts";
-import { type JobHeader, type JobView, outputOf, pack } from "../../../mapreduce/cluster/job-rows.ts";
+import { type JobHeader, type JobView, outputOf, pack, unpack } from "../../../mapreduce/cluster/job-rows.ts";
+import { problemIn } from "../../../mapreduce/cluster/row-schemas.ts";
 import type { JobStorage, Place } from "../../../mapreduce/job-storage.ts";
 import { defaultJobRules } from "../../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../../mapreduce/master/task-messages.ts";
@@ -121,6 +122,8 @@ export async function submitJob(
     priority,
     compress,
   };
+  const problem = problemIn("job", unpack(pack(header)));
+  if (problem !== undefined) throw new AlthingError("REQUEST_INVALID", `Cannot submit the job: ${problem}`);
   const folder = await mkdtemp(join(tmpdir(), "althing-submit-"));
   try {
     const file = join(folder, "program.json");

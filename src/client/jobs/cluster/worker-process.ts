@@ -34,7 +34,8 @@ async function work({ node, slots, url, folder, runsFolder, reserveBytes }: Work
   const db = openDatabase(transactions, { clock, random });
   const storages = new Storages(access);
   const runs = new RunsFolder(runsFolder);
-  const book = new JobBook(db);
+  const warn = (text: string): void => void process.stderr.write(`${text}\n`); // the node logs each line
+  const book = new JobBook(db, warn);
   const s3Of = async (job: string): Promise<S3Access | undefined> => {
     const text = await book.s3Of(job);
     return text === undefined ? undefined : unpack<S3Access>(text);
@@ -63,7 +64,7 @@ async function work({ node, slots, url, folder, runsFolder, reserveBytes }: Work
     };
   };
   const worker = new JobWorker(
-    { board: new WorkBoard(db), book, clock, random, storages: { at }, runs, openProcesses },
+    { board: new WorkBoard(db), book, clock, random, storages: { at }, runs, warn, openProcesses },
     { node, slots, timings: jobTimings, keepMs: KEEP_MS },
   );
   process.on("disconnect", () => {

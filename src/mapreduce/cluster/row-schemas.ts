@@ -1,0 +1,204 @@
+/**
+ * What the rows of jobs must contain (`job-rows.ts`). Any client can write them, so workers and the console validate
+ * them as input.
+ *
+ * Q1. An invalid row fails at most the job that it belongs to. A row that belongs to no job is removed.
+ * Q2. A job's id is part of paths on each node, and its staging directory is removed at its end. So the id is a plain
+ *     name, and the directory must be named after it.
+ */
+import * as v from "valibot";
+import { AlthingError } from "../../base/errors.ts";
+import { PARTITIONS_MAX } from "../job.ts";
+
+/** Far above what is submitted or configured. These numbers decide the sizes of arrays. */
+const STAGES_MAX = 10_000;
+const SLOTS_MAX = 1_024;
+
+const text = v.string();
+const flag = v.boolean();
+const number = v.pipe(v.number(), v.finite());
+const amount = v.pipe(number, v.minValue(0));
+const positive = v.pipe(number, v.gtValue(0));
+const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const stage = v.pipe(count, v.maxValue(STAGES_MAX));
+const partitions = v.pipe(count, v.minValue(1), v.maxValue(PARTITIONS_MAX));
+const bytes = v.instance(Uint8Array);
+const texts = v.array(text);
+/** JSON turns NaN and a sum that has overflowed into null. */
+const measure = v.nullable(v.number());
+const counters = v.record(text, measure);
+const id = v.pipe(text, v.regex(/^[\w-]{1,64}$/));
+const placeType = v.picklist(["local", "cluster", "keyspace", "s3"]);
+const place = v.object({ type: placeType, path: text });
+const file = v.object({ path: text, size: amount, version: text });
+const phase = v.object({ done: amount, total: amount, fraction: measure });
+
+const description = v.object({
+  name: text,
+  inputs: v.array(v.object({ paths: texts, canSplit: flag })),
+  hasReduce: flag,
+  isSorted: flag,
+  partitions: v.optional(partitions),
+  suffix: text,
+  outputs: v.record(text, text),
+  badRecordsMax: v.nullable(amount),
+  sideFiles: v.record(text, v.object({ type: placeType, file })),
+});
+
+const lost = v.variant("type", [
+  v.object({ type: v.literal("attempt"), attempt: text }),
+  v.object({ type: v.literal("node"), node: text }),
+]);
+const output = v.object({ runs: v.array(v.object({ file: text, name: text })), kept: texts, files: texts });
+const progress = v.object({
+  type: v.literal("progress"),
+  attempt: text,
+  fraction: measure,
+  records: measure,
+  bytes: measure,
+});
+const mail = v.variant("type", [
+  v.object({ type: v.literal("aligned"), starts: v.array(v.nullable(v.object({ start: number }))) }),
+  v.object({ type: v.literal("sampled"), bounds: v.pipe(v.array(bytes), v.maxLength(PARTITIONS_MAX)) }),
+  progress,
+  v.object({ type: v.literal("done"), attempt: text, output, counters }),
+  v.object({
+    type: v.literal("failed"),
+    attempt: v.optional(text),
+    reason: text,
+    isFinal: flag,
+    lost: v.optional(lost),
+  }),
+  v.object({ type: v.literal("lost"), reason: text }),
+]);
+const outcome = v.variant("type", [
+  v.object({ type: v.literal("done"), counters }),
+  v.object({ type: v.literal("failed"), reason: text }),
+  v.object({ type: v.literal("cancelled") }),
+]);
+
+export type KeyKind =
+  | "open"
+  | "ended"
+  | "upload"
+  | "worker"
+  | "plan"
+  | "log"
+  | "executor"
+  | "order"
+  | "progress"
+  | "mail";
+/** A `piece` is one row of a plan. */
+export type ValueKind =
+  | Exclude<KeyKind, "open" | "ended" | "executor">
+  | "job"
+  | "state"
+  | "summary"
+  | "piece"
+  | "line"
+  | "task";
+
+const values: Readonly<Record<ValueKind, v.GenericSchema>> = {
+  job: v.object({
+    id,
+    name: text,
+    createdMs: number,
+    stages: v.pipe(v.array(description), v.minLength(1), v.maxLength(STAGES_MAX)),
+    inputs: v.array(v.array(v.nullable(v.array(place)))),
+    output: place,
+    rows: v.nullable(text),
+    pointer: v.optional(text),
+    staging: text,
+    programHash: text,
+    params: v.record(text, text),
+    partitions: v.nullable(partitions),
+    splitBytes: v.optional(v.pipe(number, v.minValue(1))),
+    memoryMb: positive,
+    attemptsMax: positive,
+    silenceMs: positive,
+    priority: positive,
+    compress: flag,
+  }),
+  state: v.object({
+    status: v.picklist(["running", "done", "failed", "cancelled"]),
+    owner: text,
+    epoch: count,
+    reason: v.nullable(text),
+    counters,
+    endedMs: v.nullable(number),
+  }),
+  summary: v.object({
+    ...{ stage, inputBytes: amount, map: phase, reduce: phase },
+    ...{ bytes: measure, records: measure, executors: count, wanted: count },
+  }),
+  plan: v.object({
+    splits: v.array(v.array(v.object({ input: count, type: placeType, file, start: amount, end: v.nullish(number) }))),
+    spread: v.optional(
+      v.variant("type", [
+        v.object({ type: v.literal("job"), count: partitions }),
+        v.object({ type: v.literal("ranges"), bounds: v.pipe(v.array(bytes), v.maxLength(PARTITIONS_MAX)) }),
+      ]),
+    ),
+    nodes: v.array(texts),
+    inputBytes: amount,
+  }),
+  piece: text,
+  log: v.variant("type", [
+    v.object({ type: v.literal("master"), epoch: count }),
+    v.object({
+      type: v.literal("winner"),
+      winner: v.object({ task: text, attempt: text, node: text, output, counters }),
+    }),
+    v.object({ type: v.literal("revoked"), attempts: texts }),
+    v.object({ type: v.literal("publishing") }),
+    v.object({ type: v.literal("ended"), outcome }),
+  ]),
+  line: v.array(v.strictTuple([number, text])),
+  order: v.object({ task: text, attempt: text, revision: count }),
+  task: v.variant("type", [
+    v.object({ type: v.picklist(["align", "sample"]), attempt: text }),
+    v.object({ type: v.picklist(["map", "reduce"]), attempt: text, output: place }),
+  ]),
+  progress: v.strictTuple([count, progress]),
+  mail: v.object({ name: text, node: text, mail }),
+  upload: v.object({ staging: text, createdMs: number, isAbandoned: flag }),
+  worker: v.object({ node: text, slots: v.pipe(count, v.maxValue(SLOTS_MAX)) }),
+};
+
+/** What follows the kind in a key, for the kinds that are scanned. */
+const keys: Readonly<Record<KeyKind, v.GenericSchema>> = {
+  open: v.strictTuple([id]),
+  ended: v.strictTuple([count, id]),
+  upload: v.strictTuple([id]),
+  worker: v.strictTuple([id]),
+  plan: v.strictTuple([id, stage, count]),
+  log: v.strictTuple([id, stage, count]),
+  executor: v.strictTuple([id, id, text]),
+  order: v.strictTuple([id, id, text]),
+  progress: v.strictTuple([id, id, text]),
+  mail: v.strictTuple([id, id, count]),
+};
+
+/** Undefined: the value is valid. */
+export function problemIn(kind: ValueKind, value: unknown): string | undefined {
+  const [issue] = v.safeParse(values[kind], value, { abortEarly: true }).issues ?? [];
+  return issue === undefined ? undefined : `${(v.getDotPath(issue) ?? "its value").slice(0, 100)} is not valid`;
+}
+
+export const isValidKey = (kind: KeyKind, parts: readonly unknown[]): boolean => v.is(keys[kind], parts);
+
+/** Q2 */
+export const isStagingOf = (job: string, staging: string): boolean => `/${staging}`.endsWith(`/.althing-job-${job}`);
+
+export const invalidRow = (kind: string, why: string): AlthingError =>
+  new AlthingError(
+    "DATA_CORRUPT",
+    `Cannot read the "${kind}" row of a job: ${why}; only Althing may write rows that begin with "althing job"`,
+    { details: { isInvalidRow: true } },
+  );
+
+export const isInvalidRow = (error: unknown): error is AlthingError =>
+  error instanceof AlthingError && error.details["isInvalidRow"] === true;
+
+/** Q1. Rows that are valid one by one may still contradict each other, and then cause any error. */
+export const breaksJob = (error: unknown): boolean => isInvalidRow(error) || !(error instanceof AlthingError);

@@ -1,0 +1,75 @@
+/** The edges of blocks and of records of marks. */
+import { expect, test } from "vitest";
+import { nodeKernels as kernels } from "../../host/node-kernels.ts";
+import { ManualClock, settle } from "../../sim/testing/manual-clock.ts";
+import { BLOCK_BYTES, blockCount, UNIT_BYTES } from "./blob-format.ts";
+import type { Place } from "./blob-index.ts";
+import type { BlobLog } from "./blob-log.ts";
+import { MARKS_MAX, MarkQueue } from "./mark-queue.ts";
+import { BlobWorld, blob, codeOf, contentOf } from "./testing/blob-world.ts";
+
+const edges = [0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, 2 * BLOCK_BYTES - 1, 2 * BLOCK_BYTES];
+
+test.each([BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, 2 * BLOCK_BYTES])(
+  "B2: a blob of %d bytes reads the same in every range, however it was cut and whoever computed its checksums",
+  async (bytes) => {
+    const world = new BlobWorld(kernels);
+    const store = await world.open();
+    const content = contentOf(blob(0), bytes);
+    const checksums = Array.from({ length: blockCount(bytes) }, (_, i) =>
+      kernels.crc32(content.subarray(i * BLOCK_BYTES, (i + 1) * BLOCK_BYTES)),
+    );
+    for (const [i, cut] of edges.entries()) {
+      const parts = [content.subarray(0, cut), content.subarray(cut)];
+      await store.put({ id: blob(i), slot: 0, parts, ...(i % 2 === 0 && { checksums }) });
+      for (const to of edges.filter((edge) => edge >= cut)) {
+        expect(Buffer.compare(await store.read(blob(i), cut, to), content.subarray(cut, to)), `${cut} to ${to}`).toBe(
+          0,
+        );
+      }
+      expect(Buffer.compare(await store.read(blob(i)), content)).toBe(0);
+    }
+  },
+);
+
+test.each(edges.slice(0, -1))("B2: damage at byte %d fails exactly the reads that touch its block", async (at) => {
+  const world = new BlobWorld(kernels);
+  const store = await world.open();
+  await world.put(blob(1), 2 * BLOCK_BYTES);
+  const path = world.disk.names().find((name) => name.endsWith(".blobs")) ?? "";
+  const start = Buffer.from(world.disk.content(path)).indexOf(contentOf(blob(1), 100));
+  world.disk.rot(path, start + at, 1);
+  const block = at - (at % BLOCK_BYTES);
+  for (const from of edges) {
+    for (const to of edges.filter((edge) => edge > from)) {
+      const expected = from < block + BLOCK_BYTES && to > block ? "DATA_CORRUPT" : undefined;
+      expect(await codeOf(store.read(blob(1), from, to)), `${from} to ${to}`).toBe(expected);
+    }
+  }
+});
+
+test.each([[[0]], [[MARKS_MAX - 1, 1, 1]], [[MARKS_MAX]], [[1, MARKS_MAX + 1, 0]], [[2 * MARKS_MAX]]])(
+  "MarkQueue.add() of %j marks writes each once and in order, and resolves after its last one",
+  async (counts) => {
+    let written = 0;
+    const log: Pick<BlobLog, "append"> = {
+      append: async (records) => {
+        await Promise.resolve();
+        for (const { marks } of records) {
+          expect(marks.length).toBeLessThanOrEqual(MARKS_MAX);
+          expect(marks.every(({ offset }) => offset === UNIT_BYTES * written++)).toBe(true);
+        }
+      },
+    };
+    const queue = new MarkQueue(log, new ManualClock());
+    let added = 0;
+    const durable = counts.map(() => false);
+    for (const [i, length] of counts.entries()) {
+      const places = Array.from({ length }, (): Place => ({ segment: 1, offset: UNIT_BYTES * added++ }));
+      const end = added;
+      void queue.add(places).then(() => (durable[i] = written >= end));
+    }
+    await settle();
+    expect([written, durable]).toEqual([added, counts.map(() => true)]);
+  },
+);
