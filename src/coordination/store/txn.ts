@@ -17,6 +17,7 @@ import {
   CompareTarget,
   type DeleteRangeRequest,
   type KeyValue,
+  type PutRequest,
   RangeRequest,
   type RequestOp,
   type ResponseHeader,
@@ -215,8 +216,9 @@ function* checkFound({ mvcc, meter, now }: Context, choice: Choice): Steps<EtcdE
     const options = { countOnly: true };
     count += (yield* mvcc.selectInSlices(mvcc.keyRange(key, rangeEnd), at, 0, options, meter)).count;
   }
-  if (count <= SMALL_KEYS) return undefined;
-  let bytesMax = FOUND_BYTES_MAX;
+  const ownBytes = yield* ownWritesRead(choice, reads, meter);
+  if (count <= SMALL_KEYS && ownBytes <= SMALL_OWN_BYTES) return undefined;
+  let bytesMax = FOUND_BYTES_MAX - ownBytes;
   for (const read of reads) {
     const result = yield* findInSlices(mvcc, read, meter, { now: now(), bytesMax });
     if (result.type === "error") return result.error;
@@ -228,12 +230,46 @@ function* checkFound({ mvcc, meter, now }: Context, choice: Choice): Steps<EtcdE
 /** So few keys are never over the limit, because each value was written by one request, of 1.5 MiB by default. */
 const SMALL_KEYS = 128;
 
-/** The reads in the chosen branches, including deletions that return the previous values. */
+/** What remains of the limit after `SMALL_KEYS` values. */
+const SMALL_OWN_BYTES = 64 * 1024 * 1024;
+
+/**
+ * An upper bound on the bytes that the reads find in the transaction's own puts, which are not in the store yet. With
+ * nested transactions, a request can put one large value and then read it thousands of times.
+ */
+function* ownWritesRead(choice: Choice, reads: readonly RangeRequest[], meter: SliceMeter): Steps<number> {
+  if (reads.length === 0) return 0;
+  const puts = putsOf(choice);
+  const roughly = reads.length * puts.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+  if (roughly <= SMALL_OWN_BYTES) return roughly;
+  let bytes = 0;
+  for (const { key: from, rangeEnd: to } of reads) {
+    const isOpen = to.length === 1 && to[0] === 0;
+    for (const { key, value } of puts) {
+      const order = compareBytes(key, from);
+      const isFound = to.length === 0 ? order === 0 : order >= 0 && (isOpen || compareBytes(key, to) < 0);
+      if (isFound) bytes += key.length + value.length;
+    }
+    if (meter.spend(puts.length * GLANCE_UNITS)) yield;
+  }
+  return bytes;
+}
+
+function putsOf(choice: Choice): PutRequest[] {
+  return choice.ops.flatMap(({ request }, i) => {
+    const nested = choice.nested.get(i);
+    if (nested !== undefined) return putsOf(nested);
+    return request?.type === "requestPut" ? [request.value] : [];
+  });
+}
+
+/** The reads in the chosen branches, including puts and deletions that return the previous values. */
 function readsOf(choice: Choice): RangeRequest[] {
   return choice.ops.flatMap(({ request }, i) => {
     const nested = choice.nested.get(i);
     if (nested !== undefined) return readsOf(nested);
     if (request?.type === "requestRange") return request.value.countOnly ? [] : [request.value];
+    if (request?.type === "requestPut" && request.value.prevKv) return [RangeRequest.make({ key: request.value.key })];
     if (request?.type !== "requestDeleteRange" || !request.value.prevKv) return [];
     const { key, rangeEnd } = request.value;
     return [RangeRequest.make({ key, rangeEnd })];
