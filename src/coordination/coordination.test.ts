@@ -358,6 +358,45 @@ describe("KV", () => {
     expect(deleted).toBe(180);
   });
 
+  test("the limit also counts a transaction's own writes, and the previous values of its puts", async () => {
+    const { kv } = open().coordination;
+    const value = new Uint8Array(1_400_000);
+    const refused = { grpc: 8, message: "grpc: trying to send message larger than max" };
+    const nested = (op: (i: number) => RequestOpInput): RequestOpInput[] =>
+      Array.from({ length: 4 }, (_, group) => nest(Array.from({ length: 50 }, (_, i) => op(50 * group + i))));
+    const write: RequestOpInput = { request: { type: "requestPut", value: { key: b("own"), value } } };
+    const reading = (key: string, end: string) => {
+      const read = { type: "requestRange", value: { key: b(key), rangeEnd: b(end) } } as const;
+      return kv.txn(TxnRequest.make({ success: [write, ...nested(() => ({ request: read }))] }));
+    };
+    for (const [key, end] of [
+      ["own", ""],
+      ["o", "p"],
+      ["own", "\0"],
+    ] as const)
+      await expect(reading(key, end)).rejects.toMatchObject(refused);
+    expect((await reading("o", "own")).header?.revision).toBe(2); // the others have written nothing
+
+    for (let i = 0; i < 200; i++) await kv.put(PutRequest.make({ key: b(`k${i}`), value }));
+    const replacing = (prevKv: boolean) =>
+      kv.txn(
+        TxnRequest.make({
+          success: nested((i) => ({ request: { type: "requestPut", value: { key: b(`k${i}`), prevKv } } })),
+        }),
+      );
+    await expect(replacing(true)).rejects.toMatchObject(refused);
+    expect((await replacing(false)).succeeded).toBe(true);
+  });
+
+  test("a page of the key tree ends early if its names are long, and the next page continues", async () => {
+    const f = open();
+    const names = ["a", "b", "c"].map((letter) => letter.repeat(600_000));
+    for (const name of names) await f.coordination.kv.put(PutRequest.make({ key: b(name) }));
+    const { rows, next } = f.store.folder({ prefix: "", limit: 500 });
+    expect([rows.length, next === names[2]]).toEqual([2, true]);
+    expect(f.store.folder({ prefix: "", from: next, limit: 500 }).rows).toHaveLength(1);
+  });
+
   test("the limit applies after filters and the sort order", async () => {
     const f = open();
     for (const [key, value] of [

@@ -7,6 +7,8 @@
 import type { KeyEntry } from "./key-index.ts";
 
 const GLANCES_MAX = 20_000;
+/** A page also ends once its names exceed this: a key can be as long as a request. */
+const NAME_BYTES_MAX = 1024 * 1024;
 
 export type FolderRow =
   /** `name` ends in `/`. */
@@ -27,14 +29,16 @@ export function folderPage(
   const end = after(prefix);
   let at = from === undefined || from < prefix ? prefix : from;
   let glances = 0;
+  let bytes = 0;
   walk: for (;;) {
     for (const entry of range(at, end)) {
       if (entry.tombstone) {
         if (++glances > GLANCES_MAX) return { rows, next: entry.name }; // F1
         continue;
       }
-      if (rows.length === limit) return { rows, next: entry.name };
+      if (rows.length === limit || bytes > NAME_BYTES_MAX) return { rows, next: entry.name };
       const slash = entry.name.indexOf("/", prefix.length);
+      bytes += slash === -1 ? entry.name.length : slash;
       if (slash === -1) {
         rows.push({ type: "key", entry });
         continue;

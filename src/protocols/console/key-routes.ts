@@ -46,6 +46,7 @@ const ROWS_MAX = 500;
 const LEASES_MAX = 200;
 /** Shown of each lease. */
 const LEASE_KEYS = 5;
+const LEASE_KEY_BYTES = 1_024;
 
 const text: Schema<string> = v.string("must be a text");
 const pageFields = fields({
@@ -89,7 +90,7 @@ function leaseOf({ id, ttl, keys }: Lease): LeaseRow {
   const shown: { name: string; created: number }[] = [];
   for (const { name, createRevision: created } of keys) {
     if (shown.length === LEASE_KEYS) break;
-    shown.push({ name, created });
+    shown.push({ name: name.slice(0, LEASE_KEY_BYTES), created });
   }
   return { id: String(id), ttl, keyCount: keys.size, keys: shown };
 }

@@ -103,3 +103,9 @@ test("Q1 nobody comes in who would need a password elsewhere", async () => {
     await expect(call("POST", { text: "select 1" }, input)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
   }
 });
+
+test("one row with many long values stays within the size limit (Q2)", async () => {
+  const outcome = await run(`select ${"v, ".repeat(299)}v from repeat('é', 100000) v`);
+  expect(outcome.results[0]?.rows[0]).toHaveLength(300);
+  expect(JSON.stringify(outcome).length).toBeLessThan(4.5 * 1024 * 1024);
+});

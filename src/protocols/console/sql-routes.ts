@@ -57,6 +57,8 @@ export const ROWS_MAX = 1_000;
 const BYTES_MAX = 4 * 1024 * 1024;
 /** Of one value. The rest is left out, and the value says so. */
 const VALUE_MAX = 100_000;
+/** For the remaining values of the row that exceeds `BYTES_MAX`. */
+const LATE_VALUE_MAX = 100;
 const NOTICES_MAX = 100;
 const RELATIONS_MAX = 1_000;
 
@@ -189,17 +191,19 @@ async function readRows(result: RowsResult, session: SqlSession, { room, mayLeav
       isCut = room.rows === 0 || room.bytes <= 0;
       if (isCut) break;
       if (session.environment.budget.isDue) await session.environment.budget.pause();
-      const shown = row.map((value, i) =>
-        value === null ? null : shorten(result.columns[i]?.type.textOf(value, session.environment) ?? ""),
-      );
+      const shown = row.map((value, i) => {
+        const text = value === null ? null : (result.columns[i]?.type.textOf(value, session.environment) ?? "");
+        const short = text === null ? null : shorten(text, room.bytes > 0 ? VALUE_MAX : LATE_VALUE_MAX);
+        room.bytes -= 4 + (short?.length ?? 0);
+        return short;
+      });
       rows.push(shown);
       room.rows--;
-      for (const value of shown) room.bytes -= 4 + (value?.length ?? 0);
     }
     if (isCut && mayLeave) break;
   }
   return { columns, rows, isCut, tag: result.end?.type === "done" ? result.end.tag : "" };
 }
 
-const shorten = (value: string): string =>
-  value.length <= VALUE_MAX ? value : `${value.slice(0, VALUE_MAX)} … (${value.length} characters)`;
+const shorten = (value: string, lengthMax: number): string =>
+  value.length <= lengthMax ? value : `${value.slice(0, lengthMax)} … (${value.length} characters)`;
