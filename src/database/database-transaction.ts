@@ -206,7 +206,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
       yield page;
       const last = page.at(-1);
       left -= page.length;
-      if (last === undefined || page.length < wanted) rest = undefined;
+      if (last === undefined || (page.length < wanted && found.isCut !== true)) rest = undefined;
       else if (left > 0) {
         rest = how.reverse ? { from: rest.from, to: last[0] } : rangeAfter(last[0], rest.to, this.#calls.limits);
         rows = nextPageRows(page, rows, pageRowsMax);

@@ -162,7 +162,7 @@ export async function* rowsAt(
     const page: Page = await pageAt(service, { range: rest, limit }, at);
     if (page.rows.length > 0) yield page.rows;
     const last = page.rows.at(-1);
-    if (last === undefined || page.rows.length < limit) return;
+    if (last === undefined || (page.rows.length < limit && page.isCut !== true)) return;
     rest = rangeAfter(last[0], range.to, service.limits);
     limit = nextPageRows(page.rows, limit, rowsMax);
   }
@@ -171,6 +171,7 @@ export async function* rowsAt(
 interface Page {
   readonly rows: readonly Row[];
   readonly at: Timestamp;
+  readonly isCut?: true;
 }
 
 /** Each page is a transaction of its own, because one that is open for hours would be given up. */

@@ -261,6 +261,7 @@ export type Refusal =
   | { readonly type: "forbidden" };
 
 export type TabletAnswer =
+  /** The values of the first keys, at least one. If they are large, the other keys need another request. */
   | { readonly type: "values"; readonly values: readonly (VersionedValue | undefined)[] }
   /**
    * `more`: there are more rows, and the next request starts at this key (inclusive; with `reverse` it is the exclusive

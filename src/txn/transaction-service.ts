@@ -152,94 +152,104 @@ export interface WriteStatement extends PlainWrite {
  * stays. Whoever writes what it has found has to lock it first: then the commit compares with the version under the lock, and not with the snapshot.
  * Only in the process of the gateway.
  */
-export type Statement =
-  | {
-      readonly type: "read";
-      readonly keys: readonly Uint8Array[];
-      /** READ COMMITTED: the timestamp of an earlier read, because one statement of SQL makes several calls. Only in the process of the gateway. */
-      readonly at?: Timestamp;
-      /** How many writes of its own transaction the read sees; default: all. A cursor does not see what came after it. Only in the process of the gateway. */
-      readonly written?: number;
-      readonly isLatest?: boolean;
-      readonly lock?: LockStrength;
-      /** If one of the keys has a value, the locks that this read has taken are released. Only in the process of the gateway. */
-      readonly unlocksIfFound?: boolean;
-      /** For each lock; default: the transaction's `lockMs`. */
-      readonly waitMs?: number;
-    }
-  | {
-      readonly type: "scan";
-      readonly range: KeyRange;
-      readonly reverse: boolean;
-      readonly limit: number;
-      /** READ COMMITTED: the timestamp of the scan's first page, for its next pages. */
-      readonly at?: Timestamp;
-      /** As for `read`. */
-      readonly written?: number;
-      readonly isLatest?: boolean;
-      readonly lock?: LockStrength;
-      readonly waitMs?: number;
-    }
+export type Statement = ByteLimit &
+  (
+    | {
+        readonly type: "read";
+        readonly keys: readonly Uint8Array[];
+        /** READ COMMITTED: the timestamp of an earlier read, because one statement of SQL makes several calls. Only in the process of the gateway. */
+        readonly at?: Timestamp;
+        /** How many writes of its own transaction the read sees; default: all. A cursor does not see what came after it. Only in the process of the gateway. */
+        readonly written?: number;
+        readonly isLatest?: boolean;
+        readonly lock?: LockStrength;
+        /** If one of the keys has a value, the locks that this read has taken are released. Only in the process of the gateway. */
+        readonly unlocksIfFound?: boolean;
+        /** For each lock; default: the transaction's `lockMs`. */
+        readonly waitMs?: number;
+      }
+    | {
+        readonly type: "scan";
+        readonly range: KeyRange;
+        readonly reverse: boolean;
+        readonly limit: number;
+        /** READ COMMITTED: the timestamp of the scan's first page, for its next pages. */
+        readonly at?: Timestamp;
+        /** As for `read`. */
+        readonly written?: number;
+        readonly isLatest?: boolean;
+        readonly lock?: LockStrength;
+        readonly waitMs?: number;
+      }
+    /**
+     * The next part of a scan, through a program at the tablet (`tablet/row-programs.ts`). `at`, `written`: of an earlier page. Only in the process of the
+     * gateway.
+     */
+    | {
+        readonly type: "compute";
+        readonly range: KeyRange;
+        readonly program: Uint8Array;
+        readonly at: Timestamp;
+        readonly written: number;
+        readonly isLatest?: boolean;
+      }
+    /**
+     * Locks and returns no rows, so it takes no snapshot. As the first statement it makes sure that the snapshot is newer
+     * than the locks.
+     */
+    | {
+        readonly type: "lock";
+        readonly keys: readonly Uint8Array[];
+        readonly strength: LockStrength;
+        readonly waitMs?: number;
+      }
+    /**
+     * Locks rows that were read, and says what happened to each. At the higher levels a row that has changed fails the transaction.
+     * Only in the process of the gateway.
+     */
+    | {
+        readonly type: "lock-rows";
+        readonly keys: readonly Uint8Array[];
+        readonly strength: LockStrength;
+        readonly waitMs: number;
+        /** READ COMMITTED: the snapshot of the statement that has read the rows. */
+        readonly at: Timestamp;
+        /** SKIP LOCKED: a row that another transaction has locked is `busy`, and does not fail the statement. */
+        readonly skipsLocked: boolean;
+        readonly isLatest?: boolean;
+        /** One more key, which is locked `key-share` before the others. Its state comes last. */
+        readonly shared?: Uint8Array | undefined;
+      }
+    /**
+     * READ COMMITTED: the newest values of rows that are locked in the same step, or written by this transaction. It needs no snapshot
+     * (`gateway/locked-read.ts`). The result is `values`, or `declined`: then the caller reads and locks as usual. Only in the process of the gateway.
+     */
+    | {
+        readonly type: "locked-read";
+        /** Each key once. */
+        readonly keys: readonly Uint8Array[];
+        readonly guard: Guard;
+        /** `shared`: one more key, which is locked `key-share`. undefined: only what this transaction has written is read. */
+        readonly lock: { readonly shared: Uint8Array; readonly strength: "no-key-update" | "update" } | undefined;
+        readonly waitMs: number;
+        /** The client sees the values, or something that is made of them, before the commit. */
+        readonly isShown: boolean;
+      }
+    | {
+        readonly type: "write";
+        readonly writes: readonly WriteStatement[];
+        /** Only in the process of the gateway. */
+        readonly waitMs?: number;
+      }
+  );
+
+export interface ByteLimit {
   /**
-   * The next part of a scan, through a program at the tablet (`tablet/row-programs.ts`). `at`, `written`: of an earlier page. Only in the process of the
-   * gateway.
+   * Bounds the values that the statement loads into the gateway. A scan ends after the row that exceeds it (`isCut`).
+   * Other statements are refused with `TOO_MANY_BYTES`, and keep their locks. Only in the process of the gateway.
    */
-  | {
-      readonly type: "compute";
-      readonly range: KeyRange;
-      readonly program: Uint8Array;
-      readonly at: Timestamp;
-      readonly written: number;
-      readonly isLatest?: boolean;
-    }
-  /**
-   * Locks and returns no rows, so it takes no snapshot. As the first statement it makes sure that the snapshot is newer
-   * than the locks.
-   */
-  | {
-      readonly type: "lock";
-      readonly keys: readonly Uint8Array[];
-      readonly strength: LockStrength;
-      readonly waitMs?: number;
-    }
-  /**
-   * Locks rows that were read, and says what happened to each. At the higher levels a row that has changed fails the transaction.
-   * Only in the process of the gateway.
-   */
-  | {
-      readonly type: "lock-rows";
-      readonly keys: readonly Uint8Array[];
-      readonly strength: LockStrength;
-      readonly waitMs: number;
-      /** READ COMMITTED: the snapshot of the statement that has read the rows. */
-      readonly at: Timestamp;
-      /** SKIP LOCKED: a row that another transaction has locked is `busy`, and does not fail the statement. */
-      readonly skipsLocked: boolean;
-      readonly isLatest?: boolean;
-      /** One more key, which is locked `key-share` before the others. Its state comes last. */
-      readonly shared?: Uint8Array | undefined;
-    }
-  /**
-   * READ COMMITTED: the newest values of rows that are locked in the same step, or written by this transaction. It needs no snapshot
-   * (`gateway/locked-read.ts`). The result is `values`, or `declined`: then the caller reads and locks as usual. Only in the process of the gateway.
-   */
-  | {
-      readonly type: "locked-read";
-      /** Each key once. */
-      readonly keys: readonly Uint8Array[];
-      readonly guard: Guard;
-      /** `shared`: one more key, which is locked `key-share`. undefined: only what this transaction has written is read. */
-      readonly lock: { readonly shared: Uint8Array; readonly strength: "no-key-update" | "update" } | undefined;
-      readonly waitMs: number;
-      /** The client sees the values, or something that is made of them, before the commit. */
-      readonly isShown: boolean;
-    }
-  | {
-      readonly type: "write";
-      readonly writes: readonly WriteStatement[];
-      /** Only in the process of the gateway. */
-      readonly waitMs?: number;
-    };
+  readonly bytesMax?: number;
+}
 
 /** `changed`: the row was written or deleted after the snapshot. It is locked now, so it cannot change again. */
 export type RowLockState = "locked" | "changed" | "busy";
@@ -263,7 +273,14 @@ export type StatementResult =
       readonly written?: number;
     }
   /** `at`: the snapshot timestamp of the rows, for the next page. `written`: as for values. */
-  | { readonly type: "rows"; readonly rows: readonly Row[]; readonly at: Timestamp; readonly written?: number }
+  | {
+      readonly type: "rows";
+      readonly rows: readonly Row[];
+      readonly at: Timestamp;
+      readonly written?: number;
+      /** `bytesMax` has ended the page, so the range may have more rows although there are fewer than `limit`. */
+      readonly isCut?: true;
+    }
   /** `page` undefined: the program did not run, and the caller scans the rows themselves. */
   | { readonly type: "computed"; readonly page: RowPage | undefined }
   | { readonly type: "locked" }

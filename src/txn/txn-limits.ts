@@ -23,7 +23,7 @@ export interface TxnLimits
   readonly readSlotsMax: number;
   /** Ranges in the timestamp cache. */
   readonly readSpansMax: number;
-  /** Bytes of keys and values in one answer to a scan. */
+  /** Bytes of keys and values in one answer to a scan or a read. */
   readonly scanBytesMax: number;
   /** Keys without a value that one request passes: so a scan through many deleted rows does not hold up the leader. At least 1. */
   readonly scanSkipsMax: number;
@@ -44,6 +44,8 @@ export interface TxnLimits
 export const TOO_MANY_LOCKS = "too many row locks in this tablet";
 /** Why a tablet is unavailable for a write that would reach into the reserve of its leader's disk. */
 export const NO_ROOM = "the disk of the tablet's leader is full";
+/** Why a statement with `bytesMax` is refused. */
+export const TOO_MANY_BYTES = "its values are over the size limit";
 /** Why a write is refused. */
 export const tooManyRows = (rowsMax: number): string =>
   `a transaction may write ${rowsMax} keys (limits.transactionRowsMax); nothing of it was changed, so write them in several transactions`;

@@ -366,7 +366,10 @@ function putResult(out: ByteWriter, result: StepResult): void {
       for (const value of result.values) putOptional(out, value);
       break;
     case "rows":
-      out.u53(result.at).varint(result.rows.length);
+      out
+        .u53(result.at)
+        .u8(result.isCut === true ? 1 : 0)
+        .varint(result.rows.length);
       for (const [key, value] of result.rows) out.bytes(key).bytes(value);
       break;
     case "exists":
@@ -398,9 +401,10 @@ function takeResult(input: ByteReader): StepResult {
     }
     case "rows": {
       const at = takeTimestamp(input);
+      const isCut = takeFlag(input);
       const rows: (readonly [Uint8Array, Uint8Array])[] = [];
       for (let left = takeCount(input, 2); left > 0; left--) rows.push([input.bytes(), input.bytes()]);
-      return { type, rows, at };
+      return isCut ? { type, rows, at, isCut } : { type, rows, at };
     }
     case "exists":
       return { type, key: input.bytes() };

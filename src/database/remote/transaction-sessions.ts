@@ -10,6 +10,8 @@
  *     sent before, a process that has ended may have carried it out: the outcome is unknown.
  * W3. A transaction that was rolled back keeps no rows in memory, because its client is gone.
  * W4. A `read` leaves nothing behind. If it is repeated it reads again, which changes nothing.
+ * W5. A response has at most `READ_BYTES_MAX` bytes of values, checked before it is encoded. A scan returns a shorter
+ *     page, and a larger read fails with REQUEST_TOO_LARGE.
  *
  * Why repeated calls are answered from memory (W1):
  *     client  call 3: commit "balance = 90"              → node commits it
@@ -24,11 +26,13 @@ import { keyName } from "../../txn/key-name.ts";
 import type {
   PlainTransaction,
   PlainTransactionOptions,
+  PlainWrite,
   StepResult,
   TransactionOutcome,
   TransactionService,
   TransactionStep,
 } from "../../txn/transaction-service.ts";
+import { TOO_MANY_BYTES } from "../../txn/txn-limits.ts";
 import type { CallAction, CallAnswer, TransactionCall } from "./call-wire.ts";
 import { checkRows } from "./guarded-rows.ts";
 import type { OpenTransaction, OpenTransactions, ProtocolTransactions } from "./open-transactions.ts";
@@ -38,6 +42,10 @@ interface LastCall {
   readonly number: number;
   readonly answer: Promise<CallAnswer>;
 }
+
+/** W5. The upper bound of `limits.transactionBytesMax`, so any single value fits. */
+export const READ_BYTES_MAX: number = 30 * 1024 * 1024;
+const PAGE_BYTES = 4 * 1024 * 1024;
 
 const ACKNOWLEDGED: CallAnswer = { type: "acknowledged" };
 const LOST: TransactionOutcome = { type: "retry", why: "unavailable" };
@@ -123,7 +131,7 @@ export class TransactionSessions {
     if (!isRead) throw new AlthingError("REQUEST_INVALID", "Cannot read: the step does something else");
     const plain = this.#service.begin(options);
     try {
-      return await plain.run([], step);
+      return await runLimited(plain, [], step);
     } finally {
       plain.giveUp();
     }
@@ -141,13 +149,30 @@ export class TransactionSessions {
         this.#sessions.end(handle, session.last);
         return { type: "outcome", outcome };
       }
-      const result = await plain.run(action.writes, action.step);
+      const result = await runLimited(plain, action.writes, action.step);
       if (result.type === "failed" && !result.isRecoverable) this.#sessions.end(handle, session.last);
       return { type: "result", result };
     });
     session.last = { number, answer }; // before anything is awaited: a repeated call may come at any time from now on
     return answer;
   }
+}
+
+/** W5. The gateway loads each key once, but the response repeats its value as often as the call names the key. */
+async function runLimited(
+  plain: PlainTransaction,
+  writes: readonly PlainWrite[],
+  step: TransactionStep,
+): Promise<StepResult> {
+  const bytesMax = step.type === "scan" ? PAGE_BYTES : READ_BYTES_MAX;
+  const result = await plain.run(writes, "number" in step ? step : { ...step, bytesMax });
+  let bytes = 0;
+  if (result.type === "values") for (const value of result.values) bytes += value?.length ?? 0;
+  if (bytes <= READ_BYTES_MAX && (result.type !== "refused" || result.why !== TOO_MANY_BYTES)) return result;
+  throw new AlthingError(
+    "REQUEST_TOO_LARGE",
+    `Cannot read more than ${READ_BYTES_MAX} bytes of values in one call: name fewer keys, or use a scan`,
+  );
 }
 
 /** W2: the transaction was rolled back here, or lived in a process that has ended. */

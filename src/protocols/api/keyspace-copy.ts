@@ -26,6 +26,7 @@ import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { TransactionCalls } from "../../database/transaction-calls.ts";
 import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
 import type { Observer } from "../../ports/observer.ts";
+import type { TransactionStep } from "../../txn/transaction-service.ts";
 import { respondJson } from "../http/respond.ts";
 import type { KeyspaceSource } from "./api.ts";
 import { apiFailure } from "./api-error.ts";
@@ -150,18 +151,18 @@ async function* pagesOf(service: KeyspaceSource["service"]): AsyncGenerator<read
     let limit = PAGE_ROWS;
     let range: KeyRange | undefined = { from: EMPTY_BYTES, to: undefined };
     while (range !== undefined) {
-      const step = { type: "scan", range, reverse: false, limit } as const;
-      const rows: readonly Row[] = await calls.call(
+      const step: TransactionStep = { type: "scan", range, reverse: false, limit, bytesMax: 4 * PAGE_BYTES };
+      const { rows, isCut }: { readonly rows: readonly Row[]; readonly isCut?: true } = await calls.call(
         "copy the keyspace",
         () => step,
         (result) => {
           assert(result.type === "rows", "a scan is answered with rows");
-          return result.rows;
+          return result;
         },
       );
       const last = rows.at(-1)?.[0];
       if (last === undefined) return;
-      const isLast = rows.length < limit;
+      const isLast = rows.length < limit && isCut !== true;
       const bytes = rows.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
       limit = bytes > PAGE_BYTES ? Math.max(1, limit >> 1) : Math.min(2 * limit, PAGE_ROWS_MAX);
       yield rows;

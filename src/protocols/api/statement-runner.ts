@@ -4,7 +4,7 @@
  *         `database/`.
  *
  * S1. A list stops at the first statement that fails. The statements before it are done, those after it are not.
- * S2. A response is larger than `ANSWER_BYTES_MAX` by at most one page of a scan or one batch of keys.
+ * S2. A response is larger than `ANSWER_BYTES_MAX` by at most one row of a scan. Gets beyond it are refused.
  * S3. The condition of a check is still true at the commit: SERIALIZABLE validates the read, and the lower levels lock
  *     the key.
  */
@@ -151,7 +151,8 @@ export class StatementRunner {
     let snapshot: { readonly at?: Timestamp } = {};
     while (range !== undefined && rows.length < limit && this.#answerBytes < ANSWER_BYTES_MAX) {
       const rowsMax = Math.min(pageRows, limit - rows.length);
-      const step = { type: "scan", range, reverse, limit: rowsMax, ...snapshot, ...lockOf(scan) } as const;
+      const bytesMax = ANSWER_BYTES_MAX - this.#answerBytes;
+      const step = { type: "scan", range, reverse, limit: rowsMax, bytesMax, ...snapshot, ...lockOf(scan) } as const;
       const answer = await this.#step("scan", step);
       const page = answer.type === "rows" ? answer.rows : [];
       if (answer.type === "rows") snapshot = { at: answer.at }; // all pages read one snapshot
@@ -161,7 +162,8 @@ export class StatementRunner {
         this.#answerBytes += key.length + value.length;
       }
       const last = page.at(-1)?.[0];
-      range = last === undefined || page.length < rowsMax ? undefined : this.#after(range, last, reverse);
+      const isLast = page.length < rowsMax && (answer.type !== "rows" || answer.isCut !== true);
+      range = last === undefined || isLast ? undefined : this.#after(range, last, reverse);
       range ??= parts.shift();
       if (this.#answerBytes - before < PAGE_BYTES) pageRows = Math.min(2 * pageRows, PAGE_ROWS_MAX);
     }

@@ -32,12 +32,15 @@ export class LockSequence {
   /** What has no usable grant yet, including the present round. */
   #left: readonly WantedLock[];
   /** The most keys of the next round. */
-  #window = Number.POSITIVE_INFINITY;
+  #window: number;
+  readonly #windowMax: number;
   #round: readonly LockCall[] = [];
   #open: LockCall[] = [];
   #isTrial = false;
 
-  constructor(state: TransactionState, wanted: readonly WantedLock[]) {
+  constructor(state: TransactionState, wanted: readonly WantedLock[], windowMax: number = Number.POSITIVE_INFINITY) {
+    this.#window = windowMax;
+    this.#windowMax = windowMax;
     this.#state = state;
     this.#left = wanted;
   }
@@ -87,7 +90,7 @@ export class LockSequence {
     const settled = busy < 0 ? round : round.slice(0, busy);
     this.#round = [];
     this.#left = this.#left.slice(settled.length);
-    this.#window = busy < 0 ? 4 * round.length : 1;
+    this.#window = busy < 0 ? Math.min(4 * round.length, this.#windowMax) : 1;
     return {
       settled,
       early: round.slice(settled.length).flatMap(({ key, grant }) => (grant === undefined ? [] : [key])),

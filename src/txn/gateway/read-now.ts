@@ -16,6 +16,7 @@ import type { Timestamp } from "../../base/timestamp.ts";
 import { intersectRanges, isEmptyRange, type KeyRange } from "../../keyspace/key-range.ts";
 import type { Routing, TabletLink } from "../tablet-link.ts";
 import type { PlainRead, ReadAnswer, Row } from "../transaction-service.ts";
+import { defaultTxnLimits } from "../txn-limits.ts";
 
 export interface LocalReads {
   readonly link: TabletLink;
@@ -41,9 +42,11 @@ function valuesNow(link: TabletLink, keys: readonly Uint8Array[], at: Timestamp)
     return values === undefined ? undefined : { type: "values", values, at };
   // Perhaps they are in several tablets.
   const all: (Uint8Array | undefined)[] = [];
+  let bytes = 0;
   for (const key of keys) {
     const one = keysNow(link, key, [key], at);
-    if (one === undefined) return undefined;
+    bytes += one?.[0]?.length ?? 0;
+    if (one === undefined || bytes > defaultTxnLimits.scanBytesMax) return undefined; // large reads go in pages
     all.push(one[0]);
   }
   return { type: "values", values: all, at };
@@ -56,7 +59,8 @@ function keysNow(
   at: Timestamp,
 ): readonly (Uint8Array | undefined)[] | undefined {
   const answer = link.readNow?.(first, { type: "read", at, keys, transaction: undefined });
-  return answer?.type === "values" ? answer.values.map((version) => version?.value) : undefined;
+  if (answer?.type !== "values" || answer.values.length < keys.length) return undefined;
+  return answer.values.map((version) => version?.value);
 }
 
 function rowsNow(

@@ -27,6 +27,8 @@ export interface ScanPlan {
   readonly at: Timestamp;
   readonly reverse: boolean;
   readonly limit: number;
+  /** The scan ends after the row with which its keys and values exceed this. */
+  readonly bytesMax?: number | undefined;
   /** How many writes of its own transaction it sees; undefined: all. */
   readonly written?: number | undefined;
   /** Rows per request to one tablet. */
@@ -37,6 +39,9 @@ export class ScanCursor {
   readonly rows: Row[] = [];
   /** Set when a tablet no longer serves the timestamp. */
   refusal: Refusal | undefined;
+  /** `bytesMax` has ended the scan. */
+  isCut = false;
+  #bytes = 0;
   readonly #plan: ScanPlan;
   readonly #buffer: WriteBuffer;
   readonly #routing: Routing;
@@ -131,13 +136,15 @@ export class ScanCursor {
 
   /** `more`: where the tablet stopped. What lies beyond is not known yet. */
   #merge(piece: KeyRange, rows: readonly Row[], more: Uint8Array | undefined): void {
-    const { reverse, limit, range, written } = this.#plan;
+    const { reverse, limit, range, written, bytesMax } = this.#plan;
     const seen: KeyRange =
       more === undefined ? piece : reverse ? { from: more, to: piece.to } : { from: piece.from, to: more };
     const own = this.#buffer.within(seen, written);
     for (const row of own.length === 0 ? rows : withWrites(rows, own, reverse)) {
       this.rows.push(row);
-      if (this.rows.length < limit) continue;
+      this.#bytes += row[0].length + row[1].length;
+      this.isCut = bytesMax !== undefined && this.#bytes > bytesMax;
+      if (this.rows.length < limit && !this.isCut) continue;
       const [key] = row;
       this.#covered = reverse ? { from: key, to: range.to } : { from: range.from, to: successor(key) };
       this.#page = undefined;

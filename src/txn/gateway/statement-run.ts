@@ -34,7 +34,7 @@ import { LockSequence, type WantedLock } from "./lock-sequence.ts";
 import { type LockedRead, lockedReadRequest, proofOf, takeLockedValues } from "./locked-read.ts";
 import { pieceOf, restOf } from "./read-now.ts";
 import { ScanCursor } from "./scan-cursor.ts";
-import { MANY_LOCKS, TOO_MANY_LOCKS } from "../txn-limits.ts";
+import { MANY_LOCKS, TOO_MANY_BYTES, TOO_MANY_LOCKS } from "../txn-limits.ts";
 import type { TransactionState } from "./transaction-state.ts";
 
 export type StatementEffect =
@@ -61,8 +61,12 @@ type Stage =
   | { readonly type: "computing"; readonly id: number; readonly range: KeyRange; readonly piece: KeyRange };
 
 const NOTHING: readonly StatementEffect[] = [];
+const NO_KEYS: readonly Uint8Array[] = [];
 const NOT_COMPUTED: StatementResult = { type: "computed", page: undefined };
 const DECLINED: StatementResult = { type: "declined" };
+const TOO_LARGE: StatementResult = { type: "refused", why: TOO_MANY_BYTES };
+/** Each grant carries the value of its key, so a statement with `bytesMax` requests only this many locks at once. */
+const LIMITED_LOCKS = 64;
 /** How much longer than its tablet the gateway waits for a lock: time for the answer to arrive. */
 const GRACE_MS = 1_000;
 /** A lock request that got no refusal for so long is in the tablet's queue. Shorter than `LOCK_ASK_MS` of `gateway.ts`. */
@@ -79,8 +83,12 @@ export class StatementRun {
   #stage: Stage = { type: "timing" };
   /** Values that tablets returned, by key name; undefined: the key does not exist. */
   #found = new Map<string, Uint8Array | undefined>();
+  #foundBytes = 0;
+  /** Keys that tablets have left out of large answers. */
+  #unread = NO_KEYS;
   /** What a locking scan found, while its rows are being locked. */
   #rows: readonly Row[] = [];
+  #isCut = false;
   /** A lock showed a version that is newer than the snapshot. */
   #isOutdated = false;
   /** Since when a tablet has refused lock requests again and again, and the last time that it did. */
@@ -247,7 +255,9 @@ export class StatementRun {
   // Locks
 
   #lock(wanted: readonly WantedLock[], nowMs: number): readonly StatementEffect[] {
-    return wanted.length === 0 ? this.#locked() : this.#lockRound(new LockSequence(this.#state, wanted), nowMs);
+    if (wanted.length === 0) return this.#locked();
+    const windowMax = this.#statement.bytesMax === undefined ? undefined : LIMITED_LOCKS;
+    return this.#lockRound(new LockSequence(this.#state, wanted, windowMax), nowMs);
   }
 
   #lockRound(sequence: LockSequence, nowMs: number): readonly StatementEffect[] {
@@ -272,7 +282,7 @@ export class StatementRun {
     // of `tablet-leader.ts`).
     const isKept = value === undefined || !this.#unlocksIfFound;
     if (strength !== "key-share" && usesLockedValues && isKept && this.#statement.type !== "lock-rows")
-      this.#found.set(keyName(key), value);
+      this.#keep(key, value);
     const isLater = seen > snapshot && snapshot !== TIMESTAMP_ZERO;
     if (isLater && !wasLost && strength === "key-share" && level === "repeatable-read" && !this.#readsLatest) {
       (this.#passed ??= []).push(key);
@@ -373,7 +383,19 @@ export class StatementRun {
 
   // Reads
 
+  #keep(key: Uint8Array, value: Uint8Array | undefined): void {
+    const { type } = this.#statement;
+    if (type === "lock" || type === "scan") return; // their results have no use for it
+    this.#found.set(keyName(key), value);
+    this.#foundBytes += value?.length ?? 0;
+  }
+
+  get #isTooLarge(): boolean {
+    return this.#foundBytes > (this.#statement.bytesMax ?? Number.POSITIVE_INFINITY);
+  }
+
   #read(keys: readonly Uint8Array[]): readonly StatementEffect[] {
+    this.#unread = NO_KEYS;
     if (keys.length === 0) return this.#wasRead();
     const { id: transaction, routing, ids, options } = this.#state;
     const at = this.#snapshot;
@@ -420,7 +442,17 @@ export class StatementRun {
   #scan({ range, reverse, limit }: Extract<Statement, { readonly type: "scan" }>): readonly StatementEffect[] {
     const { id: transaction, buffer, routing, ids, options } = this.#state;
     const at = this.#snapshot;
-    const plan = { transaction, range, reverse, limit, at, written: this.#written, pageRowsMax: options.pageRowsMax };
+    const { bytesMax } = this.#statement;
+    const plan = {
+      transaction,
+      range,
+      reverse,
+      limit,
+      bytesMax,
+      at,
+      written: this.#written,
+      pageRowsMax: options.pageRowsMax,
+    };
     const scan = new ScanCursor(plan, buffer, routing, ids, options);
     this.#stage = { type: "scanning", scan };
     const sends = scan.start();
@@ -458,8 +490,8 @@ export class StatementRun {
     assert(statement.type === "scan", "a scan statement scans");
     if (scan.refusal !== undefined) return fail({ type: "retry", why: scan.refusal.type });
     if (scan.covered !== undefined) this.#state.noteRead(scan.covered);
+    this.#isCut = scan.isCut;
     if (statement.lock === undefined) return done(this.#rowsAt(scan.rows));
-    this.#found.clear();
     this.#isOutdated = false;
     this.#rows = scan.rows;
     const keys = scan.rows.map(([key]) => key);
@@ -472,6 +504,8 @@ export class StatementRun {
   #restart(): readonly StatementEffect[] {
     if (++this.#restarts > this.#state.options.restartsMax) return fail({ type: "retry", why: "contention" });
     this.#found.clear();
+    this.#foundBytes = 0;
+    this.#isCut = false;
     this.#isOutdated = false;
     this.#stage = { type: "timing" };
     return [{ type: "timestamp" }];
@@ -497,7 +531,8 @@ export class StatementRun {
   }
 
   #rowsAt(rows: readonly Row[]): StatementResult {
-    return { type: "rows", rows, ...this.#seen() };
+    const result = { type: "rows", rows, ...this.#seen() } as const;
+    return this.#isCut ? { ...result, isCut: true } : result;
   }
 
   // Answers and time
@@ -528,7 +563,8 @@ export class StatementRun {
         if (final === undefined) return sends;
         if (final.type === "no") return fail({ type: "retry", why: final.refusal.type });
         this.#values(keys, final);
-        return stage.call.isDone ? this.#wasRead() : sends;
+        if (this.#isTooLarge) return done(TOO_LARGE);
+        return stage.call.isDone ? this.#read(this.#unread) : sends;
       }
       case "scanning": {
         const sends = stage.scan.take(id, answer, nowMs);
@@ -540,10 +576,13 @@ export class StatementRun {
   }
 
   #values(keys: readonly Uint8Array[], final: FinalAnswer): void {
-    assert(final.type === "values" && final.values.length === keys.length, "a read has one answer a key", final.type);
+    assert(final.type === "values" && final.values.length > 0, "a read is answered with values", final.type);
+    const { length } = final.values;
+    if (length < keys.length) this.#unread = this.#unread.concat(keys.slice(length));
     for (const [i, key] of keys.entries()) {
+      if (i === length) break;
       if (this.#duplicate?.check.hasChanged(key, final.values[i]?.timestamp) === true) this.#isOutdated = true;
-      this.#found.set(keyName(key), final.values[i]?.value);
+      this.#keep(key, final.values[i]?.value);
       if (this.#latest === undefined) this.#state.noteRead(singleKeyRange(key));
     }
   }
@@ -571,6 +610,7 @@ export class StatementRun {
       if (one.grant === undefined) (this.#rowStates ??= new Map()).set(keyName(one.key), "busy");
       else this.#granted(one, one.grant);
     }
+    if (this.#isTooLarge) return [unblocked, ...this.#state.restoreLocks(early), ...done(TOO_LARGE)];
     if (sequence.isDone) return [unblocked, ...this.#locked()];
     return [unblocked, ...this.#state.restoreLocks(early), ...this.#lockRound(sequence, nowMs)];
   }

@@ -315,9 +315,12 @@ export class TabletLeader {
     for (const key of keys) this.#conflicts.addWriters(blockers, key, at, transaction);
     if (blockers.length > 0) return blockers;
     const values: (VersionedValue | undefined)[] = [];
+    let bytes = 0;
     for (const key of keys) {
+      if (bytes > this.#limits.scanBytesMax) break;
       this.#timestampCache.raise(key, at); // G4
       const version = state.get(key, at);
+      bytes += version?.value?.length ?? 0;
       values.push(
         version?.value === undefined ? undefined : { timestamp: version.timestamp, value: valueOf(version.value) },
       );

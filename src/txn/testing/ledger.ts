@@ -54,7 +54,7 @@ export class Ledger {
       this.#grants.set(name, holder);
     }
     if (request.type === "read" && answer.type === "values") {
-      for (const [i, key] of request.keys.entries()) {
+      for (const [i, key] of request.keys.slice(0, answer.values.length).entries()) {
         const seen = answer.values[i]?.timestamp;
         this.#answers.push({
           at: request.at,

@@ -1,0 +1,113 @@
+/** W5 of `transaction-sessions.ts`: a small call never makes the node load or encode much more than the limit. */
+import { beforeAll, describe, expect, it } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
+import { prefixRange } from "../../keyspace/key-range.ts";
+import type { IsolationLevel, StepResult, TransactionStep } from "../../txn/transaction-service.ts";
+import { openDatabase } from "../database.ts";
+import { rowsAt } from "../held-snapshot.ts";
+import { MemoryCluster } from "../testing/memory-database.ts";
+import { RemoteLink } from "../testing/remote-link.ts";
+import { byteValues } from "../value-codec.ts";
+import { OpenTransactions } from "./open-transactions.ts";
+import { RemoteTransactions } from "./remote-transactions.ts";
+import { READ_BYTES_MAX, TransactionSessions } from "./transaction-sessions.ts";
+
+const VALUE_BYTES = 1024 * 1024;
+const FITTING = READ_BYTES_MAX / VALUE_BYTES;
+const LARGE_ROWS = 100;
+/** They come first, so a scan has reached its largest page size when it meets the large rows. */
+const SMALL_ROWS = 700;
+const levels: readonly IsolationLevel[] = ["read-committed", "repeatable-read", "serializable"];
+
+const cluster = new MemoryCluster([]);
+const { clock } = cluster.link;
+let handles = 0;
+const random = {
+  unit: () => 0.5,
+  below: () => 0,
+  bytes: (length: number) => new Uint8Array(length).fill(++handles),
+};
+const sessions = new TransactionSessions(cluster.newGateway(), new OpenTransactions({ clock, openMax: 10 }));
+const link = new RemoteLink([sessions], clock);
+const service = new RemoteTransactions({ link, limits: cluster.gateway.limits, clock, random });
+const db = openDatabase(service, { clock, random }).withValues(byteValues);
+
+const nameOf = (i: number): string => `größe/${String(i).padStart(3, "0")}`;
+const names = (count: number): string[] => Array.from({ length: count }, (_, i) => nameOf(i));
+const storedKeys = (count: number): Uint8Array[] => names(count).map((name) => utf8(`P${name}`));
+const tooLarge = { code: "REQUEST_TOO_LARGE" };
+
+async function run(level: IsolationLevel, step: TransactionStep): Promise<StepResult> {
+  const transaction = service.begin({ level });
+  try {
+    return await cluster.until(transaction.run([], step));
+  } finally {
+    transaction.giveUp();
+    await cluster.pass(10);
+  }
+}
+
+beforeAll(async () => {
+  await cluster.until(
+    db.transaction((tx) => {
+      for (let i = 0; i < SMALL_ROWS; i++) tx.put(`a/${i}`, new Uint8Array(1));
+    }),
+  );
+  for (let i = 0; i < LARGE_ROWS; i++) await cluster.until(db.put(nameOf(i), new Uint8Array(VALUE_BYTES).fill(i)));
+});
+
+describe.each(levels.flatMap((level) => [[level, {}] as const, [level, { lock: "update" }] as const]))(
+  "a read at %s with %j",
+  (level, locking) => {
+    it("returns exactly the limit, and is refused above it, also if it repeats one key", async () => {
+      const read = (keys: readonly string[]) =>
+        cluster.until(db.transaction((tx) => tx.getMany(keys, locking), { isolation: level }));
+      const values = await read([...names(FITTING), "missing"]);
+      expect(values.map((value) => value?.at(-1))).toEqual([...Array(FITTING).keys(), undefined]);
+      await expect(read(names(FITTING + 1))).rejects.toMatchObject(tooLarge);
+      await expect(read(new Array<string>(3_000).fill(nameOf(0)))).rejects.toMatchObject(tooLarge);
+    });
+  },
+);
+
+it.each([
+  ["a read", { type: "read", keys: storedKeys(LARGE_ROWS) }],
+  ["a read that locks", { type: "read", keys: storedKeys(LARGE_ROWS), lock: "update" }],
+  [
+    "an insert",
+    { type: "write", writes: storedKeys(LARGE_ROWS).map((key) => ({ key, value: utf8("x"), ifAbsent: true })) },
+  ],
+] satisfies [string, TransactionStep][])(
+  "%s of many large values is refused before the last ones are loaded",
+  async (_, step) => {
+    let [locks, unread] = [0, LARGE_ROWS];
+    cluster.link.onSend = (request) => {
+      if (request.type === "lock") locks++;
+      if (request.type === "read") unread = request.keys.length;
+      return undefined;
+    };
+    await expect(run("read-committed", step)).rejects.toMatchObject(tooLarge);
+    expect(locks).toBeLessThan(LARGE_ROWS);
+    expect(unread).toBeGreaterThan(LARGE_ROWS - FITTING - 1);
+  },
+);
+
+it("a read without a transaction is refused too", async () => {
+  await expect(cluster.until(db.getMany(names(FITTING + 1)))).rejects.toMatchObject(tooLarge);
+});
+
+it("a scan returns short pages, and its callers still get every row", async () => {
+  const range = prefixRange(utf8("Pg"));
+  const page = await run("serializable", { type: "scan", range, reverse: false, limit: 1_000_000 });
+  if (page.type !== "rows") throw new Error(page.type);
+  expect([page.rows.length, page.isCut]).toEqual([4, true]);
+  for (const options of [{}, { reverse: true }, { lock: "update" }] as const) {
+    const count = db.transaction(async (tx) => {
+      const keys = new Set<unknown>();
+      for await (const [key] of tx.scan({ prefix: "", ...options })) keys.add(key);
+      return keys.size;
+    });
+    expect(await cluster.until(count)).toBe(SMALL_ROWS + LARGE_ROWS);
+  }
+  expect((await cluster.collect(rowsAt(service, range, page.at))).flat()).toHaveLength(LARGE_ROWS);
+});
