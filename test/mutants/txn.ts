@@ -501,9 +501,9 @@ export const txnMutants: readonly Mutant[] = [
     edits: [
       {
         file: statement,
-        find: "this.#found.set(keyName(key), final.values[i]?.value);\n      if (this.#latest === undefined) this.#state.noteRead(singleKeyRange(key));",
+        find: "this.#keep(key, final.values[i]?.value);\n      if (this.#latest === undefined) this.#state.noteRead(singleKeyRange(key));",
         replace:
-          "this.#found.set(keyName(key), final.values[i]?.value);\n      if (final.values[i] !== undefined) this.#state.noteRead(singleKeyRange(key));",
+          "this.#keep(key, final.values[i]?.value);\n      if (final.values[i] !== undefined) this.#state.noteRead(singleKeyRange(key));",
       },
     ],
     why: "a read that found no value is not validated",

@@ -37,8 +37,15 @@ import type { Ledger } from "./ledger.ts";
 import { CachedMap } from "./world-directory.ts";
 import { type NetworkWorld, send } from "./world-network.ts";
 
-/** So small that each scan of deleted rows needs several requests. */
-const LIMITS = { ...defaultTxnLimits, scanSkipsMax: 2, deletedRangesMax: 2, deletedKeysMin: 1, deletedAgeMicros: 0 };
+/** So small that most scans and reads of several keys need several requests. */
+const LIMITS = {
+  ...defaultTxnLimits,
+  scanBytesMax: 4,
+  scanSkipsMax: 2,
+  deletedRangesMax: 2,
+  deletedKeysMin: 1,
+  deletedAgeMicros: 0,
+};
 
 /** Time between two ticks. */
 export const TICK_MS = 10;
