@@ -22,6 +22,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { AlthingError } from "./base/errors.ts";
+import { checkKnownOptions } from "./base/known-options.ts";
 import {
   answerOf,
   type Handlers,
@@ -45,6 +46,8 @@ export function participant<C = undefined, B = unknown>(
   options: ParticipantOptions<C, B>,
   handlers: Handlers<C, B>,
 ): (request: IncomingMessage, response: ServerResponse) => Promise<void> {
+  checkKnownOptions("serve sagas", options, ["secret", "body", "barrier", "onError"]);
+  checkKnownOptions("serve sagas", handlers, ["action", "compensate"]);
   const { onError = warn } = options;
   // From an environment variable that is not set. Without this, the service would be open to everybody.
   if (Object.hasOwn(options, "secret") && (options.secret ?? "") === "") {

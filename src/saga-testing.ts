@@ -39,9 +39,11 @@ export type { Rehearsal, RehearsalOptions } from "./saga/rehearsal/rehearse.ts";
 export const memoryDatabase = (): Database =>
   openDatabase(new MemoryTransactions(), { clock: new NodeClock(), random: new NodeRandom() });
 
+const clock = new NodeClock();
 const real = {
   newDatabase: memoryDatabase,
   turn: (): Promise<void> => new Promise((resolve) => setImmediate(resolve)),
+  afterMicrotasks: (callback: () => void): void => clock.afterMicrotasks(callback),
   nowMs: (): number => performance.now(),
 };
 
@@ -58,7 +60,7 @@ export const rehearse: Rehearse = (saga, input, options = {}) => rehearseIn(saga
  * ```
  */
 export const replay = (sagas: readonly AnySaga[], run: ExportedRun): Promise<ReplayedRun> =>
-  replayRun(sagas, run, real.turn);
+  replayRun(sagas, run, real);
 
 /**
  * Runs your test again and again: first undisturbed, then with a process that dies at the first point at which something can be lost, at the

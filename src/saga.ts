@@ -55,6 +55,7 @@ export type {
   SagaContext,
   StandardSchema,
   StepOptions,
+  TxStepOptions,
   Undo,
 } from "./saga/context.ts";
 export type { QueueOptions, SagaEvent, Schedule, StartRunOptions } from "./saga/engine/engine-options.ts";
@@ -85,7 +86,7 @@ export interface HttpSettings extends NodeOutboundOptions {
   readonly secrets?: Readonly<Record<string, string>>;
 }
 
-export interface EngineOptions extends Partial<EngineSettings> {
+export interface EngineOptions extends Partial<Omit<EngineSettings, "onAttempt" | "timings">> {
   /** For `ctx.http`. */
   readonly http?: HttpSettings;
 }

@@ -6,6 +6,8 @@ import { EventLoopTurn } from "./event-loop-turn.ts";
 /** The longest delay that `setTimeout` can handle, about 24.8 days. A longer one would end at once. */
 const TIMEOUT_MS_MAX = 0x7fff_ffff;
 
+const resolved = Promise.resolve();
+
 export interface NodeClockOptions {
   readonly turn?: EventLoopTurn;
   /** Whether a timer keeps the process alive. Default false: a node is kept alive by its listeners and connections. */
@@ -36,6 +38,11 @@ export class NodeClock implements Clock {
 
   afterTurn(callback: () => void): void {
     this.#turn.after(callback);
+  }
+
+  /** Node.js runs a tick that a microtask has queued only after all other microtasks. */
+  afterMicrotasks(callback: () => void): void {
+    void resolved.then(() => process.nextTick(callback));
   }
 
   during<T>(cause: string, work: () => T): T {

@@ -19,6 +19,11 @@ export interface Clock {
    */
   afterTurn(callback: () => void): void;
   /**
+   * Calls back once, as soon as the microtask queue is empty: every promise chain that waits for neither a timer nor
+   * I/O has run to its end. Absent: `afterTurn` guarantees that.
+   */
+  afterMicrotasks?(callback: () => void): void;
+  /**
    * Calls back once in a later turn: timers and input come first. For long work in slices (`background-lane.ts`). In the
    * simulator some time passes until then, as if the slice had taken it.
    */
@@ -35,6 +40,12 @@ export interface Clock {
 /** Does `work`, and names it if the clock reports long turns. */
 export function named<T>(clock: Clock, cause: string, work: () => T): T {
   return clock.during === undefined ? work() : clock.during(cause, work);
+}
+
+/** As `Clock.afterMicrotasks`, for any clock. */
+export function afterMicrotasks(clock: Clock, callback: () => void): void {
+  if (clock.afterMicrotasks === undefined) clock.afterTurn(callback);
+  else clock.afterMicrotasks(callback);
 }
 
 /** Resolves after `delayMs`, or early when the signal aborts: the caller then looks at the signal. */

@@ -80,6 +80,17 @@ export interface SqlStepOptions<T, I, C> extends Omit<StepOptions<T, I>, "compen
   readonly compensate?: (client: C, undo: Undo<T, I> & { readonly output: T }) => unknown;
 }
 
+export interface TxStepOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
+  /**
+   * Undoes the work. Its writes through `tx` take effect exactly once. It is called only if the work has committed, so
+   * `output` is always the result. Like the work, it may run several times.
+   */
+  readonly compensate?: (
+    attempt: Attempt & { readonly tx: DatabaseTransaction<JsonCompatible> },
+    undo: Undo<T, I> & { readonly output: T },
+  ) => unknown;
+}
+
 export interface HttpOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
   /** Default POST. */
   readonly method?: string;
@@ -160,7 +171,7 @@ export interface CommonContext {
 export interface SagaContext<I = unknown> extends CommonContext {
   /**
    * Does something that has an effect. The result is durable before the next step begins, and after a crash it is not done again. It is
-   * repeated if it throws anything but `Abort`. Results are JSON values.
+   * repeated if it throws anything but `Abort`. A result is plain data: JSON values, `Date`, `bigint` and bytes.
    */
   step<T>(name: string, action: Action<T>, options?: StepOptions<T, I>): Promise<T>;
   /**
@@ -170,7 +181,7 @@ export interface SagaContext<I = unknown> extends CommonContext {
   tx<T>(
     name: string,
     work: (tx: DatabaseTransaction<JsonCompatible>) => T | Promise<T>,
-    options?: StepOptions<T, I>,
+    options?: TxStepOptions<T, I>,
   ): Promise<T>;
   /**
    * The same in a PostgreSQL database of your own: `pool` is a `Pool` of the npm package `pg`. The transaction also writes a row into the table
@@ -233,6 +244,17 @@ export interface ForwardContext<P = unknown> extends CommonContext {
   /** The result of the pivot. */
   readonly output: P;
   step<T>(name: string, action: Action<T>, options?: ForwardOptions): Promise<T>;
+  tx<T>(
+    name: string,
+    work: (tx: DatabaseTransaction<JsonCompatible>) => T | Promise<T>,
+    options?: ForwardOptions,
+  ): Promise<T>;
+  tx<T, Pool extends SqlPool>(
+    name: string,
+    pool: Pool,
+    work: (client: ClientOf<Pool>) => T | Promise<T>,
+    options?: ForwardOptions,
+  ): Promise<T>;
   http<T>(
     name: string,
     url: string,

@@ -5,6 +5,7 @@
 import { AlthingError } from "../base/errors.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
 import type { Saga, SagaFunction, StandardSchema } from "./context.ts";
+import { retryOf } from "./run/retry-rule.ts";
 import { functionOf, type ListedStep, type StepResults } from "./step-list.ts";
 
 export interface SagaOptions<I> {
@@ -70,7 +71,11 @@ const isList = (given: unknown): given is readonly ListedStep<never>[] => Array.
 
 function listed<I>(doing: string, steps: readonly ListedStep<I>[]): SagaFunction<I, StepResults> {
   if (steps.length === 0) throw invalid(doing, "the list of steps is empty");
-  for (const { name } of steps) checkName(doing, name);
+  for (const step of steps) {
+    checkName(doing, step.name);
+    checkKnownOptions(`${doing}: step ${step.name}`, step, ["name", "action", "compensate", "retry", "timeoutMs"]);
+    retryOf(`${doing}: step ${step.name}`, step);
+  }
   const names = steps.map(({ name }) => name);
   const twice = names.find((name, index) => names.indexOf(name) < index);
   if (twice !== undefined) throw invalid(doing, `two steps have the name ${twice}`);

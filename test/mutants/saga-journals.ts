@@ -98,7 +98,9 @@ export const sagaJournalMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "saga Q2",
     test: ofSteps,
-    edits: [{ file: step, find: "values ($1, $2, true) on conflict", replace: "values ($1, $2, false) on conflict" }],
+    edits: [
+      { file: step, find: "values ($1, $2, $3, true) on conflict", replace: "values ($1, $2, $3, false) on conflict" },
+    ],
     why: "the order was undone, and then a process that was asleep does its step",
   },
 ];

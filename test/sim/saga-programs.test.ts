@@ -15,6 +15,18 @@ it.each(journalKinds)(
   LONG_MS,
 );
 
+it(
+  "L3, L4: combinators of Promise have the same outcome after a death at any point",
+  async () => {
+    for (let seed = 1, tried = 0; tried < (isLong ? 20_000 : 150); seed++) {
+      const points = await runProgramSeed(seed, "memory", -1);
+      if (!isLong && points > 80) continue;
+      for (let at = 0; at < points; at++, tried++) await runProgramSeed(seed, "memory", at);
+    }
+  },
+  LONG_MS,
+);
+
 it("a race inside of a loser waits for no compensation that the outer race makes", async () => {
   await runProgramSeed(3_426);
 });

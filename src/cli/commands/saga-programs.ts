@@ -2,8 +2,10 @@
 import { readFile } from "node:fs/promises";
 import type { AnySaga } from "../../saga/saga.ts";
 import { saga as define } from "../../saga/saga.ts";
+import { afterMicrotasks } from "../../ports/clock.ts";
 import { type ExportedRun, replayRun } from "../../saga/rehearsal/replay.ts";
 import { hasCode } from "../../base/errors.ts";
+import { clock } from "../clock.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
@@ -140,7 +142,8 @@ export async function replay(
   for (const [index, line] of text.split("\n").entries()) {
     if (line.trim() === "") continue;
     const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-    const { run: id, saga, difference } = await replayRun(sagas, parsed(line, `${journals}, line ${index + 1}`), turn);
+    const real = { turn, afterMicrotasks: (callback: () => void) => afterMicrotasks(clock, callback) };
+    const { run: id, saga, difference } = await replayRun(sagas, parsed(line, `${journals}, line ${index + 1}`), real);
     count++;
     if (difference !== undefined) wrong++;
     output.record({ run: id, saga, difference: difference ?? null });

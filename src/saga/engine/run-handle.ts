@@ -1,10 +1,12 @@
 /** A run as its starter sees it: its result, and what people may do to it. */
 import { AlthingError } from "../../base/errors.ts";
-import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
+import type { JsonCompatible } from "../../database/value-codec.ts";
 import { decodeEntries, type JsonValue, type RecordedEntry } from "../entry.ts";
 import { cut, type Failure, Mistake } from "../failure.ts";
 import type { InboxMessage, Journal, RunView } from "../journal.ts";
 import { isResting, unknownRunError } from "../journals/journal-rules.ts";
+import { decodePayload, encodePayload } from "../payload.ts";
 import { beginningOf } from "../run/beginning.ts";
 import { RunRecord } from "../run/run-record.ts";
 import { checkName } from "../saga.ts";
@@ -31,6 +33,8 @@ export interface ApprovalAnswer {
   readonly note?: string;
 }
 
+const answerOptions = ["by", "note"] as const satisfies readonly (keyof ApprovalAnswer)[];
+
 export class Run<O = unknown> {
   readonly id: string;
   readonly #access: RunAccess;
@@ -54,7 +58,7 @@ export class Run<O = unknown> {
       throw new Mistake(`a step of the run ${this.id} waits for the result of its own run, which would never come`);
     }
     const { status, data, note, isUnserved } = await this.#ended();
-    if (status === "completed") return valueOf(data) as O; // its function returned it
+    if (status === "completed") return decodePayload<O>(data);
     if (status === "aborted") throw abortedError(this.id, data);
     const next = isUnserved === true ? "" : "; repair the cause, then resume the run";
     throw new AlthingError("SAGA_PARKED", `Cannot go on with the run ${this.id}: ${note ?? "it is parked"}${next}`, {
@@ -74,16 +78,19 @@ export class Run<O = unknown> {
    */
   async signal(name: string, data?: JsonCompatible, options: { readonly id?: string } = {}): Promise<void> {
     checkName("send a signal", name);
-    await this.#send("signal", name, data === undefined ? undefined : jsonText(data), options.id);
+    checkKnownOptions(`send the signal ${name}`, options, ["id"]);
+    await this.#send("signal", name, encodePayload(data), options.id);
   }
 
   /** Says yes to `ctx.approve(name)`. Fails as `signal` does. */
   async approve(name: string, answer: ApprovalAnswer = {}): Promise<void> {
+    checkKnownOptions(`approve ${name}`, answer, answerOptions);
     await this.signal(name, { ...answer, ok: true });
   }
 
   /** Says no to `ctx.approve(name)`. */
   async reject(name: string, answer: ApprovalAnswer = {}): Promise<void> {
+    checkKnownOptions(`reject ${name}`, answer, answerOptions);
     await this.signal(name, { ...answer, ok: false });
   }
 
@@ -184,10 +191,8 @@ export class Run<O = unknown> {
   }
 }
 
-const valueOf = (data: JsonValue): unknown => (data === undefined ? undefined : JSON.parse(data));
-
 function abortedError(run: string, data: JsonValue): AlthingError {
-  const failure = valueOf(data) as Failure | undefined; // written by the run machine
+  const failure = JSON.parse(data ?? "null") as Failure | null; // written by the run machine
   const why = failure?.message ?? "it was aborted";
   return new AlthingError("SAGA_ABORTED", `Cannot complete the run ${run}: ${why}; everything it did was compensated`, {
     details: { run, reason: why, ...(failure?.details === undefined ? {} : { details: failure.details }) },

@@ -7,10 +7,11 @@
 import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Saga } from "../context.ts";
 import type { RunHeader, RunView } from "../journal.ts";
+import { encodePayload, isSamePayload } from "../payload.ts";
 import type { RunServices } from "../run/run-services.ts";
 import { type AnySaga, checkedInput, checkName } from "../saga.ts";
 import { Children } from "./children.ts";
@@ -40,6 +41,8 @@ interface StartAs {
   /** It was made up at random for this run. */
   readonly isNewId?: boolean;
   readonly queue?: string | undefined;
+  /** An existing run must have the same input. Not for children and schedules, whose input may change with a deployment. */
+  readonly comparesInput?: boolean;
 }
 
 export class SagaEngine {
@@ -101,7 +104,8 @@ export class SagaEngine {
     const { schedules = [], keepMs, onEvent } = this.#settings;
     const { calendar } = this.#ports;
     if (calendar === undefined || schedules.length === 0) return [];
-    const start = (saga: AnySaga, input: unknown, options: StartRunOptions) => this.start(saga, input, options);
+    const start = (saga: AnySaga, input: unknown, options: StartRunOptions) =>
+      this.#startChecked(saga, input, options, false);
     this.#schedules = new Schedules(this.#ports, calendar, start, onEvent);
     this.#schedules.check(schedules, keepMs);
     for (const { saga, input } of schedules) this.#json(saga.name, await checkedInput(saga, input));
@@ -110,13 +114,23 @@ export class SagaEngine {
 
   /**
    * Starts a run. It is durable when this resolves, and goes on whatever happens to this process. Fails with AlthingError REQUEST_INVALID for a wrong
-   * input, REQUEST_TOO_LARGE, CONFLICT if a run of another saga has the id, CLOSED.
+   * input, REQUEST_TOO_LARGE, CONFLICT if a run of another saga or with another input has the id, CLOSED.
    */
   async start<I, O>(saga: Saga<I, O>, input: I, options: StartRunOptions = {}): Promise<Run<O>> {
+    checkKnownOptions("start a run", options, ["id", "queue"]);
+    return await this.#startChecked(saga, input, options, true);
+  }
+
+  async #startChecked<I, O>(
+    saga: Saga<I, O>,
+    input: I,
+    options: StartRunOptions,
+    comparesInput: boolean,
+  ): Promise<Run<O>> {
     const { id = this.#newRunId(), queue } = options;
     checkName("start a run", id);
     if (queue !== undefined) checkName("start a run", queue);
-    return await this.#start(saga, input, { id, isNewId: options.id === undefined, queue });
+    return await this.#start(saga, input, { id, isNewId: options.id === undefined, queue, comparesInput });
   }
 
   /** It begins with the time, so the rows of new runs lie side by side: a database finds and stores those faster, and lists begin with the oldest run. */
@@ -125,7 +139,11 @@ export class SagaEngine {
     return Math.floor(clock.wallMs()).toString(16).padStart(11, "0") + hexOf(random.bytes(8));
   }
 
-  async #start<I, O>(saga: Saga<I, O>, input: I, { id, isNewId = false, queue }: StartAs): Promise<Run<O>> {
+  async #start<I, O>(
+    saga: Saga<I, O>,
+    input: I,
+    { id, isNewId = false, queue, comparesInput = false }: StartAs,
+  ): Promise<Run<O>> {
     const header: RunHeader = {
       id,
       saga: saga.name,
@@ -141,15 +159,12 @@ export class SagaEngine {
       return new Run<O>(id, this.#access, isHere ? this.#results.of(id) : undefined);
     }
     const run = new Run<O>(id, this.#access);
-    const { saga: other } = await run.look();
-    if (other === saga.name) return run;
-    throw new AlthingError(
-      "CONFLICT",
-      `Cannot start the saga ${saga.name}: the id ${id} belongs to a run of ${other}`,
-      {
-        details: { run: id },
-      },
-    );
+    const other = await run.look();
+    const isSameSaga = other.saga === saga.name;
+    if (isSameSaga && (!comparesInput || isSamePayload(other.input, header.input))) return run;
+    const what = isSameSaga ? "with another input" : `of ${other.saga}`;
+    const why = `the id ${id} belongs to a run ${what}; nothing was started; use another id, or engine.run(id) for that run`;
+    throw new AlthingError("CONFLICT", `Cannot start the saga ${saga.name}: ${why}`, { details: { run: id } });
   }
 
   /** A run by its id, also one that another process has started. */
@@ -162,6 +177,7 @@ export class SagaEngine {
    * the other one is under way, or the id is taken.
    */
   async fork(from: string, options: ForkOptions = {}): Promise<Run> {
+    checkKnownOptions("fork a run", options, ["before", "id"]);
     const { id = this.#newRunId() } = options;
     checkName("fork a run", id);
     const { journal, clock } = this.#ports;
@@ -172,8 +188,13 @@ export class SagaEngine {
 
   /** Runs in the order of their ids, from after `from`. Inputs and results that are long may be missing: `run(id).look()` has them. */
   async list(options: { readonly from?: string; readonly limit?: number } = {}): Promise<readonly RunView[]> {
+    checkKnownOptions("list runs", options, ["from", "limit"]);
+    const { limit = 100 } = options;
+    if (!Number.isInteger(limit) || limit < 1) {
+      throw new AlthingError("REQUEST_INVALID", "Cannot list runs: limit must be an integer from 1");
+    }
     const { journal } = this.#ports;
-    return await asShown(journal, await journal.list({ limit: 100, ...options }));
+    return await asShown(journal, await journal.list({ ...options, limit }));
   }
 
   /** Attempts under way are aborted, and other processes go on with the runs at once. */
@@ -297,10 +318,9 @@ export class SagaEngine {
   }
 
   #json(saga: string, input: unknown): string | undefined {
-    if (input === undefined) return undefined;
-    let text: string;
+    let text: string | undefined;
     try {
-      text = jsonText(input as JsonCompatible); // what it is instead, it says
+      text = encodePayload(input);
     } catch (cause) {
       const why = cause instanceof Error ? cause.message : "it is no JSON";
       throw new AlthingError("REQUEST_INVALID", `Cannot start the saga ${saga}: its input cannot be stored: ${why}`, {
@@ -308,7 +328,7 @@ export class SagaEngine {
       });
     }
     const { payloadMax } = this.#ports.journal;
-    if (text.length <= payloadMax) return text;
+    if (text === undefined || text.length <= payloadMax) return text;
     throw new AlthingError(
       "REQUEST_TOO_LARGE",
       `Cannot start the saga ${saga}: its input has ${text.length} characters, and at most ${payloadMax} are allowed`,

@@ -8,9 +8,10 @@
  * D3. A run that cannot be started, whoever tries it, is reported and left out. Only failures that pass are tried again.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Calendar } from "../../ports/calendar.ts";
 import type { Timer } from "../../ports/clock.ts";
-import type { AnySaga } from "../saga.ts";
+import { type AnySaga, checkName } from "../saga.ts";
 import { isHopeless } from "./children.ts";
 import {
   type EnginePorts,
@@ -43,7 +44,14 @@ export class Schedules {
 
   /** Fails with AlthingError REQUEST_INVALID for a wrong pattern, or if runs are not kept for long enough. */
   check(schedules: readonly Schedule[], keepMs: number): void {
-    for (const { id, missedMs = MISSED_MS } of schedules) {
+    const ids = new Set<string>();
+    for (const schedule of schedules) {
+      const { id, queue, missedMs = MISSED_MS } = schedule;
+      const doing = `use the schedule ${id}`;
+      checkKnownOptions(doing, schedule, ["id", "cron", "timeZone", "saga", "input", "queue", "missedMs"]);
+      if (queue !== undefined) checkName(doing, queue);
+      if (ids.has(id)) throw new AlthingError("REQUEST_INVALID", `Cannot ${doing}: another schedule has the same id`);
+      ids.add(id);
       if (missedMs <= keepMs) continue;
       const next = `missedMs is ${missedMs}, so keepMs must not be less`;
       throw new AlthingError(

@@ -413,10 +413,10 @@ function deliverAll(run: LiveRun, messages: readonly InboxMessage[]): void {
   }
 }
 
-function deliver(run: LiveRun, { id, type, name, data }: InboxMessage): void {
+function deliver(run: LiveRun, { id, type, name, data, sentMs }: InboxMessage): void {
   switch (type) {
     case "signal":
-      run.tell({ type: "message", message: { id, name, data } });
+      run.tell({ type: "message", message: { id, name, data, sentMs } });
       return;
     case "cancel":
       run.tell({ type: "cancel", failure: { type: "abort", message: name } });

@@ -2,6 +2,7 @@
  * The barrier in MySQL and MariaDB, over the npm package `mysql2` (`mysql2/promise`).
  * Source  MySQL's reference manual, section 15.2.7 (INSERT IGNORE) and 17.7.5 (deadlocks roll the whole transaction back).
  */
+import { checkKnownOptions } from "../../base/known-options.ts";
 import { type Barrier, type BarrierRows, barrierId, checkedTable, passBarrier } from "./barrier.ts";
 
 /** A connection of `mysql2/promise`, as far as the barrier uses it. */
@@ -37,6 +38,7 @@ export function mysqlBarrier<C extends MysqlConnection>(
   pool: { getConnection(): Promise<C> },
   options: MysqlBarrierOptions = {},
 ): Barrier<C> {
+  checkKnownOptions("create a barrier", options, ["table"]);
   const table = checkedTable(options.table ?? "saga_barrier");
   return {
     pass: async ({ run, branch, op }, work) => {

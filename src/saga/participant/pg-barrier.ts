@@ -2,6 +2,7 @@
  * The barrier in PostgreSQL, over the npm package `pg`.
  * Source  PostgreSQL's documentation of INSERT: ON CONFLICT DO NOTHING waits for the transaction that writes the same key.
  */
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { ClientOf, SqlClient, SqlPool } from "../context.ts";
 import { inTransaction } from "../run/sql-transaction.ts";
 import { type Barrier, type BarrierRows, barrierId, checkedTable, passBarrier } from "./barrier.ts";
@@ -27,6 +28,7 @@ export const pgBarrierTable = (table = "saga_barrier"): string => `create table 
 
 /** `pgBarrier(new Pool())`: create its table once with `pgBarrierTable()`. */
 export function pgBarrier<P extends SqlPool>(pool: P, options: PgBarrierOptions = {}): Barrier<ClientOf<P>> {
+  checkKnownOptions("create a barrier", options, ["table"]);
   const table = checkedTable(options.table ?? "saga_barrier");
   return {
     pass: async ({ run, branch, op }, work) => {

@@ -8,6 +8,7 @@
  */
 
 import { AlthingError } from "../../base/errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
 import { Prng } from "../../base/prng.ts";
 import type { Database } from "../../database/database.ts";
 import { type JsonCompatible, jsonValues } from "../../database/value-codec.ts";
@@ -21,6 +22,7 @@ import { Participants } from "../http/participants.ts";
 import type { Journal, RunView } from "../journal.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import { MemoryJournal } from "../journals/memory-journal.ts";
+import { decodePayload } from "../payload.ts";
 import { VirtualClock } from "./virtual-clock.ts";
 
 export interface RehearsalOptions<O> {
@@ -61,6 +63,8 @@ export interface RealTime {
   newDatabase(): Database;
   /** Resolves when input, output and promises had their turn. */
   turn(): Promise<void>;
+  /** As `Clock.afterMicrotasks`. */
+  readonly afterMicrotasks: (callback: () => void) => void;
   nowMs(): number;
 }
 
@@ -79,6 +83,7 @@ export async function rehearse<I, O>(
   options: RehearsalOptions<O>,
   real: RealTime,
 ): Promise<Rehearsal<O>> {
+  checkKnownOptions("rehearse a saga", options, ["crash", "replay", "services", "db", "meanwhile"]);
   return await new Stage(saga, options, real).play(input);
 }
 
@@ -86,7 +91,7 @@ class Stage<I, O> {
   readonly #saga: Saga<I, O>;
   readonly #options: RehearsalOptions<O>;
   readonly #real: RealTime;
-  readonly #clock = new VirtualClock();
+  readonly #clock: VirtualClock;
   readonly #journal = new MemoryJournal();
   readonly #random = randomFrom(new Prng(1));
   readonly #db: Database;
@@ -101,6 +106,7 @@ class Stage<I, O> {
     this.#saga = saga;
     this.#options = options;
     this.#real = real;
+    this.#clock = new VirtualClock(real.afterMicrotasks);
     this.#db = options.db ?? real.newDatabase();
     const ports = { journal: this.#sending(), clock: this.#clock, random: this.#random };
     this.#audience = new SagaEngine(ports, { sagas: [], runsMax: 1, keepMs: YEAR_MS, onEvent: () => undefined });
@@ -119,7 +125,7 @@ class Stage<I, O> {
     const { status, data, note } = view;
     return {
       status: status === "completed" || status === "aborted" ? status : "parked",
-      output: status === "completed" && data !== undefined ? (JSON.parse(data) as O) : undefined, // its function returned it
+      output: status === "completed" ? decodePayload<O>(data) : undefined,
       reason: status === "completed" ? undefined : note,
       entries: (await this.#journal.entries(run.id)).flatMap(decodeEntries),
       tookMs: this.#clock.monotonicMs(),

@@ -9,6 +9,7 @@ import type { Random } from "../../ports/random.ts";
 import type { Entry, JsonValue } from "../entry.ts";
 import { LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
 import type { AnySaga } from "../saga.ts";
+import type { RealTime } from "./rehearse.ts";
 
 /** A line of `althing saga export`. */
 export interface ExportedRun {
@@ -34,21 +35,22 @@ const TURNS = 10;
 export async function replayRun(
   sagas: readonly AnySaga[],
   exported: ExportedRun,
-  turn: () => Promise<void>,
+  { turn, afterMicrotasks }: Pick<RealTime, "turn" | "afterMicrotasks">,
 ): Promise<ReplayedRun> {
   const { run: id, version, input, seed, createdMs } = exported;
   const found = { run: id, saga: exported.saga };
   const saga = sagas.find((one) => one.name === exported.saga && one.version === version);
   if (saga === undefined) return { ...found, difference: `there is no saga ${exported.saga} with version ${version}` };
-  const host = new ReplayHost(createdMs);
+  const host = new ReplayHost(createdMs, afterMicrotasks);
   const entries = exported.entries.filter(({ type }) => type !== "ended" && type !== "parked");
   const run = new LiveRun(host, { id, saga: { ...saga, deadlineMs: undefined }, input, seed, createdMs, entries });
   run.begin();
-  for (let recorded = -1, turns = 0; turns < TURNS || recorded !== run.recorded; turns++) {
-    recorded = run.recorded;
-    await turn();
-  }
-  run.tell({ type: "quiet" });
+  do {
+    for (let recorded = -1, turns = 0; turns < TURNS || recorded !== run.recorded; turns++) {
+      recorded = run.recorded;
+      await turn();
+    }
+  } while (run.stalled());
   run.drop();
   return { ...found, difference: host.difference };
 }
@@ -61,12 +63,13 @@ class ReplayHost implements RunHost {
   readonly random: Random = { unit: () => 0, below: () => 0, bytes: (length) => new Uint8Array(length) };
   difference: string | undefined;
 
-  constructor(nowMs: number) {
+  constructor(nowMs: number, afterMicrotasks: RealTime["afterMicrotasks"]) {
     this.clock = {
       sliceUnits: 1,
       monotonicMs: () => 0,
       wallMs: () => nowMs,
       timer: () => ({ cancel: () => undefined }),
+      afterMicrotasks,
       afterTurn: () => undefined,
       laterTurn: () => undefined,
     };

@@ -18,6 +18,11 @@ export class VirtualClock implements Clock {
   readonly #timers = new Heap<Entry>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.number < b.number));
   #nowMs = 0;
   #count = 0;
+  readonly afterMicrotasks: (callback: () => void) => void;
+
+  constructor(afterMicrotasks: (callback: () => void) => void) {
+    this.afterMicrotasks = afterMicrotasks;
+  }
 
   monotonicMs(): number {
     return this.#nowMs;

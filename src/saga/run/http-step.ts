@@ -1,4 +1,5 @@
 /** `ctx.http`: how a step and its compensation become requests. What the answers mean: `http/branch-protocol.ts`. */
+import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Attempt, HttpOptions, Undo } from "../context.ts";
 import type { BranchOp } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
@@ -21,6 +22,7 @@ export function httpStep<T, I>(
   const request: ServiceRequest = { url, method, headers, body, timeoutMs };
   const undoing = async (attempt: Attempt, known: Undo<T, I>, path: string): Promise<unknown> => {
     const chosen = typeof compensate === "function" ? compensate(known) : { url: compensate ?? url, body };
+    checkKnownOptions(`compensate the step ${path}`, chosen, ["url", "body"]);
     undo ??= serviceOf({ branch: path, op: "compensate" }, { ...request, method: "POST", body: undefined, ...chosen });
     return await undo(attempt);
   };

@@ -1,7 +1,7 @@
 /**
  * A run in this process: the program with its promises, around the run machine.
  * Owns    attempts with their timeouts, timers, and the carrying out of effects in their order.
- * Leaves  every decision to `run-machine.ts`, and durability to `RunHost`.
+ * Leaves  every decision to `run-machine.ts`, the order of outcomes to `settlements.ts`, and durability to `RunHost`.
  *
  * L1. An entry becomes text before the program gets the answer that stands in it. So a program that changes an object changes no journal.
  * L2. User code runs in a later microtask, never in the middle of an event.
@@ -9,7 +9,7 @@
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
-import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
+import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Attempt } from "../context.ts";
@@ -18,6 +18,7 @@ import { errorOf, type Failure, failureOfAttempt, failureOfProgram, Mistake } fr
 import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
 import { randomPartOf } from "../journal.ts";
+import { decodePayload, encodePayload } from "../payload.ts";
 import type { AnySaga } from "../saga.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
 import { quote } from "./divergence.ts";
@@ -27,6 +28,7 @@ import { isLock, type ProgramHost, Scope, type StepWork } from "./program.ts";
 import type { Call, Message, RunEffect, RunEvent, RunStatus, StatusChange } from "./run-events.ts";
 import { RunMachine } from "./run-machine.ts";
 import type { RunServices } from "./run-services.ts";
+import { type Settle, Settlements } from "./settlements.ts";
 
 /** What one event adds to the journal. It is written together or not at all. */
 export interface RunChange {
@@ -71,8 +73,10 @@ export interface RunStart {
 }
 
 interface PendingCall {
-  readonly settle: (outcome: Outcome) => void;
+  readonly settle: Settle;
   readonly work: StepWork | undefined;
+  /** The caller waits synchronously, as for `ctx.now()`. */
+  readonly isImmediate?: boolean;
 }
 
 interface Running {
@@ -87,12 +91,14 @@ const QUIET_MS_WHILE_BUSY = 15_000;
 export class LiveRun implements ProgramHost {
   readonly run: string;
   readonly seed: string;
+  readonly instance: string;
   /** The program has come past its pivot. A replay begins before it again. */
   hasPivoted = false;
   readonly #host: RunHost;
   readonly #start: RunStart;
   readonly #beginning: Beginning;
   readonly #machine: RunMachine;
+  readonly #settlements: Settlements;
   readonly #calls = new Map<string, PendingCall>();
   readonly #attempts = new Map<string, Running>();
   readonly #timers = new Set<Timer>();
@@ -110,6 +116,7 @@ export class LiveRun implements ProgramHost {
     this.#start = start;
     this.run = start.id;
     this.seed = randomPartOf(start.seed);
+    this.instance = start.seed;
     this.#beginning = beginningOf(start.entries ?? [], start.input);
     const { entries, before, received } = this.#beginning;
     this.#recorded = before + entries.length;
@@ -120,6 +127,7 @@ export class LiveRun implements ProgramHost {
       status: start.status,
       random: () => host.random.unit(),
     });
+    this.#settlements = new Settlements(host.clock, this.#machine.outcomes);
     // It may end before the replay has come to its locks. Those of children are its own.
     this.#hasLocks =
       before > 0 || entries.some((entry) => entry.type === "step" && (entry.isChild ?? isLock(entry.path)));
@@ -182,6 +190,14 @@ export class LiveRun implements ProgramHost {
     this.#carryOut(this.#machine.step(event, nowMs), Math.floor(nowMs));
   }
 
+  /** The replay has made no call for a while. Returns true if it can continue; otherwise the run may be parked. */
+  stalled(): boolean {
+    const { isBlocked } = this.#settlements;
+    if (isBlocked) this.#settlements.relax();
+    else this.tell({ type: "quiet" });
+    return isBlocked;
+  }
+
   // For the program
 
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue> {
@@ -212,7 +228,7 @@ export class LiveRun implements ProgramHost {
     const settle = (outcome: Outcome): void => {
       if (outcome.type === "done") data = outcome.data;
     };
-    this.#calls.set(path, { settle, work: undefined });
+    this.#calls.set(path, { settle, work: undefined, isImmediate: true });
     this.tell({ type: "call", path, call: { type: "value", data: otherwise } });
     return data ?? otherwise;
   }
@@ -252,11 +268,7 @@ export class LiveRun implements ProgramHost {
   }
 
   async once(path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown> {
-    return await this.#host.once(this.run, path, async (tx) => {
-      const result = await work(tx);
-      this.stored(result); // before the commit
-      return result;
-    });
+    return await this.#host.once(this.run, path, work);
   }
 
   stored(value: unknown): JsonValue {
@@ -273,8 +285,7 @@ export class LiveRun implements ProgramHost {
     const { saga } = this.#start;
     const { input } = this.#beginning;
     try {
-      const given: unknown = input === undefined ? undefined : JSON.parse(input);
-      const output = await saga.run(new Scope(this, this.prefix), given);
+      const output = await saga.run(new Scope(this, this.prefix), decodePayload(input));
       const data = this.#json("the result of the saga", output);
       this.tell({ type: "returned", data });
     } catch (error) {
@@ -331,10 +342,11 @@ export class LiveRun implements ProgramHost {
         return;
       }
       case "turn":
-        this.#timer(0, () => this.tell({ type: "turn" }));
+        this.#turn();
         return;
       case "settle":
-        this.#settle(effect.path, effect.outcome);
+      case "reject":
+        this.#settle(effect);
         return;
       case "again":
         this.#begin(effect);
@@ -357,17 +369,24 @@ export class LiveRun implements ProgramHost {
     if (cancelled !== undefined) next.tell({ type: "cancel", failure: cancelled });
   }
 
-  #settle(path: string, outcome: Outcome): void {
+  /** S8: the program has reacted to all earlier outcomes before the next signal is received. */
+  #turn(): void {
+    this.#timer(0, () => (this.#settlements.isIdle ? this.tell({ type: "turn" }) : this.#turn()));
+  }
+
+  #settle({ type, path, outcome }: Extract<RunEffect, { readonly type: "settle" | "reject" }>): void {
     const call = this.#calls.get(path);
-    if (call?.work?.compensate === undefined) this.#calls.delete(path);
-    call?.settle(outcome);
+    if (call === undefined) return;
+    if (call.work?.compensate === undefined) this.#calls.delete(path);
+    if (call.isImmediate === true) call.settle(outcome);
+    else if (type === "reject") this.#settlements.addRejection(outcome, call.settle);
+    else this.#settlements.add(path, outcome, call.settle);
   }
 
   #undo({ path, number, data, reason }: Extract<RunEffect, { readonly type: "undo" }>): void {
     void this.#attempt(path, `${this.run}/${path}/undo`, number, (attempt, { compensate }) => {
       const { input } = this.#beginning;
-      const output: unknown = data === undefined ? undefined : JSON.parse(data);
-      return compensate?.(attempt, { input: input === undefined ? undefined : JSON.parse(input), output, reason });
+      return compensate?.(attempt, { input: decodePayload(input), output: decodePayload(data), reason });
     });
   }
 
@@ -425,16 +444,15 @@ export class LiveRun implements ProgramHost {
   }
 
   #json(what: string, value: unknown): JsonValue {
-    if (value === undefined) return undefined;
-    let text: string;
+    let text: JsonValue;
     try {
-      text = jsonText(value as JsonCompatible); // what it is instead, it says
+      text = encodePayload(value);
     } catch (error) {
-      const next = "return plain JSON values, or nothing";
+      const next = "return plain data, or nothing";
       throw new Mistake(`${what} cannot be stored: ${error instanceof Error ? error.message : "no JSON"}; ${next}`);
     }
     const { payloadMax } = this.#host;
-    if (text.length <= payloadMax) return text;
+    if (text === undefined || text.length <= payloadMax) return text;
     const next = "store it elsewhere, and return where";
     throw new Mistake(`${what} has ${text.length} characters, and at most ${payloadMax} are allowed; ${next}`);
   }
@@ -452,7 +470,13 @@ export class LiveRun implements ProgramHost {
     this.#quiet?.cancel();
     this.#quiet = undefined;
     if (this.#isDropped || !this.#machine.isReplaying) return;
-    const quietMs = this.#machine.isHeld ? QUIET_MS : QUIET_MS_WHILE_BUSY;
-    this.#quiet = this.#host.clock.timer(quietMs, () => this.tell({ type: "quiet" }));
+    const { clock } = this.#host;
+    const stalled = (): void => {
+      if (this.stalled()) this.#watchReplay();
+    };
+    this.#quiet = clock.timer(QUIET_MS, () => {
+      if (this.#machine.isHeld || this.#settlements.isBlocked) stalled();
+      else this.#quiet = clock.timer(QUIET_MS_WHILE_BUSY - QUIET_MS, stalled);
+    });
   }
 }

@@ -26,6 +26,11 @@ export class Mailbox {
     return this.#messages.some((message) => message.name === name);
   }
 
+  /** Whether a signal that was sent before this wall time is about to be received. */
+  hasEarlier(wallMs: number): boolean {
+    return (this.#messages[this.#next()]?.sentMs ?? wallMs) < wallMs;
+  }
+
   listen(operation: Operation, name: string): void {
     const listeners = this.#listenersOf(name);
     listeners.push(operation);

@@ -220,11 +220,11 @@ describe("step()", () => {
       Promise.all([ctx.step("same", () => did("one", 10)), ctx.step("same", () => did("two", 10))]);
     expect(await told(program)).toMatchObject({ status: "parked", end: expect.stringContaining("ctx.map()") });
   });
-  it("must return JSON, and little of it", async () => {
-    const date: Program = (ctx) => ctx.step("when", () => ({ at: new Date() }));
-    expect(await told(date)).toMatchObject({
+  it("must return plain data, and little of it", async () => {
+    const url: Program = (ctx) => ctx.step("where", () => ({ at: new URL("https://example.org") }));
+    expect(await told(url)).toMatchObject({
       status: "parked",
-      end: expect.stringContaining("an instance of Date (at at)"),
+      end: expect.stringContaining("an instance of URL (at at)"),
     });
     const large: Program = (ctx) => ctx.step("page", () => "x".repeat(2_100_000));
     expect(await told(large)).toMatchObject({ status: "parked", end: expect.stringContaining("at most 2000000") });

@@ -7,15 +7,13 @@
  *
  * P1. Two parallel branches never share a counter, so their paths are the same whichever is faster.
  * P2. Who wins a race is recorded, and a replay waits for the same branch.
- * P3. A replay begins each branch that the journal knows. A failure that came late comes at once in a replay, perhaps before `map` has reached the
- *     items that were done meanwhile, and only their branches know how to undo them.
+ * P3. A replay begins each branch that the journal knows, because only that branch can compensate its steps. If the
+ *     concurrency of a `map` was lowered, an item may fail before the replay has reached the items that were done.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Sha256 } from "../../base/sha256.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
-import type { DatabaseTransaction } from "../../database/database-transaction.ts";
-import type { JsonCompatible } from "../../database/value-codec.ts";
 import type {
   Action,
   Approval,
@@ -32,23 +30,24 @@ import type {
   Saga,
   SagaContext,
   SignalOptions,
-  SqlClient,
   SqlPool,
   SqlStepOptions,
   StepOptions,
+  TxStepOptions,
   Undo,
 } from "../context.ts";
 import type { JsonValue } from "../entry.ts";
 import { Abort, failureOfProgram } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
+import { decodePayload } from "../payload.ts";
 import { type AnySaga, checkName } from "../saga.ts";
 import { patchPath } from "./announcement.ts";
 import { approvalOf } from "./approval.ts";
 import { httpStep } from "./http-step.ts";
 import { retryOf } from "./retry-rule.ts";
 import type { Call, StepRole } from "./run-events.ts";
-import { doOnce, undoOnce } from "./sql-step.ts";
+import { clusterStep, poolStep, type Transaction, type TxHost } from "./tx-step.ts";
 
 /** What this process does in the attempts of a step. */
 export interface StepWork {
@@ -57,8 +56,7 @@ export interface StepWork {
   readonly timeoutMs: number;
 }
 
-export interface ProgramHost {
-  readonly run: string;
+export interface ProgramHost extends TxHost {
   /** Random text of this run: the source of its random numbers. */
   readonly seed: string;
   readonly hasPivoted: boolean;
@@ -67,10 +65,6 @@ export interface ProgramHost {
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue>;
   /** The time, or the recorded one. */
   now(path: string): number;
-  /** Commits what `work` writes, and that it happened, as one transaction. The second time it returns the first result. */
-  once(path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown>;
-  /** The value as the journal will have it. Throws what parks the run if the journal cannot hold it. */
-  stored(value: unknown): JsonValue;
   /** The result of another saga, which is started if it does not run yet. */
   child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
   chosen(path: string): string | undefined;
@@ -95,14 +89,11 @@ const stepOptions = ["retry", "timeoutMs", "compensate"] as const satisfies read
   unknown
 >)[];
 
-type SqlWork<T> = (client: SqlClient) => T | Promise<T>;
-type SqlOptions<T, I> = SqlStepOptions<T, I, SqlClient>;
-
 const isPool = (value: unknown): value is SqlPool => typeof value === "object" && value !== null && "connect" in value;
 
 /** Inside, a compensation also gets the path of its step. */
 interface PathOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
-  readonly compensate?: (attempt: Attempt, undo: Undo<T, I>, path: string) => unknown;
+  readonly compensate?: ((attempt: Attempt, undo: Undo<T, I>, path: string) => unknown) | undefined;
 }
 
 /** Steps of `ctx.lock`. */
@@ -138,11 +129,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
     return this.#step(name, action, options);
   }
 
-  tx<T>(
-    name: string,
-    work: (tx: DatabaseTransaction<JsonCompatible>) => T | Promise<T>,
-    options?: StepOptions<T, I>,
-  ): Promise<T>;
+  tx<T>(name: string, work: (tx: Transaction) => T | Promise<T>, options?: TxStepOptions<T, I>): Promise<T>;
   tx<T, P extends SqlPool>(
     name: string,
     pool: P,
@@ -150,33 +137,20 @@ export class Scope<I = unknown> implements SagaContext<I> {
     options?: SqlStepOptions<T, I, ClientOf<P>>,
   ): Promise<T>;
   tx<T>(name: string, ...given: readonly unknown[]): Promise<T> {
-    const [pool, work, options] = typeof given[0] === "function" ? [undefined, ...given] : given;
-    if (typeof work !== "function" || (pool !== undefined && !isPool(pool))) {
-      const why = "it needs a function, and before it perhaps a Pool of the package pg";
-      return handled(Promise.reject(invalid(`do the step ${name}`, why)));
-    }
-    if (pool !== undefined) return this.#sqlStep(name, pool, work as SqlWork<T>, options as SqlOptions<T, I>);
-    const once = (_: Attempt, path: string): Promise<T> =>
-      this.#host.once(path, work as (tx: DatabaseTransaction<JsonCompatible>) => T) as Promise<T>; // as it was returned
-    return this.#step(name, once, options as StepOptions<T, I> | undefined);
-  }
-
-  #sqlStep<T>(
-    name: string,
-    pool: SqlPool,
-    work: SqlWork<T>,
-    { compensate, ...options }: SqlOptions<T, I> = {},
-  ): Promise<T> {
-    const { run } = this.#host;
-    const action = async ({ signal }: Attempt, path: string): Promise<T> => {
-      const storing = async (client: SqlClient): Promise<JsonValue> => this.#host.stored(await work(client));
-      return valueOf<T>(await doOnce({ pool, run, path }, signal, storing));
-    };
-    if (compensate === undefined) return this.#step(name, action, options);
-    const undo = async (_: Attempt, known: Undo<T, I>, path: string): Promise<void> => {
-      await undoOnce({ pool, run, path }, (client, data) => compensate(client, { ...known, output: valueOf<T>(data) }));
-    };
-    return this.#step(name, action, { ...options, compensate: undo });
+    const [pool, work, options = {}] = typeof given[0] === "function" ? [undefined, ...given] : given;
+    return checked(name, options, stepOptions, () => {
+      if (typeof work !== "function" || (pool !== undefined && !isPool(pool))) {
+        throw invalid(`do the step ${name}`, "it needs a function, and before it perhaps a Pool of the package pg");
+      }
+      // The overloads above tie the types of `work` and `compensate` to the presence of a pool.
+      const { compensate, ...rest } = options as Omit<StepOptions<T, I>, "compensate"> & { compensate?: never };
+      checkCompensation(name, compensate);
+      const step =
+        pool === undefined
+          ? clusterStep<T, I>(this.#host, work as () => T, compensate)
+          : poolStep<T, I>(this.#host, pool, work as () => T, compensate);
+      return this.#step(name, step.action, { ...rest, compensate: step.compensate });
+    });
   }
 
   child<J, O>(
@@ -187,7 +161,8 @@ export class Scope<I = unknown> implements SagaContext<I> {
   ): Promise<O> {
     const wait = ({ signal }: Attempt, path: string): Promise<O> =>
       this.#host.child(path, saga, input, signal) as Promise<O>; // what that saga returned
-    return this.#step(name, wait, { ...options, timeoutMs: SLEEP_MS_MAX }, "child");
+    const begin = (): Promise<O> => this.#step(name, wait, { ...options, timeoutMs: SLEEP_MS_MAX }, "child");
+    return checked(name, options, ["compensate"], begin);
   }
 
   pivot<T>(
@@ -197,6 +172,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
   ): Promise<ForwardContext<T>> {
     const forward = async (): Promise<ForwardContext<T>> => {
       this.#checkIsOutermost(`do the pivot ${name}`); // a branch can lose, and would be undone after it
+      checkKnownOptions(`do the pivot ${name}`, options, ["retry", "timeoutMs"]);
       const output = await this.#step(name, action, options, "pivot");
       const scope: unknown = new Scope<I>(this.#host, `${this.#path("forward")}/`, output);
       return scope as ForwardContext<T>; // it has more methods than this type shows
@@ -205,11 +181,13 @@ export class Scope<I = unknown> implements SagaContext<I> {
   }
 
   http<T>(name: string, url: string, options: HttpOptions<T, I> = {}): Promise<T> {
-    const { method, body, headers, compensate, ...rest } = options;
-    const { timeoutMs = ATTEMPT_TIMEOUT_MS } = rest;
-    const step = httpStep((branch, request) => this.#host.service(branch, request), url, options, timeoutMs);
-    const undo = step.compensate === undefined ? {} : { compensate: step.compensate };
-    return this.#step(name, step.action, { ...rest, ...undo });
+    return checked(name, options, [...stepOptions, "method", "body", "headers"], () => {
+      const { method, body, headers, compensate, ...rest } = options;
+      if (typeof compensate !== "string") checkCompensation(name, compensate);
+      const { timeoutMs = ATTEMPT_TIMEOUT_MS } = rest;
+      const step = httpStep((branch, request) => this.#host.service(branch, request), url, options, timeoutMs);
+      return this.#step(name, step.action, { ...rest, compensate: step.compensate });
+    });
   }
 
   lock(name: string, options: LockOptions = {}): Promise<void> {
@@ -244,7 +222,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       checkKnownOptions(doing, options, ["timeoutMs", "question"]);
       const timeoutMs = timeoutOf(doing, options);
       const { question = "" } = options;
-      return approvalOf(valueOf(await this.#host.call(path, { type: "signal", name, timeoutMs, question })));
+      return approvalOf(decodePayload(await this.#host.call(path, { type: "signal", name, timeoutMs, question })));
     });
   }
 
@@ -263,7 +241,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       const doing = `wait for the signal ${name}`;
       checkKnownOptions(doing, options, ["timeoutMs"]);
       const timeoutMs = timeoutOf(doing, options);
-      return valueOf<T>(await this.#host.call(path, { type: "signal", name, timeoutMs }));
+      return decodePayload<T>(await this.#host.call(path, { type: "signal", name, timeoutMs }));
     });
   }
 
@@ -363,9 +341,13 @@ export class Scope<I = unknown> implements SagaContext<I> {
       if (typeof action !== "function") throw invalid(doing, "its second argument must be a function");
       checkKnownOptions(doing, options, stepOptions);
       const { compensate, timeoutMs = ATTEMPT_TIMEOUT_MS } = options;
+      checkCompensation(name, compensate);
       if (!(timeoutMs > 0)) throw invalid(doing, "timeoutMs must be a number above 0");
       if (compensate !== undefined && this.#host.hasPivoted) {
         throw invalid(doing, "after the pivot nothing is compensated; use the context that pivot() returned");
+      }
+      if (options.retry?.attemptsMax !== undefined && this.#host.hasPivoted) {
+        throw invalid(doing, "after the pivot a step is retried until it succeeds; remove retry.attemptsMax");
       }
       const call: Call = { type: "step", owes: compensate !== undefined, role, retry: retryOf(doing, options) };
       // The journal gives back what the step returned, so the compensation's types are right.
@@ -375,7 +357,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
           compensate === undefined ? undefined : (attempt, undo) => compensate(attempt, undo as Undo<T, I>, path),
         timeoutMs,
       };
-      return valueOf<T>(await this.#host.call(path, call, work));
+      return decodePayload<T>(await this.#host.call(path, call, work));
     });
   }
 
@@ -484,6 +466,22 @@ function handled<T>(work: Promise<T>): Promise<T> {
   return work;
 }
 
+/** Begins a step whose options are rewritten on the way. Invalid options reject the promise, as for any other step. */
+function checked<T>(name: string, options: unknown, known: readonly string[], begin: () => Promise<T>): Promise<T> {
+  try {
+    checkKnownOptions(`do the step ${name}`, options, known);
+    return begin();
+  } catch (error) {
+    return handled(Promise.reject(error instanceof Error ? error : new Error(String(error))));
+  }
+}
+
+/** Otherwise the mistake would show only when the step has to be compensated. */
+function checkCompensation(name: string, compensate: unknown): void {
+  if (compensate === undefined || typeof compensate === "function") return;
+  throw invalid(`do the step ${name}`, "compensate must be a function");
+}
+
 async function endOf(branch: string, work: () => Promise<unknown>): Promise<Ended> {
   try {
     return { branch, isOk: true, value: await work() };
@@ -508,9 +506,6 @@ function timeoutOf(doing: string, { timeoutMs }: SignalOptions): number | undefi
 }
 
 const isBug = (error: unknown): boolean => failureOfProgram(error).type === "bug";
-
-/** The type is the caller's claim: it is what its own step returned, as JSON. */
-const valueOf = <T>(data: JsonValue): T => (data === undefined ? undefined : JSON.parse(data)) as T;
 
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 

@@ -42,6 +42,8 @@ export interface Message {
   readonly id: string;
   readonly name: string;
   readonly data: JsonValue;
+  /** The sender's wall time. */
+  readonly sentMs: number;
 }
 
 export type RunEvent =
@@ -94,8 +96,8 @@ export type RunEffect =
   | { readonly type: "timer"; readonly path: string; readonly timer: number; readonly delayMs: number }
   /** Tell `turn` when the program has done all that it can do without waiting. */
   | { readonly type: "turn" }
-  /** The program's call gets its answer. */
-  | { readonly type: "settle"; readonly path: string; readonly outcome: Outcome }
+  /** The program's call gets its outcome. `reject`: the call was made in a cancelled branch, and has no entry. */
+  | { readonly type: "settle" | "reject"; readonly path: string; readonly outcome: Outcome }
   /** This message was received before: take it out of the inbox. */
   | { readonly type: "drop"; readonly message: string }
   /** The program begins anew, in a machine of its own, with what has come and was not received yet. */

@@ -6,6 +6,7 @@
 import type { Entry } from "../entry.ts";
 import { quote } from "./divergence.ts";
 import type { Outcome } from "./outcome.ts";
+import { RecordedOutcomes } from "./recorded-outcomes.ts";
 import type { RunEffect, RunStatus } from "./run-events.ts";
 import { type Operation, RunRecord } from "./run-record.ts";
 
@@ -14,6 +15,8 @@ const STUCK_AFTER = 10;
 
 export class RunLedger {
   readonly record: RunRecord;
+  /** What earlier executions delivered to the program, by path and in their order. */
+  readonly outcomes: Map<string, Outcome>;
   status: RunStatus = "running";
   /** Entries of the run so far, those before its last checkpoint included. */
   recorded: number;
@@ -27,7 +30,12 @@ export class RunLedger {
   /** `status`: what the journal says of a run that another process has left. */
   constructor(entries: readonly Entry[], before: number, received: readonly string[], status: RunStatus | undefined) {
     this.record = new RunRecord(received);
-    for (const entry of entries) this.#apply(entry);
+    const outcomes = new RecordedOutcomes();
+    for (const entry of entries) {
+      this.#apply(entry);
+      outcomes.note(entry, this.record);
+    }
+    this.outcomes = outcomes.byPath;
     this.recorded = before + entries.length;
     this.durable = this.recorded;
     this.status = status ?? this.#phase;

@@ -33,7 +33,7 @@ import type { Operation, RunRecord } from "./run-record.ts";
 
 /** Calls in a row that are answered with "cancelled". A loop that catches this error and asks again would never let its process do anything else. */
 const REFUSALS_MAX = 1_000;
-/** A wait whose signal has come does not time out: it looks again after this time. */
+/** A timer does not overtake a signal that arrived in time: it is checked again after this delay. */
 const SIGNAL_PAUSE_MS = 10;
 /** Ids of signals that a checkpoint remembers, so that they are not received again. */
 const RECEIVED_MAX = 1_000;
@@ -55,6 +55,8 @@ export class RunMachine {
   /** Choices whose losers are not undone yet. */
   readonly #choices = new Set<Operation>();
   readonly #mailbox = new Mailbox();
+  /** Timers that expired while no process executed the run. They fire after the replay, the earliest one first. */
+  readonly #overdue: Operation[] = [];
   #cancelled: Failure | undefined;
   #ending: Ending | undefined;
   #isParked = false;
@@ -88,6 +90,11 @@ export class RunMachine {
   /** Whether the program waits for something that it can only get after the replay. */
   get isHeld(): boolean {
     return this.#held.length > 0 || this.#ending !== undefined;
+  }
+
+  /** As `RunLedger.outcomes`. Valid until the first event. */
+  get outcomes(): ReadonlyMap<string, Outcome> {
+    return this.#ledger.outcomes;
   }
 
   get record(): Pick<RunRecord, "chosen"> {
@@ -166,7 +173,7 @@ export class RunMachine {
 
   #refuse(path: string, call: Call): void {
     if (call.type !== "value" && ++this.#refusals > REFUSALS_MAX) return;
-    this.#ledger.tell({ type: "settle", path, outcome: outcomeWhenClosed(path, call) });
+    this.#ledger.tell({ type: "reject", path, outcome: outcomeWhenClosed(path, call) });
   }
 
   #callAgain(operation: Operation, call: Call): void {
@@ -178,7 +185,9 @@ export class RunMachine {
     }
     operation.call = call;
     this.#uncalled.delete(path);
-    if (type === "choice" && this.#record.unwinding === undefined) this.#choices.add(operation);
+    const isUnsettled = type === "choice" && !this.#ledger.outcomes.has(path);
+    this.#ledger.outcomes.delete(path);
+    if (isUnsettled && this.#record.unwinding === undefined) this.#choices.add(operation);
     else if (operation.outcome !== undefined)
       this.#ledger.settle(operation, operation.outcome); // S2
     else if (this.#isClosed(path)) this.#stop(operation);
@@ -201,17 +210,21 @@ export class RunMachine {
   /** Goes on with an operation that has no outcome: a new one, or one that another process has left. */
   #resume(operation: Operation, call: Call): void {
     const leftMs = operation.dueMs === undefined ? undefined : Math.max(0, operation.dueMs - this.#ledger.nowMs);
+    const expire = (forMs: number): void => {
+      if (leftMs === 0 && operation.mayHaveBegun) this.#overdue.push(operation);
+      else this.#ledger.wait(operation, Math.min(leftMs ?? 0, forMs)); // a wall clock that was set back makes it no longer
+    };
     switch (call.type) {
       case "step":
         if (leftMs === undefined) this.#enqueue(operation);
         else this.#ledger.wait(operation, Math.min(leftMs, call.retry.pauseMsMax));
         return;
       case "sleep":
-        this.#ledger.wait(operation, Math.min(leftMs ?? 0, call.forMs)); // a wall clock that was set back makes it no longer
+        expire(call.forMs);
         return;
       case "signal":
         this.#mailbox.listen(operation, call.name);
-        if (call.timeoutMs !== undefined) this.#ledger.wait(operation, Math.min(leftMs ?? 0, call.timeoutMs));
+        if (call.timeoutMs !== undefined) expire(call.timeoutMs);
         return;
       case "value":
       case "choice":
@@ -303,7 +316,8 @@ export class RunMachine {
       this.#enqueue(operation);
       return;
     }
-    if (operation.call?.type === "signal" && this.#mailbox.has(operation.call.name)) {
+    const { call, dueMs = 0 } = operation;
+    if ((call?.type === "signal" && this.#mailbox.has(call.name)) || this.#mailbox.hasEarlier(dueMs)) {
       this.#ledger.wait(operation, SIGNAL_PAUSE_MS);
       return;
     }
@@ -416,6 +430,7 @@ export class RunMachine {
       return;
     }
     this.#choices.delete(choice);
+    this.#ledger.write({ type: "done", path }); // its position among the other outcomes
     this.#ledger.settle(choice, { type: "done", data: undefined });
   }
 
@@ -470,6 +485,7 @@ export class RunMachine {
     if (this.#uncalled.size === 0) {
       const held = this.#held;
       this.#held = [];
+      if (this.#overdue.length > 0) this.#expireOverdue();
       for (const { path, call } of held) this.#call(path, call);
     }
     const wish = this.#record.unwinding === undefined ? this.#wish() : undefined;
@@ -482,6 +498,11 @@ export class RunMachine {
     else if (this.#ending !== undefined && this.#ending.type !== "failed" && this.#uncalled.size === 0) {
       this.#complete(this.#ending);
     }
+  }
+
+  #expireOverdue(): void {
+    const overdue = this.#overdue.splice(0).filter(({ outcome }) => outcome === undefined);
+    for (const operation of overdue.sort((a, b) => (a.dueMs ?? 0) - (b.dueMs ?? 0))) this.#ledger.wait(operation, 0);
   }
 
   /** Why the run is to be undone now; undefined: it is not. */

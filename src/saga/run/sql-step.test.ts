@@ -9,7 +9,7 @@ whenInstalled(postgresFolder !== undefined, "a step in PostgreSQL (PostgreSQL, D
   describe("a step in PostgreSQL", () => {
     let pool: Pool;
     const { signal } = new AbortController();
-    const step = (path: string): SqlStep => ({ pool, run: "r", path });
+    const step = (path: string): SqlStep => ({ pool, run: "r", instance: "1", path });
     const add = async (client: SqlClient, what: string): Promise<string> => {
       await client.query("insert into sold values ($1)", [what]);
       return JSON.stringify(what);

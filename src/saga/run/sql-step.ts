@@ -16,8 +16,8 @@ import { inTransaction } from "./sql-transaction.ts";
 
 /** The journal in PostgreSQL makes it too, and deletes its rows with their runs. */
 export const stepTable = `create table if not exists althing_saga.step (
-  run text collate "C", path text collate "C", result text, is_undone boolean not null default false,
-  at timestamptz not null default now(), primary key (run, path)
+  run text collate "C", instance text collate "C", path text collate "C", result text,
+  is_undone boolean not null default false, at timestamptz not null default now(), primary key (run, instance, path)
 )`;
 
 /** An arbitrary number: two processes cannot create one schema at the same time. */
@@ -26,55 +26,61 @@ const LOCK = 7_400_014;
 export interface SqlStep {
   readonly pool: SqlPool;
   readonly run: string;
+  /** Rows may outlive their run, and a later run may have the same id. It has another instance. */
+  readonly instance: string;
   readonly path: string;
 }
 
+const ROW = "run = $1 and instance = $2 and path = $3";
+
 /** `work` resolves with the JSON of its result. */
 export async function doOnce(
-  { pool, run, path }: SqlStep,
+  { pool, run, instance, path }: SqlStep,
   signal: AbortSignal,
   work: (client: SqlClient) => Promise<JsonValue>,
 ): Promise<JsonValue> {
+  const key = [run, instance, path];
   return await inStepTransaction(pool, async (client) => {
-    const begun = "insert into althing_saga.step (run, path) values ($1, $2) on conflict do nothing returning 1";
-    const { rows } = await client.query(begun, [run, path]);
+    const begun =
+      "insert into althing_saga.step (run, instance, path) values ($1, $2, $3) on conflict do nothing returning 1";
+    const { rows } = await client.query(begun, key);
     if (rows.length === 0) {
-      const { result, isUndone } = await resultOf(client, run, path);
+      const { result, isUndone } = await resultOf(client, key);
       if (!isUndone) return result; // Q1
       throw new AlthingError("SESSION_EXPIRED", `Cannot do the step ${path}: another process has undone it`);
     }
     const result = await work(client);
     signal.throwIfAborted(); // another attempt waits for this one
-    const done = "update althing_saga.step set result = $3 where run = $1 and path = $2";
-    await client.query(done, [run, path, result ?? null]);
+    const done = `update althing_saga.step set result = $4 where ${ROW}`;
+    await client.query(done, [...key, result ?? null]);
     return result;
   });
 }
 
 /** Calls `undo` with the result of the work, if it has happened and is not undone yet. */
 export async function undoOnce(
-  { pool, run, path }: SqlStep,
+  { pool, run, instance, path }: SqlStep,
   undo: (client: SqlClient, result: JsonValue) => unknown,
 ): Promise<void> {
+  const key = [run, instance, path];
   await inStepTransaction(pool, async (client) => {
     const begun =
-      "insert into althing_saga.step (run, path, is_undone) values ($1, $2, true) on conflict do nothing returning 1";
-    const { rows } = await client.query(begun, [run, path]);
+      "insert into althing_saga.step (run, instance, path, is_undone) values ($1, $2, $3, true) on conflict do nothing returning 1";
+    const { rows } = await client.query(begun, key);
     if (rows.length > 0) return; // Q2: it never happened, and never will
-    const { result, isUndone } = await resultOf(client, run, path);
+    const { result, isUndone } = await resultOf(client, key);
     if (isUndone) return;
     await undo(client, result);
-    await client.query("update althing_saga.step set is_undone = true where run = $1 and path = $2", [run, path]);
+    await client.query(`update althing_saga.step set is_undone = true where ${ROW}`, key);
   });
 }
 
 async function resultOf(
   client: SqlClient,
-  run: string,
-  path: string,
+  key: string[],
 ): Promise<{ readonly result: JsonValue; readonly isUndone: boolean }> {
-  const found = "select result, is_undone from althing_saga.step where run = $1 and path = $2 for update";
-  const { rows } = await client.query(found, [run, path]);
+  const found = `select result, is_undone from althing_saga.step where ${ROW} for update`;
+  const { rows } = await client.query(found, key);
   const [row] = rows as readonly { readonly result: string | null; readonly is_undone: boolean }[]; // our own table
   if (row === undefined) throw new Error("the row of the step was deleted meanwhile");
   return { result: row.result ?? undefined, isUndone: row.is_undone };
@@ -85,8 +91,11 @@ const prepared = new WeakSet<SqlPool>();
 
 async function prepare(pool: SqlPool, client: SqlClient): Promise<void> {
   if (prepared.has(pool)) return;
-  const { rows } = await client.query("select 1 where to_regclass('althing_saga.step') is not null");
-  if (rows.length === 0) {
+  try {
+    await client.query("select instance from althing_saga.step where false");
+  } catch (error) {
+    const { code } = error as { readonly code?: unknown };
+    if (code !== "42P01" && code !== "3F000") throw error; // no table, no schema
     const steps = [`select pg_advisory_xact_lock(${LOCK})`, "create schema if not exists althing_saga", stepTable];
     await client.query(`begin; ${steps.join("; ")}; commit`);
   }

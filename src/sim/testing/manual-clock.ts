@@ -44,6 +44,10 @@ export class ManualClock implements Clock {
     });
   }
 
+  afterMicrotasks(callback: () => void): void {
+    queueMicrotask(() => process.nextTick(callback));
+  }
+
   laterTurn(callback: () => void): void {
     queueMicrotask(callback);
   }

@@ -3,7 +3,7 @@
  * from one seed.
  */
 import { Prng } from "../../../src/base/prng.ts";
-import type { Clock, Timer } from "../../../src/ports/clock.ts";
+import { afterMicrotasks, type Clock, type Timer } from "../../../src/ports/clock.ts";
 import type { Processes } from "../../../src/ports/processes.ts";
 import type { EngineSettings } from "../../../src/saga/engine/engine-options.ts";
 import type { SagaEngine } from "../../../src/saga/engine/saga-engine.ts";
@@ -171,6 +171,10 @@ class ProcessClock implements Clock {
 
   afterTurn(callback: () => void): void {
     this.#inner.afterTurn(() => this.#whenAwake(callback));
+  }
+
+  afterMicrotasks(callback: () => void): void {
+    afterMicrotasks(this.#inner, () => this.#whenAwake(callback));
   }
 
   laterTurn(callback: () => void): void {

@@ -12,24 +12,61 @@ import { hasEnded } from "../../../src/saga/journals/journal-rules.ts";
 import { replayRun } from "../../../src/saga/rehearsal/replay.ts";
 import { type AnySaga, saga } from "../../../src/saga/saga.ts";
 import type { JournalKind } from "../../../src/saga/testing/saga-rig.ts";
+import { ManualClock, settle } from "../../../src/sim/testing/manual-clock.ts";
 import { type Fault, SagaProcesses, type ServicesOf } from "./saga-processes.ts";
 import { demand } from "./saga-stories.ts";
 
 const leaves = ["step", "step", "step", "step", "step", "sleep", "refused", "abort"] as const;
+/** The combinators of `Promise`. Their losers continue, and share the context of the winner. */
+const natives = ["Promise.race", "Promise.any", "Promise.all", "Promise.allSettled"] as const;
 const groups = ["sequence", "sequence", "all", "map", "map", "race", "any", "scope", "catch", "child"] as const;
 
 interface Part {
-  readonly type: (typeof leaves)[number] | (typeof groups)[number];
+  readonly type: (typeof leaves)[number] | (typeof groups)[number] | (typeof natives)[number] | "signal";
   readonly name: string;
   readonly ms: number;
+  /** Microtasks between the end of the part and its caller, as in nested async helpers. */
+  readonly hops: number;
   readonly parts: readonly Part[];
 }
 
 function partOf(prng: Prng, name: string, depth: number): Part {
   const ms = prng.pick([0, 5, 30, 200]);
-  if (depth === 0 || prng.chance(0.2)) return { type: prng.pick(leaves), name, ms, parts: [] };
+  if (depth === 0 || prng.chance(0.2)) return { type: prng.pick(leaves), name, ms, hops: 0, parts: [] };
   const parts = Array.from({ length: 2 + prng.below(3) }, (_, index) => partOf(prng, `${name}${index}`, depth - 1));
-  return { type: prng.pick(groups), name, ms, parts };
+  return { type: prng.pick(groups), name, ms, hops: 0, parts };
+}
+
+/** Replaces some parts by signals and combinators, and adds microtasks. */
+function withPromises(prng: Prng, part: Part): Part {
+  const parts = part.parts.map((inner) => withPromises(prng, inner));
+  const other = parts.length === 0 ? "signal" : prng.pick(natives);
+  const type = prng.chance(parts.length === 0 ? 0.15 : 0.5) ? other : part.type;
+  return { ...part, type, hops: prng.pick([0, 0, 1, 3, 20]), parts };
+}
+
+const signalsOf = ({ type, name, parts }: Part): readonly string[] =>
+  type === "signal" ? [name] : parts.flatMap(signalsOf);
+
+/**
+ * The order in which the parts ended becomes the name of the next step. So a replay in another order asks for a step
+ * that the journal does not have.
+ */
+async function combine(
+  ctx: SagaContext,
+  { type, name, parts }: Part,
+  play: (part: Part) => Promise<readonly string[]>,
+): Promise<readonly string[]> {
+  const order: number[] = [];
+  const begun = parts.map((part, index) => play(part).finally(() => order.push(index)));
+  try {
+    if (type === "Promise.race") return await Promise.race(begun);
+    if (type === "Promise.any") return await Promise.any(begun).catch(() => Promise.reject(new Abort(name)));
+    if (type === "Promise.all") return (await Promise.all(begun)).flat();
+    return (await Promise.allSettled(begun)).flatMap((end) => (end.status === "fulfilled" ? end.value : []));
+  } finally {
+    await ctx.step(`${name} ended in the order ${order.join(" → ")}`, () => undefined);
+  }
 }
 
 /** A part returns the keys of the steps that it counts on. */
@@ -39,7 +76,15 @@ function sagaOf(call: ServicesOf): AnySaga {
     for (const part of parts) kept.push(...(await play(ctx, part)));
     return kept;
   };
-  const play = async (ctx: SagaContext, { type, name, ms, parts }: Part): Promise<readonly string[]> => {
+  const play = async (ctx: SagaContext, part: Part): Promise<readonly string[]> => {
+    try {
+      return await perform(ctx, part);
+    } finally {
+      for (let hop = 0; hop < part.hops; hop++) await Promise.resolve();
+    }
+  };
+  const perform = async (ctx: SagaContext, whole: Part): Promise<readonly string[]> => {
+    const { type, name, ms, parts } = whole;
     const branches = Object.fromEntries(parts.map((part) => [part.name, (c: SagaContext) => play(c, part)]));
     const otherwise = (error: unknown): readonly string[] => {
       if (error instanceof Abort) return [];
@@ -57,6 +102,13 @@ function sagaOf(call: ServicesOf): AnySaga {
       }
       case "sleep":
         return await ctx.sleep(ms).then(() => []);
+      case "signal":
+        return await ctx.signal(name, { timeoutMs: 2 * ms }).then(() => []);
+      case "Promise.race":
+      case "Promise.any":
+      case "Promise.all":
+      case "Promise.allSettled":
+        return await combine(ctx, whole, (part) => play(ctx, part));
       case "abort":
         throw new Abort(name);
       case "sequence":
@@ -81,26 +133,36 @@ function sagaOf(call: ServicesOf): AnySaga {
   return made;
 }
 
+const real = { turn: settle, afterMicrotasks: (callback: () => void) => new ManualClock().afterMicrotasks(callback) };
+
 const END_MS = 300_000;
 
-export async function runProgramSeed(seed: number, journal: JournalKind = "memory"): Promise<void> {
+/** `deathAt`: the only point at which a process dies. Resolves with the number of points that were passed. */
+export async function runProgramSeed(seed: number, journal: JournalKind = "memory", deathAt?: number): Promise<number> {
   try {
-    await runProgram(seed, journal);
+    return await runProgram(seed, journal, deathAt);
   } catch (cause) {
-    throw new Error(`${cause instanceof Error ? cause.message : String(cause)} (seed ${seed})`, { cause });
+    throw new Error(`${cause instanceof Error ? cause.message : String(cause)} (seed ${seed}, death at ${deathAt})`, {
+      cause,
+    });
   }
 }
 
-async function runProgram(seed: number, journal: JournalKind): Promise<void> {
+async function runProgram(seed: number, journal: JournalKind, deathAt: number | undefined): Promise<number> {
   const prng = new Prng(seed);
-  const parts = [partOf(prng, "a", 3), partOf(prng, "b", 2)];
-  const faults = Array.from({ length: prng.below(4) }, (): Fault => ({ at: prng.below(80), type: "death" }));
+  const plain = [partOf(prng, "a", 3), partOf(prng, "ß", 2)];
+  const parts = seed % 3 === 0 ? plain : plain.map((part) => withPromises(prng, part));
+  const drawn = Array.from({ length: prng.below(4) }, (): Fault => ({ at: prng.below(80), type: "death" }));
+  const faults: readonly Fault[] = deathAt === undefined ? drawn : [{ at: deathAt, type: "death" }];
   const world = new SagaProcesses(journal, seed, (call) => [sagaOf(call)], faults);
   const { rig } = world;
   const client = await rig.engine([]);
   world.start();
   const tested = sagaOf(() => Promise.resolve());
   const run = await rig.until(client.start(tested, parts, { id: "r" }));
+  for (const name of parts.flatMap(signalsOf)) {
+    rig.clock.timer(prng.below(600), () => void run.signal(name).catch(() => undefined)); // it may have ended
+  }
   for (const deed of prng.pick([[], ["cancel"], ["pause", "cancel"], ["pause", "resume"]] as const)) {
     await rig.clock.advance(prng.below(1_000));
     await rig.until(run[deed]().catch(() => undefined)); // it may have ended
@@ -110,6 +172,7 @@ async function runProgram(seed: number, journal: JournalKind): Promise<void> {
     demand(hasEnded(other.status), "S7: no child goes on after its parent has ended", { view, other });
     await checkRun(world, tested, other);
   }
+  return world.points;
 }
 
 async function endOf({ rig }: SagaProcesses, run: Run): Promise<RunView> {
@@ -117,7 +180,11 @@ async function endOf({ rig }: SagaProcesses, run: Run): Promise<RunView> {
     const view = await rig.until(run.look());
     if (hasEnded(view.status)) return view;
     if (view.status === "paused") await rig.until(run.resume().catch(() => undefined)); // a cancellation may be faster
-    demand(view.status !== "parked" && rig.clock.monotonicMs() < endMs, "the run ends", view);
+    const isUnserved = view.note?.startsWith("no process has registered") === true; // the first one died before it joined
+    demand((view.status !== "parked" || isUnserved) && rig.clock.monotonicMs() < endMs, "the run ends", {
+      ...view,
+      input: undefined,
+    });
   }
 }
 
@@ -139,7 +206,7 @@ async function checkRun({ rig, services }: SagaProcesses, tested: AnySaga, view:
   }
   for (let count = 1; count < rows.length; count++) {
     const exported = { ...view, run: id, entries: rows.slice(0, count).flat() };
-    const { difference } = await replayRun([tested], exported, () => new Promise(setImmediate));
+    const { difference } = await replayRun([tested], exported, real);
     demand(difference === undefined, "P3: the same program can go on after each write", { difference, exported });
   }
 }

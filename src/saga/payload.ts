@@ -1,0 +1,110 @@
+/**
+ * The stored form of inputs, results and signals: JSON, extended by the types that SQL drivers return.
+ *
+ *     { at: new Date(0) }      {"at":{"$type":"Date","value":0}}
+ *     { $type: "mine" }        {"$type":"Object","value":[["$type","mine"]]}
+ *
+ * A `Date`, a `bigint`, a `Uint8Array`, a `Buffer` and the numbers that JSON lacks are read back as they were written.
+ * A query result and an interval of the npm package `pg` become plain objects with their data. Instances of other
+ * classes are rejected, because they would silently lose their methods.
+ */
+import { fromBase64, toBase64 } from "../base/base64.ts";
+import { DEPTH_MAX, type JsonCompatible, jsonText } from "../database/value-codec.ts";
+import type { JsonValue } from "./entry.ts";
+
+const TAG = "$type";
+const QUOTED_TAG = JSON.stringify(TAG);
+
+// oxlint-disable-next-line no-restricted-globals -- only converts values, and never reads the clock
+const DateClass = Date;
+/** Absent in browsers. */
+const BufferClass = Reflect.get(globalThis, "Buffer") as
+  | { isBuffer(value: unknown): boolean; from(bytes: Uint8Array): Uint8Array }
+  | undefined;
+
+/** Throws TypeError for a value that would not be read back as it was written. */
+export function encodePayload(value: unknown): JsonValue {
+  if (value === undefined) return undefined;
+  return plainText(value) ?? jsonText(tagged(value, DEPTH_MAX) as JsonCompatible); // `jsonText` checks it
+}
+
+/** The type is the caller's claim. Throws SyntaxError or TypeError for a string that `encodePayload` did not return. */
+export function decodePayload<T = unknown>(text: JsonValue): T {
+  if (text === undefined) return undefined as T;
+  return (text.includes(QUOTED_TAG) ? JSON.parse(text, (_, value) => revived(value)) : JSON.parse(text)) as T;
+}
+
+/** Whether two payloads are equal, apart from the order of properties. */
+export function isSamePayload(a: JsonValue, b: JsonValue): boolean {
+  if (a === b || a === undefined || b === undefined) return a === b;
+  const sorted = (_: string, value: unknown): unknown =>
+    isObject(value) && !Array.isArray(value)
+      ? Object.fromEntries(Object.entries(value).sort(([x], [y]) => (x < y ? -1 : 1)))
+      : value;
+  return JSON.stringify(JSON.parse(a, sorted)) === JSON.stringify(JSON.parse(b, sorted));
+}
+
+/** The fast path. Undefined: the value needs tags, or cannot be stored. */
+function plainText(value: unknown): string | undefined {
+  try {
+    const text = jsonText(value as JsonCompatible); // `jsonText` checks it
+    return text.includes(QUOTED_TAG) ? undefined : text;
+  } catch {
+    return undefined;
+  }
+}
+
+const isObject = (value: unknown): value is object => typeof value === "object" && value !== null;
+const tag = (type: string, value: unknown): object => ({ [TAG]: type, value });
+
+/** Leaves unsupported values in place, so that `jsonText` reports them with their path. */
+function tagged(value: unknown, depth: number): unknown {
+  if (typeof value === "bigint") return tag("bigint", String(value));
+  if (typeof value === "number") return Number.isFinite(value) ? value : tag("number", String(value));
+  if (!isObject(value)) return value;
+  if (depth === 0) throw new TypeError(`the value is nested more than ${DEPTH_MAX} levels deep, or contains itself`);
+  if (Array.isArray(value)) return Array.from(value, (item) => tagged(item, depth - 1));
+  if (value instanceof DateClass) return tag("Date", tagged(value.getTime(), depth));
+  if (value instanceof Uint8Array)
+    return tag(BufferClass?.isBuffer(value) === true ? "Buffer" : "bytes", toBase64(value));
+  const data = dataOf(value);
+  if (data === undefined) return value;
+  const defined = Object.entries(data).filter(([, inner]) => inner !== undefined);
+  const properties = defined.map(([name, inner]) => [name, tagged(inner, depth - 1)] as const);
+  if (!properties.some(([name]) => name === TAG)) return Object.fromEntries(properties);
+  return tag(
+    "Object",
+    properties.sort(([a], [b]) => (a < b ? -1 : 1)),
+  );
+}
+
+/** Undefined: an instance of an unsupported class. */
+function dataOf(value: object): object | undefined {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return value;
+  const { command, rowCount, oid, rows, fields, toPostgres, toISO } = value as Readonly<Record<string, unknown>>;
+  if (typeof toPostgres === "function" && typeof toISO === "function") return value; // an interval
+  if (command === undefined || !Array.isArray(rows) || !Array.isArray(fields)) return undefined;
+  return { command, rowCount, oid, rows, fields: fields.map((field: object) => ({ ...field })) };
+}
+
+function revived(stored: unknown): unknown {
+  if (!isObject(stored) || !Object.hasOwn(stored, TAG)) return stored;
+  const { [TAG]: type, value } = stored as Readonly<Record<string, unknown>>;
+  switch (type) {
+    case "Date":
+      return new DateClass(Number(value));
+    case "bigint":
+      return BigInt(String(value));
+    case "number":
+      return Number(value);
+    case "bytes":
+      return fromBase64(String(value));
+    case "Buffer":
+      return BufferClass?.from(fromBase64(String(value))) ?? fromBase64(String(value));
+    case "Object":
+      return Object.fromEntries(value as readonly (readonly [string, unknown])[]); // throws for anything else
+    default:
+      throw new TypeError(`a stored value has the unknown type ${JSON.stringify(type)}`);
+  }
+}

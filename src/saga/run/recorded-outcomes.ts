@@ -1,0 +1,33 @@
+/**
+ * The outcomes that earlier executions of a run delivered to its function, in their order (L3 of `settlements.ts`).
+ *
+ * Most outcomes have an entry of their own. A cancellation is delivered at the entry that causes it, a choice or the
+ * decision to compensate, because the operation's own entry is written only when its attempt has ended.
+ */
+import type { Entry } from "../entry.ts";
+import { cancelled, type Outcome } from "./outcome.ts";
+import type { RunRecord } from "./run-record.ts";
+
+export class RecordedOutcomes {
+  readonly byPath: Map<string, Outcome> = new Map();
+  /** Choices whose losers are still being compensated. */
+  readonly #choices = new Set<string>();
+
+  /** `record` includes the entry. */
+  note(entry: Entry, record: RunRecord): void {
+    if (entry.type === "done" || entry.type === "failed" || entry.type === "cancelled") {
+      this.#choices.delete(entry.path);
+      this.#add(entry.path, record.operations.get(entry.path)?.outcome);
+    } else if (entry.type === "choice") {
+      this.#choices.add(entry.path);
+      for (const { path } of record.open) if (record.isClosed(path)) this.#add(path, cancelled(path));
+    } else if (entry.type === "unwinding") {
+      for (const { path } of record.open) this.#add(path, cancelled(path));
+      for (const path of this.#choices) this.#add(path, cancelled(path));
+    }
+  }
+
+  #add(path: string, outcome: Outcome | undefined): void {
+    if (outcome !== undefined && !this.byPath.has(path)) this.byPath.set(path, outcome);
+  }
+}

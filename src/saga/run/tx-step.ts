@@ -1,0 +1,78 @@
+/**
+ * `ctx.tx`: how a transaction and its compensation become the attempts of a step. Each takes effect exactly once.
+ * Leaves  the rows that record them to `Journal.once` in the cluster's database, and to `sql-step.ts` in PostgreSQL.
+ *
+ * Q3. A compensation in the cluster's database first claims the record of the action. If the action has not committed,
+ *     there is nothing to undo, and an attempt that is still in flight finds the claim and writes nothing.
+ */
+import { AlthingError } from "../../base/errors.ts";
+import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import type { JsonCompatible } from "../../database/value-codec.ts";
+import type { Attempt, SqlClient, SqlPool, SqlStepOptions, TxStepOptions, Undo } from "../context.ts";
+import type { JsonValue } from "../entry.ts";
+import { decodePayload } from "../payload.ts";
+import { doOnce, undoOnce } from "./sql-step.ts";
+
+export type Transaction = DatabaseTransaction<JsonCompatible>;
+
+export interface TxHost {
+  readonly run: string;
+  /** Differs between two runs that have the same id, one after the other. */
+  readonly instance: string;
+  /** Commits the writes of `work` together with its result. A second call for the path returns the first result. */
+  once(path: string, work: (tx: Transaction) => unknown): Promise<unknown>;
+  /** The value as the journal stores it. Throws an error that parks the run if the journal cannot store it. */
+  stored(value: unknown): JsonValue;
+}
+
+export interface TxStep<T, I> {
+  readonly action: (attempt: Attempt, path: string) => Promise<T>;
+  readonly compensate: ((attempt: Attempt, undo: Undo<T, I>, path: string) => Promise<void>) | undefined;
+}
+
+/** Q3: the record of an action that was compensated before it committed. A result is recorded as a string. */
+const PREVENTED = false;
+const resultOf = <T>(recorded: string): T => decodePayload<T>(recorded === "" ? undefined : recorded);
+
+export function clusterStep<T, I>(
+  host: TxHost,
+  work: (tx: Transaction) => T | Promise<T>,
+  compensate: TxStepOptions<T, I>["compensate"],
+): TxStep<T, I> {
+  const undo = async (attempt: Attempt, known: Undo<T, I>, path: string): Promise<void> => {
+    const recorded = await host.once(path, () => PREVENTED);
+    if (typeof recorded !== "string") return; // Q3
+    await host.once(`${path}/undo`, async (tx) => {
+      await compensate?.({ ...attempt, tx }, { ...known, output: resultOf<T>(recorded) });
+    });
+  };
+  return {
+    action: async (_, path) => {
+      const recorded = await host.once(path, async (tx) => host.stored(await work(tx)) ?? "");
+      if (typeof recorded === "string") return resultOf<T>(recorded);
+      throw new AlthingError("SESSION_EXPIRED", `Cannot do the step ${path}: it has been compensated`);
+    },
+    compensate: compensate === undefined ? undefined : undo,
+  };
+}
+
+export function poolStep<T, I>(
+  host: TxHost,
+  pool: SqlPool,
+  work: (client: SqlClient) => T | Promise<T>,
+  compensate: SqlStepOptions<T, I, SqlClient>["compensate"],
+): TxStep<T, I> {
+  const { run, instance } = host;
+  const undo = async (_: Attempt, known: Undo<T, I>, path: string): Promise<void> => {
+    await undoOnce({ pool, run, instance, path }, (client, data) =>
+      compensate?.(client, { ...known, output: decodePayload<T>(data) }),
+    );
+  };
+  return {
+    action: async ({ signal }, path) => {
+      const storing = async (client: SqlClient): Promise<JsonValue> => host.stored(await work(client));
+      return decodePayload<T>(await doOnce({ pool, run, instance, path }, signal, storing));
+    },
+    compensate: compensate === undefined ? undefined : undo,
+  };
+}
