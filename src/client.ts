@@ -32,9 +32,12 @@ export { float64 } from "./keyspace/tuple.ts";
 export class Client {
   readonly db: Database;
   readonly files: Files;
+  /** The URLs of the nodes that `connect` was given. */
+  readonly endpoints: readonly string[];
   readonly #transactions: RemoteTransactions;
 
-  constructor(transactions: RemoteTransactions, files: Files) {
+  constructor(transactions: RemoteTransactions, files: Files, endpoints: readonly string[]) {
+    this.endpoints = endpoints;
     this.#transactions = transactions;
     this.files = files;
     // `keepsAlive`, because the pause before a retry may be the only thing that keeps the process running.
@@ -64,5 +67,5 @@ export async function connect(
 ): Promise<Client> {
   const urls = urlsOf(endpoints);
   const files = openHttpFiles(urls, options); // checks the options, and opens no connection yet
-  return new Client(await openRemoteTransactions(urls), files);
+  return new Client(await openRemoteTransactions(urls), files, urls);
 }

@@ -21,6 +21,7 @@
  */
 import { AlthingError } from "./base/errors.ts";
 import type { NodeId } from "./base/ids.ts";
+import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
 import type { Database } from "./database/database.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
@@ -30,7 +31,7 @@ import { NodeRandom } from "./host/node-random.ts";
 import { NodeOutbound, type NodeOutboundOptions } from "./host/outbound/node-outbound.ts";
 import { PgLink } from "./host/postgres/pg-link.ts";
 import type { Clock } from "./ports/clock.ts";
-import { type EngineSettings, KEEP_MS, type SagaEvent } from "./saga/engine/engine-options.ts";
+import { type EngineSettings, KEEP_MS, type SagaEvent, SHUTDOWN_TIMEOUT_MS } from "./saga/engine/engine-options.ts";
 import { checkQueues } from "./saga/engine/queues.ts";
 import { SagaEngine } from "./saga/engine/saga-engine.ts";
 import { Participants } from "./saga/http/participants.ts";
@@ -73,10 +74,11 @@ export type { TimelineRow } from "./saga/timeline.ts";
  * Where the runs are kept: in the cluster of a node (`start` of `althing`) or of a client (`connect` of `althing/client`), in the PostgreSQL
  * database with this URL (it needs the npm package `pg`), or in a journal of your own.
  */
-export type JournalSource = { readonly db: Database } | string | Journal;
+export type JournalSource = { readonly db: Database; readonly endpoints?: readonly string[] } | string | Journal;
 
 /** What an embedded node has, and a client has not. */
 interface Embedded {
+  readonly address: string;
   readonly keyspace: HomeKeyspace;
   status(): Promise<{ readonly id: NodeId }>;
 }
@@ -95,6 +97,7 @@ const known = [
   "sagas",
   "runsMax",
   "keepMs",
+  "shutdownTimeoutMs",
   "onEvent",
   "queues",
   "schedules",
@@ -109,7 +112,7 @@ const RUNS_MAX = 10_000;
 export async function openEngine(source: JournalSource, settings: EngineOptions = {}): Promise<SagaEngine> {
   checkKnownOptions("open the engine", settings, known);
   const { sagas = [], runsMax = RUNS_MAX, keepMs = KEEP_MS, onEvent = warner() } = settings;
-  const { queues = {}, schedules = [], http = {} } = settings;
+  const { queues = {}, schedules = [], http = {}, shutdownTimeoutMs = SHUTDOWN_TIMEOUT_MS } = settings;
   checkKnownOptions("open the engine: http", http, ["secrets", "allowPrivate"]);
   const names = sagas.map(({ name, version }) => `${name}, version ${version}`);
   const twice = names.find((name, index) => names.indexOf(name) !== index);
@@ -120,6 +123,8 @@ export async function openEngine(source: JournalSource, settings: EngineOptions 
     throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: runsMax must be a number from 1");
   if (!(keepMs >= 0))
     throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: keepMs must be a number from 0");
+  if (!(shutdownTimeoutMs >= 0))
+    throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: shutdownTimeoutMs must be a number from 0");
   checkQueues(queues);
   const calendar = schedules.length === 0 ? undefined : (await import("./host/cron-calendar.ts")).cronCalendar;
   const clock = new NodeClock({ keepsAlive: true });
@@ -128,8 +133,18 @@ export async function openEngine(source: JournalSource, settings: EngineOptions 
     participants: new Participants(new NodeOutbound(http), clock, http.secrets),
     attempts: attemptScope,
   };
-  const ports = { journal, clock, random: new NodeRandom(), processes: new NodeProcesses(), calendar, services };
-  const engine = new SagaEngine(ports, { sagas, runsMax, keepMs, onEvent, queues, schedules });
+  const address = sagas.length === 0 ? undefined : addressOf(source);
+  const standby = address === undefined ? undefined : standbyHeartbeat(address, onEvent);
+  const ports = {
+    journal,
+    standby,
+    clock,
+    random: new NodeRandom(),
+    processes: new NodeProcesses(),
+    calendar,
+    services,
+  };
+  const engine = new SagaEngine(ports, { sagas, runsMax, keepMs, shutdownTimeoutMs, onEvent, queues, schedules });
   try {
     await engine.open();
     return engine;
@@ -151,6 +166,13 @@ async function homeOf(
 
 const isEmbedded = (source: JournalSource): source is JournalSource & Embedded =>
   typeof source !== "string" && "db" in source && "keyspace" in source && "status" in source;
+
+/** For a second connection. Undefined: the source is a bare database or a journal of the user's. */
+function addressOf(source: JournalSource): JournalAddress | undefined {
+  if (typeof source === "string") return { postgres: source };
+  if (isEmbedded(source)) return { urls: [`http://${source.address}`] };
+  return "db" in source && source.endpoints !== undefined ? { urls: source.endpoints } : undefined;
+}
 
 async function journalOf(source: JournalSource, home: Home | undefined): Promise<Journal> {
   if (typeof source !== "string") return "db" in source ? new DatabaseJournal(source.db, home) : source;
@@ -184,6 +206,13 @@ function warn(event: SagaEvent): void {
   if (event.type === "worker-full") {
     const next = "others wait until some of them have ended, or for another process; runsMax changes that";
     process.emitWarning(`This process has ${event.runs} runs, and takes no more: ${next}`, "AlthingSaga");
+  }
+  if (event.type === "heartbeat-thread-failed") {
+    const why = event.error instanceof Error ? event.error.message : String(event.error);
+    process.emitWarning(
+      `Steps must not block the event loop, because the heartbeat thread failed: ${why}`,
+      "AlthingSaga",
+    );
   }
   const state = needsPerson[event.type];
   if (state === undefined || !("run" in event)) return;

@@ -27,6 +27,7 @@ export const bundleEntries: Readonly<Record<string, string>> = {
   "digest-thread": "src/protocols/s3/digest-thread.ts",
   "job-executor": "src/client/jobs/job-executor.ts",
   "worker-process": "src/client/jobs/cluster/worker-process.ts",
+  "heartbeat-thread": "src/client/sagas/heartbeat-thread.ts",
   "lmdb-check": "src/host/lmdb/lmdb-check.ts",
   "schema-mirror-main": "src/host/schema-mirror-main.ts",
   "statement-parser-main": "src/host/statement-parser-main.ts",

@@ -22,6 +22,8 @@ export type Entry =
       readonly owes?: true;
       readonly isPivot?: true;
       readonly isChild?: true;
+      /** Of its retry rule, if it has a limit. Crash recovery needs it before the replay. */
+      readonly attemptsMax?: number;
     }
   | { readonly type: "sleep"; readonly path: string; readonly untilMs: number }
   /** `question`: what a person is asked. */

@@ -41,6 +41,10 @@ export interface RunState {
   readonly note: string | undefined;
   /** The worker that owns the run; "": nobody. */
   readonly owner: string;
+  /** Workers that crashed while they owned the run, since its last status change. Absent: 0. */
+  readonly crashes?: number | undefined;
+  /** The level at which the run executes as a suspect of those crashes (`engine/crash-recovery.ts`). Absent: 0. */
+  readonly isolation?: number | undefined;
 }
 
 export interface RunView extends RunHeader, RunState {}
@@ -136,7 +140,8 @@ export interface Journal {
   survey(worker: string, served: readonly Served[], limit: number): Promise<Survey>;
   /**
    * Ends a worker: itself, or one that is silent. Its runs stay its own until `release`. With `beat` it ends only if this is still the last
-   * one: a worker that has just woken up may have beaten again. Resolves with whether it has ended.
+   * one: a worker that has just woken up may have beaten again. Resolves with whether it has ended. An end with `beat` is a crash, and `release` counts it
+   * for each run; one without is an orderly shutdown.
    */
   end(worker: string, beat?: number): Promise<boolean>;
   /** Gives up to `limit` runs of an ended worker free, and forgets the worker with the last one. Resolves with whether it is forgotten. */

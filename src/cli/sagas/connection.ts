@@ -3,6 +3,7 @@ import { Deferred } from "../../base/deferred.ts";
 import { attemptScope } from "../../host/attempt-scope.ts";
 import { NodeOutbound } from "../../host/outbound/node-outbound.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
+import { type JournalAddress, standbyHeartbeat } from "../../client/sagas/standby-heartbeat.ts";
 import { openDatabase } from "../../database/database.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { PgLink } from "../../host/postgres/pg-link.ts";
@@ -35,13 +36,14 @@ export async function withSagas(
   { sagas, allowPrivate }: Executed = { sagas: [], allowPrivate: false },
 ): Promise<ExitName> {
   const random = new NodeRandom();
-  const { journal, close } = await openJournal(context, options, random);
+  const { journal, address, close } = await openJournal(context, options, random);
   const participants = new Participants(new NodeOutbound({ allowPrivate }), clock);
   const onEvent = (event: SagaEvent): void => {
     if (event.type === "run-stuck") context.output.note(`${event.run} is stuck: ${event.why}`);
   };
+  const standby = sagas.length === 0 ? undefined : standbyHeartbeat(address, onEvent);
   const engine = new SagaEngine(
-    { journal, clock, random, services: { participants, attempts: attemptScope } },
+    { journal, standby, clock, random, services: { participants, attempts: attemptScope } },
     { sagas, runsMax: RUNS_MAX, keepMs: KEEP_MS, onEvent },
   );
   // Ctrl-C ends the wait for a result. Closing the engine gives its runs free.
@@ -61,6 +63,7 @@ export async function withSagas(
 
 interface OpenJournal {
   readonly journal: Journal;
+  readonly address: JournalAddress;
   readonly close: () => void;
 }
 
@@ -70,10 +73,10 @@ async function openJournal(context: CommandContext, options: ClientOptions, rand
   if (/^postgres(ql)?:/.test(place)) {
     const postgres = await PgLink.open(place);
     await prepareTables(postgres);
-    return { journal: new PostgresJournal(postgres), close: () => undefined };
+    return { journal: new PostgresJournal(postgres), address: { postgres: place }, close: () => undefined };
   }
   const { urls } = await resolveEndpoints(options.endpoints, context.env, process.cwd());
   const transactions = await openRemoteTransactions(urls);
   const journal = new DatabaseJournal(openDatabase(transactions, { clock, random }));
-  return { journal, close: () => transactions.close() };
+  return { journal, address: { urls }, close: () => transactions.close() };
 }

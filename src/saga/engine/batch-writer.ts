@@ -94,6 +94,7 @@ export class BatchWriter {
         if (refused.has(run.run)) this.#host.refused(run);
         else this.#host.written(run, entries);
       }
+      for (const { change } of batch) change.written?.();
       if (refused.size > 0) this.#pending = this.#pending.filter(({ run }) => !refused.has(run.run));
       await this.#turn();
     }

@@ -30,6 +30,8 @@ export type SagaEvent =
   | { readonly type: "worker-full"; readonly runs: number }
   /** Another process is silent, and its runs are taken over. */
   | { readonly type: "worker-lost"; readonly worker: string }
+  /** The thread that sends heartbeats while a step blocks the event loop has failed. Such a step now loses its run after three seconds. */
+  | { readonly type: "heartbeat-thread-failed"; readonly error: unknown }
   | { readonly type: "journal-failed"; readonly doing: string; readonly error: unknown };
 
 export interface StartRunOptions {
@@ -60,12 +62,21 @@ export interface Schedule {
   readonly missedMs?: number;
 }
 
+/** Sends a worker's heartbeats from another thread while they are overdue. */
+export interface StandbyHeartbeat {
+  /** The main thread has just sent a heartbeat, and may now be blocked for `blockMsMax`. Undefined: no worker needs heartbeats. */
+  cover(worker: string | undefined, blockMsMax: number): void;
+  close(): Promise<void>;
+}
+
 export interface EnginePorts {
   readonly journal: Journal;
   readonly clock: Clock;
   readonly random: Random;
   /** Absent: a worker that died is found by its silence only. */
   readonly processes?: Processes | undefined;
+  /** The engine closes it. Absent: a step that blocks the event loop for longer than the lease loses its run. */
+  readonly standby?: StandbyHeartbeat | undefined;
   /** For schedules. */
   readonly calendar?: Calendar | undefined;
   readonly services?: Omit<RunServices, "locks">;
@@ -78,6 +89,8 @@ export interface EngineSettings {
   readonly runsMax: number;
   /** How long ended runs are kept. Default a week. */
   readonly keepMs: number;
+  /** How long `close()` waits for the attempts in flight, before it aborts them. Default 10,000. */
+  readonly shutdownTimeoutMs?: number;
   readonly onEvent: (event: SagaEvent) => void;
   /** Queues that this process serves, by name. Their limits count for all processes together, and must be the same in all. */
   readonly queues?: Readonly<Record<string, QueueOptions>>;
@@ -114,6 +127,7 @@ export const workerTimings: WorkerTimings = {
 export const PAGE = 100;
 /** Runs that a worker finds, claims or releases together. Their histories are bounded by `CLAIMED_CHARS_MAX`. */
 export const MOVED = 1_000;
+export const SHUTDOWN_TIMEOUT_MS = 10_000;
 export const KEEP_MS: number = 7 * 86_400_000;
 /** Pause after a failed call of the journal. */
 export const FAILURE_PAUSE_MS = 200;

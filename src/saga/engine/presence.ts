@@ -22,6 +22,9 @@ const REST_BEAT_MS = 60_000;
 /** Silence of a worker that rests. What it leaves behind is one row. */
 const REST_SILENCE_MS = 5 * REST_BEAT_MS;
 
+/** An event loop that is blocked for longer than this, and than the `timeoutMs` of every step so far, is considered hung. */
+const BLOCK_MS_MAX = 600_000;
+
 export interface PresenceHost {
   /** It owns no run, and nothing is under way that would give it one. */
   isIdle(): boolean;
@@ -44,6 +47,7 @@ export class Presence {
   #beating: Promise<unknown> = Promise.resolve();
   #waking: Promise<void> | undefined;
   #timer: Timer | undefined;
+  #blockMsMax = BLOCK_MS_MAX;
   #isOver = false;
 
   constructor(ports: EnginePorts, timings: WorkerTimings, worker: string, host: PresenceHost) {
@@ -57,12 +61,25 @@ export class Presence {
   begin(beganMs: number): void {
     this.#busyAtMs = beganMs;
     this.#trustFrom(beganMs);
+    this.#cover(true);
     this.#beatIn(this.#timings.beatMs);
   }
 
   stop(): void {
+    this.#cover(false);
     this.#isOver = true;
     this.#timer?.cancel();
+  }
+
+  /** An attempt begins that may take this long. */
+  allow(timeoutMs: number): void {
+    if (timeoutMs <= this.#blockMsMax) return;
+    this.#blockMsMax = timeoutMs;
+    this.#cover(true);
+  }
+
+  #cover(isNeeded: boolean): void {
+    if (!this.#isOver) this.#ports.standby?.cover(isNeeded ? this.#worker : undefined, this.#blockMsMax);
   }
 
   /** O1 */
@@ -108,10 +125,12 @@ export class Presence {
     await this.#host.guard("beat", async () => {
       const beganMs = clock.monotonicMs();
       const number = ++this.#beats;
+      if (isResting) this.#cover(false); // a heartbeat of the standby would end the rest
       await journal.beat(this.#worker, isResting ? -number : number, this.#isResting && !isResting);
       isTold = true;
       if (!this.#isOver) this.#trustFrom(beganMs);
     });
+    if (!isResting) this.#cover(true);
     return isTold;
   }
 

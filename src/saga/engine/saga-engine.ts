@@ -59,6 +59,7 @@ export class SagaEngine {
   #schedules: Schedules | undefined;
   #worker: Worker | undefined;
   #sentMs = 0;
+  #closing: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(ports: EnginePorts, settings: EngineSettings) {
@@ -153,7 +154,8 @@ export class SagaEngine {
       createdMs: this.#ports.clock.wallMs(),
       ...(queue === undefined ? {} : { queue }),
     };
-    if (this.#isClosed) throw closedError();
+    const isInStep = (this.#access.currentRun() ?? "") !== ""; // an attempt in flight may finish during a shutdown
+    if (this.#isClosed || (this.#closing !== undefined && !isInStep)) throw closedError();
     if (await this.#begin(saga, header, isNewId)) {
       const isHere = this.#worker?.owns(id) === true;
       return new Run<O>(id, this.#access, isHere ? this.#results.of(id) : undefined);
@@ -197,16 +199,26 @@ export class SagaEngine {
     return await asShown(journal, await journal.list({ ...options, limit }));
   }
 
-  /** Attempts under way are aborted, and other processes go on with the runs at once. */
-  async close(): Promise<void> {
+  /**
+   * Begins no more attempts, and waits until those in flight have ended and are recorded. After `shutdownTimeoutMs` it
+   * aborts them. Other processes then resume the runs at once. A second call waits for the first.
+   */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
     if (this.#isClosed) return;
+    this.#schedules?.close();
+    await this.#worker?.drain();
     this.#stop();
     this.#results.close(closedError());
     for (const starting of this.#starting.values()) starting.reject(closedError());
     try {
       await this.#worker?.close();
     } finally {
-      await this.#ports.journal.close?.();
+      await Promise.all([this.#ports.journal.close?.(), this.#ports.standby?.close()]);
     }
   }
 
@@ -307,7 +319,7 @@ export class SagaEngine {
     while (!this.#isClosed) {
       try {
         const worker = await this.#join();
-        if (this.#isClosed) await worker.close();
+        if (this.#isClosed || this.#closing !== undefined) await worker.close();
         else this.#worker = worker;
         return;
       } catch (error) {

@@ -6,6 +6,7 @@
  * O1. An attempt begins only while the last beat is younger than `trustMs`. Others take a run over only after `leaseMs` without a beat, on
  *     their own clock, or when the process has certainly ended. So two processes never begin attempts of one run at the same time.
  * O2. A worker that was ended drops its runs and joins again under a new id.
+ * O7. An orderly shutdown begins no attempt, and waits until those in flight have ended and are durable. So it repeats nothing.
  * O4. A worker claims no run that it still has in memory, and a run stays there until its last write is answered. So when the write that parked a run is
  *     repeated after somebody has resumed it, the journal finds that this worker is not the owner, and changes nothing.
  *
@@ -17,7 +18,7 @@ import { hexOf } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
+import { afterMicrotasks, type Clock, sleep, type Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import { decodeEntries } from "../entry.ts";
 import { Mistake } from "../failure.ts";
@@ -29,11 +30,13 @@ import type { StatusChange } from "../run/run-events.ts";
 import type { RunServices } from "../run/run-services.ts";
 import type { AnySaga } from "../saga.ts";
 import { BatchWriter, type RunBeginning } from "./batch-writer.ts";
+import { CrashRecovery } from "./crash-recovery.ts";
 import {
   type EnginePorts,
   type EngineSettings,
   MOVED,
   PAGE,
+  SHUTDOWN_TIMEOUT_MS,
   type WorkerTimings,
   workerTimings,
 } from "./engine-options.ts";
@@ -55,12 +58,17 @@ export interface WorkerHost {
 interface Seen {
   readonly beat: number;
   readonly sinceMs: number;
+  /** Its lease was extended after a stall of the journal. That happens once for each beat. */
+  readonly isExtended?: boolean;
 }
 
 /** A journal that tells of work is asked more seldom, by this factor. What is left to find is workers that fall silent. */
 const SURVEYS_SAVED = 4;
 /** The same if there is no other worker that could, so only lost news are left to find. */
 const SURVEYS_SAVED_ALONE = 40;
+
+/** How often a shutdown checks whether the attempts and writes have ended. */
+const DRAIN_CHECK_MS = 5;
 
 export class Worker implements RunHost {
   readonly clock: Clock;
@@ -95,7 +103,11 @@ export class Worker implements RunHost {
   /** Runs whose inbox has to be read, until it was. */
   readonly #mail = new Set<string>();
   readonly #rests: Rests;
+  readonly #recovery: CrashRecovery;
   #forgetTimer: Timer | undefined;
+  /** When the other workers were last seen. */
+  #surveyedMs = 0;
+  #isDraining = false;
   #isOver = false;
   /** It has told that it is full. */
   #isFull = false;
@@ -121,6 +133,11 @@ export class Worker implements RunHost {
       announce: (changes) => this.#rests.announce(changes),
       tell: settings.onEvent,
     });
+    this.#recovery = new CrashRecovery({
+      clock: this.clock,
+      isAttempting: () => this.#isAttempting,
+      record: (run, isolation) => this.#recordIsolation(run, isolation),
+    });
     this.#presence = new Presence(ports, this.#timings, this.id, {
       isIdle: () => this.#runs.size + this.#claiming.size === 0 && this.#writer.isIdle && this.#rests.isDone,
       guard: (doing, work) => this.#guard(doing, work),
@@ -128,7 +145,12 @@ export class Worker implements RunHost {
   }
 
   get hasRoom(): boolean {
-    return this.#runs.size < this.#settings.runsMax;
+    return this.#runs.size < this.#settings.runsMax && !this.#isDraining;
+  }
+
+  get #isAttempting(): boolean {
+    for (const run of this.#runs.values()) if (run.attempts().some(({ timer }) => timer !== undefined)) return true;
+    return false;
   }
 
   async join(): Promise<void> {
@@ -150,6 +172,16 @@ export class Worker implements RunHost {
   /** As if the process died. */
   kill(): void {
     this.#stop();
+  }
+
+  /** O7. Resolves after `shutdownTimeoutMs` at the latest. */
+  async drain(): Promise<void> {
+    this.#isDraining = true;
+    const endMs = this.clock.monotonicMs() + (this.#settings.shutdownTimeoutMs ?? SHUTDOWN_TIMEOUT_MS);
+    await new Promise<void>((resolve) => afterMicrotasks(this.clock, resolve)); // attempts that were just admitted
+    while (!this.#isOver && (this.#isAttempting || !this.#writer.isIdle) && this.clock.monotonicMs() < endMs) {
+      await sleep(this.clock, DRAIN_CHECK_MS);
+    }
   }
 
   /** Its runs are free at once, and others go on with them. Attempts under way are aborted. */
@@ -206,7 +238,8 @@ export class Worker implements RunHost {
     return await this.#host.children.withdraw(id, isWanted);
   }
 
-  attempting(at: "begin" | "end"): void {
+  attempting(at: "begin" | "end", timeoutMs: number): void {
+    this.#presence.allow(timeoutMs);
     this.#settings.onAttempt?.(at);
   }
 
@@ -214,8 +247,18 @@ export class Worker implements RunHost {
     if (this.#runs.get(run.run) === run) this.#runs.set(run.run, next);
   }
 
-  async mayBegin(): Promise<void> {
+  async mayBegin(run: string): Promise<void> {
     await this.#presence.mayBegin();
+    if (this.#isDraining) await new Promise<never>(() => undefined); // O7
+    const hold = this.#recovery.holdOf(run);
+    if (hold !== undefined) await hold.then(() => this.mayBegin(run));
+  }
+
+  #recordIsolation(recovered: LiveRun, level: number): Promise<void> {
+    const run = recovered.isReplaced ? this.#runs.get(recovered.run) : recovered;
+    if (run?.status === undefined) return Promise.resolve();
+    const status = { ...run.status, isolation: level === 0 ? undefined : level };
+    return new Promise((written) => this.#writer.append(run, { entries: [], received: [], status, written }));
   }
 
   finished(run: LiveRun, last: StatusChange): void {
@@ -298,6 +341,7 @@ export class Worker implements RunHost {
 
   /** Once, until a tenth of its room is free again: runs that wait for a month would keep others waiting, and nobody would know. */
   #tellWhenFull(): void {
+    if (this.#isDraining) return;
     const { runsMax, onEvent } = this.#settings;
     if (!this.hasRoom && !this.#isFull) onEvent({ type: "worker-full", runs: this.#runs.size });
     this.#isFull = !this.hasRoom || (this.#isFull && this.#runs.size > 0.9 * runsMax);
@@ -328,18 +372,28 @@ export class Worker implements RunHost {
   #goOnWith(claimed: ClaimedRun): void {
     const saga = this.#settings.sagas.find(({ name, version }) => name === claimed.saga && version === claimed.version);
     if (saga === undefined) return; // the survey asked for served sagas only
-    const { id, input, seed, createdMs, status, messages } = claimed;
+    const { id, input, seed, createdMs, status, note, messages } = claimed;
     const entries = claimed.entries.flatMap(decodeEntries);
-    const run = new LiveRun(this, { id, saga, input, seed, createdMs, entries, status });
+    const run = new LiveRun(this, { id, saga, input, seed, createdMs, entries, status, note });
     this.#runs.set(id, run);
     this.#rests.hears(id, messages);
-    run.begin();
+    this.#recovery.resume(run, claimed, entries);
     deliverAll(run, messages);
   }
 
   async #takeOver(workers: readonly WorkerView[]): Promise<void> {
     const { journal } = this.#ports;
     const nowMs = this.clock.monotonicMs();
+    const { leaseMs, beatMs, surveyMs } = this.#timings;
+    if (nowMs - this.#surveyedMs >= SURVEYS_SAVED * surveyMs + 2 * beatMs) {
+      // The journal may have been stalled, for example by a step in its own thread. The others get time for one more beat.
+      const sinceMs = nowMs - leaseMs + 2 * beatMs;
+      for (const [id, seen] of this.#seen) {
+        if (seen.sinceMs < sinceMs && !isAtRest(seen.beat) && seen.isExtended !== true)
+          this.#seen.set(id, { beat: seen.beat, sinceMs, isExtended: true });
+      }
+    }
+    this.#surveyedMs = nowMs;
     for (const { id, beat, isEnded } of workers) {
       const seen = this.#seen.get(id);
       if (seen?.beat !== beat) this.#seen.set(id, { beat, sinceMs: nowMs });
@@ -388,6 +442,7 @@ export class Worker implements RunHost {
     this.#forgetTimer?.cancel();
     this.#writer.close();
     for (const run of this.#runs.values()) run.drop();
+    this.#recovery.close();
   }
 
   /** O2 */

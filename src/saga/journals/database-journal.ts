@@ -15,7 +15,7 @@
  *     desk, beat, id               a number that changes
  *     desk, free, saga, version, id   runs that nobody owns
  *     desk, mail, worker, id       this run has something new in its inbox
- *     desk, worker, id             "live" or "ended": the fence, which every write of the worker reads (J1)
+ *     desk, worker, id             "live", "ended" or "crashed": the fence, which every write of the worker reads (J1)
  *     at node, "", worker, id      a copy of the fence, which writes in the home read instead. One transaction changes both
  *     worker, id                   its home, and the sagas that it has registered, while it lives
  *     bell, letter                 changes when workers have something to do (`bells.ts`)
@@ -77,6 +77,7 @@ import {
   isResting,
   notParkedError,
   PAYLOAD_CHARS_MAX,
+  released,
   runEndedError,
   unknownRunError,
 } from "./journal-rules.ts";
@@ -98,6 +99,7 @@ const DESK_ROWS = 1_000;
 const LAST_CHARS_MAX = 1_000;
 const LIVE = "live";
 const ENDED = "ended";
+const CRASHED = "crashed";
 
 /** What the journal remembers of a worker that writes through it. */
 interface Writer {
@@ -218,7 +220,7 @@ export class DatabaseJournal implements Journal {
       ]);
       if (fence !== LIVE) return true;
       if (beat !== undefined && Number(last) !== beat) return false;
-      tx.put(key("desk", "worker", worker), ENDED);
+      tx.put(key("desk", "worker", worker), beat === undefined ? ENDED : CRASHED);
       tx.delete(key("worker", worker));
       const home = joined === undefined ? undefined : joinedOf(joined).home;
       if (home !== undefined) tx.delete(homeFence(home, worker));
@@ -232,7 +234,7 @@ export class DatabaseJournal implements Journal {
     const top = Math.min(limit, MOVES * MOVED_TOGETHER);
     const owned = await scanned(this.#db, { prefix: key("owned", worker), limit: top, pageRows: top });
     if (owned.length > 0) {
-      await Promise.all(movesOf(owned).map((rows) => this.#release(worker, rows)));
+      await Promise.all(movesOf(owned).map((rows) => this.#release(worker, rows, fence === CRASHED)));
       return false;
     }
     const mail = await rowsOf(this.#db, ["desk", "mail", worker], limit); // whoever has the runs now reads their whole inboxes
@@ -245,10 +247,10 @@ export class DatabaseJournal implements Journal {
     return mail.length < limit;
   }
 
-  async #release(worker: string, owned: readonly Row[]): Promise<void> {
+  async #release(worker: string, owned: readonly Row[], hasCrashed: boolean): Promise<void> {
     await this.#db.transaction(async (tx) => {
       for (const run of await readRuns(tx, owned.flatMap(listedIn))) {
-        if (run?.state.owner === worker) setFree(tx, run.header, run.state); // else another worker has released it
+        if (run?.state.owner === worker) setFree(tx, run.header, released(run.state, hasCrashed)); // else another worker has released it
       }
       for (const [row] of owned) tx.delete(row);
     });
@@ -501,17 +503,17 @@ async function othersOf(
   isRepeated: boolean,
 ): Promise<{ readonly refused: ReadonlySet<string>; readonly done: ReadonlySet<string> }> {
   const headers = changes.flatMap(({ header }) => header ?? []);
-  const released = changes.filter(({ releases }) => releases && isRepeated).map(({ id }) => id);
+  const left = changes.filter(({ releases }) => releases && isRepeated).map(({ id }) => id);
   const [fence, ...texts] = await tx.getMany([
     key("desk", "worker", worker),
     ...headers.map(({ id }) => key("run", id)),
-    ...rowsOfRuns(released),
+    ...rowsOfRuns(left),
   ]);
   checkLive(fence);
   const refused = headers.filter(({ seed }, index) => (runOf(texts[index])?.header.seed ?? seed) !== seed);
   const before = runsIn(texts.slice(headers.length));
   // A run that is not there begins with this write, or has ended with the first one and was deleted since.
-  const done = released.filter((id, index) => {
+  const done = left.filter((id, index) => {
     const owner = before[index]?.state.owner;
     return owner === undefined ? !headers.some((header) => header.id === id) : owner !== worker;
   });

@@ -37,6 +37,10 @@ export const queuedIn = (queue: string): Omit<RunState, "owner"> => ({
   note: `it waits in the queue ${queue}`,
 });
 
+/** The state of a run whose worker has ended. */
+export const released = (state: RunState, hasCrashed: boolean): RunState =>
+  hasCrashed ? { ...state, owner: "", crashes: (state.crashes ?? 0) + 1 } : { ...state, owner: "" };
+
 /** Free, or the worker's own already, because it repeats a claim whose answer was lost. */
 export const isClaimable = ({ status, owner }: RunState, worker: string): boolean =>
   !hasEnded(status) && !isResting(status) && (owner === "" || owner === worker);

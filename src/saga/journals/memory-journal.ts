@@ -26,6 +26,7 @@ import {
   isResting,
   notParkedError,
   PAYLOAD_CHARS_MAX,
+  released,
   runEndedError,
   unknownRunError,
 } from "./journal-rules.ts";
@@ -44,6 +45,7 @@ interface StoredWorker {
   readonly served: readonly Served[];
   beat: number;
   isEnded: boolean;
+  hasCrashed?: boolean;
 }
 
 export class MemoryJournal implements Journal {
@@ -97,6 +99,7 @@ export class MemoryJournal implements Journal {
     const found = this.#workers.get(worker);
     if (found === undefined || found.isEnded) return true;
     found.isEnded = beat === undefined || beat === found.beat;
+    found.hasCrashed = beat !== undefined;
     return found.isEnded;
   }
 
@@ -104,7 +107,7 @@ export class MemoryJournal implements Journal {
     await Promise.resolve();
     if (this.#workers.get(worker)?.isEnded === false) return false;
     const owned = [...this.#runs.values()].filter(({ state }) => state.owner === worker).slice(0, limit);
-    for (const run of owned) run.state = { ...run.state, owner: "" };
+    for (const run of owned) run.state = released(run.state, this.#workers.get(worker)?.hasCrashed === true);
     if (owned.length === limit) return false;
     this.#workers.delete(worker);
     return true;

@@ -26,7 +26,8 @@ export interface StoredRun {
   readonly last: string;
 }
 
-type StoredState = Stored<RunState> & { readonly last?: string };
+type Counters = Pick<RunState, "crashes" | "isolation">;
+type StoredState = Stored<Omit<RunState, keyof Counters>> & Counters & { readonly last?: string };
 
 export function putHeader(tx: Tx, header: RunHeader, whereabouts: Whereabouts = {}): void {
   const { id, saga, version, seed, createdMs, queue } = header;
@@ -37,8 +38,11 @@ export function putHeader(tx: Tx, header: RunHeader, whereabouts: Whereabouts = 
 
 export function putState(tx: Tx, id: string, state: RunState, last = ""): void {
   const data = shortened(tx, id, "data", state.data);
-  const { status, note = null, owner } = state;
-  tx.put(key("state", id), JSON.stringify({ status, data, note, owner, last: last === "" ? undefined : last }));
+  const { status, note = null, owner, crashes, isolation } = state;
+  tx.put(
+    key("state", id),
+    JSON.stringify({ status, data, note, owner, crashes, isolation, last: last === "" ? undefined : last }),
+  );
 }
 
 export function setFree(tx: Tx, { id, saga, version }: RunHeader, state: RunState): void {

@@ -7,6 +7,7 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
   switch (call.type) {
     case "step": {
       const { owes, role } = call;
+      const { attemptsMax } = call.retry;
       const isPivot = role === "pivot";
       const isChild = role === "child";
       return {
@@ -15,6 +16,7 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
         ...(owes ? { owes } : {}),
         ...(isPivot ? { isPivot } : {}),
         ...(isChild ? { isChild } : {}),
+        ...(Number.isFinite(attemptsMax) ? { attemptsMax } : {}),
       };
     }
     case "sleep":

@@ -14,10 +14,11 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Attempt } from "../context.ts";
 import { type Entry, encodeEntry, type JsonValue } from "../entry.ts";
-import { errorOf, type Failure, failureOfAttempt, failureOfProgram, Mistake } from "../failure.ts";
+import { cut, errorOf, type Failure, failureOfAttempt, failureOfProgram, Mistake } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
 import { randomPartOf } from "../journal.ts";
+import { hasEnded, isResting } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
 import type { AnySaga } from "../saga.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
@@ -36,6 +37,8 @@ export interface RunChange {
   /** Ids of messages that leave the inbox. */
   readonly received: readonly string[];
   readonly status?: StatusChange;
+  /** Called when the change is durable. */
+  readonly written?: () => void;
 }
 
 export interface RunHost {
@@ -46,15 +49,15 @@ export interface RunHost {
   readonly services: RunServices;
   /** Takes the change at once, and calls `written` when it is durable. */
   append(run: LiveRun, change: RunChange): void;
-  /** Resolves when this process certainly owns its runs. It may never resolve. */
-  mayBegin(): Promise<void>;
+  /** Resolves when this process certainly owns the run, and lets it begin an attempt. It may never resolve. */
+  mayBegin(run: string): Promise<void>;
   once(run: string, path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown>;
   /** Runs another saga under this id, or waits for it if it runs already. */
   child(id: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
   /** Cancels that run, and resolves when it has ended; with undefined if there is none, or `isWanted` has become false. */
   withdraw(id: string, isWanted: () => boolean): Promise<Outcome | undefined>;
   /** An attempt begins, or has ended and is not recorded yet. */
-  attempting(at: "begin" | "end"): void;
+  attempting(at: "begin" | "end", timeoutMs: number): void;
   /** `run` has made a checkpoint, and `next` goes on from it. */
   beginsAnew(run: LiveRun, next: LiveRun): void;
   /** The run has ended or is parked, and that is durable. */
@@ -70,6 +73,7 @@ export interface RunStart {
   /** Of the journal, when another process began the run. */
   readonly entries?: readonly Entry[];
   readonly status?: RunStatus;
+  readonly note?: string | undefined;
 }
 
 interface PendingCall {
@@ -79,9 +83,13 @@ interface PendingCall {
   readonly isImmediate?: boolean;
 }
 
-interface Running {
+export interface Running {
   readonly controller: LazyAbort;
-  readonly timer: Timer;
+  /** It only waits for a child or a lock, and executes no code of the program. */
+  readonly isWait: boolean;
+  /** Its timeout. Undefined: it has not begun. */
+  timer: Timer | undefined;
+  hasEnded: boolean;
 }
 
 /** A replay that asks for nothing for this long has met another program: soon if it waits for us, late if it may be busy. */
@@ -105,6 +113,7 @@ export class LiveRun implements ProgramHost {
   readonly #patches = new Map<string, boolean>();
   #quiet: Timer | undefined;
   #recorded: number;
+  #durable: number;
   #last: StatusChange;
   #isDropped = false;
   #hasLocks = false;
@@ -120,6 +129,7 @@ export class LiveRun implements ProgramHost {
     this.#beginning = beginningOf(start.entries ?? [], start.input);
     const { entries, before, received } = this.#beginning;
     this.#recorded = before + entries.length;
+    this.#durable = this.#recorded;
     this.#machine = new RunMachine({
       entries,
       before,
@@ -131,7 +141,7 @@ export class LiveRun implements ProgramHost {
     // It may end before the replay has come to its locks. Those of children are its own.
     this.#hasLocks =
       before > 0 || entries.some((entry) => entry.type === "step" && (entry.isChild ?? isLock(entry.path)));
-    this.#last = { status: this.#machine.status, data: undefined, note: undefined };
+    this.#last = { status: this.#machine.status, data: undefined, note: start.note };
   }
 
   get prefix(): string {
@@ -147,8 +157,40 @@ export class LiveRun implements ProgramHost {
     return this.#recorded;
   }
 
+  get durable(): number {
+    return this.#durable;
+  }
+
+  get isDropped(): boolean {
+    return this.#isDropped;
+  }
+
+  get isReplaying(): boolean {
+    return this.#machine.isReplaying;
+  }
+
+  /** Undefined: it has ended or rests, or this process has let go of it. */
+  get status(): StatusChange | undefined {
+    const { status } = this.#last;
+    return this.#isDropped || hasEnded(status) || isResting(status) ? undefined : this.#last;
+  }
+
+  /** Attempts of actions and compensations that execute, or are about to. */
+  attempts(): readonly Readonly<Running>[] {
+    return [...this.#attempts.values()].filter(({ isWait }) => !isWait);
+  }
+
+  /** Parks the run without an entry, for a cause that the run machine cannot know or handle. */
+  park(note: string): void {
+    if (this.status === undefined) return;
+    this.drop();
+    const status = { status: "parked", data: undefined, note: cut(note) } as const;
+    this.#host.append(this, { entries: [], received: [], status, written: () => this.#host.finished(this, status) });
+  }
+
   /** Calls the program. Its first operations are in the journal's buffer when this returns. */
   begin(messages: readonly Message[] = []): void {
+    if (this.#isDropped) return;
     for (const message of messages) this.tell({ type: "message", message });
     const { saga, createdMs } = this.#start;
     if (saga.deadlineMs !== undefined) {
@@ -172,7 +214,7 @@ export class LiveRun implements ProgramHost {
     for (const timer of this.#timers) timer.cancel();
     this.#quiet?.cancel();
     for (const { controller, timer } of this.#attempts.values()) {
-      timer.cancel();
+      timer?.cancel();
       controller.abort(
         new AlthingError(
           "SESSION_EXPIRED",
@@ -187,6 +229,7 @@ export class LiveRun implements ProgramHost {
   tell(event: RunEvent): void {
     if (this.#isDropped) return;
     const nowMs = this.#host.clock.wallMs();
+    if (event.type === "written") this.#durable = event.entries;
     this.#carryOut(this.#machine.step(event, nowMs), Math.floor(nowMs));
   }
 
@@ -322,7 +365,7 @@ export class LiveRun implements ProgramHost {
         return;
       case "attempt": {
         const { path, number } = effect;
-        void this.#attempt(path, `${this.run}/${path}`, number, (attempt, work) => work.action(attempt));
+        void this.#attempt(path, `${this.run}/${path}`, number, true, (attempt, work) => work.action(attempt));
         return;
       }
       case "undo":
@@ -384,14 +427,14 @@ export class LiveRun implements ProgramHost {
   }
 
   #undo({ path, number, data, reason }: Extract<RunEffect, { readonly type: "undo" }>): void {
-    void this.#attempt(path, `${this.run}/${path}/undo`, number, (attempt, { compensate }) => {
+    void this.#attempt(path, `${this.run}/${path}/undo`, number, false, (attempt, { compensate }) => {
       const { input } = this.#beginning;
       return compensate?.(attempt, { input: decodePayload(input), output: decodePayload(data), reason });
     });
   }
 
   async #withdraw(path: string): Promise<void> {
-    await this.#host.mayBegin();
+    await this.#host.mayBegin(this.run);
     const outcome = await this.#host.withdraw(`${this.run}/${path}`, () => !this.#isDropped);
     this.tell({ type: "withdrawn", path, outcome });
   }
@@ -401,31 +444,33 @@ export class LiveRun implements ProgramHost {
     path: string,
     key: string,
     number: number,
+    isAction: boolean,
     act: (attempt: Attempt, work: StepWork) => unknown,
   ): Promise<void> {
     const work = this.#calls.get(path)?.work;
     assert(work !== undefined, "the work of a step stays until its last attempt has begun", { path });
     const controller = new LazyAbort();
+    const running: Running = { controller, isWait: isAction && work.isWait, timer: undefined, hasEnded: false };
     const end = (event: RunEvent): void => {
-      if (this.#attempts.get(path)?.controller !== controller) return; // it had timed out
-      this.#host.attempting("end");
-      this.#attempts.get(path)?.timer.cancel();
+      if (this.#attempts.get(path) !== running) return; // it had timed out
+      this.#host.attempting("end", 0);
+      running.timer?.cancel();
+      running.hasEnded = true;
       this.#attempts.delete(path);
       this.tell(event);
     };
-    let isUntouched = true;
-    const timer = this.#host.clock.timer(work.timeoutMs, () => {
-      const message = `no answer within ${work.timeoutMs} ms`;
-      controller.abort(new AlthingError("TIMEOUT", `Cannot go on with the attempt: ${message}`));
-      end({ type: "threw", path, failure: { type: "transient", message }, isUntouched });
-    });
-    this.#attempts.set(path, { controller, timer });
+    this.#attempts.set(path, running);
     try {
-      await this.#host.mayBegin(); // L2 too: it resolves later
+      await this.#host.mayBegin(this.run); // L2 too: it resolves later
       controller.throwIfAborted();
-      this.#host.attempting("begin");
+      this.#host.attempting("begin", running.isWait ? 0 : work.timeoutMs);
       if (this.#isDropped) return;
-      isUntouched = false;
+      // Only now, so that waiting for the journal does not use up the step's attempts.
+      running.timer = this.#host.clock.timer(work.timeoutMs, () => {
+        const message = `no answer within ${work.timeoutMs} ms`;
+        controller.abort(new AlthingError("TIMEOUT", `Cannot go on with the attempt: ${message}`));
+        end({ type: "threw", path, failure: { type: "transient", message } });
+      });
       const attempt = {
         key,
         number,
@@ -439,7 +484,7 @@ export class LiveRun implements ProgramHost {
         : attempts.within(this.run, () => act(attempt, work)));
       end({ type: "succeeded", path, data: this.#json("its result", value) });
     } catch (error) {
-      end({ type: "threw", path, failure: failureOfAttempt(error), isUntouched });
+      end({ type: "threw", path, failure: failureOfAttempt(error), isUntouched: running.timer === undefined });
     }
   }
 

@@ -54,6 +54,8 @@ export interface StepWork {
   readonly action: (attempt: Attempt) => unknown;
   readonly compensate: ((attempt: Attempt, undo: Undo<unknown, unknown>) => unknown) | undefined;
   readonly timeoutMs: number;
+  /** The action only waits for a child or a lock. */
+  readonly isWait: boolean;
 }
 
 export interface ProgramHost extends TxHost {
@@ -198,7 +200,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       const timeoutMs = timeoutOf(doing, options);
       const untilMs = timeoutMs === undefined ? undefined : this.now() + timeoutMs;
       const wait = (attempt: Attempt): Promise<void> => this.#host.lock(name, attempt, untilMs);
-      await this.#step(`${LOCK}${name}`, wait, { timeoutMs: SLEEP_MS_MAX });
+      await this.#step(`${LOCK}${name}`, wait, { timeoutMs: SLEEP_MS_MAX }, "lock");
     };
     return handled(lock());
   }
@@ -356,6 +358,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
         compensate:
           compensate === undefined ? undefined : (attempt, undo) => compensate(attempt, undo as Undo<T, I>, path),
         timeoutMs,
+        isWait: role === "child" || role === "lock",
       };
       return decodePayload<T>(await this.#host.call(path, call, work));
     });

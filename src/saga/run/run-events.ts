@@ -22,9 +22,11 @@ export interface StatusChange {
   readonly data: JsonValue;
   /** For people: why it is so. */
   readonly note: string | undefined;
+  /** As in `RunState`. */
+  readonly isolation?: number | undefined;
 }
 
-export type StepRole = "plain" | "pivot" | "child";
+export type StepRole = "plain" | "pivot" | "child" | "lock";
 
 export type Call =
   | { readonly type: "step"; readonly owes: boolean; readonly role: StepRole; readonly retry: RetryRule }

@@ -294,6 +294,7 @@ interface StateRow {
   readonly note: string | undefined;
   readonly owner: string;
   readonly ended_ms: number | undefined;
+  readonly isolation: number | undefined;
   readonly seed?: string;
 }
 
@@ -306,7 +307,16 @@ function statesOf(worker: string, changes: readonly JournalChange[]): readonly S
     const first = rows.get(id) ?? (header === undefined ? {} : startedOf(header));
     // PostgreSQL's text cannot hold the character 0, or half of a surrogate pair. Notes are for people, everything else is JSON, which escapes both.
     const text = note?.replaceAll("\0", "\ufffd").toWellFormed();
-    rows.set(id, { ...first, id, status: now, data, note: text, owner: releases ? "" : worker, ended_ms: endedMs });
+    rows.set(id, {
+      ...first,
+      id,
+      status: now,
+      data,
+      note: text,
+      owner: releases ? "" : worker,
+      ended_ms: endedMs,
+      isolation: status?.isolation,
+    });
   }
   return [...rows.values()];
 }
@@ -325,6 +335,8 @@ const stateOf = (row: SqlRow): RunState => ({
   data: textOrNone(row, "data"),
   note: textOrNone(row, "note"),
   owner: textOf(row, "owner"),
+  ...(typeof row["crashes"] === "number" ? { crashes: row["crashes"] } : {}),
+  ...(typeof row["isolation"] === "number" ? { isolation: row["isolation"] } : {}),
 });
 
 const viewOf = (row: SqlRow): RunView => ({

@@ -55,7 +55,7 @@ export const end: SqlStatement = statement(
   `with gone as (
   delete from althing_saga.worker where id = $1 and ($2::integer is null or beat = $2) returning id
 ), ended as (
-  insert into althing_saga.ended_worker select id from gone on conflict do nothing
+  insert into althing_saga.ended_worker select id, $2::integer is not null from gone on conflict do nothing
 )
 select exists (select from gone) or not exists (select from althing_saga.worker where id = $1) as is_ended`,
 );
@@ -83,7 +83,8 @@ export const release: SqlStatement = statement(
   `with page as materialized (
   select id from althing_saga.run where owner = $1 and owner <> '' order by id limit $2
 ), released as (
-  update althing_saga.run set owner = ''
+  update althing_saga.run set owner = '', crashes = case
+    when (select has_crashed from althing_saga.ended_worker where id = $1) then coalesce(crashes, 0) + 1 else crashes end
   where not exists (select from althing_saga.worker where id = $1) and id = any(array(select id from page)) and owner = $1
 ), forgotten as (
   delete from althing_saga.ended_worker where id = $1 and (select count(*) from page) < $2
@@ -121,7 +122,7 @@ select run, id, sent_ms, message from althing_saga.inbox where run = any($1::tex
 
 const entryColumns = `run text, number integer, entries text, is_new boolean`;
 const headerColumns = `saga text, version integer, input text, seed text, created_ms double precision`;
-const stateColumns = `id text, status text, data text, note text, owner text, ended_ms double precision`;
+const stateColumns = `id text, status text, data text, note text, owner text, ended_ms double precision, isolation integer`;
 
 /** Most writes: steps begin and end. */
 export const writeEntries: SqlStatement = statement(
@@ -150,8 +151,9 @@ export const write: SqlStatement = statement(
   returning id
 ), changed as (
   update althing_saga.run
-  set (status, data, note, owner, ended_ms) = (
-    select c.status, c.data, c.note, c.owner, c.ended_ms from jsonb_to_record($3::jsonb -> run.id) as c (${stateColumns})
+  set (status, data, note, owner, ended_ms, isolation, crashes) = (
+    select c.status, c.data, c.note, c.owner, c.ended_ms, c.isolation, null::integer
+    from jsonb_to_record($3::jsonb -> run.id) as c (${stateColumns})
   )
   where exists (select from fence) and id = any(array(select jsonb_object_keys($3::jsonb))) and owner = $1
 ), added as (
@@ -188,16 +190,19 @@ export const send: SqlStatement = statement(
 select status, owner from target`,
 );
 
-export const look: SqlStatement = statement("look", `select ${view} from althing_saga.run where id = any($1::text[])`);
+export const look: SqlStatement = statement(
+  "look",
+  `select ${view}, crashes, isolation from althing_saga.run where id = any($1::text[])`,
+);
 
 export const lookBriefly: SqlStatement = statement(
   "look-briefly",
-  `select ${briefView} from althing_saga.run where id = any($1::text[])`,
+  `select ${briefView}, crashes, isolation from althing_saga.run where id = any($1::text[])`,
 );
 
 export const list: SqlStatement = statement(
   "list",
-  `select ${briefView} from althing_saga.run where id > $1 order by id limit $2`,
+  `select ${briefView}, crashes, isolation from althing_saga.run where id > $1 order by id limit $2`,
 );
 
 /** $2: the status that the run still has, $3 and $4: the new one, $5 and $6: as in `share`. Both change, or neither does. */

@@ -105,6 +105,14 @@ $sql$;
   },
   // Null: an earlier version has joined, which does not say what it has registered.
   { number: 4, oldestReader: 1, text: "alter table althing_saga.worker add column served text;" },
+  {
+    number: 5,
+    oldestReader: 1,
+    text: `
+alter table althing_saga.run add column crashes integer, add column isolation integer;
+alter table althing_saga.ended_worker add column has_crashed boolean not null default false;
+`,
+  },
 ];
 
 const KNOWN = migrations.length;

@@ -1,0 +1,46 @@
+/**
+ * Keeps a worker's lease while a step blocks the event loop: a second thread sends the heartbeats that are overdue.
+ * Leaves  the heartbeats themselves to `heartbeat-thread.ts`. The decision is ADR 67.
+ *
+ * The thread ends and stops with its process, so the runs of a dead or suspended process are taken over as before.
+ */
+import { Worker } from "node:worker_threads";
+import { siblingModule } from "../../host/sibling-module.ts";
+import type { SagaEvent, StandbyHeartbeat } from "../../saga/engine/engine-options.ts";
+
+/** Where the journal is: in the cluster with these URLs, or in a PostgreSQL database. */
+export type JournalAddress = { readonly urls: readonly string[] } | { readonly postgres: string };
+
+/** A message to the thread. It replaces the previous one. */
+export interface Cover {
+  readonly worker: string | undefined;
+  /** `sharedClockMs()` of the last heartbeat of the main thread. */
+  readonly atMs: number;
+  readonly blockMsMax: number;
+}
+
+/** A monotonic clock that has the same value in all threads of the process. */
+export const sharedClockMs = (): number => Number(process.hrtime.bigint() / 1_000_000n);
+
+export function standbyHeartbeat(address: JournalAddress, report: (event: SagaEvent) => void): StandbyHeartbeat {
+  const failed = (error: unknown): void => report({ type: "heartbeat-thread-failed", error });
+  let thread: Worker | undefined;
+  try {
+    // `execArgv`: flags of the application, such as `--input-type`, could keep the thread from starting.
+    thread = new Worker(siblingModule(import.meta.url, "heartbeat-thread"), {
+      workerData: address,
+      execArgv: [],
+      name: "althing saga heartbeat",
+      resourceLimits: { maxYoungGenerationSizeMb: 3 },
+    });
+    thread.on("error", failed).unref();
+  } catch (error) {
+    failed(error);
+  }
+  return {
+    cover: (worker, blockMsMax) => thread?.postMessage({ worker, atMs: sharedClockMs(), blockMsMax } satisfies Cover),
+    close: async () => {
+      await thread?.terminate();
+    },
+  };
+}
