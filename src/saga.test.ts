@@ -27,6 +27,25 @@ afterAll(async () => {
   await rm(dir, { recursive: true, force: true });
 });
 
+test("SQL steps return dates and results of pg, and a run under the id of a deleted one does its own work", async () => {
+  const pool = new Pool({ connectionString: `postgres://althing@${node.address}/althing` });
+  await pool.query(
+    "create table loan (title text, at timestamptz default now(), term interval default '3 days', cover bytea)",
+  );
+  const lend = saga("lend", async (ctx, title: string) => {
+    const insert = "insert into loan (title, cover) values ($1, '\\xff00') returning *";
+    const { rows, rowCount } = await ctx.tx("lend", pool, (db) => db.query(insert, [title]));
+    return { rowCount, rows };
+  });
+  for (const title of ["Njáls saga", "三国志"]) {
+    await using engine = await openEngine(new MemoryJournal(), { sagas: [lend] }); // it has no record of the earlier run
+    const rows = [{ title, at: expect.any(Date), term: { days: 3 }, cover: Buffer.of(255, 0) }];
+    expect(await (await engine.start(lend, title, { id: "loan" })).result()).toEqual({ rowCount: 1, rows });
+  }
+  expect((await pool.query("table loan")).rowCount).toBe(2);
+  await pool.end();
+});
+
 test("a run that one program starts is executed by another, and both learn its end", async () => {
   const undone: string[] = [];
   const greet = saga("greet", async (ctx, name: string) => {

@@ -214,6 +214,8 @@ function warn(event: SagaEvent): void {
       "AlthingSaga",
     );
   }
+  if (event.type === "journal-corrupt")
+    process.emitWarning(`The journal has a corrupt row: ${event.what}`, "AlthingSaga");
   const state = needsPerson[event.type];
   if (state === undefined || !("run" in event)) return;
   process.emitWarning(`The run ${event.run} of the saga ${event.saga} ${state}: ${event.why}`, "AlthingSaga");

@@ -10,6 +10,19 @@
  */
 import { AlthingError } from "../base/errors.ts";
 import type { Failure } from "./failure.ts";
+import {
+  arrayOf,
+  type Check,
+  isBoolean,
+  isCount,
+  isNumber,
+  isString,
+  objectOf,
+  oneOf,
+  optional,
+  parseStored,
+  type Shape,
+} from "./stored-data.ts";
 
 /** JSON text of a program's value; undefined stands for undefined, which JSON does not have. */
 export type JsonValue = string | undefined;
@@ -94,12 +107,35 @@ export function decodeEntries(text: string): readonly RecordedEntry[] {
   return entries;
 }
 
+const isFailure = objectOf({
+  type: oneOf("abort", "step-failed", "transient", "bug", "cancelled"),
+  message: isString,
+});
+const flag = optional(oneOf(true));
+const retry = { path: isString, attempt: isCount, dueMs: isNumber, why: isString };
+const shapes: Readonly<Record<Entry["type"], Shape>> = {
+  step: { path: isString, owes: flag, isPivot: flag, isChild: flag, attemptsMax: optional(isNumber) },
+  sleep: { path: isString, untilMs: isNumber },
+  signal: { path: isString, untilMs: optional(isNumber) },
+  value: { path: isString },
+  choice: { path: isString, branch: isString, undoes: isBoolean },
+  retry,
+  done: { path: isString, message: optional(isString) },
+  failed: { path: isString, failure: isFailure },
+  cancelled: { path: isString, isUntouched: flag },
+  unwinding: { failure: isFailure },
+  "undo-retry": retry,
+  undone: { path: isString, isSkipped: flag },
+  checkpoint: { number: (number) => isCount(number) && Number(number) < 2 ** 30, received: arrayOf(isString) },
+  parked: { why: isString },
+  ended: {},
+};
+const checks = new Map<unknown, Check>(Object.entries(shapes).map(([type, shape]) => [type, objectOf(shape)]));
+const isEntry: Check = (value) => checks.get((value as Entry | null)?.type)?.(value) === true;
+
 function parsed(fields: string): RecordedEntry {
-  try {
-    return JSON.parse(fields) as RecordedEntry; // written by `encodeEntry`
-  } catch (cause) {
-    throw new AlthingError("DATA_CORRUPT", `Cannot read the journal of a run: ${fields.slice(0, 80)} is no entry`, {
-      cause,
-    });
-  }
+  const entry = parseStored<RecordedEntry>(fields, isEntry);
+  if (entry !== undefined) return entry;
+  const start = JSON.stringify(fields.slice(0, 80));
+  throw new AlthingError("DATA_CORRUPT", `Cannot read the journal of a run: ${start} is no entry`);
 }

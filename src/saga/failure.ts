@@ -88,7 +88,7 @@ export function failureOfAttempt(error: unknown): Failure {
   const abort = abortIn(error);
   if (abort !== undefined) return abort;
   if (error instanceof Mistake) return { type: "bug", message: error.message };
-  const isLater = error instanceof NotYet && error.afterMs >= 0;
+  const isLater = error instanceof NotYet && error.afterMs >= 0 && Number.isFinite(error.afterMs);
   return { type: "transient", ...textsOf(error), ...(isLater ? { afterMs: error.afterMs } : {}) };
 }
 

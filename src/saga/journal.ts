@@ -51,8 +51,8 @@ export interface RunView extends RunHeader, RunState {}
 
 export interface InboxMessage {
   readonly id: string;
-  /** `signal`: for the program. The others are decisions of people; `retry`: do not wait for the next attempt. */
-  readonly type: "signal" | "cancel" | "skip" | "pause" | "retry";
+  /** `signal`: for the program. The others are decisions of people; `retry`: do not wait for the next attempt. `corrupt`: its row cannot be read. */
+  readonly type: "signal" | "cancel" | "skip" | "pause" | "retry" | "corrupt";
   /** The signal's name, the reason, or the path of the step. */
   readonly name: string;
   readonly data: JsonValue;
@@ -116,6 +116,8 @@ export type JournalNews =
   | { readonly type: "work" }
   /** Perhaps the run has ended or is parked. The journal tells it once for each `await`. */
   | { readonly type: "ended"; readonly run: string }
+  /** The journal has skipped a row that it cannot read. */
+  | { readonly type: "corrupt"; readonly what: string }
   /** News may have been lost. */
   | { readonly type: "gap" };
 

@@ -24,7 +24,7 @@ export interface SagaOptions<I> {
 // oxlint-disable-next-line typescript/no-explicit-any -- a list of sagas with different inputs has no other type
 export type AnySaga = Saga<any, unknown>;
 
-const NAME_MAX = 128;
+export const NAME_MAX = 128;
 /** PostgreSQL's `integer`. */
 const VERSION_MAX = 2 ** 31 - 1;
 const options = ["version", "input", "deadlineMs"] as const satisfies readonly (keyof SagaOptions<unknown>)[];

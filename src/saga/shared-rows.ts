@@ -2,6 +2,8 @@
  * Small rows that the processes of a cluster share: the lines of locks and queues. Each journal keeps them in its own database.
  * Source  Papadimitriou 1979 (The Serializability of Concurrent Database Updates): transactions have the effect of some order, one after the other.
  */
+import { isId } from "./stored-data.ts";
+
 export interface SharedRows {
   /** Whether reads see what the transaction itself has written is not said. */
   get(key: string): Promise<string | undefined>;
@@ -24,12 +26,25 @@ export type Share = <T>(work: (rows: SharedRows) => Promise<T>) => Promise<T>;
 export async function enterLine(rows: SharedRows, line: string, run: string): Promise<string> {
   const place = await rows.get(`${line}/place/${run}`);
   if (place !== undefined) return place; // asked again, after a crash
-  const next = String(Number((await rows.get(`${line}/next`)) ?? "0") + 1).padStart(16, "0");
+  const next = String((await lastNumberOf(rows, line)) + 1).padStart(16, "0");
   rows.put(`${line}/next`, next);
   rows.put(`${line}/turn/${next}`, run);
   rows.put(`${line}/place/${run}`, next);
   return next;
 }
+
+/** Turns that are read to rebuild a corrupt counter. */
+const TURNS_MAX = 100_000;
+
+async function lastNumberOf(rows: SharedRows, line: string): Promise<number> {
+  const stored = (await rows.get(`${line}/next`)) ?? "0".repeat(16);
+  if (/^0\d{15}$/.test(stored)) return Number(stored);
+  const [key = ""] = (await rows.scan(`${line}/turn/`, TURNS_MAX)).at(-1) ?? [];
+  return Number(/\/(0\d{15})$/.exec(key)?.[1] ?? 0);
+}
+
+/** A value that becomes a part of a key. A corrupt one becomes an id that no run, queue or turn has. */
+export const idIn = (value: string): string => (isId(value) ? value : "#");
 
 /** Before all that came by `enterLine`, whose numbers begin with 1. */
 export async function enterLineFirst(rows: SharedRows, line: string, run: string): Promise<void> {
@@ -41,14 +56,18 @@ export async function enterLineFirst(rows: SharedRows, line: string, run: string
 
 export async function leaveLine(rows: SharedRows, line: string, run: string): Promise<void> {
   const place = await rows.get(`${line}/place/${run}`);
-  if (place === undefined) return;
-  rows.delete(`${line}/turn/${place}`);
-  rows.delete(`${line}/place/${run}`);
-  const others = (await headOf(rows, line, 2)).filter((other) => other !== run);
-  if (others.length === 0) rows.delete(`${line}/next`); // no row stays behind
+  const head = await rows.scan(`${line}/turn/`, 2);
+  // By their values too: a turn whose place is missing or corrupt would block the line for ever.
+  const own = head.filter(([, other]) => idIn(other) === run).map(([key]) => key);
+  for (const key of own) rows.delete(key);
+  if (place !== undefined) {
+    if (own.length === 0) rows.delete(`${line}/turn/${idIn(place)}`);
+    rows.delete(`${line}/place/${run}`);
+  } else if (own.length === 0) return;
+  if (own.length === head.length && own.length < 2) rows.delete(`${line}/next`); // no row stays behind
 }
 
 /** The first runs of the line. */
 export async function headOf(rows: SharedRows, line: string, count: number): Promise<readonly string[]> {
-  return (await rows.scan(`${line}/turn/`, count)).map(([, run]) => run);
+  return (await rows.scan(`${line}/turn/`, count)).map(([, run]) => idIn(run));
 }

@@ -36,7 +36,7 @@ export const sagaJournalMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "saga J2",
     test: ofJournals,
-    edits: [{ file: keyspace, find: "Number(last) !== beat", replace: "Number(last) < beat" }],
+    edits: [{ file: keyspace, find: "beatIn(last) !== beat", replace: "beatIn(last) < beat" }],
     why: "the same on the other journal",
   },
   {

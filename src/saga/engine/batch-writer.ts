@@ -13,12 +13,11 @@ import { joinEntries } from "../entry.ts";
 import type { JournalChange, RunHeader } from "../journal.ts";
 import { hasEnded, isResting } from "../journals/journal-rules.ts";
 import type { LiveRun, RunChange } from "../run/live-run.ts";
-import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent } from "./engine-options.ts";
+import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent, sizesOf } from "./engine-options.ts";
 
 /** Characters of one row, and of one write; a single change may be larger. */
 const ROW_CHARS = 100_000;
 const WRITE_CHARS = 1_000_000;
-const WRITE_ROWS = 1_000;
 
 export interface RunBeginning {
   readonly header: RunHeader;
@@ -112,12 +111,13 @@ export class BatchWriter {
   }
 
   #take(): readonly Pending[] {
+    const { written } = sizesOf(this.#ports);
     let chars = 0;
     let count = 0;
     for (const { change, beginning } of this.#pending) {
       for (const entry of change.entries) chars += entry.length;
       chars += (beginning?.header.input?.length ?? 0) + (change.status?.data?.length ?? 0);
-      if (count > 0 && (chars > WRITE_CHARS || count >= WRITE_ROWS)) break;
+      if (count > 0 && (chars > WRITE_CHARS || count >= written)) break;
       count++;
     }
     return this.#pending.splice(0, count);

@@ -9,11 +9,10 @@ import { sleep } from "../../ports/clock.ts";
 import { Abort, Mistake } from "../failure.ts";
 import { cancelled, type Outcome } from "../run/outcome.ts";
 import type { AnySaga } from "../saga.ts";
+import { ID_BYTES_MAX } from "../stored-data.ts";
 import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent } from "./engine-options.ts";
 import { Run, type RunAccess } from "./run-handle.ts";
 
-/** Of the id of a child. Keys of the keyspace have at most 1,024 bytes, and a write with a longer one would keep all runs of the process waiting. */
-const ID_BYTES_MAX = 600;
 /** Between two looks at a child that waits for a person. */
 const PARKED_PAUSE_MS = 5_000;
 
@@ -41,6 +40,7 @@ export class Children {
   /** Starts the run unless it exists, and waits for its result. `signal` ends the wait, and not the run. */
   async child(id: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
     const { length } = utf8(id);
+    // A write with a longer key would keep all runs of the process waiting.
     if (length > ID_BYTES_MAX) {
       const why = `the names on the way to it have ${length} bytes, and at most ${ID_BYTES_MAX} are allowed`;
       throw new Mistake(`Cannot start the saga ${saga.name} as a child: ${why}`);

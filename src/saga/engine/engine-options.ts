@@ -32,6 +32,8 @@ export type SagaEvent =
   | { readonly type: "worker-lost"; readonly worker: string }
   /** The thread that sends heartbeats while a step blocks the event loop has failed. Such a step now loses its run after three seconds. */
   | { readonly type: "heartbeat-thread-failed"; readonly error: unknown }
+  /** A row of the journal cannot be read, and was skipped. Corrupt entries and signals park their run instead. */
+  | { readonly type: "journal-corrupt"; readonly what: string }
   | { readonly type: "journal-failed"; readonly doing: string; readonly error: unknown };
 
 export interface StartRunOptions {
@@ -77,6 +79,8 @@ export interface EnginePorts {
   readonly processes?: Processes | undefined;
   /** The engine closes it. Absent: a step that blocks the event loop for longer than the lease loses its run. */
   readonly standby?: StandbyHeartbeat | undefined;
+  /** Default `batchSizes`. */
+  readonly sizes?: BatchSizes | undefined;
   /** For schedules. */
   readonly calendar?: Calendar | undefined;
   readonly services?: Omit<RunServices, "locks">;
@@ -123,10 +127,19 @@ export const workerTimings: WorkerTimings = {
   forgetMs: 60_000,
 };
 
-/** Runs that are looked at together. */
-export const PAGE = 100;
-/** Runs that a worker finds, claims or releases together. Their histories are bounded by `CLAIMED_CHARS_MAX`. */
-export const MOVED = 1_000;
+/** Results do not depend on these. Tests draw them, down to 1. */
+export interface BatchSizes {
+  /** Runs that are read together. */
+  readonly page: number;
+  /** Runs that a worker finds, claims or releases together. Their histories are bounded by `CLAIMED_CHARS_MAX`. */
+  readonly moved: number;
+  /** Changes in one write of the journal. */
+  readonly written: number;
+}
+
+export const batchSizes: BatchSizes = { page: 100, moved: 1_000, written: 1_000 };
+export const sizesOf = ({ sizes = batchSizes }: EnginePorts): BatchSizes => sizes;
+
 export const SHUTDOWN_TIMEOUT_MS = 10_000;
 export const KEEP_MS: number = 7 * 86_400_000;
 /** Pause after a failed call of the journal. */

@@ -10,7 +10,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { decodeEntries, encodeEntry, joinEntries, type RecordedEntry } from "../entry.ts";
 import { type Journal, type JournalChange, type RunHeader, randomPartOf, SEED_MARK } from "../journal.ts";
 import { hasEnded, unknownRunError } from "../journals/journal-rules.ts";
-import { PAGE } from "./engine-options.ts";
+import { batchSizes } from "./engine-options.ts";
 
 export interface ForkOptions {
   /** The first step that is done anew, as `timeline()` has it. Default: the first one that failed or was undone. */
@@ -46,7 +46,7 @@ export async function forkRun(
     if (refused.length > 0) throw existsError(id);
   } finally {
     await journal.end(worker);
-    while (!(await journal.release(worker, PAGE)));
+    while (!(await journal.release(worker, batchSizes.page)));
   }
 }
 

@@ -15,7 +15,8 @@ import { Abort, Cancelled } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import type { LockService, LockWait } from "../run/run-services.ts";
 import { enterLine, headOf, leaveLine, type Share, type SharedRows } from "../shared-rows.ts";
-import { type EnginePorts, PAGE, type SagaEvent } from "./engine-options.ts";
+import { arrayOf, isString, parseStored } from "../stored-data.ts";
+import { type EnginePorts, type SagaEvent, sizesOf } from "./engine-options.ts";
 
 interface Waiting {
   readonly name: string;
@@ -37,6 +38,7 @@ const ownerOf = (run: string): string => run.split("/", 1)[0] ?? run;
 
 export class Locks implements LockService {
   readonly #ports: EnginePorts;
+  readonly #page: number;
   readonly #share: Share;
   readonly #tell: (event: SagaEvent) => void;
   readonly #waiting = new Set<Waiting>();
@@ -47,6 +49,7 @@ export class Locks implements LockService {
 
   constructor(ports: EnginePorts, share: Share, tell: (event: SagaEvent) => void) {
     this.#ports = ports;
+    this.#page = sizesOf(ports).page;
     this.#share = share;
     this.#tell = tell;
   }
@@ -54,7 +57,7 @@ export class Locks implements LockService {
   async acquire(name: string, run: string, { step, signal, untilMs }: LockWait): Promise<void> {
     const owner = ownerOf(run);
     await this.#share(async (rows) => {
-      const steps = await stepsOf(rows, owner, name);
+      const steps = await stepsOf(rows, owner, name, this.#tell);
       await enterLine(rows, lineOf(name), owner);
       rows.put(`owner/${owner}/${name}`, JSON.stringify([...steps.filter((other) => other !== step), step]));
     });
@@ -101,7 +104,7 @@ export class Locks implements LockService {
   /** K4 */
   async #giveUp(owner: string, name: string, step: string): Promise<void> {
     await this.#share(async (rows) => {
-      const others = (await stepsOf(rows, owner, name)).filter((other) => other !== step);
+      const others = (await stepsOf(rows, owner, name, this.#tell)).filter((other) => other !== step);
       if (others.length > 0) {
         rows.put(`owner/${owner}/${name}`, JSON.stringify(others));
         return;
@@ -130,7 +133,7 @@ export class Locks implements LockService {
     this.#isLooking = true;
     try {
       const waiting = [...this.#waiting];
-      for (let at = 0; at < waiting.length; at += PAGE) await this.#settle(waiting.slice(at, at + PAGE));
+      for (let at = 0; at < waiting.length; at += this.#page) await this.#settle(waiting.slice(at, at + this.#page));
       if (this.#pauseMs > LOOK_MS) await this.#endCircles(waiting.slice(0, CHECKS));
     } catch (error) {
       this.#tell({ type: "journal-failed", doing: "look at locks", error });
@@ -186,8 +189,16 @@ export class Locks implements LockService {
 }
 
 /** Keys of the steps that want the lock or have it. */
-async function stepsOf(rows: SharedRows, owner: string, name: string): Promise<readonly string[]> {
-  return JSON.parse((await rows.get(`owner/${owner}/${name}`)) ?? "[]") as readonly string[]; // written by `acquire`
+async function stepsOf(
+  rows: SharedRows,
+  owner: string,
+  name: string,
+  tell: (event: SagaEvent) => void,
+): Promise<readonly string[]> {
+  const stored = parseStored<readonly string[]>((await rows.get(`owner/${owner}/${name}`)) ?? "[]", arrayOf(isString));
+  if (stored !== undefined) return stored;
+  tell({ type: "journal-corrupt", what: `the steps of the run ${owner} that want the lock ${name}` });
+  return ["#unknown"]; // K4: the run keeps the lock until it ends
 }
 
 /** K3 */

@@ -16,10 +16,18 @@
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Journal, Resumption } from "../journal.ts";
 import { begun, notParkedError, queuedIn } from "../journals/journal-rules.ts";
+import { NAME_MAX } from "../saga.ts";
 import { enterLine, enterLineFirst, leaveLine, type SharedRows } from "../shared-rows.ts";
+import { isId } from "../stored-data.ts";
 
 export const lineOf = (queue: string): string => `queue/${queue}`;
 export const placesOf = (queue: string): string => `active/${queue}/`;
+
+/** Undefined: it has none, or the row is corrupt. Then it resumes without a place. */
+async function queueOf(rows: SharedRows, run: string): Promise<string | undefined> {
+  const queue = await rows.get(`queued/${run}`);
+  return isId(queue) && queue.length <= NAME_MAX ? queue : undefined;
+}
 
 /** Of a new run. It may be asked for again, after a crash. */
 export async function enterQueue(rows: SharedRows, queue: string, run: string): Promise<void> {
@@ -51,7 +59,7 @@ export const withPlace =
 export const byPerson =
   (run: string, value: string): Resumption =>
   async (rows, status) => {
-    const queue = await rows.get(`queued/${run}`);
+    const queue = await queueOf(rows, run);
     if (queue === undefined) return begun;
     if ((await rows.get(placesOf(queue) + run)) !== undefined) {
       rows.put(placesOf(queue) + run, value);
@@ -75,7 +83,7 @@ export async function resumeToUndo(journal: Journal, run: string): Promise<void>
 const toBeUndone =
   (run: string): Resumption =>
   async (rows) => {
-    const queue = await rows.get(`queued/${run}`);
+    const queue = await queueOf(rows, run);
     if (queue === undefined) return begun;
     await leaveLine(rows, lineOf(queue), run);
     rows.delete(`queued/${run}`);

@@ -20,7 +20,8 @@ import type { RunView } from "../journal.ts";
 import { hasEnded, isResting } from "../journals/journal-rules.ts";
 import { checkName } from "../saga.ts";
 import { headOf, type Share, type SharedRows } from "../shared-rows.ts";
-import { type EnginePorts, PAGE, type QueueOptions, type SagaEvent } from "./engine-options.ts";
+import { arrayOf, isCount, isNumber, parseStored } from "../stored-data.ts";
+import { type EnginePorts, type QueueOptions, type SagaEvent, sizesOf } from "./engine-options.ts";
 import { enterQueue, lineOf, losePlace, placesOf, takePlace, withPlace } from "./queue-places.ts";
 
 const PAUSE_MS = 50;
@@ -98,6 +99,7 @@ interface Over {
 class ServedQueue {
   readonly #ports: EnginePorts;
   readonly #share: Share;
+  readonly #page: number;
   readonly #name: string;
   readonly #options: QueueOptions;
   readonly #tell: (event: SagaEvent) => void;
@@ -111,6 +113,7 @@ class ServedQueue {
   constructor(ports: EnginePorts, share: Share, name: string, options: QueueOptions, tell: (event: SagaEvent) => void) {
     this.#ports = ports;
     this.#share = share;
+    this.#page = sizesOf(ports).page;
     this.#name = name;
     this.#options = options;
     this.#tell = tell;
@@ -150,8 +153,8 @@ class ServedQueue {
     const prefix = placesOf(this.#name);
     const over: Over[] = [];
     const active = await this.#share((shared) => shared.scan(prefix, this.#concurrency));
-    for (let at = 0; at < active.length; at += PAGE) {
-      const page = active.slice(at, at + PAGE).map(([key, place]) => ({ run: key.slice(prefix.length), place }));
+    for (let at = 0; at < active.length; at += this.#page) {
+      const page = active.slice(at, at + this.#page).map(([key, place]) => ({ run: key.slice(prefix.length), place }));
       const views = await this.#ports.journal.look(
         page.map(({ run }) => run),
         true,
@@ -197,14 +200,22 @@ class ServedQueue {
       losePlace(rows, name, run, hasEnded);
       active.delete(key);
     }
-    const room = Math.min(PAGE, this.#concurrency - active.size);
+    const room = Math.min(this.#page, this.#concurrency - active.size);
     const window =
-      rate === undefined ? undefined : new Window(await rows.get(`rate/${name}`), rate, this.#ports.clock.wallMs());
+      rate === undefined ? undefined : new Window(await this.#buckets(rows), rate, this.#ports.clock.wallMs());
     const next = await headOf(rows, lineOf(name), Math.max(0, Math.min(room, window?.left ?? room)));
     const place = hexOf(this.#ports.random.bytes(8));
     for (const run of next) await takePlace(rows, name, run, place);
     if (window !== undefined && next.length > 0) rows.put(`rate/${name}`, window.with(next.length));
     return next;
+  }
+
+  async #buckets(rows: SharedRows): Promise<readonly Bucket[]> {
+    const buckets = parseStored<readonly Bucket[]>((await rows.get(`rate/${this.#name}`)) ?? "[]", isBuckets);
+    if (buckets !== undefined) return buckets;
+    this.#tell({ type: "journal-corrupt", what: `the rate of the queue ${this.#name}; its period starts again` });
+    rows.delete(`rate/${this.#name}`);
+    return [];
   }
 
   get #concurrency(): number {
@@ -216,6 +227,7 @@ class ServedQueue {
 const CONCURRENCY_MAX = 10_000;
 
 type Bucket = readonly [sinceMs: number, count: number];
+const isBuckets = arrayOf((bucket) => Array.isArray(bucket) && isNumber(bucket[0]) && isCount(bucket[1]));
 
 /** U2. A bucket counts until its last moment is a period ago. */
 class Window {
@@ -224,12 +236,11 @@ class Window {
   readonly #nowMs: number;
 
   constructor(
-    text: string | undefined,
+    buckets: readonly Bucket[],
     { count, perMs }: { readonly count: number; readonly perMs: number },
     nowMs: number,
   ) {
     const widthMs = perMs / BUCKETS;
-    const buckets = text === undefined ? [] : (JSON.parse(text) as readonly Bucket[]); // written by `with`
     this.#buckets = buckets.filter(([sinceMs]) => sinceMs + widthMs + perMs > nowMs);
     this.#nowMs = Math.floor(nowMs / widthMs) * widthMs;
     this.left = Math.max(0, count - this.#buckets.reduce((sum, [, begun]) => sum + begun, 0));

@@ -8,7 +8,6 @@
 import { hasCode } from "../../base/errors.ts";
 import type { InboxMessage, Journal, JournalChange } from "../journal.ts";
 import { isResting } from "../journals/journal-rules.ts";
-import { PAGE } from "./engine-options.ts";
 import { resumeToUndo } from "./queue-places.ts";
 
 /** They stay in the inbox until the run is deleted. */
@@ -20,6 +19,7 @@ const rowsOf = (worker: string): string => `rest/${worker}/`;
 export class Rests {
   readonly #journal: Journal;
   readonly #worker: string;
+  readonly #page: number;
   /** Cancellations, of runs that have any. */
   readonly #heard = new Map<string, number>();
   /** Runs that have stopped, until their write is answered. */
@@ -27,7 +27,8 @@ export class Rests {
   /** Runs that rest, and whose inbox has to be looked at. */
   readonly #due = new Map<string, number>();
 
-  constructor(journal: Journal, worker: string) {
+  constructor(journal: Journal, worker: string, page: number) {
+    this.#page = page;
     this.#journal = journal;
     this.#worker = worker;
   }
@@ -70,7 +71,7 @@ export class Rests {
 
   /** A page of its own runs: a program with a bug may park thousands. */
   async heedOwn(): Promise<void> {
-    const page = [...this.#due].slice(0, PAGE);
+    const page = [...this.#due].slice(0, this.#page);
     await this.#heed(this.#worker, page);
     for (const [run] of page) this.#due.delete(run);
   }
@@ -79,10 +80,10 @@ export class Rests {
   async heedAllOf(worker: string): Promise<void> {
     const prefix = rowsOf(worker);
     for (let isMore = true; isMore; ) {
-      const found = (await this.#journal.share?.((rows) => rows.scan(prefix, PAGE))) ?? [];
+      const found = (await this.#journal.share?.((rows) => rows.scan(prefix, this.#page))) ?? [];
       const page = found.map(([row, heard]) => [row.slice(prefix.length), Number(heard)] as const);
       await this.#heed(worker, page);
-      isMore = page.length === PAGE;
+      isMore = page.length === this.#page;
     }
   }
 

@@ -7,7 +7,7 @@ import type { Timer } from "../../ports/clock.ts";
 import type { JournalNews, RunView, Served } from "../journal.ts";
 import { hasEnded, unknownRunError } from "../journals/journal-rules.ts";
 import type { StatusChange } from "../run/run-events.ts";
-import { type EnginePorts, PAGE, type SagaEvent } from "./engine-options.ts";
+import { type EnginePorts, type SagaEvent, sizesOf } from "./engine-options.ts";
 import { isFree, nameOf, whyUnserved } from "./unserved.ts";
 
 /** Pauses between two looks at one run: each is twice the one before. */
@@ -42,6 +42,7 @@ interface Awaited {
 
 export class Results {
   readonly #ports: EnginePorts;
+  readonly #page: number;
   readonly #tell: (event: SagaEvent) => void;
   /** Whether a run is executed here, so that nobody has to ask the journal. */
   readonly #isLocal: (run: string) => boolean;
@@ -54,6 +55,7 @@ export class Results {
 
   constructor(ports: EnginePorts, isLocal: (run: string) => boolean, tell: (event: SagaEvent) => void) {
     this.#ports = ports;
+    this.#page = sizesOf(ports).page;
     this.#isLocal = isLocal;
     this.#tell = tell;
   }
@@ -83,7 +85,7 @@ export class Results {
     this.#ports.journal.stopAwaiting?.(run);
   }
 
-  hear(news: Exclude<JournalNews, { readonly type: "work" }>): void {
+  hear(news: Exclude<JournalNews, { readonly type: "work" | "corrupt" }>): void {
     if (news.type === "ended") {
       const awaited = this.#awaited.get(news.run);
       if (awaited === undefined) return;
@@ -140,7 +142,7 @@ export class Results {
     const nowMs = this.#ports.clock.monotonicMs();
     const due: Awaited[] = [];
     for (const awaited of this.#awaited.values()) {
-      if (due.length === PAGE) break;
+      if (due.length === this.#page) break;
       if (awaited.dueMs > nowMs) continue;
       awaited.dueMs = nowMs + pauseOf(awaited);
       awaited.pauseMs = Math.min(LOOK_MS_MAX, 2 * awaited.pauseMs);

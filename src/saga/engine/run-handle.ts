@@ -10,6 +10,7 @@ import { decodePayload, encodePayload } from "../payload.ts";
 import { beginningOf } from "../run/beginning.ts";
 import { RunRecord } from "../run/run-record.ts";
 import { checkName } from "../saga.ts";
+import { ID_BYTES_MAX, isId } from "../stored-data.ts";
 import { type TimelineRow, timelineOf } from "../timeline.ts";
 import { byPerson, resumeToUndo } from "./queue-places.ts";
 import type { RunEnd } from "./results.ts";
@@ -79,6 +80,10 @@ export class Run<O = unknown> {
   async signal(name: string, data?: JsonCompatible, options: { readonly id?: string } = {}): Promise<void> {
     checkName("send a signal", name);
     checkKnownOptions(`send the signal ${name}`, options, ["id"]);
+    if (options.id !== undefined && (!isId(options.id) || options.id.includes("\0"))) {
+      const why = `its id must be a string of 1 to ${ID_BYTES_MAX} bytes, without the character 0`;
+      throw new AlthingError("REQUEST_INVALID", `Cannot send the signal ${name}: ${why}`);
+    }
     await this.#send("signal", name, encodePayload(data), options.id);
   }
 

@@ -93,6 +93,7 @@ export class SagaEngine {
   async open(): Promise<void> {
     const schedules = await this.#checkedSchedules();
     this.#ports.journal.listen?.((news) => {
+      if (news.type === "corrupt") return this.#settings.onEvent({ type: "journal-corrupt", what: news.what });
       if (news.type !== "ended") this.#worker?.wake();
       if (news.type !== "work") this.#results.hear(news);
     });

@@ -20,9 +20,8 @@ import type { DatabaseTransaction } from "../../database/database-transaction.ts
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import { afterMicrotasks, type Clock, sleep, type Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
-import { decodeEntries } from "../entry.ts";
 import { Mistake } from "../failure.ts";
-import type { ClaimedRun, InboxMessage, RunHeader, Served, WorkerView } from "../journal.ts";
+import type { ClaimedRun, RunHeader, Served, WorkerView } from "../journal.ts";
 import { isResting } from "../journals/journal-rules.ts";
 import { LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
 import type { Outcome } from "../run/outcome.ts";
@@ -30,12 +29,13 @@ import type { StatusChange } from "../run/run-events.ts";
 import type { RunServices } from "../run/run-services.ts";
 import type { AnySaga } from "../saga.ts";
 import { BatchWriter, type RunBeginning } from "./batch-writer.ts";
+import { deliverAll, historyOf } from "./claimed-run.ts";
 import { CrashRecovery } from "./crash-recovery.ts";
 import {
   type EnginePorts,
   type EngineSettings,
-  MOVED,
-  PAGE,
+  type BatchSizes,
+  sizesOf,
   SHUTDOWN_TIMEOUT_MS,
   type WorkerTimings,
   workerTimings,
@@ -91,6 +91,7 @@ export class Worker implements RunHost {
   /** Ended workers whose runs are being given free. */
   readonly #releasing = new Set<string>();
   readonly #presence: Presence;
+  readonly #sizes: BatchSizes;
   readonly #timings: WorkerTimings;
   /** Free runs that it has asked for, until they are here: a claim whose answer was lost is made again. */
   readonly #claiming = new Set<string>();
@@ -119,12 +120,13 @@ export class Worker implements RunHost {
     this.#served = settings.sagas.map(({ name: saga, version }) => ({ saga, version }));
     this.#alarm = new UnservedAlarm(ports.journal, settings.onEvent);
     this.#timings = settings.timings ?? workerTimings;
+    this.#sizes = sizesOf(ports);
     this.clock = ports.clock;
     this.random = ports.random;
     this.services = host.services;
     this.payloadMax = ports.journal.payloadMax;
     this.id = idOf(hexOf(ports.random.bytes(12)), ports.processes?.own);
-    this.#rests = new Rests(ports.journal, this.id);
+    this.#rests = new Rests(ports.journal, this.id, this.#sizes.page);
     this.#writer = new BatchWriter(ports, this.id, {
       written: (run, entries) => this.#written(run, entries),
       refused: (run) => this.#refused(run),
@@ -191,7 +193,7 @@ export class Worker implements RunHost {
     const { journal } = this.#ports;
     await journal.end(this.id);
     await this.#rests.heedAllOf(this.id);
-    for (let isForgotten = false; !isForgotten; ) isForgotten = await journal.release(this.id, MOVED);
+    for (let isForgotten = false; !isForgotten; ) isForgotten = await journal.release(this.id, this.#sizes.moved);
   }
 
   /** Also if it is only about to: a second start of the run must not stand in the way of the run itself. */
@@ -324,10 +326,10 @@ export class Worker implements RunHost {
     const { journal } = this.#ports;
     if (!this.#rests.isDone) await this.#rests.heedOwn(); // first, so that it finds what this resumes
     const served = this.hasRoom ? this.#served : [];
-    const { workers, mail, free } = await journal.survey(this.id, served, MOVED);
+    const { workers, mail, free } = await journal.survey(this.id, served, this.#sizes.moved);
     if (this.#isOver) return false;
     for (const run of mail) this.#mail.add(run);
-    await Promise.all([...this.#mail].slice(0, PAGE).map((run) => this.#fetchMail(run)));
+    await Promise.all([...this.#mail].slice(0, this.#sizes.page).map((run) => this.#fetchMail(run)));
     // A run that is here and free at the same time was started a second time, which will be refused, or has just been parked (O4).
     const others = free.filter((run) => !this.#runs.has(run) && !this.#rests.isDue(run));
     for (const run of others.slice(0, this.#settings.runsMax - this.#runs.size)) this.#claiming.add(run);
@@ -336,7 +338,8 @@ export class Worker implements RunHost {
     // Nobody tells when there is room again, or when a run that is here and free has left.
     const isDone = this.hasRoom && !this.#isFull && others.length === free.length;
     this.#isAlone = isDone && workers.every(({ id, beat, isEnded }) => id === this.id || (isAtRest(beat) && !isEnded));
-    return free.length >= MOVED || this.#mail.size > 0 || !this.#rests.isDone;
+    const hasMore = free.length >= this.#sizes.moved && others.length > 0;
+    return hasMore || this.#mail.size > 0 || !this.#rests.isDone;
   }
 
   /** Once, until a tenth of its room is free again: runs that wait for a month would keep others waiting, and nobody would know. */
@@ -373,10 +376,11 @@ export class Worker implements RunHost {
     const saga = this.#settings.sagas.find(({ name, version }) => name === claimed.saga && version === claimed.version);
     if (saga === undefined) return; // the survey asked for served sagas only
     const { id, input, seed, createdMs, status, note, messages } = claimed;
-    const entries = claimed.entries.flatMap(decodeEntries);
+    const { entries, corruption } = historyOf(claimed);
     const run = new LiveRun(this, { id, saga, input, seed, createdMs, entries, status, note });
     this.#runs.set(id, run);
     this.#rests.hears(id, messages);
+    if (corruption !== undefined) return run.park(corruption);
     this.#recovery.resume(run, claimed, entries);
     deliverAll(run, messages);
   }
@@ -415,7 +419,7 @@ export class Worker implements RunHost {
   async #release(worker: string): Promise<void> {
     await this.#rests.heedAllOf(worker); // O5: before the worker is forgotten
     for (let isForgotten = false; !isForgotten && !this.#isOver; ) {
-      isForgotten = await this.#ports.journal.release(worker, MOVED);
+      isForgotten = await this.#ports.journal.release(worker, this.#sizes.moved);
       this.wake();
     }
     this.#seen.delete(worker);
@@ -428,7 +432,7 @@ export class Worker implements RunHost {
     this.#forgetTimer = this.clock.timer(delayMs, () => {
       const forget = async (): Promise<void> => {
         const beforeMs = Math.floor(this.clock.wallMs()) - this.#settings.keepMs;
-        while (!this.#isOver && (await this.#ports.journal.forget(beforeMs, PAGE)));
+        while (!this.#isOver && (await this.#ports.journal.forget(beforeMs, this.#sizes.page)));
       };
       const looked = this.#guard("look for runs without a process", () => this.#alarm.look());
       void Promise.all([looked, this.#guard("forget", forget)]).then(() => this.#forgetLater());
@@ -458,31 +462,3 @@ export class Worker implements RunHost {
 const idOf = (random: string, process: string | undefined): string =>
   process === undefined ? random : `${random}@${process}`;
 const processOf = (id: string): string => id.slice(id.indexOf("@") + 1);
-
-/** In the order in which they were sent. A cancelled run goes on, also if it was paused before. */
-function deliverAll(run: LiveRun, messages: readonly InboxMessage[]): void {
-  const cancelled = messages.findLastIndex(({ type }) => type === "cancel");
-  for (const [index, message] of messages.entries()) {
-    if (message.type === "pause" && index < cancelled) run.tell({ type: "overruled", message: message.id });
-    else deliver(run, message);
-  }
-}
-
-function deliver(run: LiveRun, { id, type, name, data, sentMs }: InboxMessage): void {
-  switch (type) {
-    case "signal":
-      run.tell({ type: "message", message: { id, name, data, sentMs } });
-      return;
-    case "cancel":
-      run.tell({ type: "cancel", failure: { type: "abort", message: name } });
-      return;
-    case "pause":
-      run.tell({ type: "pause", message: id, why: name });
-      return;
-    case "retry":
-      run.tell({ type: "hurry", message: id });
-      return;
-    case "skip":
-      run.tell({ type: "skip", path: name });
-  }
-}

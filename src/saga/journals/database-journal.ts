@@ -29,7 +29,7 @@ import { certain } from "../../database/certain.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction, Reader } from "../../database/database-transaction.ts";
 import type { GuardedWrites } from "../../database/guarded-writes.ts";
-import { type JsonCompatible, jsonText, jsonValues, textValues } from "../../database/value-codec.ts";
+import { type JsonCompatible, jsonText, jsonValues } from "../../database/value-codec.ts";
 import type { JsonValue } from "../entry.ts";
 import type {
   ClaimedRun,
@@ -46,6 +46,7 @@ import type {
   WorkerView,
 } from "../journal.ts";
 import type { SharedRows } from "../shared-rows.ts";
+import { isCount, isId, objectOf, optional, parseStored } from "../stored-data.ts";
 import { Bells, EVERYBODY } from "./bells.ts";
 import type { Home } from "./home.ts";
 import {
@@ -53,6 +54,7 @@ import {
   getText,
   homePart,
   key,
+  keyAfter,
   lastOf,
   leftPieces,
   messagesOf,
@@ -62,6 +64,7 @@ import {
   type Row,
   rowsIn,
   rowsOf,
+  rowValues,
   type Stored,
   scanned,
   type Tx,
@@ -70,12 +73,13 @@ import {
 import {
   becomesFree,
   CLAIMED_CHARS_MAX,
+  checkResumable,
   createdState,
   endedError,
   hasEnded,
   isClaimable,
   isResting,
-  notParkedError,
+  isServedList,
   PAYLOAD_CHARS_MAX,
   released,
   runEndedError,
@@ -83,8 +87,18 @@ import {
 } from "./journal-rules.ts";
 import { forgetRuns, trimEntries } from "./old-rows.ts";
 import { readEntries, readHistories, type Unread } from "./run-histories.ts";
-import { listEnded, listedIn, OwnedRuns } from "./run-lists.ts";
-import { putHeader, putState, readRuns, rowsOfRuns, runOf, runsIn, type StoredRun, setFree } from "./run-rows.ts";
+import { findOwned, listEnded, listedIn, OwnedRuns } from "./run-lists.ts";
+import {
+  isCorrupt,
+  putHeader,
+  putState,
+  readRuns,
+  rowsOfRuns,
+  runOf,
+  runsIn,
+  type StoredRun,
+  setFree,
+} from "./run-rows.ts";
 import { StateWatches } from "./state-watches.ts";
 
 /** All of them are looked at, because nobody else would end a silent one. */
@@ -125,11 +139,14 @@ export class DatabaseJournal implements Journal {
   readonly #bells: Bells;
   /** Whether the last survey was told that its worker will hear of work. */
   #isHeeding = false;
+  /** The rows of the free runs that the last survey found. */
+  #free: ReadonlyMap<string, Served> = new Map();
+  #report: (what: string) => void = () => undefined;
 
   /** The journal closes the home. */
   constructor(db: Pick<Database, "withValues">, home?: Home) {
     this.#home = home;
-    this.#db = db.withValues(textValues, "own");
+    this.#db = db.withValues(rowValues, "own");
     this.#bells = new Bells(this.#db);
   }
 
@@ -139,6 +156,7 @@ export class DatabaseJournal implements Journal {
 
   listen(hear: (news: JournalNews) => void): void {
     this.#bells.listen(() => hear({ type: "work" }));
+    this.#report = (what) => hear({ type: "corrupt", what });
     this.#states = new StateWatches(this.#db, hear);
   }
 
@@ -176,9 +194,11 @@ export class DatabaseJournal implements Journal {
     for (let from = key("desk", "free"); ; ) {
       const [first] = await scanned(this.#db, { from, to: key("desk", "free\u0000"), limit: 1, pageRows: 1 });
       if (first === undefined) return found;
-      const [saga, version, id] = (first[0] as Parts).slice(-3) as [string, number, string]; // written by `setFree`
-      found.push({ saga, version, id });
-      from = key("desk", "free", saga, version + 1);
+      const [saga, version, id] = (first[0] as Parts).slice(key("desk", "free").length);
+      if (isId(saga) && isCount(version) && isId(id)) {
+        found.push({ saga, version: Number(version), id });
+        from = key("desk", "free", saga, Number(version) + 1);
+      } else from = keyAfter(first[0]);
     }
   }
 
@@ -202,7 +222,8 @@ export class DatabaseJournal implements Journal {
       of(limit, "desk", "mail", worker),
       ...served.map(({ saga, version }) => of(limit, "desk", "free", saga, version)),
     ]);
-    const beatOf = new Map(beats.map(([id, beat]) => [id, Number(beat)]));
+    const beatOf = new Map(beats.map(([id, beat]) => [id, beatIn(beat)]));
+    this.#free = new Map(served.flatMap((one, index) => free[index]?.map(([id]) => [id, one] as const) ?? []));
     return {
       workers: workers.map(([id, fence]): WorkerView => ({ id, beat: beatOf.get(id) ?? 0, isEnded: fence !== LIVE })),
       mail: mail.map(([id]) => id),
@@ -213,13 +234,13 @@ export class DatabaseJournal implements Journal {
   async end(worker: string, beat?: number): Promise<boolean> {
     this.#writers.delete(worker);
     return await this.#db.transaction(async (tx) => {
-      const [fence, last = 0, joined] = await tx.getMany([
+      const [fence, last, joined] = await tx.getMany([
         key("desk", "worker", worker),
         key("desk", "beat", worker),
         key("worker", worker),
       ]);
       if (fence !== LIVE) return true;
-      if (beat !== undefined && Number(last) !== beat) return false;
+      if (beat !== undefined && beatIn(last) !== beat) return false;
       tx.put(key("desk", "worker", worker), beat === undefined ? ENDED : CRASHED);
       tx.delete(key("worker", worker));
       const home = joined === undefined ? undefined : joinedOf(joined).home;
@@ -248,8 +269,23 @@ export class DatabaseJournal implements Journal {
   }
 
   async #release(worker: string, owned: readonly Row[], hasCrashed: boolean): Promise<void> {
+    if (owned.some((row) => listedIn(row) === undefined)) {
+      this.#report(`a list of the runs of the worker ${worker}; it is rebuilt from the runs`);
+      const runs = await findOwned(this.#db, worker);
+      for (const page of pagesOf(runs, MOVED_TOGETHER)) await this.#setFree(worker, page, [], hasCrashed);
+    }
+    await this.#setFree(
+      worker,
+      owned.flatMap((row) => listedIn(row) ?? []),
+      owned,
+      hasCrashed,
+    );
+  }
+
+  async #setFree(worker: string, runs: readonly string[], owned: readonly Row[], hasCrashed: boolean): Promise<void> {
     await this.#db.transaction(async (tx) => {
-      for (const run of await readRuns(tx, owned.flatMap(listedIn))) {
+      for (const run of await readRuns(tx, runs)) {
+        if (isCorrupt(run)) this.#report(`the header or state of the run ${run?.header.id}; it is parked`);
         if (run?.state.owner === worker) setFree(tx, run.header, released(run.state, hasCrashed)); // else another worker has released it
       }
       for (const [row] of owned) tx.delete(row);
@@ -276,8 +312,9 @@ export class DatabaseJournal implements Journal {
       const [fence, ...texts] = await tx.getMany([key("desk", "worker", worker), ...rowsOfRuns(runs)]);
       checkLive(fence);
       const mine: Unread[] = [];
-      for (const run of runsIn(texts)) {
-        if (run === undefined || !isClaimable(run.state, worker)) continue;
+      for (const [index, run] of runsIn(runs, texts).entries()) {
+        const isListed = this.#checkListing(tx, runs[index] ?? "", run);
+        if (!isListed || run === undefined || !isClaimable(run.state, worker)) continue;
         const { header, state } = run;
         const { id } = header;
         const owned = { ...state, owner: worker };
@@ -293,6 +330,18 @@ export class DatabaseJournal implements Journal {
       }
       return mine;
     });
+  }
+
+  /** Deletes the row that lists the run as free if no worker could ever claim it: each survey would find it again. */
+  #checkListing(tx: Tx, id: string, run: StoredRun | undefined): boolean {
+    const listed = this.#free.get(id);
+    if (listed === undefined) return true;
+    const { saga, version } = listed;
+    const isListed = run?.header.saga === saga && run.header.version === version;
+    if (isListed && isClaimable(run.state, run.state.owner)) return true;
+    if (isCorrupt(run)) this.#report(`the header or state of the run ${id}; it is parked`);
+    tx.delete(key("desk", "free", saga, version, id));
+    return false;
   }
 
   /** Runs that only get entries are written in the home, and the others beside their headers: two commits at the same time, each in one tablet. */
@@ -367,7 +416,7 @@ export class DatabaseJournal implements Journal {
 
   async create(header: RunHeader): Promise<boolean> {
     const create = async (tx: Tx): Promise<boolean> => {
-      const other = runOf(await tx.get(key("run", header.id)));
+      const other = runOf(header.id, await tx.get(key("run", header.id)));
       if (other !== undefined) return other.header.seed === header.seed;
       putHeader(tx, header);
       const state = createdState(header);
@@ -400,7 +449,7 @@ export class DatabaseJournal implements Journal {
       tx.delete(key("desk", "mail", worker, run));
       const rows = await scanned(tx, { prefix: key("history", run, "inbox") });
       for (const row of leftPieces(rows)) tx.delete(row); // of long signals that were received: a run may get one every day
-      return messagesOf(wholeRows(rows).map(([, text]) => text));
+      return messagesOf(wholeRows(rows));
     });
   }
 
@@ -413,7 +462,7 @@ export class DatabaseJournal implements Journal {
     return await this.#db.transaction(async (tx) => {
       checkLive(await tx.get(key("desk", "worker", worker)));
       const before = await getText(tx, key("once", run, path));
-      if (before !== undefined) return before === "" ? undefined : (JSON.parse(before) as unknown);
+      if (before !== undefined) return before === "" ? undefined : (parseStored(before, () => true) ?? null);
       const result = await work(tx.withValues(jsonValues, "programs"));
       const text = result === undefined ? "" : jsonText(result as JsonCompatible); // what it is instead, it says
       putText(tx, key("once", run, path), text);
@@ -430,7 +479,7 @@ export class DatabaseJournal implements Journal {
   }
 
   async forget(beforeMs: number, limit: number): Promise<boolean> {
-    return await forgetRuns(this.#db, beforeMs, limit);
+    return await forgetRuns(this.#db, beforeMs, limit, this.#report);
   }
 
   async look(runs: readonly string[], isBrief = false): Promise<readonly (RunView | undefined)[]> {
@@ -460,7 +509,7 @@ export class DatabaseJournal implements Journal {
     await this.#db.transaction(async (tx) => {
       const [{ header, state } = {}] = await readRuns(tx, [run]);
       if (header === undefined || state === undefined) throw unknownRunError(run);
-      if (!isResting(state.status)) throw notParkedError(run, state.status);
+      checkResumable(run, state);
       const next = { ...(await decide(sharedRows(tx), state.status)), owner: "" };
       if (isResting(next.status)) putState(tx, run, next);
       else setFree(tx, header, next);
@@ -483,7 +532,7 @@ function movesOf(owned: readonly Row[]): readonly (readonly Row[])[] {
   const moves: Row[][] = [];
   let room = 0;
   for (const row of owned) {
-    const { length } = listedIn(row);
+    const length = listedIn(row)?.length ?? 1;
     if (length > room) {
       if (moves.length === MOVES) break;
       moves.push([]);
@@ -510,8 +559,8 @@ async function othersOf(
     ...rowsOfRuns(left),
   ]);
   checkLive(fence);
-  const refused = headers.filter(({ seed }, index) => (runOf(texts[index])?.header.seed ?? seed) !== seed);
-  const before = runsIn(texts.slice(headers.length));
+  const refused = headers.filter(({ id, seed }, index) => (runOf(id, texts[index])?.header.seed ?? seed) !== seed);
+  const before = runsIn(left, texts.slice(headers.length));
   // A run that is not there begins with this write, or has ended with the first one and was deleted since.
   const done = left.filter((id, index) => {
     const owner = before[index]?.state.owner;
@@ -537,7 +586,11 @@ function putEntries(tx: Tx, part: string, { id, from, entries }: JournalChange):
 /** No run has an empty id. */
 const homeFence = (node: number, worker: string): Parts => key(homePart(node), "", "worker", worker);
 
-const joinedOf = (text: string): Joined => JSON.parse(text) as Joined; // written by `join`
+const isJoined = objectOf({ home: optional(isCount), served: isServedList });
+const joinedOf = (text: string): Joined => parseStored<Joined>(text, isJoined) ?? { served: [] };
+
+/** A corrupt beat counts as 0, so that it is equal to itself and the silence of its worker is noticed. */
+const beatIn = (text = ""): number => (/^-?\d{1,10}$/.test(text) ? Number(text) : 0);
 
 const sharedRows = (tx: Tx): SharedRows => ({
   get: (name) => tx.get(key("shared", name)),

@@ -13,7 +13,10 @@
  */
 import type { Key } from "../../database/database-key.ts";
 import type { DatabaseTransaction, Reader, ScanOptions } from "../../database/database-transaction.ts";
+import { textValues, type ValueCodec } from "../../database/value-codec.ts";
 import type { InboxMessage } from "../journal.ts";
+import { isId, isString } from "../stored-data.ts";
+import { messageOf } from "./journal-rules.ts";
 
 const SPACE = "althing saga";
 /** Neither JSON nor an entry begins with this character. */
@@ -32,6 +35,18 @@ export type Parts = readonly (string | number)[];
 
 /** JSON leaves out what is undefined. */
 export type Stored<T> = { readonly [K in keyof T]: undefined extends T[K] ? Exclude<T[K], undefined> | null : T[K] };
+
+/** Bytes that are not UTF-8 are read as a string that no row may contain, so they fail only their own row. */
+export const rowValues: ValueCodec<string> = {
+  encode: (text) => textValues.encode(text),
+  decode: (bytes) => {
+    try {
+      return textValues.decode(bytes);
+    } catch {
+      return "\ufffd";
+    }
+  },
+};
 
 export const key = (...parts: Parts): Parts => [SPACE, ...parts];
 
@@ -70,7 +85,9 @@ export function countEntries(text: string): number {
   return Math.ceil(lines / 2);
 }
 
-const piecesOf = (text: string): number => (text.startsWith(MARK) ? Number(text.slice(MARK.length)) : 0);
+/** 0 for a corrupt count too: the reader then rejects the text itself. */
+const piecesOf = (text: string): number =>
+  text.startsWith(MARK) && /^ \d{1,3}$/.test(text.slice(MARK.length)) ? Number(text.slice(MARK.length)) : 0;
 
 export async function getText(reader: Reader<string>, at: Parts): Promise<string | undefined> {
   const text = await reader.get(at);
@@ -113,10 +130,11 @@ const nameOf = (at: Key): unknown => (Array.isArray(at) ? at[HISTORY_DEPTH - 1] 
 /** Not a piece of another row. */
 export const isFirst = (at: Key): boolean => Array.isArray(at) && at.length === HISTORY_DEPTH;
 
-export function messagesOf(texts: readonly string[]): readonly InboxMessage[] {
-  const found = texts.map((text) => JSON.parse(text) as Stored<InboxMessage>); // written by the journal
-  return found
-    .map((message) => ({ ...message, data: message.data ?? undefined }))
+/** `rows`: whole rows of an inbox. */
+export function messagesOf(rows: readonly Row[]): readonly InboxMessage[] {
+  return rows
+    .filter(([row]) => isString(nameOf(row)))
+    .map(([row, text]) => messageOf(lastOf(row), text))
     .sort((a, b) => (a.sentMs === b.sentMs ? (a.id < b.id ? -1 : 1) : a.sentMs - b.sentMs));
 }
 
@@ -126,14 +144,14 @@ export async function scanned(reader: Reader<string>, span: ScanOptions): Promis
   return rows;
 }
 
-/** The last part of each key below the prefix, with its value. */
+/** The last part of each key below the prefix, with its value. Keys of another form than prefix and id are skipped. */
 export async function rowsOf(
   reader: Reader<string>,
   below: Parts,
   limit: number,
 ): Promise<readonly (readonly [last: string, value: string])[]> {
   const rows = await scanned(reader, { prefix: key(...below), limit, pageRows: Math.min(limit, PAGE_ROWS) });
-  return rows.map(([row, value]) => [lastOf(row), value]);
+  return rowsIn(rows, below);
 }
 
 /** The same from rows that were read already. */
@@ -141,8 +159,12 @@ export function rowsIn(rows: readonly Row[], below: Parts): readonly (readonly [
   const prefix = key(...below);
   return rows
     .filter(([row]) => Array.isArray(row) && prefix.every((part, index) => row[index] === part))
+    .filter(([row]) => Array.isArray(row) && row.length === prefix.length + 1 && isId(row.at(-1)))
     .map(([row, value]) => [lastOf(row), value]);
 }
+
+/** A key after this one, and before all others that the journal writes. */
+export const keyAfter = (row: Key): Parts => [...(row as Parts), ""]; // keys of the journal are tuples
 
 export const lastOf = (row: Key): string => (Array.isArray(row) ? String(row.at(-1)) : "");
 

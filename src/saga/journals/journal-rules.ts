@@ -1,7 +1,18 @@
 /** What all journals have in common: who may own a run, and the errors. */
 import { AlthingError } from "../../base/errors.ts";
-import type { Resumption, RunHeader, RunState } from "../journal.ts";
+import type { InboxMessage, Resumption, RunHeader, RunState } from "../journal.ts";
 import type { RunStatus } from "../run/run-events.ts";
+import {
+  arrayOf,
+  type Check,
+  isCount,
+  isNumber,
+  isString,
+  nullable,
+  objectOf,
+  oneOf,
+  parseStored,
+} from "../stored-data.ts";
 
 /**
  * Characters of an input, a result or a signal, as JSON. It is read at once by whoever takes the run over, and goes to the disks in one transaction, which
@@ -44,6 +55,52 @@ export const released = (state: RunState, hasCrashed: boolean): RunState =>
 /** Free, or the worker's own already, because it repeats a claim whose answer was lost. */
 export const isClaimable = ({ status, owner }: RunState, worker: string): boolean =>
   !hasEnded(status) && !isResting(status) && (owner === "" || owner === worker);
+
+export const isStatus: Check = oneOf(
+  "queued",
+  "running",
+  "compensating",
+  "stuck",
+  "paused",
+  "parked",
+  "completed",
+  "aborted",
+);
+
+/** How a run is shown whose header or state cannot be read. Its owner is unknown, so it cannot be resumed. */
+export const corruptState: RunState = {
+  status: "parked",
+  data: undefined,
+  note: "its header or state in the journal is corrupt; restore the row, or start a new run under another id",
+  owner: "",
+};
+
+/** Fails with AlthingError CONFLICT. */
+export function checkResumable(run: string, { status, note }: RunState): void {
+  if (!isResting(status)) throw notParkedError(run, status);
+  if (note !== corruptState.note) return;
+  throw new AlthingError("CONFLICT", `Cannot resume the run ${run}: ${note}`, { details: { run, status } });
+}
+
+const isMessage = objectOf({
+  type: oneOf("signal", "cancel", "skip", "pause", "retry"),
+  name: isString,
+  data: nullable((data) => isString(data) && !data.includes("\n")), // it becomes a line of an entry
+  sentMs: nullable(isNumber),
+});
+
+/** `sentMs`: if the journal does not store it with the other properties. */
+export function messageOf(id: string, text: string, sentMs = 0): InboxMessage {
+  const stored = parseStored<Pick<InboxMessage, "type" | "name"> & Partial<InboxMessage>>(text, isMessage);
+  if (stored !== undefined) {
+    const { type, name, data } = stored;
+    return { id, type, name, data: data ?? undefined, sentMs: stored.sentMs ?? sentMs };
+  }
+  const name = `the message ${id} in its inbox was corrupt and has been deleted; send it again`;
+  return { id, type: "corrupt", name, data: undefined, sentMs };
+}
+
+export const isServedList: Check = arrayOf(objectOf({ saga: isString, version: isCount }));
 
 export const endedError = (): AlthingError =>
   new AlthingError(

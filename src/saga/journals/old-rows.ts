@@ -1,9 +1,10 @@
 /** Deletes what nobody needs any more from the journal in Althing's keyspace: entries before a checkpoint, and runs that ended long ago. */
 import type { Database } from "../../database/database.ts";
 import type { Key } from "../../database/database-key.ts";
-import { entryParts, isFirst, key, numberOf, pagesOf, type Row, scanned } from "./journal-rows.ts";
+import { entryParts, isFirst, key, lastOf, numberOf, pagesOf, type Row, scanned } from "./journal-rows.ts";
+import { hasEnded } from "./journal-rules.ts";
 import { listedIn, putList } from "./run-lists.ts";
-import { readRuns, rowsOfRuns } from "./run-rows.ts";
+import { isCorrupt, readRuns, rowsOfRuns } from "./run-rows.ts";
 
 const TRIM_ROWS = 1_000;
 /** Rows that are deleted at once, for each run of a page. A run of ten steps has about so many. */
@@ -27,10 +28,19 @@ export async function trimEntries(db: Database<string>, run: string, before: num
 }
 
 /** As `Journal.forget`: whole runs, as many as one transaction has room for. Of a run that is longer than that, a part goes each time. */
-export async function forgetRuns(db: Database<string>, beforeMs: number, limit: number): Promise<boolean> {
+export async function forgetRuns(
+  db: Database<string>,
+  beforeMs: number,
+  limit: number,
+  report: (what: string) => void,
+): Promise<boolean> {
   const rowsMax = limit * FORGOTTEN_ROWS;
   const lists = await scanned(db, { from: key("ended"), to: key("ended", beforeMs), limit });
-  const old = lists.flatMap((list) => listedIn(list).map((run) => ({ list, run }))).slice(0, limit);
+  for (const [row] of lists.filter((list) => listedIn(list) === undefined)) {
+    report(`a list of ended runs, from the run ${lastOf(row)} on; these runs will not be deleted`);
+    await db.delete(row);
+  }
+  const old = lists.flatMap((list) => (listedIn(list) ?? []).map((run) => ({ list, run }))).slice(0, limit);
   const gone: Gone[] = [];
   let count = 0;
   for (const group of pagesOf(old, READ_TOGETHER)) {
@@ -40,6 +50,11 @@ export async function forgetRuns(db: Database<string>, beforeMs: number, limit: 
     const histories = await Promise.all(ids.map((id, index) => historyOf(db, id, runs[index]?.homes ?? [], rowsMax)));
     for (const [index, { list, run }] of group.entries()) {
       if (count >= rowsMax) break;
+      const stored = runs[index];
+      if (stored !== undefined && !hasEnded(stored.state.status) && !isCorrupt(stored)) {
+        gone.push({ list, run, rows: [], isWhole: true }); // the list is wrong or outdated
+        continue;
+      }
       const history = histories[index] ?? [];
       const isWhole = history.length < rowsMax;
       const rows = isWhole ? [...history, ...rowsOfRuns([run])] : history;
@@ -47,7 +62,7 @@ export async function forgetRuns(db: Database<string>, beforeMs: number, limit: 
       count += rows.length;
     }
   }
-  if (gone.length === 0) return false;
+  if (gone.length === 0) return lists.length > 0;
   const byList = [...Map.groupBy(gone, ({ list }) => list)];
   await db.transaction(async (tx) => {
     const found = await tx.getMany(byList.map(([[row]]) => row));
@@ -55,7 +70,7 @@ export async function forgetRuns(db: Database<string>, beforeMs: number, limit: 
       // Another process may have deleted a run meanwhile, and then its id may belong to a new one.
       if (found[index] !== list[1]) continue;
       for (const { rows } of runs) for (const row of rows) tx.delete(row);
-      const left = listedIn(list).filter((id) => !runs.some(({ run, isWhole }) => run === id && isWhole));
+      const left = (listedIn(list) ?? []).filter((id) => !runs.some(({ run, isWhole }) => run === id && isWhole));
       putList(tx, list[0], left);
     }
   });

@@ -165,6 +165,6 @@ async function readLong(
   const whole = wholeRows(rows);
   const rowsOf = (part: string): readonly Row[] => whole.filter(([row]) => Array.isArray(row) && row.at(-2) === part);
   const input = run.input === ELSEWHERE ? rowsOf("input")[0]?.[1] : run.input;
-  const messages = messagesOf(rowsOf("inbox").map(([, text]) => text));
+  const messages = messagesOf(rowsOf("inbox"));
   return [{ ...run, input, entries: inOrder(rowsOf("entry")), messages }];
 }

@@ -9,14 +9,36 @@
  *
  * A row without a value names one run, by the last part of its key. Claims write such rows, and earlier versions wrote no others.
  */
+import type { Reader } from "../../database/database-transaction.ts";
 import type { JournalChange } from "../journal.ts";
-import { key, lastOf, type Parts, pagesOf, type Row, type Tx } from "./journal-rows.ts";
+import { arrayOf, isId, parseStored } from "../stored-data.ts";
+import { key, keyAfter, lastOf, type Parts, pagesOf, type Row, scanned, type Tx } from "./journal-rows.ts";
+import { readRuns } from "./run-rows.ts";
 
 /** An id has at most 600 bytes. */
 const LISTED_TOGETHER = 100;
 
-export const listedIn = ([row, text]: Row): readonly string[] =>
-  text === "" ? [lastOf(row)] : (JSON.parse(text) as readonly string[]); // written by `putList`
+const isList = arrayOf(isId);
+
+/** Undefined: the row is corrupt. */
+export function listedIn([row, text]: Row): readonly string[] | undefined {
+  if (text === "") return isId(lastOf(row)) ? [lastOf(row)] : undefined;
+  const runs = parseStored<readonly string[]>(text, isList);
+  return runs !== undefined && runs.length > 0 && runs.length <= LISTED_TOGETHER ? runs : undefined;
+}
+
+/** Reads all runs. It replaces a corrupt row that named some runs of this worker, which would otherwise never be released. */
+export async function findOwned(reader: Reader<string>, worker: string): Promise<readonly string[]> {
+  const owned: string[] = [];
+  for (let from = key("run"); ; ) {
+    const page = await scanned(reader, { from, to: key("run\u0000"), limit: LISTED_TOGETHER });
+    const runs = await readRuns(reader, page.map(([row]) => lastOf(row)).filter(isId));
+    for (const run of runs) if (run?.state.owner === worker) owned.push(run.header.id);
+    const last = page[LISTED_TOGETHER - 1];
+    if (last === undefined) return owned;
+    from = keyAfter(last[0]);
+  }
+}
 
 export function putList(tx: Tx, row: Row[0], runs: readonly string[]): void {
   if (runs.length === 0) tx.delete(row);

@@ -7,8 +7,20 @@
 import type { Reader } from "../../database/database-transaction.ts";
 import type { JsonValue } from "../entry.ts";
 import type { RunHeader, RunState } from "../journal.ts";
+import { NAME_MAX } from "../saga.ts";
+import {
+  arrayOf,
+  isCount,
+  isId,
+  isNumber,
+  isString,
+  nullable,
+  objectOf,
+  optional,
+  parseStored,
+} from "../stored-data.ts";
 import { ELSEWHERE, key, putText, type Stored, type Tx } from "./journal-rows.ts";
-import { BRIEF_CHARS_MAX, begun } from "./journal-rules.ts";
+import { BRIEF_CHARS_MAX, begun, corruptState, isStatus } from "./journal-rules.ts";
 
 /** What the row of a header says besides. */
 interface Whereabouts {
@@ -60,24 +72,60 @@ function shortened(tx: Tx, id: string, part: string, text: JsonValue): string | 
 export const rowsOfRuns = (ids: readonly string[]): ReturnType<typeof key>[] =>
   ids.flatMap((id) => [key("run", id), key("state", id)]);
 
-/** From the values of `rowsOfRuns`. Undefined: there is no such run. */
-export const runsIn = (texts: readonly (string | undefined)[]): readonly (StoredRun | undefined)[] =>
-  Array.from({ length: texts.length / 2 }, (_, index) => runOf(texts[2 * index], texts[2 * index + 1]));
+/** `texts`: the values of `rowsOfRuns(ids)`. Undefined: there is no such run. */
+export const runsIn = (
+  ids: readonly string[],
+  texts: readonly (string | undefined)[],
+): readonly (StoredRun | undefined)[] => ids.map((id, index) => runOf(id, texts[2 * index], texts[2 * index + 1]));
 
 /** In one call. */
 export async function readRuns(
   reader: Reader<string>,
   ids: readonly string[],
 ): Promise<readonly (StoredRun | undefined)[]> {
-  return ids.length === 0 ? [] : runsIn(await reader.getMany(rowsOfRuns(ids)));
+  return ids.length === 0 ? [] : runsIn(ids, await reader.getMany(rowsOfRuns(ids)));
 }
 
+const HOMES_MAX = 1_000;
+const isHomes = arrayOf(isCount);
+const isOwner = (owner: unknown): boolean => owner === "" || isId(owner);
+const isHeader = objectOf({
+  saga: (saga) => isId(saga) && saga.length <= NAME_MAX,
+  version: isCount,
+  input: nullable(isString),
+  seed: isId,
+  createdMs: isNumber,
+  queue: nullable(isId),
+  owner: optional(isOwner),
+  homes: optional((homes) => isHomes(homes) && (homes as readonly number[]).length <= HOMES_MAX),
+});
+const isState = objectOf({
+  status: isStatus,
+  data: nullable(isString),
+  note: nullable(isString),
+  owner: isOwner,
+  crashes: optional(isCount),
+  isolation: optional(isCount),
+  last: optional(isString),
+});
+
+export const isCorrupt = (run: StoredRun | undefined): boolean => run?.state === corruptState;
+
 /** `stateText` undefined: the state that it began with. */
-export function runOf(headerText: string | undefined, stateText?: string): StoredRun | undefined {
+export function runOf(id: string, headerText: string | undefined, stateText?: string): StoredRun | undefined {
   if (headerText === undefined) return undefined;
-  const { owner = "", homes = [], ...stored } = JSON.parse(headerText) as Stored<RunHeader> & Whereabouts; // written by `putHeader`
-  const header = { ...stored, input: stored.input ?? undefined, queue: stored.queue ?? undefined };
+  const found = parseStored<Stored<RunHeader> & Whereabouts>(headerText, isHeader);
+  if (found === undefined) {
+    const unknown = { id, saga: "?", version: 0, input: undefined, seed: "", createdMs: 0 };
+    return { header: unknown, state: corruptState, homes: [], last: "" };
+  }
+  const { saga, version, input, seed, createdMs, queue, owner = "", homes = [] } = found;
+  const header = { id, saga, version, input: input ?? undefined, seed, createdMs, queue: queue ?? undefined };
   if (stateText === undefined) return { header, state: { ...begun, owner }, homes, last: "" };
-  const { last = "", data, note, ...state } = JSON.parse(stateText) as StoredState; // written by `putState`
-  return { header, state: { ...state, data: data ?? undefined, note: note ?? undefined }, homes, last };
+  const stored = parseStored<StoredState>(stateText, isState);
+  if (stored === undefined) return { header, state: corruptState, homes, last: "" };
+  const { last = "", status, data, note, crashes, isolation } = stored;
+  const counters = crashes === undefined && isolation === undefined ? undefined : { crashes, isolation };
+  const state = { status, data: data ?? undefined, note: note ?? undefined, owner: stored.owner, ...counters };
+  return { header, state, homes, last };
 }

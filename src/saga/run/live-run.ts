@@ -230,7 +230,15 @@ export class LiveRun implements ProgramHost {
     if (this.#isDropped) return;
     const nowMs = this.#host.clock.wallMs();
     if (event.type === "written") this.#durable = event.entries;
-    this.#carryOut(this.#machine.step(event, nowMs), Math.floor(nowMs));
+    let effects: readonly RunEffect[];
+    try {
+      effects = this.#machine.step(event, nowMs);
+    } catch (error) {
+      // Stored entries are input: each may be valid, and their sequence impossible.
+      if (this.#start.entries === undefined) throw error;
+      return this.park(`its journal is inconsistent: ${failureOfProgram(error).message}`);
+    }
+    this.#carryOut(effects, Math.floor(nowMs));
   }
 
   /** The replay has made no call for a while. Returns true if it can continue; otherwise the run may be parked. */
@@ -482,7 +490,7 @@ export class LiveRun implements ProgramHost {
       const value = await (attempts === undefined
         ? act(attempt, work)
         : attempts.within(this.run, () => act(attempt, work)));
-      end({ type: "succeeded", path, data: this.#json("its result", value) });
+      end({ type: "succeeded", path, data: isAction ? this.#json("its result", value) : undefined });
     } catch (error) {
       end({ type: "threw", path, failure: failureOfAttempt(error), isUntouched: running.timer === undefined });
     }

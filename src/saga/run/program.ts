@@ -230,7 +230,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
 
   sleep(ms: number): Promise<void> {
     const sleep = async (): Promise<void> => {
-      if (!(ms >= 0)) throw invalid("sleep", "the time must be a number from 0");
+      if (typeof ms !== "number" || !(ms >= 0)) throw invalid("sleep", "the time must be a number from 0");
       await this.#host.call(this.#path("sleep"), { type: "sleep", forMs: Math.min(ms, SLEEP_MS_MAX) });
     };
     return handled(sleep());

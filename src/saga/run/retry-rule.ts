@@ -24,7 +24,7 @@ export function retryOf(doing: string, { retry = {} }: { readonly retry?: RetryO
   const invalid = (why: string): AlthingError => new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${why}`);
   if (!(attemptsMax >= 1)) throw invalid("retry.attemptsMax must be a number from 1");
   if (!(pauseMs >= 0 && pauseMsMax >= 0)) throw invalid("the pauses of retry must be numbers from 0");
-  return { attemptsMax, pauseMs, pauseMsMax };
+  return { attemptsMax, pauseMs, pauseMsMax: Math.min(pauseMsMax, Number.MAX_SAFE_INTEGER) }; // JSON has no infinity
 }
 
 /** A compensation is repeated until it succeeds. */

@@ -67,7 +67,8 @@ export type RunEvent =
   | { readonly type: "skip"; readonly path: string }
   /** Somebody does not want to wait for the next attempts. `message` leaves the inbox, as it does after a pause. */
   | { readonly type: "hurry"; readonly message: string }
-  | { readonly type: "pause"; readonly message: string; readonly why: string }
+  /** `corrupt`: the message cannot be read. It may have been a signal or a cancellation, so the run is parked. */
+  | { readonly type: "pause" | "corrupt"; readonly message: string; readonly why: string }
   /** A pause that came before a cancellation: only its message leaves the inbox. */
   | { readonly type: "overruled"; readonly message: string }
   /** The program has ended. `again`: with a checkpoint, from which it begins anew. */

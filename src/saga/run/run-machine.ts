@@ -148,6 +148,8 @@ export class RunMachine {
         return this.#hurry(event.message);
       case "pause":
         return this.#rest("paused", event.why, event.message);
+      case "corrupt":
+        return this.#rest("parked", event.why, event.message);
       case "overruled":
         return this.#ledger.tell({ type: "drop", message: event.message });
       case "returned":

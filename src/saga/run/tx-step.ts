@@ -10,6 +10,7 @@ import type { DatabaseTransaction } from "../../database/database-transaction.ts
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { Attempt, SqlClient, SqlPool, SqlStepOptions, TxStepOptions, Undo } from "../context.ts";
 import type { JsonValue } from "../entry.ts";
+import { Mistake } from "../failure.ts";
 import { decodePayload } from "../payload.ts";
 import { doOnce, undoOnce } from "./sql-step.ts";
 
@@ -32,6 +33,12 @@ export interface TxStep<T, I> {
 
 /** Q3: the record of an action that was compensated before it committed. A result is recorded as a string. */
 const PREVENTED = false;
+
+function checked(path: string, recorded: unknown): string | typeof PREVENTED {
+  if (typeof recorded === "string" || recorded === PREVENTED) return recorded;
+  throw new Mistake(`the record of the transaction ${path} is corrupt`);
+}
+
 const resultOf = <T>(recorded: string): T => decodePayload<T>(recorded === "" ? undefined : recorded);
 
 export function clusterStep<T, I>(
@@ -40,7 +47,7 @@ export function clusterStep<T, I>(
   compensate: TxStepOptions<T, I>["compensate"],
 ): TxStep<T, I> {
   const undo = async (attempt: Attempt, known: Undo<T, I>, path: string): Promise<void> => {
-    const recorded = await host.once(path, () => PREVENTED);
+    const recorded = checked(path, await host.once(path, () => PREVENTED));
     if (typeof recorded !== "string") return; // Q3
     await host.once(`${path}/undo`, async (tx) => {
       await compensate?.({ ...attempt, tx }, { ...known, output: resultOf<T>(recorded) });
@@ -48,7 +55,7 @@ export function clusterStep<T, I>(
   };
   return {
     action: async (_, path) => {
-      const recorded = await host.once(path, async (tx) => host.stored(await work(tx)) ?? "");
+      const recorded = checked(path, await host.once(path, async (tx) => host.stored(await work(tx)) ?? ""));
       if (typeof recorded === "string") return resultOf<T>(recorded);
       throw new AlthingError("SESSION_EXPIRED", `Cannot do the step ${path}: it has been compensated`);
     },

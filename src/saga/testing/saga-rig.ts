@@ -7,7 +7,13 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Processes } from "../../ports/processes.ts";
 import type { Random } from "../../ports/random.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
-import { type EnginePorts, type EngineSettings, KEEP_MS, type SagaEvent } from "../engine/engine-options.ts";
+import {
+  type BatchSizes,
+  type EnginePorts,
+  type EngineSettings,
+  KEEP_MS,
+  type SagaEvent,
+} from "../engine/engine-options.ts";
 import { SagaEngine } from "../engine/saga-engine.ts";
 import type { Journal } from "../journal.ts";
 import { DatabaseJournal } from "../journals/database-journal.ts";
@@ -41,11 +47,33 @@ function homeOf(node: number): Home | undefined {
   };
 }
 
+type Call = (name: keyof Journal, call: () => Promise<unknown>, given: readonly unknown[]) => Promise<unknown>;
+
+/** The same journal, whose asynchronous methods go through `around`. */
+export const intercepted =
+  (around: Call) =>
+  (journal: Journal): Journal =>
+    new Proxy(journal, {
+      get: (target, name: keyof Journal) => {
+        const member: unknown = Reflect.get(target, name);
+        if (typeof member !== "function") return member;
+        if (name === "listen" || name === "stopAwaiting") return member.bind(target) as unknown;
+        return (...given: readonly unknown[]) =>
+          around(name, () => member.apply(target, given) as Promise<unknown>, given);
+      },
+    });
+
 export class SagaRig {
   readonly clock: ManualClock;
   readonly events: SagaEvent[] = [];
   /** Of the engines that are made from now on. */
   services: NonNullable<EnginePorts["services"]> = {};
+  /** Of the engines that are made from now on. Undefined: those of production. */
+  sizes: BatchSizes | undefined;
+  /** Of the database journal. */
+  readonly cluster: MemoryCluster | undefined;
+  /** Of the PostgreSQL journal. */
+  readonly postgres: PostgresInVirtualTime | undefined;
   readonly #prng: Prng;
   readonly openJournal: () => Journal;
 
@@ -58,10 +86,12 @@ export class SagaRig {
     } else if (kind === "postgres") {
       const postgres = new PostgresInVirtualTime(seed);
       this.clock = new ManualClock();
+      this.postgres = postgres;
       this.clock.outside = () => postgres.settled();
       this.openJournal = () => new PostgresJournal(postgres.newLink());
     } else {
       const cluster = clusterWithHomes();
+      this.cluster = cluster;
       let processes = seed;
       this.clock = cluster.link.clock;
       this.openJournal = () => new DatabaseJournal(cluster.databaseOf(cluster.newGateway()), homeOf(processes++ % 3));
@@ -101,6 +131,7 @@ export class SagaRig {
       clock,
       random: this.random,
       processes,
+      sizes: this.sizes,
       calendar: cronCalendar,
       services: this.services,
     };
@@ -120,6 +151,14 @@ export class SagaRig {
       await this.clock.advance(5);
     }
     return await work;
+  }
+
+  /** Lets time pass until the condition holds. */
+  async when(condition: () => boolean | Promise<boolean>, boundMs = 600_000): Promise<void> {
+    for (const endMs = this.clock.monotonicMs() + boundMs; !(await this.until(Promise.resolve(condition()))); ) {
+      if (this.clock.monotonicMs() > endMs) throw new Error(`the condition does not hold within ${boundMs} ms`);
+      await this.clock.advance(250);
+    }
   }
 
   /** The error that `work` fails with. */

@@ -41,6 +41,8 @@ export class SagaProcesses {
   ) {
     this.#settings = settings;
     this.rig = new SagaRig(kind, seed);
+    const size = [undefined, 1, 2, undefined, 3][seed % 5];
+    this.rig.sizes = size === undefined ? undefined : { page: size, moved: size, written: size };
     this.services = new Services(this, new Prng(seed));
     this.faults = faults;
     this.#sagas = sagas;

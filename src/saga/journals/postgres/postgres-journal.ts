@@ -22,14 +22,19 @@ import type {
 } from "../../journal.ts";
 import type { RunStatus } from "../../run/run-events.ts";
 import type { SharedRows } from "../../shared-rows.ts";
+import { parseStored } from "../../stored-data.ts";
 import {
   becomesFree,
   begun,
   CLAIMED_CHARS_MAX,
+  checkResumable,
+  corruptState,
   endedError,
   hasEnded,
   isResting,
-  notParkedError,
+  isServedList,
+  isStatus,
+  messageOf,
   PAYLOAD_CHARS_MAX,
   runEndedError,
   unknownRunError,
@@ -86,7 +91,7 @@ export class PostgresJournal implements Journal {
   async deployed(): Promise<readonly Served[] | undefined> {
     const texts = (await this.#link.query(sql.deployed, [])).map((row) => textOrNone(row, "served"));
     if (!texts.every((text) => text !== undefined)) return undefined;
-    return texts.flatMap((text) => JSON.parse(text) as readonly Served[]); // written by `join`
+    return texts.flatMap((text) => parseStored<readonly Served[]>(text, isServedList) ?? []);
   }
 
   async waiting(): Promise<readonly Waiting[]> {
@@ -156,7 +161,7 @@ export class PostgresJournal implements Journal {
     return views.map(viewOf).map((run) => ({
       ...run,
       entries: (entriesOf.get(run.id) ?? []).map((row) => textOf(row, "entries")),
-      messages: (messagesOf.get(run.id) ?? []).map(messageOf),
+      messages: (messagesOf.get(run.id) ?? []).map(inboxMessageOf),
     }));
   }
 
@@ -211,7 +216,7 @@ export class PostgresJournal implements Journal {
   }
 
   async inbox(worker: string, run: string): Promise<readonly InboxMessage[]> {
-    return (await this.#link.query(sql.inboxOfMany, [[run], worker])).map(messageOf);
+    return (await this.#link.query(sql.inboxOfMany, [[run], worker])).map(inboxMessageOf);
   }
 
   async look(runs: readonly string[], isBrief = false): Promise<readonly (RunView | undefined)[]> {
@@ -246,7 +251,7 @@ export class PostgresJournal implements Journal {
       // Its first answer was lost, or somebody else has just resumed the run, which is as good.
       if (tried !== undefined && status !== tried.before && (!isResting(status) || status === tried.after.status))
         return;
-      if (!isResting(status)) throw notParkedError(run, status);
+      checkResumable(run, view);
       tried = { before: status, after: await decide(rows, status) };
       return tried;
     };
@@ -346,10 +351,8 @@ const viewOf = (row: SqlRow): RunView => ({
   input: textOrNone(row, "input"),
   seed: textOf(row, "seed"),
   createdMs: Number(row["created_ms"]),
-  ...stateOf(row),
+  ...(isStatus(row["status"]) ? stateOf(row) : corruptState),
 });
 
-function messageOf(row: SqlRow): InboxMessage {
-  const { type, name, data } = JSON.parse(textOf(row, "message")) as Omit<InboxMessage, "id" | "sentMs">; // by `send`
-  return { id: textOf(row, "id"), sentMs: Number(row["sent_ms"]), type, name, data };
-}
+const inboxMessageOf = (row: SqlRow): InboxMessage =>
+  messageOf(textOf(row, "id"), textOf(row, "message"), Number(row["sent_ms"]));

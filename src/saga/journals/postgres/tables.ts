@@ -111,6 +111,11 @@ $sql$;
     text: `
 alter table althing_saga.run add column crashes integer, add column isolation integer;
 alter table althing_saga.ended_worker add column has_crashed boolean not null default false;
+create or replace function althing_saga.shared_rows(first text, beyond text, top integer) returns text language sql as $sql$
+  select coalesce(string_agg(translate(key, E'\\n', ' ') || E'\\n' || translate(value, E'\\n', ' '), E'\\n' order by key), '') from (
+    select key, value from althing_saga.shared where key >= first collate "C" and key < beyond collate "C" order by key limit top
+  ) as page
+$sql$;
 `,
   },
 ];

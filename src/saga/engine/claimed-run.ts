@@ -1,0 +1,46 @@
+/** How the entries and the inbox of a stored run become the input of a live one. */
+import { hasCode } from "../../base/errors.ts";
+import { decodeEntries, type Entry } from "../entry.ts";
+import type { ClaimedRun, InboxMessage } from "../journal.ts";
+import type { LiveRun } from "../run/live-run.ts";
+
+/** `corruption`: why the entries cannot be replayed. */
+export function historyOf(claimed: ClaimedRun): { readonly entries: readonly Entry[]; readonly corruption?: string } {
+  try {
+    const entries = claimed.entries.flatMap(decodeEntries);
+    if (!entries.some(({ type }) => type === "ended")) return { entries };
+    return { entries: [], corruption: `its journal says that it has ended, but its status is ${claimed.status}` };
+  } catch (error) {
+    if (!hasCode(error, "DATA_CORRUPT")) throw error;
+    return { entries: [], corruption: error.message };
+  }
+}
+
+/** In the order in which they were sent. A cancelled run goes on, also if it was paused before. */
+export function deliverAll(run: LiveRun, messages: readonly InboxMessage[]): void {
+  const cancelled = messages.findLastIndex(({ type }) => type === "cancel");
+  for (const [index, message] of messages.entries()) {
+    if (message.type === "pause" && index < cancelled) run.tell({ type: "overruled", message: message.id });
+    else deliver(run, message);
+  }
+}
+
+function deliver(run: LiveRun, { id, type, name, data, sentMs }: InboxMessage): void {
+  switch (type) {
+    case "signal":
+      run.tell({ type: "message", message: { id, name, data, sentMs } });
+      return;
+    case "cancel":
+      run.tell({ type: "cancel", failure: { type: "abort", message: name } });
+      return;
+    case "pause":
+    case "corrupt":
+      run.tell({ type, message: id, why: name });
+      return;
+    case "retry":
+      run.tell({ type: "hurry", message: id });
+      return;
+    case "skip":
+      run.tell({ type: "skip", path: name });
+  }
+}

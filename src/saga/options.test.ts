@@ -1,0 +1,90 @@
+/** Every function that takes options rejects those it does not know, and does nothing. */
+import { expect, it } from "vitest";
+import { mysqlBarrier, participant, pgBarrier } from "../saga-participant.ts";
+import { rehearse } from "../saga-testing.ts";
+import { openEngine } from "../saga.ts";
+import type { SagaContext } from "./context.ts";
+import type { SagaEngine } from "./engine/saga-engine.ts";
+import { MemoryJournal } from "./journals/memory-journal.ts";
+import { saga } from "./saga.ts";
+import { journalKinds, SagaRig } from "./testing/saga-rig.ts";
+
+const unknown = { größe: 1 } as never;
+const also = <T extends object>(options: T): T => ({ ...options, größe: 1 });
+const nothing = (): undefined => undefined;
+const pool = { connect: () => Promise.reject(new Error("it must not connect")) };
+const waits = saga("waits", (ctx) => ctx.signal("never"));
+const WHY = "there is no option größe";
+
+it.each<[string, (ctx: SagaContext) => Promise<unknown>, string?]>([
+  ["step", (ctx) => ctx.step("a", nothing, unknown)],
+  ["step: retry", (ctx) => ctx.step("a", nothing, { retry: unknown })],
+  ["step: compensate", (ctx) => ctx.step("a", nothing, { compensate: "/undo" as never }), "must be a function"],
+  ["tx", (ctx) => ctx.tx("a", nothing, unknown)],
+  ["tx with a pool", (ctx) => ctx.tx("a", pool, nothing, unknown)],
+  ["http", (ctx) => ctx.http("a", "https://example.org", unknown)],
+  ["child", (ctx) => ctx.child("a", waits, undefined, unknown)],
+  ["child: timeoutMs", (ctx) => ctx.child("a", waits, undefined, { timeoutMs: 1 } as never), "no option timeoutMs"],
+  ["pivot", (ctx) => ctx.pivot("a", nothing, unknown)],
+  ["pivot: compensate", (ctx) => ctx.pivot("a", nothing, { compensate: nothing } as never), "no option compensate"],
+  ["lock", (ctx) => ctx.lock("a", unknown)],
+  ["signal", (ctx) => ctx.signal("a", unknown)],
+  ["approve", (ctx) => ctx.approve("a", unknown)],
+  ["map", (ctx) => ctx.map([1], (c) => c.sleep(1), unknown)],
+])("ctx.%s parks the run before it begins anything", async (_, program, why = WHY) => {
+  const { status, reason, entries } = await rehearse(saga("tested", program), undefined);
+  expect([status, entries.map(({ type }) => type)]).toEqual(["parked", ["parked"]]);
+  expect(reason).toContain(why);
+});
+
+it("a step after the pivot rejects a limit of attempts, which it would ignore", async () => {
+  const order = saga("order", async (ctx) => {
+    await (await ctx.pivot("pay", nothing)).step("mail", nothing, { retry: { attemptsMax: 1 } as never });
+  });
+  expect((await rehearse(order, undefined)).reason).toContain("remove retry.attemptsMax");
+});
+
+const open = (options: Parameters<typeof openEngine>[1]) => openEngine(new MemoryJournal(), options);
+
+it.each<[string, (engine: SagaEngine) => unknown]>([
+  ["saga", () => saga("a", unknown, waits.run)],
+  ["saga: a listed step", () => saga("a", [also({ name: "a", action: nothing })])],
+  ["saga: its retry", () => saga("a", [{ name: "a", action: nothing, retry: unknown }])],
+  ["openEngine", () => open(unknown)],
+  ["openEngine: http", () => open({ http: unknown })],
+  ["openEngine: a queue", () => open({ queues: { a: unknown } })],
+  ["openEngine: a rate", () => open({ queues: { a: { rate: also({ count: 1, perMs: 1 }) } } })],
+  ["openEngine: a schedule", () => open({ schedules: [also({ id: "a", cron: "* * * * *", saga: waits })] })],
+  ["engine.start", (engine) => engine.start(waits, undefined, unknown)],
+  ["engine.fork", (engine) => engine.fork("r", unknown)],
+  ["engine.list", (engine) => engine.list(unknown)],
+  ["run.signal", (engine) => engine.run("r").signal("a", 1, unknown)],
+  ["run.approve", (engine) => engine.run("r").approve("a", unknown)],
+  ["run.reject", (engine) => engine.run("r").reject("a", unknown)],
+  ["rehearse", () => rehearse(waits, undefined, unknown)],
+  ["participant", () => participant(unknown, { action: nothing })],
+  ["participant: handlers", () => participant({}, also({ action: nothing }))],
+  ["pgBarrier", () => pgBarrier(pool, unknown)],
+  ["mysqlBarrier", () => mysqlBarrier({ getConnection: pool.connect }, unknown)],
+])("%s fails with REQUEST_INVALID", async (_, call) => {
+  const engine = await new SagaRig().engine([]);
+  const called = Promise.resolve(engine).then(call);
+  await expect(called).rejects.toMatchObject({ code: "REQUEST_INVALID", message: expect.stringContaining(WHY) });
+  expect(await engine.list()).toEqual([]);
+});
+
+it.each(journalKinds)("starts of one id with different inputs have one winner, on the %s journal", async (kind) => {
+  const rig = new SagaRig(kind);
+  const echo = saga("echo", (ctx, input: object) => ctx.step("echo", () => input));
+  const engines = [await rig.engine([echo], { queues: { q: {} } }), await rig.engine([echo]), await rig.engine([])];
+  for (const options of [{ id: "plain" }, { id: "queued", queue: "q" }]) {
+    const starts = [...engines, ...engines].map((engine, index) => engine.start(echo, { index, ü: 1 }, options));
+    const ends = await rig.until(Promise.allSettled(starts));
+    const index = ends.findIndex(({ status }) => status === "fulfilled");
+    expect(ends.toSpliced(index, 1)).toMatchObject(Array(5).fill({ reason: { code: "CONFLICT" } }));
+    for (const engine of engines) {
+      const again = await rig.until(engine.start(echo, { ü: 1, index }, options));
+      expect(await rig.until(again.result())).toEqual({ index, ü: 1 });
+    }
+  }
+});

@@ -1,0 +1,69 @@
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { crashEverywhere } from "../saga-testing.ts";
+import { Abort } from "./failure.ts";
+import { decodePayload, encodePayload, isSamePayload } from "./payload.ts";
+import { saga } from "./saga.ts";
+
+const text = fc.oneof(
+  fc.string({ unit: "grapheme" }),
+  fc.constantFrom("$type", "value", "Date", '"$type"', "\ud800\n"),
+);
+const { value } = fc.letrec((tie) => ({
+  value: fc.oneof(
+    { maxDepth: 4 },
+    fc.oneof(
+      text,
+      fc.double().map((n) => n + 0),
+      fc.boolean(),
+      fc.constant(null),
+      fc.bigInt(),
+    ),
+    fc.oneof(
+      fc.date(),
+      fc.uint8Array(),
+      fc.uint8Array().map((bytes) => Buffer.from(bytes)),
+    ),
+    fc.array(tie("value"), { maxLength: 3 }),
+    fc.dictionary(text, tie("value"), { maxKeys: 3, noNullPrototype: true }),
+  ),
+}));
+
+it("decodePayload() returns what encodePayload() was given, and the text is one line", () => {
+  const property = fc.property(value, (given) => {
+    const stored = encodePayload(given);
+    expect(stored).not.toContain("\n");
+    expect(decodePayload(stored)).toStrictEqual(given);
+  });
+  fc.assert(property, { seed: 1, numRuns: 1_000 });
+});
+
+it.each([
+  [{ a: [new Map()] }, "an instance of Map (at a.0)"],
+  [{ at: new Date(0), f: () => 1 }, "a function (at f)"],
+  [[new Date(0), undefined], "undefined (at 1)"],
+])("encodePayload() rejects what would be read back differently: %j", (given, why) => {
+  expect(() => encodePayload(given)).toThrow(why);
+});
+
+it("isSamePayload() ignores the order of properties, and nothing else", () => {
+  const isSame = (a: unknown, b: unknown): boolean => isSamePayload(encodePayload(a), encodePayload(b));
+  expect(isSame({ ä: 1, b: [{ c: 1n, d: 2 }] }, { b: [{ d: 2, c: 1n }], ä: 1 })).toBe(true);
+  expect([isSame([1, 2], [2, 1]), isSame(new Date(1), new Date(2)), isSame(null, undefined)]).not.toContain(true);
+});
+
+it("a Date is a Date in inputs, results, signals, checkpoints and compensations, wherever the process dies", () =>
+  crashEverywhere(async (rehearse) => {
+    const undone = new Set<unknown>();
+    const dated = saga("dated", async (ctx, dates: readonly Date[]): Promise<readonly Date[]> => {
+      if (dates.length > 1) return dates;
+      const hold = async (c: typeof ctx): Promise<void> => {
+        await c.step("hold", () => new Date(9), { compensate: (_, { output }) => undone.add(output?.getTime()) });
+        throw new Abort("no");
+      };
+      await ctx.scope("attempt", hold).catch(() => undefined);
+      return await ctx.checkpoint([...dates, await ctx.tx("read", () => new Date(2)), await ctx.signal<Date>("at")]);
+    });
+    const end = await rehearse(dated, [new Date(1)], { meanwhile: (run) => run.signal("at", new Date(3)) });
+    expect([end.output, [...undone]]).toEqual([[1, 2, 3].map((ms) => new Date(ms)), [9]]);
+  }));
