@@ -19,6 +19,7 @@ import { raftLog } from "./raft-log.ts";
 import { raftMembers } from "./raft-members.ts";
 import { raftReads } from "./raft-reads.ts";
 import { sagaMutants } from "./saga.ts";
+import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { sqlMutants } from "./sql.ts";
 import { txnMutants } from "./txn.ts";
@@ -39,6 +40,7 @@ export const mutants: readonly Mutant[] = [
   ...nodeMutants,
   ...sagaMutants,
   ...sagaJournalMutants,
+  ...sagaBoundaryMutants,
   ...unitMutants,
   ...objectMutants,
   ...fileSpaceMutants,

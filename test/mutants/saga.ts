@@ -73,8 +73,9 @@ export const sagaMutants: readonly Mutant[] = [
   },
   {
     name: "winner-forgotten",
-    engine: "saga",
+    engine: "unit",
     invariant: "saga P2",
+    test: "src/saga/run/settlements.test.ts",
     edits: [
       {
         file: "src/saga/run/program.ts",

@@ -6,9 +6,9 @@
  * O1. An attempt begins only while the last beat is younger than `trustMs`. Others take a run over only after `leaseMs` without a beat, on
  *     their own clock, or when the process has certainly ended. So two processes never begin attempts of one run at the same time.
  * O2. A worker that was ended drops its runs and joins again under a new id.
- * O7. An orderly shutdown begins no attempt, and waits until those in flight have ended and are durable. So it repeats nothing.
  * O4. A worker claims no run that it still has in memory, and a run stays there until its last write is answered. So when the write that parked a run is
  *     repeated after somebody has resumed it, the journal finds that this worker is not the owner, and changes nothing.
+ * O7. An orderly shutdown begins no attempt, and waits until those in flight have ended and are durable. So it repeats nothing.
  *
  *     ms      0      500    1,000            3,400         4,000
  *     A       beat   beat   paused …         no attempt                it wakes up: its next write fails, and it begins anew
