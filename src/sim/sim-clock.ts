@@ -80,6 +80,10 @@ export class SimClock implements Clock {
     if (this.#process.alive) this.#world.afterTurn(this.#process, callback);
   }
 
+  afterMicrotasks(callback: () => void): void {
+    if (this.#process.alive) this.#world.afterMicrotasks(this.#process, callback);
+  }
+
   laterTurn(callback: () => void): void {
     if (!this.#process.alive) return;
     const sliceMs = LATENESS_LEAST_MS + this.#prng.unit() * SLICE_MS_MAX;

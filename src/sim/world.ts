@@ -95,6 +95,7 @@ export class World {
   /** Events for paused processes, in order (P2). */
   readonly #held = new WeakMap<SimProcess, ScheduledEvent[]>();
   #turn: TurnWork[] = [];
+  #afterMicrotasks: TurnWork[] = [];
   #inTurnWork = false;
   #flushes: (() => void)[] = [];
   #failure: { readonly error: unknown; readonly node: number | undefined } | undefined;
@@ -177,6 +178,11 @@ export class World {
     else this.#turn.push({ process, run });
   }
 
+  /** Runs `run` when the promise jobs are done, before the work of `afterTurn`. No time passes. */
+  afterMicrotasks(process: SimProcess, run: () => void): void {
+    this.#afterMicrotasks.push({ process, run });
+  }
+
   /**
    * Calls `pause` after the next input of `process`, before the work that this input leaves for the end of its turn. Real pauses
    * come there too, and what was true for the input may be over afterwards.
@@ -247,6 +253,10 @@ export class World {
 
   /** Runs events from one point where all promise jobs are done to the next; undefined: there are more events. */
   #advance(options: RunOptions): StopReason | undefined {
+    if (this.#afterMicrotasks.length > 0 && this.#failure === undefined) {
+      for (const work of this.#afterMicrotasks.splice(0)) this.#runOrDefer(work);
+      return undefined;
+    }
     if (this.#inTurnWork) this.#inTurnWork = false;
     else if (this.#turn.length > 0 && this.#failure === undefined) {
       this.#runTurnWork();
@@ -301,9 +311,13 @@ export class World {
         this.#pauses.delete(process);
         pause();
       }
-      if (process.running) this.#guard(process, run);
-      else if (process.alive) this.schedule(process, 0, EventKind.turn, 0, run);
+      this.#runOrDefer({ process, run });
     }
+  }
+
+  #runOrDefer({ process, run }: TurnWork): void {
+    if (process.running) this.#guard(process, run);
+    else if (process.alive) this.schedule(process, 0, EventKind.turn, 0, run);
   }
 
   #flush(): void {

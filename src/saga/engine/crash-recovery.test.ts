@@ -124,7 +124,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
       await ctx.step("last", call, { compensate: call, retry: { attemptsMax: 1 } });
       if (depth === 0) throw new Abort("no");
     });
-    const slow = intercepted((name, next) => (name === "write" ? sleep(rig.clock, 7).then(next) : next()));
+    const slow = intercepted((name, write) => (name === "write" ? sleep(rig.clock, 7).then(write) : write()));
     const run = await rig.until((await rig.engine([])).start(order, 0, { id: "r" }));
     for (let round = 0; (await rig.until(run.look())).status !== "aborted"; round++) {
       const engine = await rig.engine([order], {}, slow);
