@@ -1,30 +1,30 @@
-/**
- * Base64 (RFC 4648, section 4) for folders that do not see Node.js. For short texts: it writes three bytes at a time.
- */
+/** Base64 (RFC 4648, section 4) for layers that cannot import Node.js. */
 
-import { BytesError } from "./bytes.ts";
+import { BytesError, fromUtf8 } from "./bytes.ts";
 
 const DIGITS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
+const PADDING = 0x3d;
+/** By character code; −1: not a digit. */
+const values = Int8Array.from({ length: 128 }, (_, code) => DIGITS.indexOf(String.fromCharCode(code)));
+
 export function toBase64(bytes: Uint8Array): string {
-  let text = "";
-  for (let i = 0; i < bytes.length; i += 3) {
-    const [a = 0, b = 0, c = 0] = bytes.subarray(i, i + 3);
-    const bits = (a << 16) | (b << 8) | c;
-    const digits = Math.min(4, bytes.length - i + 1);
-    for (let digit = 0; digit < digits; digit++) text += DIGITS.charAt((bits >>> (18 - 6 * digit)) & 63);
-    text += "=".repeat(4 - digits);
+  const out = new Uint8Array(4 * Math.ceil(bytes.length / 3));
+  for (let i = 0, at = 0; i < bytes.length; i += 3) {
+    const bits = ((bytes[i] ?? 0) << 16) | ((bytes[i + 1] ?? 0) << 8) | (bytes[i + 2] ?? 0);
+    for (let shift = 18; shift >= 0; shift -= 6) out[at++] = DIGITS.charCodeAt((bits >>> shift) & 63);
   }
-  return text;
+  return fromUtf8(out.fill(PADDING, Math.ceil((4 * bytes.length) / 3)));
 }
 
 /** Throws `BytesError` for other digits. */
 export function fromBase64(text: string): Uint8Array {
-  const digits = text.replace(/=+$/, "");
-  const bytes = new Uint8Array(Math.floor((digits.length * 3) / 4));
+  let { length } = text;
+  while (text.charCodeAt(length - 1) === PADDING) length--;
+  const bytes = new Uint8Array(Math.floor((length * 3) / 4));
   let [bits, count, at] = [0, 0, 0];
-  for (const digit of digits) {
-    const value = DIGITS.indexOf(digit);
+  for (let i = 0; i < length; i++) {
+    const value = values[text.charCodeAt(i)] ?? -1;
     if (value < 0) throw new BytesError("text that is not base64");
     bits = ((bits << 6) | value) & 0xffffff;
     count += 6;

@@ -166,6 +166,7 @@ async function answer(request: MirrorRequest): Promise<unknown> {
   await pg.exec("BEGIN READ ONLY");
   try {
     await tellSizes(pg, sizes);
+    await new Promise((sent) => void process.send?.({ isStarted: true } satisfies MirrorReply, undefined, {}, sent));
     const { fields, rows } = await pg.query<(string | null)[]>(text, [...parameters], {
       rowMode: "array",
       parsers: allAsText(pg.parsers),

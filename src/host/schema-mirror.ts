@@ -22,6 +22,8 @@ export interface MirrorRequest {
 }
 
 export type MirrorReply =
+  /** The schema is ready, and the query itself begins. */
+  | { readonly isStarted: true }
   | { readonly answer: unknown }
   | {
       readonly error: {
@@ -37,10 +39,15 @@ const COMPILE_LITTLE = ["--liftoff-only", "--wasm-lazy-compilation"];
 const IDLE_MS = 5 * 60_000;
 /** PGlite cannot cancel a query: ending the process is the only way. */
 const ANSWER_MS = 120_000;
+/** A cancelled query gets this long to end by itself, because a new process takes seconds to start. */
+const CANCELLED_MS = 500;
+
+const cancelled = (): SqlError => new SqlError("57014", "canceling statement due to user request");
 
 /** The process, and what waits for its answer: one question at a time. */
 interface Running {
   readonly child: ChildProcess;
+  started: (() => void) | undefined;
   waiting: { readonly resolve: (answer: unknown) => void; readonly reject: (error: SqlError) => void } | undefined;
 }
 
@@ -66,14 +73,21 @@ export class ChildSchemaMirror implements SchemaMirror {
   #ask(question: MirrorQuestion, parameters: readonly (string | null)[] | undefined): Promise<unknown> {
     const answer = this.#last.then(() => this.#askNow(question, parameters));
     this.#last = answer.catch(() => undefined);
-    return answer;
+    const { signal } = question;
+    if (signal === undefined) return answer;
+    return new Promise((resolve, reject) => {
+      if (signal.aborted) reject(cancelled());
+      signal.addEventListener("abort", () => reject(cancelled()), { once: true });
+      answer.then(resolve, reject);
+    });
   }
 
   async #askNow(
-    { schema, statements, ...question }: MirrorQuestion,
+    { schema, statements, signal, ...question }: MirrorQuestion,
     parameters: readonly (string | null)[] | undefined,
   ): Promise<unknown> {
     if (this.#isClosed) throw new SqlError("57P03", "the node is closing");
+    if (signal?.aborted === true) throw cancelled();
     clearTimeout(this.#idle);
     const running = (this.#running ??= this.#start());
     const isNew = this.#schema !== schema;
@@ -84,7 +98,14 @@ export class ChildSchemaMirror implements SchemaMirror {
       ...(parameters === undefined ? {} : { parameters }),
     };
     if (isNew) this.#schema = undefined; // until it has all of the new one
-    const late = setTimeout(() => running.child.kill("SIGKILL"), ANSWER_MS);
+    const kill = (): void => void running.child.kill("SIGKILL");
+    let late = setTimeout(kill, ANSWER_MS);
+    const cancel = (): void => {
+      clearTimeout(late);
+      late = setTimeout(kill, CANCELLED_MS);
+    };
+    // Not while the process starts or loads the schema: sessions with a short timeout would never get an answer.
+    running.started = () => (signal?.aborted === true ? cancel() : signal?.addEventListener("abort", cancel));
     try {
       const answer = await new Promise((resolve, reject) => {
         running.waiting = { resolve, reject };
@@ -94,6 +115,7 @@ export class ChildSchemaMirror implements SchemaMirror {
       return answer;
     } finally {
       clearTimeout(late);
+      signal?.removeEventListener("abort", cancel);
       this.#idle = setTimeout(() => this.#end(), IDLE_MS);
       this.#idle.unref();
     }
@@ -105,9 +127,10 @@ export class ChildSchemaMirror implements SchemaMirror {
       execArgv: COMPILE_LITTLE,
       stdio: ["ignore", "ignore", "inherit", "ipc"],
     });
-    const running: Running = { child, waiting: undefined };
+    const running: Running = { child, started: undefined, waiting: undefined };
     child.on("message", (message) => {
       const reply = message as MirrorReply; // of our own process
+      if ("isStarted" in reply) return running.started?.();
       const { waiting } = running;
       running.waiting = undefined;
       if ("error" in reply) {

@@ -61,12 +61,15 @@ export class Budget {
   isDue = false;
   /** The size of the values that this step has created. */
   stepBytes = 0;
+  /** The same for all steps so far. */
+  createdBytes = 0;
   readonly #pool: MemoryPool;
   readonly #options: BudgetOptions;
   #heldBytes = 0;
   #work = 0;
   #stepWork = 0;
-  #uninspectedBytes = 0;
+  /** `createdBytes` when the heap was last inspected. */
+  #inspectedBytes = 0;
   /** CPU time at the first checkpoint of this step. */
   #stepStartMs: number | undefined;
   #restMs = 0;
@@ -140,7 +143,7 @@ export class Budget {
   /** A new value of this size exists. */
   created(bytes: number, work: number = bytes * BYTE_WORK): void {
     this.stepBytes += bytes;
-    this.#uninspectedBytes += bytes;
+    this.createdBytes += bytes;
     this.spend(work);
   }
 
@@ -174,10 +177,11 @@ export class Budget {
     let slowdown = 1;
     for (let restarts = 0; ; restarts++) {
       const fromMs = watchdog.cpuMs();
-      const result = watchdog.run(compute, Math.min(allowedMs * slowdown, this.#msUntilTimeout() + 1));
+      const timeoutMs = this.#msUntilTimeout() + 1;
+      const result = watchdog.run(compute, Math.min(allowedMs * slowdown, timeoutMs));
       if (result !== undefined) return result.value;
       for (const cache of fragileCaches) cache.clear();
-      this.#checkTimeout();
+      if (timeoutMs <= allowedMs * slowdown) throw statementTimeout();
       const usedMs = watchdog.cpuMs() - fromMs;
       if (usedMs > 0.7 * allowedMs || restarts === RESTARTS_MAX) throw this.stepTooLong();
       slowdown *= Math.min(8, allowedMs / usedMs);
@@ -213,8 +217,8 @@ export class Budget {
     if (steps !== undefined && Math.min(stepMs, (2 * this.#stepWork) / SLICE_WORK) > steps.stepMsMax())
       throw this.stepTooLong();
     this.checkRoom(this.stepBytes);
-    if (this.#uninspectedBytes < HEAP_CHECK_BYTES) return;
-    this.#uninspectedBytes = 0;
+    if (this.createdBytes - this.#inspectedBytes < HEAP_CHECK_BYTES) return;
+    this.#inspectedBytes = this.createdBytes;
     if (steps?.watchdog.isHeapLow() === true) throw this.#nodeIsFull("The heap of this node is nearly full.");
   }
 

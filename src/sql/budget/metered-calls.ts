@@ -7,12 +7,14 @@
  */
 import type { AggregateBody } from "../functions/define-function.ts";
 import type { Evaluate, ResolvedCast, ResolvedSetCall } from "../functions/resolved-call.ts";
+import { floatOfNumeric } from "../values/numeric-arithmetic.ts";
+import { Numeric } from "../values/numeric.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { BATCH_BYTES, type Budget, BYTE_WORK, LONG_WORK } from "./budget.ts";
 import { FORMAT_WORK } from "./metered-types.ts";
-import { checked, checkLength, sizeOf } from "./value-size.ts";
+import { checked, checkLength, digitsOf, sizeOf } from "./value-size.ts";
 
 export interface CallFacts {
   readonly name: string;
@@ -47,6 +49,9 @@ const isRegularExpression = ({ name, argumentTypes }: CallFacts): boolean =>
 const CALL_WORK = 100;
 /** Arithmetic on numbers with thousands of digits is not linear. */
 const DIGIT_WORK = 1_000;
+/** Calls with less work and a shorter result are part of what their row counts as. */
+const SHORT_WORK = 20_000;
+const SHORT_BYTES = 100;
 
 export const isVariableSize = ({ length, representation }: SqlType): boolean => length < 0 || representation === "text";
 const isFlat = (type: SqlType): boolean => !isVariableSize(type) || type.category === "S" || type.name === "bytea";
@@ -96,13 +101,25 @@ function estimator(call: CallFacts): (args: readonly SqlValue[]) => number {
   };
 }
 
+/** About how many digits exp, power or factorial has to compute. NaN for special values, which counts as long. */
+function resultDigits(name: string, args: readonly SqlValue[]): number {
+  const [x = 0, y = 0] = args.map((arg) => Math.abs(arg instanceof Numeric ? floatOfNumeric(arg) : Number(arg)));
+  if (name === "exp" || name === "factorial") return x;
+  return x > 0 && ["^", "pow", "power"].includes(name) ? Math.abs(y * Math.log10(x)) : 0;
+}
+
 const totalSize = (args: readonly SqlValue[]): number => args.reduce<number>((sum, arg) => sum + sizeOf(arg), 0);
 
 export function meteredCall(call: CallFacts, evaluate: Evaluate): Evaluate {
   if (!isVariableSize(call.resultType) && !call.argumentTypes.some(isVariableSize)) return evaluate;
+  if (call.argumentTypes.length === 2 && call.argumentTypes.every(({ name }) => name === "numeric")) {
+    if (call.resultType.name === "bool") return meteredComparison(evaluate);
+    if (["+", "-", "*"].includes(call.name)) return meteredArithmetic(evaluate);
+  }
   const cost = costOf(call);
   const done = (budget: Budget, work: number, value: SqlValue): SqlValue => {
     const size = sizeOf(value);
+    if (size <= SHORT_BYTES && work <= SHORT_WORK) return value;
     if (size > BATCH_BYTES) checked(value);
     budget.created(size, work + size * cost.result);
     return value;
@@ -112,6 +129,14 @@ export function meteredCall(call: CallFacts, evaluate: Evaluate): Evaluate {
     const value = budget.watched(totalSize(args), () => checked(evaluate(environment, ...args)));
     return done(budget, 0, value);
   };
+  if (call.resultType.name === "numeric" && transcendental.has(call.name)) {
+    return (environment, ...args) => {
+      const work = cost.call + (totalSize(args) + resultDigits(call.name, args)) * cost.byte;
+      return work < LONG_WORK
+        ? done(environment.budget, work, evaluate(environment, ...args))
+        : long(environment, args);
+    };
+  }
   // The usual calls allocate no list of arguments.
   if (call.argumentTypes.length === 1) {
     return (environment, a: SqlValue) => {
@@ -120,9 +145,11 @@ export function meteredCall(call: CallFacts, evaluate: Evaluate): Evaluate {
     };
   }
   if (call.argumentTypes.length === 2 && !isRegularExpression(call)) {
+    const isTest = call.resultType.name === "bool";
     return (environment, a: SqlValue, b: SqlValue) => {
       const left = sizeOf(a);
       const right = sizeOf(b);
+      if (isTest && left + right <= SHORT_BYTES) return evaluate(environment, a, b);
       const work = cost.call + (left + right) * cost.byte + left * right * cost.pair;
       return work < LONG_WORK ? done(environment.budget, work, evaluate(environment, a, b)) : long(environment, [a, b]);
     };
@@ -133,6 +160,24 @@ export function meteredCall(call: CallFacts, evaluate: Evaluate): Evaluate {
     return work < LONG_WORK ? done(environment.budget, work, evaluate(environment, ...args)) : long(environment, args);
   };
 }
+
+/** Measuring both operands would cost as much as adding them. The result tells how long it has taken. */
+const meteredArithmetic =
+  (evaluate: Evaluate): Evaluate =>
+  (environment, a: Numeric, b: Numeric) => {
+    const value = evaluate(environment, a, b) as Numeric; // as declared
+    const digits = digitsOf(value);
+    if (digits > SHORT_BYTES) environment.budget.created(digits, digits * DIGIT_WORK);
+    return value;
+  };
+
+/** Only aligning the scales takes time. */
+const meteredComparison =
+  (evaluate: Evaluate): Evaluate =>
+  (environment, a: Numeric, b: Numeric) => {
+    if (a.scale + b.scale > SHORT_BYTES) environment.budget.spend((a.scale + b.scale) * DIGIT_WORK);
+    return evaluate(environment, a, b);
+  };
 
 export function meteredCast(from: SqlType, to: SqlType, convert: ResolvedCast["convert"]): ResolvedCast["convert"] {
   if (!isVariableSize(from) && !isVariableSize(to)) return convert;
@@ -198,6 +243,14 @@ export function meteredAggregate(call: CallFacts, body: AggregateBody): Aggregat
   // count(x) does not read its argument
   if (call.name === "count" || !call.argumentTypes.some(isVariableSize)) return withFinish(call, body);
   const { add } = body;
+  if (call.name === "sum" || call.name === "avg") {
+    // Their time depends on the scale of the sum so far, so it is measured often instead of being estimated.
+    const addNumber: AggregateBody["add"] = (state, environment, value) => {
+      environment.budget.spend(5 * DIGIT_WORK);
+      return add(state, environment, value);
+    };
+    return withFinish(call, { ...body, add: addNumber });
+  }
   const digit = call.resultType.name === "numeric" ? DIGIT_WORK : 0;
   const keepsValue = call.name === "min" || call.name === "max";
   return withFinish(call, {

@@ -2,7 +2,7 @@
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ValueEnvironment } from "../values/value-environment.ts";
-import { BYTE_WORK, LONG_WORK } from "./budget.ts";
+import { BYTE_WORK, limitErrorOf, LONG_WORK } from "./budget.ts";
 import { checked, checkLength, sizeOf } from "./value-size.ts";
 
 type Formats = Pick<SqlType, "textOf" | "parse" | "binaryOf" | "readBinary">;
@@ -43,7 +43,11 @@ export function meteredFormats(type: Formats & Pick<SqlType, "representation" | 
       const work = size * FORMAT_WORK;
       if (work >= LONG_WORK) return environment.budget.watched(size, () => write(value, environment));
       if (size > SHORT_BYTES) environment.budget.spend(work);
-      return write(value, environment);
+      try {
+        return write(value, environment);
+      } catch (error) {
+        throw limitErrorOf(error) ?? error; // results are written outside of the session's calls
+      }
     };
 
   const isVariable = ["numeric", "bytes", "jsonb", "array", "record"].includes(representation);

@@ -66,8 +66,11 @@ function sizeOfObject(value: object): number {
   return value instanceof SqlRecord ? sizeOfItems(value.fields) : 0;
 }
 
-function digitsOf({ coefficient, scale }: Numeric): number {
-  if (BigInt.asIntN(64, coefficient) === coefficient) return scale;
+const LONG = 10n ** 40n;
+const NEGATIVE_LONG = -LONG;
+
+export function digitsOf({ coefficient, scale }: Numeric): number {
+  if (coefficient < LONG && coefficient > NEGATIVE_LONG) return scale;
   return Math.max(scale, Math.ceil(coefficient.toString(16).length * 1.2));
 }
 

@@ -1,7 +1,6 @@
 /** The rows of UPDATE and DELETE, locked before anything happens to them. */
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { rowChanged, type TargetRows } from "../query/query-plan.ts";
-import { runtimeOf } from "../query/run/runtime.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import type { Soon } from "../soon.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
@@ -38,7 +37,6 @@ export function changeLocked(
         }
         const results: SqlRow[] = [];
         for (const row of isOutdated ? [] : rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
-          if (execution.environment.budget.isDue) await runtimeOf(execution).spend(0);
           const changed = change(row, execution);
           const after = changed instanceof Promise ? await changed : changed;
           count++;

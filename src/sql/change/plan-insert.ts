@@ -6,7 +6,6 @@ import type { InsertStmt } from "@pgsql/types";
 import type { Column, Table } from "../catalog/relation.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import { DEFAULT_VALUE, type PlanContext, type QueryRows } from "../query/query-plan.ts";
-import { runtimeOf } from "../query/run/runtime.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { follow, type Soon } from "../soon.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -58,7 +57,6 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
           }
           const rows: SqlRow[] = [];
           for (const values of batch) {
-            if (execution.environment.budget.isDue) await runtimeOf(execution).spend(0);
             const row = complete(values, execution);
             rows.push(row instanceof Promise ? await row : row);
           }
@@ -69,7 +67,6 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
           if (returning !== undefined && written.length > 0) {
             const results: SqlRow[] = [];
             for (const row of written) {
-              if (execution.environment.budget.isDue) await runtimeOf(execution).spend(0);
               const withXmax = row.length > table.columns.length ? row : [...row, 0];
               results.push(await returning.evaluate(withXmax, execution));
             }

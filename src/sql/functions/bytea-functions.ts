@@ -1,6 +1,7 @@
 /** Functions of bytea, encodings, digests, and uuid. */
 import { BytesError, concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { mapPieces, replaceEach } from "../budget/long-strings.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { escapeBytes, parseEscapedBytes, parseHex, textOfBytes, uuidOfHex } from "../values/text-types.ts";
 import { fn, type FunctionDefinition, operator } from "./define-function.ts";
@@ -10,13 +11,9 @@ function encode(bytes: Uint8Array, encoding: string): string {
     case "hex":
       return hexOf(bytes);
     case "base64":
-      return toBase64(bytes).replace(/(.{75}[^=])/gy, "$1\n"); // lines, as in MIME
+      return replaceEach(toBase64(bytes), /.{75}[^=]/gy, (line) => `${line}\n`); // lines, as in MIME
     case "escape":
-      return Array.from(bytes, (byte) =>
-        (byte >= 0x20 && byte < 0x80 && byte !== 0x5c) || (byte > 0 && byte < 0x20) || byte === 0x7f
-          ? String.fromCharCode(byte)
-          : escapeBytes(Uint8Array.of(byte)),
-      ).join("");
+      return escapeBytes(bytes, (byte) => byte > 0 && byte < 0x80);
     default:
       throw unknownEncoding(encoding);
   }
@@ -29,7 +26,7 @@ function decode(text: string, encoding: string): Uint8Array {
     case "hex":
       return parseHex(text);
     case "base64":
-      return decodeBase64(text.replace(/[ \t\r\n]+/g, ""));
+      return decodeBase64(mapPieces(text, (piece) => piece.replace(/[ \t\r\n]+/g, "")));
     case "escape":
       return parseEscapedBytes(text);
     default:

@@ -1,7 +1,7 @@
 /** The parts of a json value as they stand in its text. The text is known to be JSON, so finding the end of a part is enough. */
 import { parseJson } from "../values/json-parser.ts";
 
-const string = /"(?:[^"\\]|\\[^])*"/y;
+const string = /"[^"\\]*(?:\\[^][^"\\]*)*"/y;
 const scalar = /[^\s,\]}]+/y;
 const space = /\s*/y;
 

@@ -2,27 +2,39 @@
  * LIKE and SIMILAR TO. A pattern of LIKE is cut at its % signs; each piece is looked for behind the one before, so that the time is at most the length
  * of the text times that of a piece.
  */
+import { listOf, searcher } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
-import { isPlain } from "../values/text-order.ts";
+import { characterCount, isPlain } from "../values/text-order.ts";
 
 type Test = (text: string) => boolean;
 
 const KEPT_MAX = 500;
+const KEPT_LENGTH_MAX = 10_000;
 const kept = new Map<string, Test>();
 
 export function likeTest(pattern: string): Test {
   const known = kept.get(pattern);
   if (known !== undefined) return known;
   const test = compile(pattern);
+  if (pattern.length > KEPT_LENGTH_MAX) return test;
   if (kept.size >= KEPT_MAX) kept.clear();
   kept.set(pattern, test);
   return test;
+}
+
+/** Patterns take an object for each character. */
+const PATTERN_LENGTH_MAX = 1_000_000;
+
+function checkPatternLength({ length }: string): void {
+  if (length > PATTERN_LENGTH_MAX)
+    throw new SqlError("54000", `pattern is longer than ${PATTERN_LENGTH_MAX} characters`);
 }
 
 /** A character, or undefined for `_`. */
 type Piece = readonly (string | undefined)[];
 
 function compile(pattern: string): Test {
+  checkPatternLength(pattern);
   const pieces: (string | undefined)[][] = [[]];
   const last = (): (string | undefined)[] => pieces.at(-1) ?? [];
   let isEscaped = false;
@@ -52,14 +64,16 @@ function compilePlain(pieces: readonly string[]): Test {
   const [start = "", ...rest] = pieces;
   const end = rest.pop();
   if (end === undefined) return (text) => text === start;
-  const middle = rest.filter((piece) => piece !== "");
+  const middle = rest
+    .filter((piece) => piece !== "")
+    .map((piece) => ({ length: piece.length, search: searcher(piece) }));
   if (middle.length === 0 && end === "") return (text) => text.startsWith(start);
-  if (middle.length === 1 && start === "" && end === "") return (text) => text.includes(middle[0] ?? "");
+  if (middle.length === 1 && start === "" && end === "") return (text) => middle[0]?.search(text, 0) !== -1;
   return (text) => {
     if (text.length < start.length + end.length || !text.startsWith(start) || !text.endsWith(end)) return false;
     let at = start.length;
     for (const piece of middle) {
-      const found = text.indexOf(piece, at);
+      const found = piece.search(text, at);
       if (found < 0) return false;
       at = found + piece.length;
     }
@@ -67,7 +81,7 @@ function compilePlain(pieces: readonly string[]): Test {
   };
 }
 
-const charactersOf = (text: string): ArrayLike<string> => (isPlain(text) ? text : Array.from(text));
+const charactersOf = (text: string): ArrayLike<string> => (isPlain(text) ? text : listOf(text));
 
 function matchesAt(text: ArrayLike<string>, piece: Piece, at: number): boolean {
   if (at < 0 || at + piece.length > text.length) return false;
@@ -93,10 +107,11 @@ function matchPieces(text: ArrayLike<string>, pieces: readonly Piece[]): boolean
 
 /** The pattern with backslash as its escape character: `LIKE 'a#_b' ESCAPE '#'`. */
 export function likeEscape(pattern: string, escape: string): string {
-  if (Array.from(escape).length > 1) {
+  if (characterCount(escape) > 1) {
     throw new SqlError("22025", "invalid escape string", { hint: "Escape string must be empty or one character." });
   }
   if (escape === "\\") return pattern;
+  checkPatternLength(pattern);
   let out = "";
   let isEscaped = false;
   for (const character of pattern) {
@@ -113,9 +128,10 @@ export function likeEscape(pattern: string, escape: string): string {
 
 /** SIMILAR TO's pattern as a regular expression: % is .*, _ is a dot, and the whole text must match. */
 export function similarToRegular(pattern: string, escape: string | null = "\\"): string {
-  if (escape !== null && Array.from(escape).length > 1) {
+  if (escape !== null && characterCount(escape) > 1) {
     throw new SqlError("22025", "invalid escape string", { hint: "Escape string must be empty or one character." });
   }
+  checkPatternLength(pattern);
   let out = "";
   let quotes = 0;
   let isEscaped = false;

@@ -2,6 +2,7 @@
  * to_number: each element of the pattern takes at most one character of the input.
  * Source  PostgreSQL 15, section 9.8, and NUM_numpart_from_char() in src/backend/utils/adt/formatting.c.
  */
+import { listOf } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
 import type { Numeric } from "../values/numeric.ts";
 import { multiplyNumeric, numericOf } from "../values/numeric-arithmetic.ts";
@@ -35,7 +36,7 @@ class NumberReader {
   #decimals: string | undefined;
 
   constructor(text: string, pattern: Pattern) {
-    this.#characters = Array.from(text);
+    this.#characters = listOf(text);
     this.#pattern = pattern;
   }
 

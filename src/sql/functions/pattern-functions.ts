@@ -1,4 +1,6 @@
 /** LIKE, SIMILAR TO and regular expressions as operators and functions. */
+import { mapPieces, replaceEach, TextBuilder } from "../budget/long-strings.ts";
+import { checkItemCount } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { characterCount, sliceCharacters } from "../values/text-order.ts";
@@ -31,7 +33,7 @@ function splitFlags(
   if (isGlobal && !isGlobalAllowed) {
     throw new SqlError("22023", `${name}() does not support the "global" option`);
   }
-  return { isGlobal, rest: flags.replaceAll("g", "") };
+  return { isGlobal, rest: mapPieces(flags, (piece) => piece.replaceAll("g", "")) };
 }
 
 const groupsOf = (found: FoundMatch, { groupCount }: Pattern): SqlArray =>
@@ -55,7 +57,7 @@ function firstMatch(text: string, source: string, flags: string): SqlArray | nul
 /** `\1` is a group, `\&` the whole match. */
 function expand(replacement: string, { groups }: FoundMatch): string {
   if (!replacement.includes("\\")) return replacement;
-  return replacement.replace(/\\([^])/g, (whole, next: string) =>
+  return replaceEach(replacement, /\\([^])/g, (whole, next: string) =>
     next === "&" ? (groups[0] ?? "") : /[1-9]/.test(next) ? (groups[Number(next)] ?? "") : next === "\\" ? "\\" : whole,
   );
 }
@@ -75,17 +77,17 @@ function replace(
 ): string {
   const pattern = compilePattern(source, flags);
   if (start > 1 && start - 1 > characterCount(text)) return text;
-  let out = "";
+  const out = new TextBuilder();
   let at = 0;
   let count = 0;
   for (const found of pattern.matches(text, unitsBefore(text, start - 1))) {
     count++;
     if (nth !== 0 && count < nth) continue;
-    out += text.slice(at, found.start) + expand(replacement, found);
+    out.add(text.slice(at, found.start) + expand(replacement, found));
     at = found.end;
     if (nth !== 0) break;
   }
-  return out + text.slice(at);
+  return out.finish() + text.slice(at);
 }
 
 /** Positions of characters as positions in the string. */
@@ -100,7 +102,7 @@ function split(text: string, source: string, flags: string, name: string): strin
     const isEmpty = start === end;
     // An empty match cuts between characters, but not at the ends, and not right behind another match.
     if (isEmpty && (start === at || start === text.length)) continue;
-    parts.push(text.slice(at, start));
+    checkItemCount(parts.push(text.slice(at, start)));
     at = end;
   }
   parts.push(text.slice(at));
@@ -149,7 +151,11 @@ const int = (value: SqlValue | undefined, otherwise: number): number =>
 
 /** bytea has LIKE too, byte by byte. */
 const likeBytes = (value: Uint8Array, pattern: Uint8Array): boolean => isLike(latin1Of(value), latin1Of(pattern));
-const latin1Of = (bytes: Uint8Array): string => Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
+function latin1Of(bytes: Uint8Array): string {
+  const out = new TextBuilder();
+  for (let at = 0; at < bytes.length; at += 4_096) out.add(String.fromCharCode(...bytes.subarray(at, at + 4_096)));
+  return out.finish();
+}
 
 export const patternFunctions: readonly FunctionDefinition[] = [
   ...operators,

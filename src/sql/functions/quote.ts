@@ -1,4 +1,5 @@
 /** Names and literals as SQL writes them. */
+import { mapPieces } from "../budget/long-strings.ts";
 
 /** Words that must be quoted as names: all of PostgreSQL's that are not "unreserved". */
 const reserved = new Set(
@@ -8,10 +9,12 @@ const reserved = new Set(
 );
 
 export function quoteIdentifier(name: string): string {
-  return /^[a-z_][a-z\d_]*$/.test(name) && !reserved.has(name) ? name : `"${name.replaceAll('"', '""')}"`;
+  return /^[a-z_][a-z\d_]*$/.test(name) && !reserved.has(name)
+    ? name
+    : `"${mapPieces(name, (piece) => piece.replaceAll('"', '""'))}"`;
 }
 
 export function quoteLiteral(text: string): string {
-  const quoted = `'${text.replaceAll("'", "''").replaceAll("\\", "\\\\")}'`;
+  const quoted = `'${mapPieces(text, (piece) => piece.replaceAll("'", "''").replaceAll("\\", "\\\\"))}'`;
   return text.includes("\\") ? `E${quoted}` : quoted;
 }

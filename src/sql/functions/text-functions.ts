@@ -1,6 +1,16 @@
 /** Functions of text. Positions count characters from 1. */
 import { hexOf, utf8 } from "../../base/bytes.ts";
-import { checkItemCount, checkLength, ITEMS_MAX, joinChecked } from "../budget/value-size.ts";
+import {
+  listOf,
+  mapPieces,
+  normalizeInPieces,
+  partsOf,
+  piecesOf,
+  replaceEach,
+  searcher,
+  TextBuilder,
+} from "../budget/long-strings.ts";
+import { checkItemCount, checkLength, joinChecked } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { withoutPadding } from "../values/comparison.ts";
 import { parseInteger } from "../values/number-types.ts";
@@ -37,8 +47,8 @@ function trim(text: string, characters: string, isStart: boolean, isEnd: boolean
     if (isStart && isEnd) return withoutPadding(text.replace(/^ +/, ""));
     return isStart ? text.replace(/^ +/, "") : withoutPadding(text);
   }
-  const set = new Set(characters);
-  const all = isPlain(text) ? text : Array.from(text);
+  const set = new Set(listOf(characters));
+  const all = isPlain(text) ? text : charactersOf(text);
   let [from, to] = [0, all.length];
   while (isStart && from < to && set.has(all[from] ?? "")) from++;
   while (isEnd && from < to && set.has(all[to - 1] ?? "")) to--;
@@ -48,20 +58,22 @@ function trim(text: string, characters: string, isStart: boolean, isEnd: boolean
 function part(text: string, separator: string, position: number): string {
   if (position === 0) throw new SqlError("22023", "field position must not be zero");
   if (separator === "") return position === 1 || position === -1 ? text : "";
-  return text.split(separator).at(position > 0 ? position - 1 : position) ?? "";
+  if (position < 0) return listOf(partsOf(text, separator)).at(position) ?? "";
+  let count = 0;
+  for (const field of partsOf(text, separator)) if (++count === position) return field;
+  return "";
 }
 
 function positionOf(text: string, searched: string): number {
-  const at = text.indexOf(searched);
+  const at = searcher(searched)(text, 0);
   return at < 0 ? 0 : characterCount(text.slice(0, at)) + 1;
 }
 
 function translate(text: string, from: string, to: string): string {
-  const targets = Array.from(to);
+  const targets = listOf(to);
   const map = new Map<string, string>();
-  for (const [i, character] of Array.from(from).entries())
-    if (!map.has(character)) map.set(character, targets[i] ?? "");
-  return Array.from(text, (character) => map.get(character) ?? character).join("");
+  for (const [i, character] of listOf(from).entries()) if (!map.has(character)) map.set(character, targets[i] ?? "");
+  return mapPieces(text, (piece) => Array.from(piece, (character) => map.get(character) ?? character).join(""));
 }
 
 function characterOf(code: number): string {
@@ -81,14 +93,19 @@ function overlay(text: string, by: string, start: number, length = characterCoun
 
 function normalized(text: string, form: string): string {
   if (!/^NFK?[CD]$/i.test(form)) throw new SqlError("22023", `invalid normalization form: ${form}`);
-  return text.normalize(form.toUpperCase());
+  return normalizeInPieces(text, form.toUpperCase());
 }
 
 const capitalize = (text: string): string =>
-  lowerCase(text).replace(/[\p{L}\p{N}]+/gu, (word) => {
+  replaceEach(lowerCase(text), /[\p{L}\p{N}]+/gu, (word) => {
     const [first = ""] = word;
     return upperCase(first) + word.slice(first.length);
   });
+
+function reversed(text: string): string {
+  const pieces = Array.from(piecesOf(text), (piece) => Array.from(piece).reverse().join(""));
+  return pieces.reverse().join("");
+}
 
 function repeat(text: string, count: number): string {
   if (count <= 0) return "";
@@ -157,8 +174,11 @@ function format(
     }
     return pad(text, Math.max(Math.abs(size), characterCount(text)), " ", !isLeft && size >= 0);
   };
-  return pattern.replace(directive, (whole, position?: string, minus?: string, width?: string, letter: string = "") =>
-    whole === "%%" ? "%" : one({ position, isLeft: (minus ?? "") !== "", width, letter }),
+  return replaceEach(
+    pattern,
+    directive,
+    (whole, position?: string, minus?: string, width?: string, letter: string = "") =>
+      whole === "%%" ? "%" : one({ position, isLeft: (minus ?? "") !== "", width, letter }),
   );
 }
 
@@ -175,8 +195,7 @@ function splitToArray(text: string, separator: string | null, nullText?: string 
         ? charactersOf(text)
         : separator === ""
           ? [text]
-          : text.split(separator, ITEMS_MAX + 1);
-  checkItemCount(parts.length);
+          : listOf(partsOf(text, separator));
   return parts.map((item) => (item === nullText ? null : item));
 }
 
@@ -229,12 +248,16 @@ export const textFunctions: readonly FunctionDefinition[] = [
   operator("text ^@ text bool", (_, text: string, start: string) => text.startsWith(start)),
   fn("replace(text, text, text) text", (_, text: string, from: string, to: string) => {
     if (from === "") return text;
-    const parts = text.split(from);
-    checkLength(text.length + (parts.length - 1) * (to.length - from.length));
-    return parts.join(to);
+    const out = new TextBuilder();
+    let between = "";
+    for (const kept of partsOf(text, from)) {
+      out.add(between + kept);
+      between = to;
+    }
+    return out.finish();
   }),
   fn("translate(text, text, text) text", (_, text: string, from: string, to: string) => translate(text, from, to)),
-  fn("reverse(text) text", (_, text: string) => Array.from(text).reverse().join("")),
+  fn("reverse(text) text", (_, text: string) => reversed(text)),
   fn("repeat(text, int4) text", (_, text: string, count: number) => repeat(text, count)),
   fn("split_part(text, text, int4) text", (_, text: string, separator: string, n: number) => part(text, separator, n)),
   fn("overlay(text, text, int4, int4=) text", (_, text: string, by: string, start: number, length) =>

@@ -30,6 +30,8 @@ export interface MirrorQuestion {
   readonly sizes: Readonly<Record<string, number>>;
   readonly searchPath: string;
   readonly text: string;
+  /** When it aborts, the question fails with 57014 at once, and no longer delays those of other sessions. */
+  readonly signal?: AbortSignal;
 }
 
 export interface SchemaMirror {

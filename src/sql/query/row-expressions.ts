@@ -15,7 +15,16 @@ import { runtimeOf } from "./run/runtime.ts";
 export function rowExpression(binding: Binding, e: Expression, variables: readonly Variable[]): RowExpression {
   const { place, ready } = planReady(binding, variables);
   const compute = compileSoon(ready(e), place);
-  return { type: e.dataType, typmod: e.typmod, evaluate: (row, execution) => compute(row, runtimeOf(execution)) };
+  return {
+    type: e.dataType,
+    typmod: e.typmod,
+    evaluate: (row, execution) => {
+      const runtime = runtimeOf(execution);
+      // The callers loop over rows, and count only those.
+      const pause = runtime.budget.isDue ? runtime.spend(0) : undefined;
+      return pause === undefined ? compute(row, runtime) : pause.then(() => compute(row, runtime));
+    },
+  };
 }
 
 export function returningRows(

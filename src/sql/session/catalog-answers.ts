@@ -55,6 +55,10 @@ export class CatalogAnswers {
     throw new SqlError("0A000", "a query over the catalog is not supported on this node");
   }
 
+  #describe(question: MirrorQuestion): ReturnType<SchemaMirror["describe"]> {
+    return this.#session.abortable((signal) => this.#mirror.describe({ ...question, signal }));
+  }
+
   /** About the catalog as it is now: programs look there whether another one has made their tables already. undefined: the statement is about tables. */
   async question(
     { node }: ParsedStatement,
@@ -90,7 +94,7 @@ export class CatalogAnswers {
   async describe(asked: AskedCatalog): Promise<StatementDescription> {
     const { types } = asked.catalog;
     const { parameterTypes, columns } =
-      "answer" in asked ? { ...asked.answer, parameterTypes: [] } : await this.#mirror.describe(asked.question);
+      "answer" in asked ? { ...asked.answer, parameterTypes: [] } : await this.#describe(asked.question);
     return {
       parameterTypes: parameterTypes.map((oid) => typeOf(oid, types)),
       columns: columns.map((column) => columnOf(column, types)),
@@ -103,7 +107,7 @@ export class CatalogAnswers {
     const { question, catalog } = asked;
     let texts: readonly (string | null)[] = [];
     if (parameters.length > 0) {
-      const { parameterTypes } = await this.#mirror.describe(question);
+      const { parameterTypes } = await this.#describe(question);
       texts = parameters.map((value, i) =>
         value === null ? null : typeOf(parameterTypes[i] ?? 0, environment.types).textOf(value, environment),
       );
@@ -111,7 +115,9 @@ export class CatalogAnswers {
     // Measuring reads a whole table, so it is done only for those that the query turns out to need.
     const sizes: Record<string, number> = {};
     for (;;) {
-      const answer = await this.#mirror.query({ ...question, sizes }, texts);
+      const answer = await this.#session.abortable((signal) =>
+        this.#mirror.query({ ...question, sizes, signal }, texts),
+      );
       if (answer.wantedSizes.length === 0) return resultOf(answer, environment);
       for (const name of answer.wantedSizes) sizes[name] = await this.#sizeOf(name, catalog, block);
     }

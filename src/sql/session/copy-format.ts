@@ -4,6 +4,7 @@
  *
  * Lines come in pieces of any size. A value is text, or null.
  */
+import { mapPieces, replaceEach, TextBuilder } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfBytes } from "../values/text-types.ts";
 
@@ -47,12 +48,10 @@ function textField(value: string | null, format: CopyFormat): string {
   if (value === null) return format.null;
   const { delimiter } = format;
   if (!NEEDS_ESCAPE.test(value) && !value.includes(delimiter)) return value;
-  let out = "";
-  for (const character of value) {
-    const escaped = written[character];
-    out += escaped ?? (character === delimiter ? `\\${character}` : character);
-  }
-  return out;
+  const out = new TextBuilder();
+  for (const character of value)
+    out.add(written[character] ?? (character === delimiter ? `\\${character}` : character));
+  return out.finish();
 }
 
 function csvField(value: string | null, name: string, format: CopyFormat, count: number): string {
@@ -68,8 +67,11 @@ function csvField(value: string | null, name: string, format: CopyFormat, count:
     value.includes(quote) ||
     /[\n\r]/.test(value);
   if (!needs) return value;
-  const inner = value.replaceAll(escape, escape + escape);
-  return quote + (quote === escape ? inner : inner.replaceAll(quote, escape + quote)) + quote;
+  const escaped = (piece: string): string => {
+    const inner = piece.replaceAll(escape, escape + escape);
+    return quote === escape ? inner : inner.replaceAll(quote, escape + quote);
+  };
+  return quote + mapPieces(value, escaped) + quote;
 }
 
 /** Cuts a stream of text into rows. */
@@ -212,7 +214,8 @@ function isEscaped(text: string, at: number): boolean {
 /** `\t`, `\\`, octal and hexadecimal numbers of bytes: `\303\251` is é. */
 function unescaped(field: string): string {
   if (!field.includes("\\")) return field;
-  return field.replace(
+  return replaceEach(
+    field,
     /((?:\\(?:x[0-9a-fA-F]{1,2}|[0-7]{1,3}))+)|\\([^]?)/g,
     (_, bytes: string | undefined, code: string) => {
       if (bytes === undefined) return escapes[code] ?? code;

@@ -36,11 +36,15 @@ export async function declareCursor(
   const portal = new Portal(name, run, { isHeld });
   const cursor = new Cursor(portal, run.columns, {
     isForwardOnly: (options & NO_SCROLL) !== 0,
+    budget: session.budget,
     keepsAll: (options & SCROLL) !== 0 || isHeld,
   });
   // It outlives the transaction whose snapshot it reads, so it gets all its rows now.
   if (isHeld) {
-    await cursor.fetch("forward", Number.POSITIVE_INFINITY);
+    await cursor.fetch("forward", Number.POSITIVE_INFINITY).catch(async (error: unknown) => {
+      await portal.close(); // frees the rows so far
+      throw error;
+    });
     await cursor.fetch("absolute", 0);
   }
   session.cursors.set(name, cursor);

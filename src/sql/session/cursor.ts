@@ -3,6 +3,7 @@
  * that a program can read a table of any size.
  * Source  PostgreSQL 15, PortalRunFetch() in src/backend/tcop/pquery.c: a position before the first row, on a row, or behind the last.
  */
+import type { Budget } from "../budget/budget.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
 import type { Portal } from "./portal.ts";
@@ -21,6 +22,8 @@ export interface CursorOptions {
   readonly isForwardOnly: boolean;
   /** SCROLL, or it goes back to its beginning for another reason. */
   readonly keepsAll: boolean;
+  /** Is charged for the rows that it keeps. */
+  readonly budget: Budget;
 }
 
 export class Cursor {
@@ -39,6 +42,7 @@ export class Cursor {
     this.portal = portal;
     this.columns = columns;
     this.#options = options;
+    portal.onClose = () => options.budget.release(this.#bytes);
   }
 
   /** `count` of Infinity: all. */
@@ -74,8 +78,10 @@ export class Cursor {
 
   #keep(rows: readonly SqlRow[]): void {
     for (const row of rows) {
+      const bytes = bytesOf(row);
+      this.#options.budget.hold(bytes);
       this.#rows.push(row);
-      this.#bytes += bytesOf(row);
+      this.#bytes += bytes;
     }
     if (this.#rows.length <= KEPT_ROWS_MAX && this.#bytes <= KEPT_BYTES_MAX) return;
     throw new SqlError("53200", `a cursor keeps at most ${KEPT_ROWS_MAX} rows and ${KEPT_BYTES_MAX} bytes`, {
@@ -90,7 +96,9 @@ export class Cursor {
   #forget(): void {
     const more = this.#at - 1 - BACK_ROWS_MIN - this.#gone;
     if (this.#options.keepsAll || more < BACK_ROWS_MIN) return; // not for each row, because the others move
-    for (const row of this.#rows.splice(0, more)) this.#bytes -= bytesOf(row);
+    const freed = this.#rows.splice(0, more).reduce((sum, row) => sum + bytesOf(row), 0);
+    this.#bytes -= freed;
+    this.#options.budget.release(freed);
     this.#gone += more;
   }
 

@@ -57,6 +57,8 @@ export class Portal {
   readonly isHeld: boolean;
   /** Its statement has failed, so it cannot be run again, even after ROLLBACK TO. */
   isFailed = false;
+  /** Frees what its cursor keeps. */
+  onClose: (() => void) | undefined;
   #run: StatementRun | undefined;
   /** Rows that came in a batch and were not asked for yet. */
   #left: readonly SqlRow[] = [];
@@ -131,6 +133,8 @@ export class Portal {
   }
 
   async close(): Promise<void> {
+    this.onClose?.();
+    this.onClose = undefined;
     if (this.#run?.type === "rows" && !this.#isAtEnd) await this.#run.rows.close();
     if (this.#run?.type === "copy-out") await this.#run.close();
     this.#isAtEnd = true;

@@ -88,6 +88,8 @@ export interface SessionContext {
   checkNotFailed(statement: ParsedStatement): void;
   /** Throws 57014 if somebody wants that. Called between parts of long work. */
   check(): void;
+  /** Waits for another process. The signal aborts at a cancel request, at the timeout, and when the session closes. */
+  abortable<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T>;
   /** An error leaves the transaction failed, and reaches the client as `SqlError`. */
   guarded<T>(work: () => Promise<T>): Promise<T>;
   utility(statement: ParsedStatement, options: RunOptions): Promise<StatementRun>;

@@ -85,8 +85,9 @@ export class Session implements SqlSession, SessionContext {
   #block: TransactionBlock | undefined;
   /** Of an advisory lock that the running call waits for. */
   #otherTransaction: SqlTransaction | undefined;
-  /** Ends the wait for a large text that is being parsed. */
-  #parsing: AbortController | undefined;
+  /** Ends the wait for another process: the parser of large texts, or the schema mirror. */
+  #waiting: AbortController | undefined;
+  #timeout: { readonly of: SessionSettings; readonly ms: number } | undefined;
   #isCancelled = false;
   #isTimedOut = false;
   /** From the start of a call until the client has its whole result: that long it can be cancelled. */
@@ -309,12 +310,17 @@ export class Session implements SqlSession, SessionContext {
   async #parse(text: string): Promise<ParsedText> {
     const { parser } = this.parts;
     if (parser === undefined || text.length < LARGE_TEXT) return parsedText(parseStatements(text));
-    const parsing = new AbortController();
-    this.#parsing = parsing;
+    return openStatements(await this.abortable((signal) => parser.parse(text, signal)), text);
+  }
+
+  async abortable<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    this.check();
+    const waiting = new AbortController();
+    this.#waiting = waiting;
     try {
-      return openStatements(await parser.parse(text, parsing.signal), text);
+      return await work(waiting.signal);
     } finally {
-      this.#parsing = undefined;
+      this.#waiting = undefined;
     }
   }
 
@@ -492,7 +498,14 @@ export class Session implements SqlSession, SessionContext {
   }
 
   #beginBudget(): void {
-    this.budget.begin(this.settings.number("statement_timeout"));
+    this.budget.begin(this.#timeoutMs());
+  }
+
+  #timeoutMs(): number {
+    const { settings } = this;
+    // Each message of a client comes here, so the setting is looked up only when it may have changed.
+    if (this.#timeout?.of !== settings) this.#timeout = { of: settings, ms: settings.number("statement_timeout") };
+    return this.#timeout.ms;
   }
 
   /** The client has the answer, and may never come back: its locks must not stay then, if it has said so. */
@@ -543,7 +556,7 @@ export class Session implements SqlSession, SessionContext {
 
   #enter(): Watch {
     this.#checkOpen();
-    const limitMs = this.settings.number("statement_timeout");
+    const limitMs = this.#timeoutMs();
     const timer = limitMs === 0 ? undefined : this.parts.clock.timer(limitMs, () => this.#timeOut());
     return { timer, steps: stepsSpent() };
   }
@@ -573,7 +586,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   #endWaiting(): void {
-    this.#parsing?.abort();
+    this.#waiting?.abort();
     this.#block?.transaction.cancel();
     this.#otherTransaction?.cancel();
   }
@@ -636,7 +649,7 @@ export class Session implements SqlSession, SessionContext {
     this.#isClosed = true;
     this.#idleTimer?.cancel();
     this.#isCancelled = true;
-    this.#parsing?.abort();
+    this.#waiting?.abort();
     this.rollBack(); // first, because a portal may wait for a lock
     this.#otherTransaction?.rollBack(); // else it would get its advisory lock later, and nobody would give that back
     this.advisoryLocks.close();

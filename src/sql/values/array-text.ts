@@ -2,7 +2,8 @@
  * The text of arrays: `{1,NULL,"a b"}`, `{{1,2},{3,4}}`, `[2:3]={5,6}`.
  * Source  PostgreSQL 15, src/backend/utils/adt/arrayfuncs.c, array_in() and array_out().
  */
-import { checkItemCount } from "../budget/value-size.ts";
+import { mapPieces, unescaped } from "../budget/long-strings.ts";
+import { checkItemCount, joinChecked } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { isSpace, skipSpaces, trimSpacesEnd } from "./ascii.ts";
 import { SqlArray, type SqlValue } from "./sql-value.ts";
@@ -13,7 +14,8 @@ const DIMENSIONS_MAX = 6;
 const needsQuotes = (text: string): boolean =>
   text === "" || /[{}",\\ \t-\r]/.test(text) || (text.length === 4 && text.toLowerCase() === "null");
 
-const quoted = (text: string): string => (needsQuotes(text) ? `"${text.replace(/["\\]/g, "\\$&")}"` : text);
+const quoted = (text: string): string =>
+  needsQuotes(text) ? `"${mapPieces(text, (piece) => piece.replace(/["\\]/g, "\\$&"))}"` : text;
 
 export function arrayText(array: SqlArray, itemText: (item: SqlValue) => string): string {
   if (array.lengths.length === 0) return "{}";
@@ -22,7 +24,7 @@ export function arrayText(array: SqlArray, itemText: (item: SqlValue) => string)
   // The innermost lists first, then lists of them.
   for (const length of [...array.lengths].reverse()) {
     const lists: string[] = [];
-    for (let i = 0; i < parts.length; i += length) lists.push(`{${parts.slice(i, i + length).join(",")}}`);
+    for (let i = 0; i < parts.length; i += length) lists.push(`{${joinChecked(parts.slice(i, i + length), ",")}}`);
     parts = lists;
   }
   const isUsual = array.lowerBounds.every((bound) => bound === 1);
@@ -174,7 +176,7 @@ class ArrayReader {
   }
 
   #item(): Item {
-    const pattern = this.#text[this.#at] === '"' ? /"((?:[^"\\]|\\[^])*)"/y : /((?:[^"\\{},]|\\[^])+)/y;
+    const pattern = this.#text[this.#at] === '"' ? /"([^"\\]*(?:\\[^][^"\\]*)*)"/y : /((?:[^"\\{},]|\\[^])+)/y;
     pattern.lastIndex = this.#at;
     const match = pattern.exec(this.#text);
     const isQuoted = this.#text[this.#at] === '"';
@@ -187,6 +189,6 @@ class ArrayReader {
     const backslashes = end - withoutEnd(raw.slice(0, end), "\\").length;
     if (backslashes % 2 === 1) end++; // a space behind a backslash belongs to the item
     const text = raw.slice(0, end);
-    return { text: text.replace(/\\([^])/g, "$1"), isQuoted: true };
+    return { text: unescaped(text), isQuoted: true };
   }
 }

@@ -9,6 +9,8 @@ import type { JsonNode } from "./sql-value.ts";
 
 /** Each level takes a few frames of the stack. PostgreSQL ends at about the same depth with the same error. */
 const DEPTH_MAX = 3_000;
+/** `JSON.parse` cannot be interrupted. */
+const NATIVE_LENGTH_MAX = 8_000_000;
 
 const space = /[ \t\n\r]*/y;
 const number = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
@@ -245,12 +247,13 @@ function syntax(text: string, end: number, detail: string): SqlError {
 
 /** The line up to the place, cut to fifty characters. */
 function context(text: string, end: number): string {
-  const line = text.slice(0, end).split("\n");
-  const start = end - (line.at(-1)?.length ?? 0);
+  let [line, start] = [1, 0];
+  for (let at = text.indexOf("\n"); at >= 0 && at < end; at = text.indexOf("\n", start))
+    [line, start] = [line + 1, at + 1];
   const isCut = end - start >= 50;
   const shown = text.slice(isCut ? end - 47 : start, end);
   const isMore = end < text.length && text[end] !== "\n" && text[end] !== "\r";
-  return `JSON data, line ${line.length}: ${isCut ? "..." : ""}${shown}${isMore ? "..." : ""}`;
+  return `JSON data, line ${line}: ${isCut ? "..." : ""}${shown}${isMore ? "..." : ""}`;
 }
 
 export function parseJson(text: string): JsonNode {
@@ -259,6 +262,7 @@ export function parseJson(text: string): JsonNode {
 
 /** A json value keeps its text, so it only has to be correct. The engine's parser says so fastest, and ours says what is wrong. */
 export function checkJson(text: string): void {
+  if (text.length > NATIVE_LENGTH_MAX) return void new JsonParser(text, true).parse();
   try {
     JSON.parse(text);
   } catch {

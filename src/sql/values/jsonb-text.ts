@@ -1,4 +1,5 @@
 /** Writes JSON as PostgreSQL's jsonb does: `{"a": [1, 2.50], "b": null}`. */
+import { replaceEach } from "../budget/long-strings.ts";
 import type { Numeric } from "./numeric.ts";
 import { numericText } from "./numeric-text.ts";
 import type { JsonNode } from "./sql-value.ts";
@@ -18,7 +19,8 @@ const escapes: Readonly<Record<string, string>> = {
 /** A string with its quotes. */
 export function jsonString(text: string): string {
   if (plain.test(text)) return `"${text}"`;
-  const escaped = text.replace(
+  const escaped = replaceEach(
+    text,
     special,
     (character) => escapes[character] ?? `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );

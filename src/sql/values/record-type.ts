@@ -1,5 +1,6 @@
 /** Rows as values: `(1,"a b",)`. */
 import { concatBytes } from "../../base/bytes.ts";
+import { mapPieces, unescaped } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
 import { defineType, fixedBytes } from "./define-type.ts";
 import type { SqlType, SqlTypes } from "./sql-type.ts";
@@ -30,7 +31,7 @@ function recordText({ fields, typeOids }: SqlRecord, environment: ValueEnvironme
   const texts = fields.map((field, i) => {
     if (field === null) return "";
     const text = typeAt(typeOids, i, types).textOf(field, environment);
-    return needsQuotes.test(text) ? `"${text.replace(/["\\]/g, "$&$&")}"` : text;
+    return needsQuotes.test(text) ? `"${mapPieces(text, (piece) => piece.replace(/["\\]/g, "$&$&"))}"` : text;
   });
   return `(${texts.join(",")})`;
 }
@@ -162,7 +163,7 @@ function fieldTexts(text: string): readonly (string | undefined)[] {
     if (match === null) throw malformed(text, "Unexpected end of input.");
     const raw = match[1] ?? "";
     const plain = raw.replace(/"((?:[^"\\]|\\[^]|"")*)"/g, (_, part: string) => part.replaceAll('""', '\\"'));
-    fields.push(raw === "" ? undefined : plain.replace(/\\([^])/g, "$1"));
+    fields.push(raw === "" ? undefined : unescaped(plain));
     isLast = match[2] === "";
   }
   return fields;

@@ -27,14 +27,24 @@ export const isPlain = (text: string): boolean => !surrogate.test(text);
 export function characterCount(text: string): number {
   if (isPlain(text)) return text.length;
   let count = 0;
-  for (const _ of text) count++;
+  for (let at = 0; at < text.length; at += unitsAt(text, at)) count++;
   return count;
 }
 
 /** The characters from `from` to before `to`, as `slice` does with units. Positions are not negative. */
 export function sliceCharacters(text: string, from: number, to: number = Number.POSITIVE_INFINITY): string {
   if (isPlain(text)) return text.slice(from, to);
-  return Array.from(text).slice(from, to).join("");
+  const start = skip(text, 0, from);
+  return text.slice(start, skip(text, start, to - from));
+}
+
+const unitsAt = (text: string, at: number): number => ((text.codePointAt(at) ?? 0) > 0xffff ? 2 : 1);
+
+/** The position `count` characters after `at`. */
+function skip(text: string, at: number, count: number): number {
+  if (count >= text.length) return text.length;
+  for (let left = count; left > 0 && at < text.length; left--) at += unitsAt(text, at);
+  return at;
 }
 
 /** Without the `character`s at its end. The expression / +$/ would begin anew at each space, and take the square of the time. */

@@ -1,5 +1,6 @@
 /** Text in its kinds, bytea and uuid. */
 import { hexOf, utf8 } from "../../base/bytes.ts";
+import { replaceEach, TextBuilder } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
 import { binaryView, defineType } from "./define-type.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -207,38 +208,45 @@ function parseBytes(text: string): Uint8Array {
 export function parseEscapedBytes(text: string): Uint8Array {
   const invalid = (): SqlError => new SqlError("22P02", "invalid input syntax for type bytea");
   if (!text.includes("\\")) return utf8(text);
-  const escaped = text.split("\\\\").map((part) => part.split("\\"));
-  const out: number[] = [];
-  for (const [i, parts] of escaped.entries()) {
-    if (i > 0) out.push(0x5c);
-    for (const [k, part] of parts.entries()) {
-      if (k > 0 && !/^[0-3][0-7]{2}/.test(part)) throw invalid();
-      if (k > 0) out.push(Number.parseInt(part.slice(0, 3), 8));
-      for (const byte of utf8(k === 0 ? part : part.slice(3))) out.push(byte);
+  const bytes = utf8(text); // decoded in place
+  let length = 0;
+  for (let at = 0; at < bytes.length; at++) {
+    const byte = bytes[at] ?? 0;
+    if (byte !== 0x5c || bytes[++at] === 0x5c) {
+      bytes[length++] = byte;
+      continue;
     }
+    const digits = String.fromCharCode(...bytes.subarray(at, at + 3));
+    if (!/^[0-3][0-7]{2}/.test(digits)) throw invalid();
+    bytes[length++] = Number.parseInt(digits, 8);
+    at += 2;
   }
-  return Uint8Array.from(out);
+  return bytes.slice(0, length);
 }
 
 /** Also for `decode(text, 'hex')`. Spaces between bytes are allowed. */
 export function parseHex(text: string): Uint8Array {
-  const digits = /\s/.test(text) ? text.replace(/[ \n\t\r]+|([^].?)/gs, "$1") : text;
+  const digits = /\s/.test(text) ? replaceEach(text, /[ \n\t\r]+|([^].?)/gs, (_, pair = "") => pair) : text;
   const wrong = /[^\da-f]/i.exec(digits);
   if (wrong !== null) throw new SqlError("22023", `invalid hexadecimal digit: "${wrong[0]}"`);
   if (digits.length % 2 !== 0) throw new SqlError("22023", "invalid hexadecimal data: odd number of digits");
   const bytes = new Uint8Array(digits.length / 2);
-  for (let i = 0; i < bytes.length; i++) bytes[i] = Number.parseInt(digits.slice(2 * i, 2 * i + 2), 16);
+  // Letters have bit 6 set, and their low bits count from 1.
+  const valueAt = (at: number): number => (digits.charCodeAt(at) & 15) + 9 * (digits.charCodeAt(at) >> 6);
+  for (let i = 0; i < bytes.length; i++) bytes[i] = (valueAt(2 * i) << 4) | valueAt(2 * i + 1);
   return bytes;
 }
 
-export function escapeBytes(bytes: Uint8Array): string {
-  let text = "";
+export function escapeBytes(
+  bytes: Uint8Array,
+  isPlain = (byte: number): boolean => byte >= 0x20 && byte < 0x7f,
+): string {
+  const out = new TextBuilder();
   for (const byte of bytes) {
-    if (byte === 0x5c) text += "\\\\";
-    else if (byte < 0x20 || byte > 0x7e) text += `\\${byte.toString(8).padStart(3, "0")}`;
-    else text += String.fromCharCode(byte);
+    if (byte === 0x5c) out.add("\\\\");
+    else out.add(isPlain(byte) ? String.fromCharCode(byte) : `\\${byte.toString(8).padStart(3, "0")}`);
   }
-  return text;
+  return out.finish();
 }
 
 /** Canonical, or with braces, upper case, and hyphens after any group of four digits. */

@@ -7,6 +7,7 @@
  */
 import { type KeyRange, prefixRange, successor } from "../../../keyspace/key-range.ts";
 import { compareBytes, concatBytes } from "../../../base/bytes.ts";
+import { checkItemCount } from "../../budget/value-size.ts";
 import type { StoredIndex } from "../../catalog/relation.ts";
 import { follow, type Soon } from "../../soon.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
@@ -244,16 +245,26 @@ export function prefixesOf(
     };
   }
   const typed = columns.map((key, i) => typedAs(key, equal[i]));
-  const combine = (lists: readonly (readonly SqlValue[])[]): readonly (readonly SqlValue[])[] =>
-    lists.reduce<readonly (readonly SqlValue[])[]>(
-      (all, list) => all.flatMap((row) => list.map((value) => [...row, value])),
-      [[]],
+  return (runtime) =>
+    follow(
+      mapInOrder(values, (list) => list(runtime)),
+      (lists) => {
+        const count = lists.reduce((product, list) => product * list.length, 1);
+        checkItemCount(count);
+        // The digits of a combination's number choose one value from each list.
+        const keyFor = (number: number): Uint8Array => {
+          const row = lists.map((list) => {
+            const value = list[number % list.length] ?? null;
+            number = Math.floor(number / list.length);
+            return value;
+          });
+          return concatBytes([storage, encodeKey(row, typed, types)]);
+        };
+        const numbers: number[] = [];
+        while (numbers.length < count) numbers.push(numbers.length);
+        return sortedKeys(numbers, keyFor, runtime);
+      },
     );
-  const keyFor = (row: readonly SqlValue[]): Uint8Array => concatBytes([storage, encodeKey(row, typed, types)]);
-  return (runtime) => {
-    const lists = mapInOrder(values, (list) => list(runtime));
-    return follow(lists, (known) => sortedKeys(combine(known), keyFor, runtime));
-  };
 }
 
 /** The value's own type writes it: int4 and int8 have the same keys, but not the same values in memory. */
@@ -263,6 +274,9 @@ function typedAs(column: KeyColumn, comparison: Comparison | undefined): KeyColu
   return type === undefined ? column : { ...column, type };
 }
 
+/** About what a key takes in memory while it is sorted. */
+const KEY_BYTES = 300;
+
 /** In the order of the index, each once. Many keys are made over several turns (R3 of `run/runtime.ts`). */
 function sortedKeys<T>(
   items: readonly T[],
@@ -271,6 +285,7 @@ function sortedKeys<T>(
 ): Soon<readonly Uint8Array[]> {
   if (items.length < 2) return items.map(keyFor);
   if (items.length < workUnitsMax) return withoutRepeats(items.map(keyFor).sort(compareBytes));
+  runtime.budget.checkRoom(items.length * KEY_BYTES);
   const pause = runtime.spend(items.length); // a direct read ends here, before there is a promise
   return (async () => {
     await pause;

@@ -63,7 +63,8 @@ export function openRowProgram(bytes: Uint8Array, kernels: Kernels): ProgramRun 
   const columns = program.columns.map(({ id, missing }) => ({ id, type: missing.dataType, missing: missing.value }));
   const positions = new Map(program.columns.map(({ variableId }, i) => [variableId, i]));
   const place = new Place(positions, { slots: new Slots(), frame: undefined, planInner: unavailable });
-  const runtime = runtimeWith(kernels);
+  const budget = new ProgramBudget();
+  const runtime = runtimeWith(kernels, budget);
   const reader = new RowReader(columns, builtinTypes);
   const condition = program.condition && compile(program.condition, place);
   const output =
@@ -79,7 +80,7 @@ export function openRowProgram(bytes: Uint8Array, kernels: Kernels): ProgramRun 
       return output.count;
     },
     get bytes() {
-      return (runtime.budget as ProgramBudget).isSpent ? Number.POSITIVE_INFINITY : output.bytes; // then the answer is full
+      return budget.isSpent ? Number.POSITIVE_INFINITY : output.bytes; // then the answer is full
     },
     finish: () => output.finish(),
   };
@@ -196,11 +197,13 @@ function unavailable(): never {
   throw new TypeError("a row program has no session");
 }
 
+const throwing = new Proxy({}, { get: unavailable });
+
 /** PostgreSQL calls some functions immutable that do look at a setting. These throw here, and so the gateway computes them. */
-function runtimeWith(kernels: Kernels): Runtime {
-  const known: Partial<SqlEnvironment> = { kernels, types: builtinTypes, budget: new ProgramBudget() };
-  const get = (_: object, name: keyof SqlEnvironment): unknown => known[name] ?? unavailable();
-  const environment = new Proxy(known, { get }) as SqlEnvironment; // it throws for what it lacks
+function runtimeWith(kernels: Kernels, budget: Budget): Runtime {
+  // Own properties, because each call reads the budget and a proxy is slow.
+  const known = { __proto__: throwing, kernels, types: builtinTypes, budget };
+  const environment = known as unknown as SqlEnvironment; // it throws for what it lacks
   return new Runtime({
     environment,
     parameters: [],

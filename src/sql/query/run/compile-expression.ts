@@ -3,7 +3,7 @@
  * it may give a promise, so CASE, AND and OR still compute nothing that they do not need.
  */
 import { BATCH_BYTES, LONG_WORK } from "../../budget/budget.ts";
-import { checked, ITEM_BYTES, sizeOf } from "../../budget/value-size.ts";
+import { checked, sizeOf } from "../../budget/value-size.ts";
 import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { MapKey, SqlType } from "../../values/sql-type.ts";
@@ -24,8 +24,26 @@ export function mayWait(e: Expression): boolean {
   return e.type === "subquery" || e.type === "session-call" || childrenOf(e).some(mayWait);
 }
 
+/** What a row counts as covers an expression with this many nodes. */
+const ROW_NODES = 50;
+const NODE_WORK = 200;
+/** Nodes that were compiled and whose work no expression charges. Compiling never waits, so one counter is enough. */
+let unchargedNodes = 0;
+
 /** For expressions that never wait. */
 export function compile(e: Expression, place: Place): Compute {
+  const before = unchargedNodes++;
+  const compute = compileNode(e, place);
+  const nodes = unchargedNodes - before;
+  if (nodes <= ROW_NODES) return compute;
+  unchargedNodes = before;
+  return (row, runtime) => {
+    runtime.budget.spend(nodes * NODE_WORK);
+    return compute(row, runtime);
+  };
+}
+
+function compileNode(e: Expression, place: Place): Compute {
   spend(2);
   switch (e.type) {
     case "constant": {
@@ -340,9 +358,9 @@ function compileQuantified(e: Expression & { readonly type: "quantified" }, plac
     if (items.length === 0) return isAll;
     const value = left(row, runtime);
     if (value === null && call.isStrict) return null;
-    runtime.budget.spend(items.length * ITEM_BYTES);
     let result: SqlValue = isAll;
     for (const item of items) {
+      if (items.length > ROW_NODES) runtime.budget.spend(NODE_WORK);
       const one = item === null && call.isStrict ? null : call.evaluate(runtime.environment, value, item);
       if (one === !isAll) return !isAll;
       if (one === null) result = null;

@@ -93,13 +93,13 @@ export function start(operator: Operator, execution: Execution): QueryRows {
       if (batch === undefined) break;
       for (const row of batch) rows.push(row);
     }
-    runtime.handedOver();
+    runtime.handedOver(rows);
     return rows;
   };
   const taken = (batch: Batch | undefined, rowsWanted: number): Soon<Batch | undefined> => {
     if (batch === undefined) return runtime.end()?.then(() => undefined);
     if (runtime.isStepwise && batch.length === 1) return filled(batch, rowsWanted).catch(failed);
-    runtime.handedOver();
+    runtime.handedOver(batch);
     return batch;
   };
   const failed = async (error: unknown): Promise<never> => {

@@ -22,6 +22,9 @@ import {
 } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
+/** A wide row is more work than a row counts as. */
+const COLUMN_WORK = 500;
+
 export function oneRow(shown: ShownOperator): Operator {
   return { variables: [], shown, open: () => fromRows([[]]) };
 }
@@ -80,6 +83,7 @@ export function project(
     only !== undefined && computes.length === 1
       ? (row: SqlRow, runtime: Runtime): SqlRow => [only(row, runtime)]
       : (row: SqlRow, runtime: Runtime): SqlRow => {
+          if (computes.length > 16) runtime.budget.spend(computes.length * COLUMN_WORK);
           const out = new Array<SqlValue>(computes.length);
           for (let i = 0; i < computes.length; i++) out[i] = (computes[i] as Compute)(row, runtime);
           return out;

@@ -9,7 +9,7 @@
  * R4. All memory of a run is also charged to the session's budget (`budget/budget.ts`).
  */
 import { assert } from "../../../base/assert.ts";
-import { type Budget, BYTE_WORK } from "../../budget/budget.ts";
+import { BATCH_BYTES, type Budget, BYTE_WORK } from "../../budget/budget.ts";
 import { FORMAT_WORK } from "../../budget/metered-types.ts";
 import { sizeOf } from "../../budget/value-size.ts";
 import { SqlError } from "../../sql-error.ts";
@@ -53,6 +53,7 @@ export class Runtime {
   /** R4. Values that stay until the end of the run, and those of the batch that the caller has now. */
   #retainedBytes = 0;
   #batchBytes = 0;
+  #createdBefore: number;
   #work = 0;
   /** All work so far, in rows. */
   spent = 0;
@@ -66,6 +67,7 @@ export class Runtime {
     this.execution = execution;
     this.environment = execution.environment;
     this.budget = execution.environment.budget;
+    this.#createdBefore = this.budget.createdBytes;
     this.parameters = execution.parameters;
     this.measures = execution.measures;
   }
@@ -138,13 +140,21 @@ export class Runtime {
   }
 
   /** R4. The caller has a batch, and may keep it for long: its client does not read, or it is a cursor. */
-  handedOver(): void {
+  handedOver(batch: readonly SqlRow[]): void {
     const { budget } = this;
     budget.release(this.#batchBytes);
     this.#batchBytes = 0;
-    budget.hold(budget.stepBytes);
-    this.#batchBytes = budget.stepBytes;
+    const created = budget.createdBytes - this.#createdBefore;
+    this.#createdBefore = budget.createdBytes;
+    if (created < BATCH_BYTES / 16) return; // not worth measuring the rows
+    // Rows may share a value, and most new values may have been intermediate results.
+    const bytes = Math.min(
+      created,
+      batch.reduce((sum, row) => sum + bytesOf(row), 0),
+    );
     budget.stepBytes = 0;
+    budget.hold(bytes);
+    this.#batchBytes = bytes;
   }
 
   /** R2. */

@@ -24,6 +24,8 @@ import { type Runtime, workUnitsMax } from "./runtime.ts";
 
 /** Beginning a range costs as much as so many rows. */
 const rangeWork = 20;
+/** Decoding a shorter row is part of what a row counts as. */
+const LONG_ROW_BYTES = 256;
 
 /** What of a row is needed. */
 export interface RowParts {
@@ -93,7 +95,7 @@ export function scan({
     while (at < rows.length) {
       const [key, value] = rows[at++] as StoredRow;
       const row = decode(key, value);
-      budget.spend(value.length * BYTE_WORK);
+      if (value.length > LONG_ROW_BYTES) budget.spend(value.length * BYTE_WORK);
       if (condition === undefined || condition(row, runtime) === true) batch.push(row);
       if (budget.isDue) break;
     }
@@ -150,19 +152,34 @@ export function lookup({ parts, variables, keys, condition, isDirect, shown }: L
   const read = (wanted: readonly Uint8Array[], runtime: Runtime): Soon<Batch | undefined> =>
     wanted.length === 0
       ? undefined
-      : follow(runtime.execution.reads.get(wanted), (values) => take(wanted, values, runtime));
+      : follow(runtime.execution.reads.get(wanted), (values) => takeInSteps(wanted, values, runtime));
+  const takeInSteps = (
+    wanted: readonly Uint8Array[],
+    values: readonly (Uint8Array | undefined)[],
+    runtime: Runtime,
+    rows: SqlRow[] = [],
+    from = 0,
+  ): Soon<Batch | undefined> => {
+    for (let i = from; i < wanted.length; i++) {
+      const pause = runtime.budget.isDue ? runtime.spend(0) : undefined;
+      if (pause !== undefined) return pause.then(() => takeInSteps(wanted, values, runtime, rows, i));
+      keep(wanted[i] as Uint8Array, values[i], rows, runtime);
+    }
+    return rows.length === 0 ? undefined : rows;
+  };
+  const keep = (key: Uint8Array, value: Uint8Array | undefined, rows: SqlRow[], runtime: Runtime): void => {
+    if (value === undefined) return;
+    const row = decode(key, value);
+    if (value.length > LONG_ROW_BYTES) runtime.budget.created(value.length);
+    if (condition === undefined || condition(row, runtime) === true) rows.push(row);
+  };
   const take = (
     wanted: readonly Uint8Array[],
     values: readonly (Uint8Array | undefined)[],
     runtime: Runtime,
   ): Batch | undefined => {
     const rows: SqlRow[] = [];
-    for (let i = 0; i < wanted.length; i++) {
-      const value = values[i];
-      if (value === undefined) continue;
-      const row = decode(wanted[i] as Uint8Array, value);
-      if (condition === undefined || condition(row, runtime) === true) rows.push(row);
-    }
+    for (let i = 0; i < wanted.length; i++) keep(wanted[i] as Uint8Array, values[i], rows, runtime);
     return rows.length === 0 ? undefined : rows;
   };
   /** `id = any($1)` with thousands of values. Keys that had to be waited for may be so many. */

@@ -268,9 +268,9 @@ export async function* sortedRows(
       let bytes = 0;
       for (const row of batch) {
         if (budget.isDue) await runtime.spend(0);
-        const before = budget.stepBytes;
+        const before = budget.createdBytes;
         items.push({ item: row, values: keys.map(({ compute }) => compute(row, runtime)) });
-        bytes += bytesOf(row) + 32 + 8 * keys.length + budget.stepBytes - before; // with the keys that were computed
+        bytes += bytesOf(row) + 32 + 8 * keys.length + budget.createdBytes - before; // with the keys that were computed
         if (bytes < BATCH_BYTES) continue;
         await account(bytes);
         bytes = 0;
