@@ -322,6 +322,7 @@ export type AbortReason =
 export type TransactionOutcome =
   /** `at`: the timestamp of all its writes; for a read-only transaction, its snapshot. */
   | { readonly type: "committed"; readonly at: Timestamp }
-  | { readonly type: "retry"; readonly why: RetryReason }
+  /** `isDuplicate`: another transaction has inserted a key that this one wrote with `ifAbsent` and without a lock. Only for SQL. */
+  | { readonly type: "retry"; readonly why: RetryReason; readonly isDuplicate?: boolean }
   | { readonly type: "aborted"; readonly why: AbortReason }
   | { readonly type: "unknown" };

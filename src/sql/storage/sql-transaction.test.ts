@@ -197,6 +197,16 @@ test("of many new entries only some are locked, and the commit finds out about t
   ]);
   looking.rollBack();
   await cluster.until(put({ d: "2" }));
+  expect(await cluster.failureOf(transaction.commit())).toMatchObject({ sqlState: "23505" });
+});
+
+test("an entry that only a lost lock lets two transactions add is no duplicate (K4)", async () => {
+  const { cluster, begin, put } = setUp();
+  const transaction = begin();
+  const statement = transaction.statement();
+  statement.add(key("entry"), key("1"));
+  await statement.finish();
+  await cluster.until(put({ entry: "1" }));
   expect(await cluster.failureOf(transaction.commit())).toMatchObject({ sqlState: "40001" });
 });
 

@@ -30,6 +30,11 @@ export function outcomeError(
         const hint = "The transaction has changed nothing. Delete rows, or add space.";
         return new SqlError("53100", "could not commit: the disk of a tablet's leader has no room for it", { hint });
       }
+      if (outcome.isDuplicate === true) {
+        return new SqlError("23505", "duplicate key value violates unique constraint", {
+          detail: "Another transaction has committed a key that this one has inserted. Nothing was changed.",
+        });
+      }
       const why = hasValidated ? "read/write dependencies among transactions" : "concurrent update";
       return new SqlError("40001", `could not serialize access due to ${why}`, {
         detail: retryDetails[outcome.why],

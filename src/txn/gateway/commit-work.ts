@@ -12,6 +12,8 @@ export interface CommitWork extends TabletWork {
   readonly transaction: TransactionId;
   /** The first key that was written: its tablet decides. undefined: nothing was written. */
   readonly anchor: Uint8Array | undefined;
+  /** Whether a key of `absent` was written with `ifAbsent`. */
+  readonly isInsert?: (key: Uint8Array) => boolean;
 }
 
 export interface WorkPart {

@@ -333,7 +333,7 @@ export class Coordinator {
     // its own may wait here: otherwise two transactions could wait for each other.
     const isInTheWay =
       refusal?.type === "intent" && this.#attempt === 0 && ++this.#laterCount <= this.#options.laterMax;
-    if (refusal !== undefined && !isInTheWay) return this.#abort(retryOf(refusal), nowMs);
+    if (refusal !== undefined && !isInTheWay) return this.#abort(this.#retryOf(refusal), nowMs);
     // A validation writes nothing, so repeating an unknown one is safe.
     if (isInTheWay || tally.isUnavailable || tally.isUnknown) return this.#pause(nowMs);
     return needsAnother(tally) ? this.#tryAgain(tally, nowMs) : this.#validated(round, nowMs);
@@ -367,7 +367,7 @@ export class Coordinator {
     const { decision, refusal } = tally;
     if (decision !== undefined) return this.#decided(decision, { type: "retry", why: "forbidden" });
     if (!tally.isUnknown && this.#waitsForIntent(tally)) return this.#pause(nowMs);
-    if (refusal !== undefined) return this.#abort(retryOf(refusal), nowMs);
+    if (refusal !== undefined) return this.#abort(this.#retryOf(refusal), nowMs);
     if (!tally.isUnknown) return this.#tryAgain(tally, nowMs);
     if (this.#options.form === "staged") return this.#recover(nowMs);
     return this.#options.isPatient === true ? this.#pause(nowMs) : this.#abort(UNAVAILABLE, nowMs);
@@ -409,7 +409,7 @@ export class Coordinator {
     const tally = tallyOf([]);
     countAnswer(tally, answer);
     if (this.#waitsForIntent(tally)) return this.#pause(nowMs);
-    if (tally.refusal !== undefined) return this.#abort(retryOf(tally.refusal), nowMs);
+    if (tally.refusal !== undefined) return this.#abort(this.#retryOf(tally.refusal), nowMs);
     return this.#tryAgain(tally, nowMs);
   }
 
@@ -602,11 +602,13 @@ export class Coordinator {
     return [this.#send(anchor, { type: "heartbeat", transaction, anchor })];
   }
 
+  #retryOf(refusal: Refusal): TransactionOutcome {
+    const isDuplicate =
+      this.#options.isPatient === true && refusal.type === "changed" && this.#work.isInsert?.(refusal.key) === true;
+    return isDuplicate ? { type: "retry", why: "changed", isDuplicate } : { type: "retry", why: refusal.type };
+  }
+
   #send(key: Uint8Array, request: TabletRequest): SendEffect {
     return { type: "send", id: this.#ids.next(), key, request };
   }
-}
-
-function retryOf(refusal: Refusal): TransactionOutcome {
-  return { type: "retry", why: refusal.type };
 }

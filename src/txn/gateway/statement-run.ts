@@ -96,7 +96,7 @@ export class StatementRun {
   #refusedAtMs = Number.NEGATIVE_INFINITY;
   /** `lock-rows`: what happened to keys that are not simply locked, by key name. */
   #rowStates: Map<string, RowLockState> | undefined;
-  /** REPEATABLE READ: keys under `key-share` that were written after the snapshot. */
+  /** Above READ COMMITTED: keys under `key-share` that were written after the snapshot. */
   #passed: Uint8Array[] | undefined;
   /** Of the transaction's locks, before this statement. */
   readonly #lockPosition: number;
@@ -273,7 +273,6 @@ export class StatementRun {
   #granted({ key, strength }: WantedLock, answer: LockGrant): void {
     const { seen, value } = answer;
     const { locks, usesLockedValues } = this.#state;
-    const { level } = this.#state.options;
     const snapshot = this.#snapshot;
     const wasLost = locks.take(key, strength, answer);
     // Only READ COMMITTED may use the value that the grant carries (M6), and not under `key-share`: such a lock may be
@@ -284,7 +283,7 @@ export class StatementRun {
     if (strength !== "key-share" && usesLockedValues && isKept && this.#statement.type !== "lock-rows")
       this.#keep(key, value);
     const isLater = seen > snapshot && snapshot !== TIMESTAMP_ZERO;
-    if (isLater && !wasLost && strength === "key-share" && level === "repeatable-read" && !this.#readsLatest) {
+    if (isLater && !wasLost && strength === "key-share" && !this.#mayRestart) {
       (this.#passed ??= []).push(key);
       return;
     }
@@ -336,7 +335,7 @@ export class StatementRun {
     }
   }
 
-  /** As in PostgreSQL, `key-share` at REPEATABLE READ accepts later versions if all have strength `no-key-update`. */
+  /** As in PostgreSQL, `key-share` accepts versions after the snapshot if all have strength `no-key-update`. */
   #checkPassed(keys: readonly Uint8Array[]): readonly StatementEffect[] {
     const { id: transaction, snapshot, routing, ids, options } = this.#state;
     const request = (part: readonly Uint8Array[]): TabletRequest => {

@@ -63,7 +63,7 @@ export class TransactionState {
   /**
    * Keys that were inserted without a lock, and so must still be absent at the commit. `position`: in the write buffer.
    */
-  #absent: Map<string, { readonly key: Uint8Array; readonly position: number }> | undefined;
+  #absent: Map<string, { readonly key: Uint8Array; readonly position: number; readonly isInsert: boolean }> | undefined;
   /** What statements read at. TIMESTAMP_ZERO: no statement needed a snapshot yet. */
   snapshot: Timestamp = TIMESTAMP_ZERO;
   /** The newest snapshot so far: the next page of a READ COMMITTED scan goes back to that of its first page. */
@@ -105,7 +105,7 @@ export class TransactionState {
     const { position } = this.buffer;
     for (const write of writes) {
       const { key, value, strength, ifAbsent, isNew } = write;
-      if (ifAbsent === true || isNew === true) this.#noteAbsent(key, position);
+      if (ifAbsent === true || isNew === true) this.#noteAbsent(key, position, ifAbsent === true);
       this.buffer.put(isPlain(write) ? write : { key, value, strength: strength ?? "update" });
     }
   }
@@ -114,12 +114,12 @@ export class TransactionState {
    * A lock already guards the version that was seen. A key that this transaction deleted and inserts again was not
    * found absent.
    */
-  #noteAbsent(key: Uint8Array, position: number): void {
+  #noteAbsent(key: Uint8Array, position: number, isInsert: boolean): void {
     const name = keyName(key);
     const isGuarded = this.locks.covers(key, "share"); // `key-share` lets an insert pass
     if (this.buffer.get(key) !== undefined || isGuarded || this.#absent?.has(name) === true) return;
     this.#absent ??= new Map();
-    this.#absent.set(name, { key, position });
+    this.#absent.set(name, { key, position, isInsert });
   }
 
   savepoint(): Savepoint {
@@ -179,6 +179,7 @@ export class TransactionState {
         level !== "serializable",
       ),
       absent: this.#absent === undefined ? [] : [...this.#absent.values()].map(({ key }) => key),
+      isInsert: (key) => this.#absent?.get(keyName(key))?.isInsert === true,
       reads: this.#reads.spans(),
       snapshot: this.snapshot,
     };
