@@ -163,9 +163,18 @@ export class SequenceValues {
   /** setval. Values that other nodes have taken before may still come. */
   async set(sequence: Sequence, value: bigint, isCalled: boolean): Promise<void> {
     checkBounds(sequence, value);
-    await this.#taking.get(sequence.storage)?.catch(() => undefined); // its values must not come after this one
-    await this.#change(sequence, () => ({ last: String(value), isCalled }));
-    this.#taken.delete(sequence.storage);
+    const { storage } = sequence;
+    // Values that were taken before this commit must not be handed out after it, however late their own commit is reported.
+    while (this.#taking.has(storage)) await this.#taking.get(storage)?.catch(() => undefined);
+    const setting = this.#change(sequence, () => ({ last: String(value), isCalled })).finally(() => {
+      this.#taken.delete(storage);
+      this.#taking.delete(storage);
+    });
+    this.#taking.set(
+      storage,
+      setting.catch(() => undefined),
+    );
+    await setting;
   }
 
   /** `select last_value, is_called from s`. No node has given out a later value, so a dump may go on from there. */
