@@ -8,6 +8,7 @@ import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { groupMutants } from "./group.ts";
 import { keyspaceMutants } from "./keyspace.ts";
 import type { Mutant } from "./mutant.ts";
+import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
 import { nodeMutants } from "./node.ts";
 import { fileSpaceMutants } from "./file-space.ts";
@@ -36,6 +37,7 @@ export const mutants: readonly Mutant[] = [
   ...walMutants,
   ...oracleMutants,
   ...txnMutants,
+  ...lockAndBatchMutants,
   ...keyspaceMutants,
   ...nodeMutants,
   ...sagaMutants,

@@ -18,14 +18,21 @@ export interface LoadShape extends Partial<Omit<WorldOptions, "transaction">> {
   readonly seed: number;
   readonly form: Form;
   readonly level: IsolationLevel;
+  /** The commit of SQL at READ COMMITTED. */
+  readonly isPatient?: boolean;
 }
 
 /** Shorter than most runs, so that old versions and records are garbage collected during the faults. */
 export const HISTORY_MS = 1_000;
 
 /** Three gateways under many faults, unless the options say otherwise. In one run of three a scan has pages of one row. */
-export function worldOf({ form, level, ...options }: LoadShape & Pick<WorldOptions, "splits">): TxnWorld {
-  const commit = { ...defaultCoordinatorOptions, form, commitMs: 3_000, cleanupMs: 2_000 };
+export function worldOf({
+  form,
+  level,
+  isPatient = false,
+  ...options
+}: LoadShape & Pick<WorldOptions, "splits">): TxnWorld {
+  const commit = { ...defaultCoordinatorOptions, form, isPatient, commitMs: 3_000, cleanupMs: 2_000 };
   const pageRowsMax = options.seed % 3 === 0 ? 1 : defaultTransactionOptions.pageRowsMax;
   const transaction = { level, commit, pageRowsMax };
   return new TxnWorld({ gateways: 3, faults: stormy, historyMs: HISTORY_MS, ...options, transaction });

@@ -3,9 +3,10 @@
  * lost often.
  */
 import { expect, it } from "vitest";
+import { utf8 } from "../../src/base/bytes.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { stormy } from "../../src/txn/testing/faults.ts";
-import { read, scan, write } from "../../src/txn/testing/programs.ts";
+import { orRollBack, read, scan, undone, write } from "../../src/txn/testing/programs.ts";
 import type { TxnWorld } from "../../src/txn/testing/txn-world.ts";
 import type { Program } from "../../src/txn/testing/world-gateway.ts";
 import { keepBusy } from "./histories.ts";
@@ -30,12 +31,13 @@ function look(world: TxnWorld, program: Program): void {
   world.gateways[1]?.run(program, () => undefined, { level: "repeatable-read" });
 }
 
-function runMutex(seed: number, form: Form): number {
-  const world = worldOf({ seed, form, level: "read-committed", splits: ["n", "y"], faults });
+function runMutex(seed: number, form: Form, upgrades = false): number {
+  const prng = new Prng(seed + 9);
+  const world = worldOf({ seed, form, isPatient: upgrades, level: "read-committed", splits: ["n", "y"], faults });
   prepare(world, { m: 0, x: 0, y: 0 });
   let [committed, unknown] = [0, 0];
   keepBusy(world, { clients: 6, count: 150, forMs: 60_000 }, (client) => ({
-    program: count(client % 2 === 0),
+    program: upgrades ? orRollBack(reply(prng)) : count(client % 2 === 0),
     ended: ({ outcome }) => {
       if (outcome.type === "committed") committed++;
       else if (outcome.type === "unknown" || (outcome.type === "gone" && outcome.mayCommit)) unknown++;
@@ -54,6 +56,16 @@ function runMutex(seed: number, form: Form): number {
   expect(x, `seed ${seed}`).toBeGreaterThanOrEqual(committed);
   expect(x, `seed ${seed}`).toBeLessThanOrEqual(committed + unknown);
   return committed;
+}
+
+/** Counts in a parent that it has locked with key-share, and takes locks again that it has rolled back. */
+function* reply(prng: Prng): Program {
+  yield* read("m", "key-share");
+  if (prng.chance(0.5)) yield* undone(read("m", "no-key-update"));
+  const replies = ((yield* read("m", "no-key-update")) as number) + 1; // written here
+  yield { type: "write", writes: [{ key: utf8("m"), value: utf8(String(replies)), strength: "no-key-update" }] };
+  for (const key of ["x", "y"]) yield* write(key, ((yield* read(key)) as number) + 1); // written here
+  return "commit";
 }
 
 const parents = [0, 1, 2, 3];
@@ -106,6 +118,10 @@ function runFamilies(seed: number, form: Form): number {
 for (const form of forms) {
   it(`${form}: no update is lost that was made under a lock`, () => {
     expect(eachSeed.reduce((sum, seed) => sum + runMutex(seed, form), 0)).toBeGreaterThan(seeds * 20);
+  });
+
+  it(`${form}: M2, L7, C2: nor under a lock that was upgraded and downgraded, with patient commits`, () => {
+    expect(eachSeed.reduce((sum, seed) => sum + runMutex(seed, form, true), 0)).toBeGreaterThan(seeds * 20);
   });
 
   it(`${form}: a row that is locked with key-share still exists when the transaction commits`, () => {

@@ -86,7 +86,7 @@ export async function tryDiscarding(
 }
 
 /** How many rows go in one transaction: a millisecond or two of the tablet's time. */
-const ROWS_AT_ONCE = 100;
+export const ROWS_AT_ONCE = 100;
 /** Nobody waits for the space, but somebody may wait for the tablet. So cleaning rests this many times as long as each part has taken. */
 const REST = 19;
 /** On a full disk everybody waits for the space. */

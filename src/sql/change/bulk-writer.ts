@@ -21,7 +21,6 @@ import type { EntryOfIndex } from "../storage/table-entries.ts";
 
 /** About a thousand rows: each step of their commit takes a few milliseconds of the thread that sends the heartbeats. */
 const PART_BYTES = 128 * 1024;
-const PART_ENTRIES = 1_024;
 /** A tablet looks up each key of a part that goes between stored keys, which takes several times as long. So these parts are smaller. */
 const SCATTERED_SHARE = 1 / 4;
 /** Parts that are on their way. The log writes several of them with one sync. */
@@ -53,7 +52,7 @@ export class BulkWriter<E extends BulkEntry> {
 
   readonly #partEntries: number;
 
-  constructor(service: TransactionService, { partEntries = PART_ENTRIES }: { readonly partEntries?: number } = {}) {
+  constructor(service: TransactionService, { partEntries }: { readonly partEntries: number }) {
     this.#service = service;
     this.#partEntries = partEntries;
   }
@@ -158,11 +157,15 @@ async function write(service: TransactionService, writes: readonly PlainWrite[])
 }
 
 /** Removes entries of such storages. They need not exist. */
-export async function removeInParts(service: TransactionService, keys: readonly Uint8Array[]): Promise<void> {
-  for (let at = 0; at < keys.length; at += PART_ENTRIES) {
+export async function removeInParts(
+  service: TransactionService,
+  keys: readonly Uint8Array[],
+  partEntries: number,
+): Promise<void> {
+  for (let at = 0; at < keys.length; at += partEntries) {
     await write(
       service,
-      keys.slice(at, at + PART_ENTRIES).map((key) => ({ key, value: undefined })),
+      keys.slice(at, at + partEntries).map((key) => ({ key, value: undefined })),
     );
   }
 }

@@ -3,6 +3,7 @@ import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { Execution, TableLocks } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
+import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementWrites } from "../storage/statement-reads.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeWork } from "./change-work.ts";
@@ -15,6 +16,7 @@ export interface ChangeExecution extends Execution {
 
 /** What the write side needs from the session. */
 export interface ChangeSession extends TableLocks {
+  readonly batchSizes: BatchSizes;
   /** For rows without a primary key: never twice in a table. */
   rowNumber(): bigint;
   /** For the next entry of this transaction in a change log (`change-log.ts`). */

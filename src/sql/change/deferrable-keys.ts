@@ -25,6 +25,8 @@ import { TableWriter } from "./table-writer.ts";
 export interface KeyContext {
   readonly plan: PlanContext;
   readonly work: ChangeWork;
+  /** One scan looks for the entries of so many checks at most, and reads twice as many. */
+  readonly checksMax: number;
   /** A new statement. `isLatest`: it sees what others have committed since the transaction's snapshot. */
   statement(isLatest: boolean): SqlStatement;
   /** Between parts of long work. Fails if the client has cancelled. */
@@ -32,9 +34,6 @@ export interface KeyContext {
 }
 
 type ValuesCheck = KeyCheck & { readonly values: Uint8Array };
-
-/** One scan looks for the entries of so many checks at most, and reads twice as many. */
-const AT_ONCE = 256;
 
 /** Fails with 23505. Waits for transactions that add or remove the same values. */
 export async function checkKeys(checks: readonly KeyCheck[], context: KeyContext): Promise<void> {
@@ -108,7 +107,7 @@ async function withSeveralEntries(
       if (end - next > 1) doubled.set(check, entries.slice(next, end));
     }
     at += part.length;
-    count = Math.min(2 * count, AT_ONCE);
+    count = Math.min(2 * count, context.checksMax);
   }
   return doubled;
 }

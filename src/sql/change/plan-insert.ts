@@ -84,9 +84,6 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   };
 }
 
-/** So many rows are worth a load. */
-const LOAD_ROWS = 1_000;
-
 /** Where new rows go: into the statement's writes, or, if they are many and nobody else can see their table, into its storages at once. */
 class RowSink {
   readonly #writer: TableWriter;
@@ -109,7 +106,7 @@ class RowSink {
   async #addTo(load: PrivateLoad, rows: readonly SqlRow[]): Promise<void> {
     if (!load.hasBegun) {
       for (const row of rows) this.#waiting.push(row);
-      if (this.#waiting.length < LOAD_ROWS) return;
+      if (this.#waiting.length < this.#execution.session.batchSizes.loadRows) return;
       await load.begin();
       rows = this.#waiting;
       this.#waiting = [];

@@ -21,7 +21,7 @@ export class PrivateLoad {
     this.#writer = writer;
     this.#execution = execution;
     this.#service = service;
-    this.#bulk = new BulkWriter(service);
+    this.#bulk = new BulkWriter(service, { partEntries: execution.session.batchSizes.bulkEntries });
   }
 
   /** Something is written that a later attempt of the statement would write again. */

@@ -41,9 +41,6 @@ export const canWait = (check: ReferenceCheck): boolean => check.type === "child
 const actionOf = ({ reference, to }: ParentCheck): ForeignKey["onDelete"] =>
   to === undefined ? reference.onDelete : reference.onUpdate;
 
-/** How many parents are locked in one call. */
-export const PARENTS_AT_ONCE = 500;
-
 /** Fails with 23503. */
 export async function checkReferences(checks: readonly ReferenceCheck[], context: ReferenceContext): Promise<void> {
   const parents = new Map<string, ParentCheck>();
@@ -56,8 +53,8 @@ export async function checkReferences(checks: readonly ReferenceCheck[], context
     else parents.set(nameOfKey(check, check.from, context), check);
   }
   for (const check of inOrder(parents, context)) await checkParent(check, context);
-  for (let at = 0; at < children.length; at += PARENTS_AT_ONCE)
-    await checkChildren(children.slice(at, at + PARENTS_AT_ONCE), context);
+  const size = context.session.batchSizes.parents;
+  for (let at = 0; at < children.length; at += size) await checkChildren(children.slice(at, at + size), context);
 }
 
 /** The same for equal values, and only for those. */

@@ -10,6 +10,7 @@ import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { SqlError } from "../sql-error.ts";
+import type { BatchSizes } from "../storage/batch-sizes.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { StatementReads, StoredRow, StoredValues } from "../storage/statement-reads.ts";
 import { valuesOfEntry } from "../storage/table-entries.ts";
@@ -26,11 +27,6 @@ export function tableRange(storage: number): KeyRange {
   const prefix = storagePrefix(storage);
   return { from: successor(prefix), to: prefixRange(prefix).to };
 }
-
-/** About a millisecond of work. A writer needs several turns of the node for one statement, and would wait for a whole page in each. */
-const ROWS_AT_ONCE = 128;
-/** Writers commit behind these parts, often in the same tablet. */
-const PART_ENTRIES_BESIDE = 256;
 
 interface EntrySink {
   /** An entry whose key exists already. A promise only now and then. */
@@ -72,6 +68,10 @@ export class StoredRows implements RowChanges {
     this.#options = options;
   }
 
+  get #sizes(): BatchSizes {
+    return this.#options.execution.session.batchSizes;
+  }
+
   get seesCopies(): boolean {
     return this.#options.isBulk;
   }
@@ -89,8 +89,8 @@ export class StoredRows implements RowChanges {
   ): AsyncGenerator<readonly (readonly [Uint8Array, Uint8Array])[]> {
     const { execution } = this.#options;
     for await (const page of reads.scan(tableRange(table.rows.storage), limit === undefined ? {} : { limit })) {
-      for (let at = 0; at < page.length; at += ROWS_AT_ONCE) {
-        yield page.slice(at, at + ROWS_AT_ONCE);
+      for (let at = 0; at < page.length; at += this.#sizes.storedRows) {
+        yield page.slice(at, at + this.#sizes.storedRows);
         await execution.pause?.();
         execution.check?.();
       }
@@ -139,6 +139,7 @@ export class StoredRows implements RowChanges {
         await removeInParts(
           service,
           entries.map(({ key }) => key),
+          this.#sizes.bulkEntries,
         );
       },
       add: async (rows) => {
@@ -240,7 +241,8 @@ export class StoredRows implements RowChanges {
     refuse(await sink.finish());
     for (const index of to.indexes) execution.work.noteDeferrable(to, index, { values: undefined, isNew: true });
     following?.follow({
-      remove: async (keys, { now }) => await removeInParts(service, await copy.writtenFor(keys, now)),
+      remove: async (keys, { now }) =>
+        await removeInParts(service, await copy.writtenFor(keys, now), this.#sizes.bulkEntries),
       add: async (rows, { now }) => {
         const done = await copy.copiesOf(keysOf(rows), following.latest());
         const page = rows.filter((_, i) => done[i] === undefined);
@@ -252,7 +254,7 @@ export class StoredRows implements RowChanges {
   /** Entries of rows that writers have changed. */
   async #addLater(entries: readonly Entry[], writer: TableWriter): Promise<void> {
     const { execution, service, following } = this.#options;
-    const sink = new BulkWriter<Entry>(service);
+    const sink = new BulkWriter<Entry>(service, { partEntries: this.#sizes.bulkEntries });
     const refuse = this.#refuser(writer);
     for (const entry of entries) {
       const added = sink.add(entry);
@@ -271,7 +273,8 @@ export class StoredRows implements RowChanges {
     if (isBulk) {
       await claimStorages(service, execution.writes, storages);
       following?.willFill(storages);
-      return new BulkWriter<Entry>(service, following === undefined ? {} : { partEntries: PART_ENTRIES_BESIDE });
+      const { bulkEntries, onlineBulkEntries } = this.#sizes;
+      return new BulkWriter<Entry>(service, { partEntries: following === undefined ? bulkEntries : onlineBulkEntries });
     }
     return {
       add: (entry) => {

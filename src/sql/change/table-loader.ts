@@ -14,8 +14,6 @@ import { type RowCompletion, rowCompletion } from "./plan-insert.ts";
 import { PrivateLoad } from "./private-load.ts";
 import { TableWriter } from "./table-writer.ts";
 
-/** Foreign keys of this many rows are checked at once. */
-const CHECKS_MAX = 5_000;
 /** A few milliseconds of work: then other work of the node comes. */
 const ROWS_AT_ONCE = 512;
 
@@ -71,7 +69,8 @@ export class TableLoader {
       }
     }
     // There may be more rows than the memory of the node can remember. Parents in the table itself may still come.
-    if (this.#load !== undefined && execution.work.checkCount > CHECKS_MAX && !this.#hasOwnParents) await this.#end();
+    const isDue = execution.work.checkCount > execution.session.batchSizes.loadChecks;
+    if (this.#load !== undefined && isDue && !this.#hasOwnParents) await this.#end();
     execution.check?.();
   }
 

@@ -156,7 +156,17 @@ async function rowsInUse(
     if (checks.length === 0) return;
     const own = setup.transaction("read-committed");
     try {
-      await checkKeys(checks, { plan: context(), work: execution.work, statement: () => own.statement(), pause });
+      const {
+        work,
+        session: { batchSizes },
+      } = execution;
+      await checkKeys(checks, {
+        plan: context(),
+        work,
+        checksMax: batchSizes.keyChecks,
+        statement: () => own.statement(),
+        pause,
+      });
     } finally {
       own.rollBack();
     }

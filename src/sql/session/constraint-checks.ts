@@ -126,10 +126,11 @@ export class ConstraintChecks {
 
   /** The transaction has written the tables, so nobody else changes their shape, and any catalog will do. */
   #keyContext(block: TransactionBlock, catalog: CatalogVersion): KeyContext {
-    const { work, check, pause } = this.#setup.execution(block, catalog, []);
+    const { work, check, pause, session } = this.#setup.execution(block, catalog, []);
     return {
       plan: this.#setup.context(block, catalog, []),
       work,
+      checksMax: session.batchSizes.keyChecks,
       statement: (isLatest) => block.transaction.statement(isLatest && block.level !== "read-committed"),
       pause: async () => {
         check?.();

@@ -10,6 +10,7 @@ import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { StepLimits } from "../budget/budget.ts";
 import type { MemoryPool } from "../budget/memory-pool.ts";
 import type { SchemaMirror } from "../mirror/schema-mirror.ts";
+import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementParser } from "../syntax/packed-statements.ts";
 
 export interface SqlServerOptions {
@@ -45,6 +46,7 @@ export interface SqlServerOptions {
   readonly indexPortionRows?: number;
   /** A scan reads so many rows as they are, before it asks tablets to filter and aggregate. At least 1. Default 640. */
   readonly plainRows?: number;
+  readonly batchSizes?: BatchSizes;
   /** Cancels a session of another node. */
   readonly cancelElsewhere?: (processId: number, key: number) => void;
 }

@@ -6,6 +6,7 @@ import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { ChangeSession } from "../change/change-execution.ts";
 import { follow, type Soon } from "../soon.ts";
+import { type BatchSizes, defaultBatchSizes } from "../storage/batch-sizes.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { SessionContext, SharedParts } from "./session-context.ts";
@@ -45,6 +46,10 @@ export class StatementChanges implements ChangeSession {
     this.#inner = inner;
     this.#parts = parts;
     this.#place = place;
+  }
+
+  get batchSizes(): BatchSizes {
+    return this.#parts.batchSizes ?? defaultBatchSizes;
   }
 
   rowNumber(): bigint {

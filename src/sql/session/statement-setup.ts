@@ -102,6 +102,7 @@ export class StatementSetup {
       check: () => session.check(),
       pause: session.parts.pause,
       plainRows: session.parts.plainRows,
+      batchSizes: session.parts.batchSizes,
       tabletStarts: (range) => session.parts.placement?.(range).map(({ from }) => from) ?? [],
       waits: session.advisoryLocks,
     });

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { playLogicTest } from "../query/testing/logic-test.ts";
-import { MemoryServer } from "./testing/memory-server.ts";
+import { MemoryServer, withBatchesOf } from "./testing/memory-server.ts";
 
 const folder = join(import.meta.dirname, "../../../test/sql/statements");
 
@@ -11,5 +11,16 @@ describe("statements", () => {
   it.each(readdirSync(folder))("%s", async (name) => {
     const session = await new MemoryServer().connect();
     expect(await playLogicTest(name, readFileSync(join(folder, name), "utf8"), (sql) => session.rows(sql))).toBe("");
+  });
+
+  const isLong = process.env["ALTHING_LONG"] === "1";
+  // This script has thousands of rows.
+  const scripts = readdirSync(folder).filter((name) => isLong || name !== "deferrable-keys.slt");
+  describe.each(isLong ? [1, 2, 3, 7] : [2])("in batches of %i", (size) => {
+    it.each(scripts)("%s", async (name) => {
+      const server = new MemoryServer();
+      const session = await server.connect(server.newServer(2, withBatchesOf(size)));
+      expect(await playLogicTest(name, readFileSync(join(folder, name), "utf8"), (sql) => session.rows(sql))).toBe("");
+    });
   });
 });

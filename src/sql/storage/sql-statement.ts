@@ -19,16 +19,13 @@ import type {
 } from "../../txn/transaction-service.ts";
 import { follow, type Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
+import type { BatchSizes } from "./batch-sizes.ts";
 import { readableRange } from "./row-keys.ts";
 import type { ScanAhead } from "./scan-ahead.ts";
 import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } from "./statement-reads.ts";
 
-export const FIRST_PAGE_ROWS = 128;
 /** A smaller page costs no less. */
 const FEW_ROWS = 8;
-const PAGE_ROWS_MAX = 1_024;
-/** Keys that one call locks or writes: other work of the node comes between two calls. */
-export const KEYS_AT_ONCE = 256;
 /** Conflicts with other writers of the key. If the key exists, an insert must not wait for foreign keys that refer to it. */
 const INSERT_STRENGTH = "no-key-update";
 
@@ -52,6 +49,7 @@ interface StatementContext {
   readonly pause: (() => Promise<void>) | undefined;
   readonly lockedEntriesMax: number;
   readonly plainRows: number;
+  readonly batchSizes: BatchSizes;
 }
 
 /** `rows`: keys, so the entries of indexes count too. */
@@ -132,7 +130,8 @@ export class SqlStatement implements StatementWrites {
     let left = limit;
     let { plainRows } = this.#context;
     let plainLeft = plainRows;
-    let size = Math.min(FIRST_PAGE_ROWS, Math.max(FEW_ROWS, options.firstRows ?? left), left, plainRows);
+    const { firstPageRows, pageRows } = this.#context.batchSizes;
+    let size = Math.min(firstPageRows, Math.max(FEW_ROWS, options.firstRows ?? left), left, plainRows);
     let program: Uint8Array | undefined;
     let makeProgram = reverse ? undefined : options.program;
     let ahead: ScanAhead | undefined;
@@ -163,7 +162,7 @@ export class SqlStatement implements StatementWrites {
         if (mayBeEnough) yield rows;
         isFirst &&= rows.length === 0;
         plainLeft -= rows.length + 1; // a page may have deleted rows only
-        size = Math.min(size * 4, PAGE_ROWS_MAX, left);
+        size = Math.min(size * 4, pageRows, left);
         if (plainLeft <= 0 && makeProgram !== undefined) [program, makeProgram] = [makeProgram(), undefined];
         const next = readableRange(rest, keyBytesMax); // it begins one byte behind the last key
         page = plainLeft <= 0 && program !== undefined ? computed(next, program) : this.#page(next, reverse, size);
@@ -207,7 +206,7 @@ export class SqlStatement implements StatementWrites {
     const snapshot = this.#snapshot;
     assert(snapshot !== undefined, "a statement locks rows that it has read");
     if (snapshot instanceof Promise) return snapshot.then(() => this.lock(keys, strength, wait, shared));
-    if (keys.length > KEYS_AT_ONCE) return this.#lockInParts(keys, strength, wait, shared);
+    if (keys.length > this.#context.batchSizes.keys) return this.#lockInParts(keys, strength, wait, shared);
     const { lockMs, isLatest } = this.#context;
     const [at, waitMs, skipsLocked] = [snapshot.at, wait === "wait" ? lockMs : 0, wait === "skip"];
     const result = this.#context.run({ type: "lock-rows", keys, strength, waitMs, at, skipsLocked, isLatest, shared });
@@ -218,7 +217,7 @@ export class SqlStatement implements StatementWrites {
   async #lockInParts(...[keys, strength, wait, shared]: Parameters<SqlStatement["lock"]>): Promise<LockStates> {
     const states: RowLockState[] = [];
     const last: RowLockState[] = [];
-    for (const part of partsOf(keys)) {
+    for (const part of partsOf(keys, this.#context.batchSizes.keys)) {
       const found = await this.lock(part, strength, wait, states.length === 0 ? shared : undefined);
       states.push(...found.slice(0, part.length));
       last.push(...found.slice(part.length));
@@ -235,7 +234,7 @@ export class SqlStatement implements StatementWrites {
     if (keys.length === 0) return [];
     // Without `at`: at READ COMMITTED this reads what is newest once the lock is there.
     const values: (Uint8Array | undefined)[] = [];
-    for (const part of partsOf(keys)) {
+    for (const part of partsOf(keys, this.#context.batchSizes.keys)) {
       const { isLatest } = this.#context;
       values.push(...valuesOf(await this.#context.run({ type: "read", keys: part, lock, waitMs, isLatest })));
     }
@@ -365,8 +364,8 @@ export class SqlStatement implements StatementWrites {
       const isLocked = locks && ++entries <= this.#context.lockedEntriesMax;
       return { key, value, strength: INSERT_STRENGTH, ifAbsent: true, locks: isLocked };
     });
-    for (const part of partsOf(writes)) {
-      if (writes.length > KEYS_AT_ONCE) await this.#context.pause?.(); // all answers may come in one turn
+    for (const part of partsOf(writes, this.#context.batchSizes.keys)) {
+      if (writes.length > this.#context.batchSizes.keys) await this.#context.pause?.(); // all answers may come in one turn
       const result = await this.#context.run({ type: "write", writes: part, waitMs: this.#context.lockMs });
       // The parts before it are written, but a transaction with a failed statement never commits them.
       if (result.type === "exists") return result.key;
@@ -375,9 +374,9 @@ export class SqlStatement implements StatementWrites {
   }
 }
 
-function* partsOf<T>(items: readonly T[]): Generator<readonly T[]> {
-  for (let at = 0; at < items.length; at += KEYS_AT_ONCE) {
-    yield items.length <= KEYS_AT_ONCE ? items : items.slice(at, at + KEYS_AT_ONCE);
+function* partsOf<T>(items: readonly T[], size: number): Generator<readonly T[]> {
+  for (let at = 0; at < items.length; at += size) {
+    yield items.length <= size ? items : items.slice(at, at + size);
   }
 }
 

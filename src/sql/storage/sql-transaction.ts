@@ -11,7 +11,7 @@
  * K3. At READ COMMITTED a statement that sees no writes of its own transaction reads beside it, if this node can answer at once. Whatever follows in the
  *     same statement reads at the same timestamp.
  * K4. Of the new unique entries of a statement the first 5,000 are locked. For the others the commit finds out whether somebody else was faster, and fails
- *     with 40001 then: a million locks would fill the memory of the tablet's leader.
+ *     with 23505 then (40001 above READ COMMITTED): a million locks would fill the memory of the tablet's leader.
  * K5. A scan reads its first rows as they are, so a short one needs neither a program nor a thread. After a program that did not run it reads twice as
  *     many so, before it tries again.
  */
@@ -30,9 +30,10 @@ import type {
 } from "../../txn/transaction-service.ts";
 import type { Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
+import { type BatchSizes, defaultBatchSizes } from "./batch-sizes.ts";
 import { ScanAhead, SideReaders } from "./scan-ahead.ts";
 import { callBeside, lockWaitOf, type SessionWaits } from "./session-waits.ts";
-import { type Answer, checkSize, FIRST_PAGE_ROWS, type Size, type Snapshot, SqlStatement } from "./sql-statement.ts";
+import { type Answer, checkSize, type Size, type Snapshot, SqlStatement } from "./sql-statement.ts";
 import { outcomeError, storageError } from "./storage-errors.ts";
 
 export interface SqlTransactionOptions {
@@ -51,6 +52,7 @@ export interface SqlTransactionOptions {
   readonly lockedEntriesMax?: number;
   /** K5. For tests. */
   readonly plainRows?: number | undefined;
+  readonly batchSizes?: BatchSizes | undefined;
 }
 
 type TabletStarts = (range: KeyRange) => readonly Uint8Array[];
@@ -60,7 +62,7 @@ const NO_LIMIT_MS = 7 * 24 * 3_600_000;
 /** PostgreSQL's clients expect a slow commit, and few can handle an unknown one. A lost majority is still told at once. */
 const COMMIT_MS = 30_000;
 /** K5: two pages. */
-const PLAIN_ROWS = 5 * FIRST_PAGE_ROWS;
+const PLAIN_ROWS = 5 * defaultBatchSizes.firstPageRows;
 /** K4 */
 const LOCKED_ENTRIES_MAX = 5_000;
 
@@ -77,6 +79,7 @@ export class SqlTransaction {
   readonly #pause: (() => Promise<void>) | undefined;
   readonly #lockedEntriesMax: number;
   readonly #plainRows: number;
+  readonly #batchSizes: BatchSizes;
   /** What successful statements have written, and no call has carried yet. */
   #writes: PlainWrite[] = [];
   /** The last call that carried writes, and why they got lost on their way. It may have been a cursor's, whose failure nobody saw. */
@@ -98,6 +101,7 @@ export class SqlTransaction {
     const { level, lockTimeoutMs, check, pause, lockedEntriesMax = LOCKED_ENTRIES_MAX } = options;
     this.#lockedEntriesMax = lockedEntriesMax;
     this.#plainRows = options.plainRows ?? PLAIN_ROWS;
+    this.#batchSizes = options.batchSizes ?? defaultBatchSizes;
     this.#lockTimeoutMs = lockTimeoutMs;
     this.#check = check;
     // SERIALIZABLE has to remember what it has read.
@@ -157,6 +161,7 @@ export class SqlTransaction {
       pause: this.#pause,
       lockedEntriesMax: this.#lockedEntriesMax,
       plainRows: this.#plainRows,
+      batchSizes: this.#batchSizes,
     });
   }
 

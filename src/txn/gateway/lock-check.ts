@@ -7,7 +7,7 @@ import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { keyName } from "../key-name.ts";
 import type { ShownVersion } from "./held-locks.ts";
 
-const KEYS_AT_ONCE = 256;
+export const KEYS_AT_ONCE = 256;
 
 export class LockCheck {
   /** A read below this timestamp would not show all versions that the grants have shown. */

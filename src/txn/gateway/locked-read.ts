@@ -30,7 +30,7 @@ type Values = readonly (Uint8Array | undefined)[];
 export type LockedReadEnd = { readonly values: Values } | { readonly busy: readonly Uint8Array[] };
 
 /** All of them are locked and read in one turn of the leader. */
-const KEYS_MAX = 64;
+export const KEYS_MAX = 64;
 
 /** undefined: not in this way. */
 export function lockedReadRequest(

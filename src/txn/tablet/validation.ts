@@ -117,7 +117,7 @@ export function* validateInSlices(
 }
 
 /** From so many writes on, a look at the range that they are in costs less than looks at its keys. */
-const BULK_WRITES = 32;
+export const BULK_WRITES = 32;
 const NO_WRITES: readonly KeyedWrite[] = [];
 
 /**

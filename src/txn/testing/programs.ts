@@ -2,6 +2,7 @@
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";
 import type { Savepoint } from "../gateway/transaction-state.ts";
+import type { LockStrength } from "../tablet-protocol.ts";
 import type { Statement, StatementResult } from "../transaction-service.ts";
 import type { Program, Step } from "./world-gateway.ts";
 
@@ -14,10 +15,7 @@ export function valueFrom(bytes: Uint8Array | undefined): unknown {
 /** A failed statement ends its program. */
 export class StatementFailed extends Error {}
 
-export function* read(
-  key: string,
-  lock?: "update" | "share" | "key-share",
-): Generator<Statement, unknown, StatementResult> {
+export function* read(key: string, lock?: LockStrength): Generator<Statement, unknown, StatementResult> {
   const base = { type: "read", keys: [utf8(key)] } as const;
   const result = yield lock === undefined ? base : { ...base, lock };
   if (result.type !== "values") throw new StatementFailed(result.type);

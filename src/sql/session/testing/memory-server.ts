@@ -3,10 +3,18 @@ import { MemoryCluster } from "../../../database/testing/memory-database.ts";
 import { silentObserver } from "../../../ports/observer.ts";
 import { openRowProgram } from "../../query/programs/row-program.ts";
 import { SqlError } from "../../sql-error.ts";
+import { type BatchSizes, defaultBatchSizes } from "../../storage/batch-sizes.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { LocalSqlServer } from "../sql-server.ts";
 import type { SqlServerOptions } from "../sql-server-options.ts";
 import type { SqlNotice, SqlNotification, SqlResult, SqlSession } from "../sql-session.ts";
+
+/** Options for a node on which every batch, page and portion has this size. */
+export function withBatchesOf(size: number): Partial<SqlServerOptions> {
+  const batchSizes = { ...defaultBatchSizes };
+  for (const name of Object.keys(batchSizes) as (keyof BatchSizes)[]) batchSizes[name] = size; // these are its keys
+  return { batchSizes, indexPortionRows: size };
+}
 
 export class MemoryServer {
   readonly cluster: MemoryCluster;

@@ -1,0 +1,226 @@
+/**
+ * READ COMMITTED beyond the scripts of `test/sql/isolation/read-committed.txt`: more conflicts than any internal limit,
+ * late messages, and background work beside writers (M8 of `txn/gateway/transaction.ts`).
+ */
+import { describe, expect, test } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
+import { defaultCoordinatorOptions } from "../../txn/gateway/coordinator.ts";
+import { defaultTransactionOptions } from "../../txn/gateway/transaction.ts";
+import type { TabletAnswer, TabletRequest } from "../../txn/tablet-protocol.ts";
+import { transactionId } from "../../txn/transaction-id.ts";
+import { timestamp } from "../../base/timestamp.ts";
+import { ATTEMPTS_MAX } from "./statement-setup.ts";
+import { MemoryServer, withBatchesOf } from "./testing/memory-server.ts";
+
+const SCHEMA = `
+  create table post (id int primary key, n int);
+  create table reply (post int references post);
+  insert into post values (1, 0), (2, 0), (3, 0)`;
+const COUNT = "update post set n = n + 1 where id = 1";
+
+async function setUp(splits: readonly string[] = []) {
+  const server = new MemoryServer(splits);
+  const [a, b, c] = [await server.connect(), await server.connect(server.newServer(2)), await server.connect()];
+  await a.run(SCHEMA);
+  return { server, link: server.cluster.link, a, b, c };
+}
+
+describe("a lock upgrade", () => {
+  const upgrades = ["for share", "for no key update", "for update"].map(
+    (lock) => `select from post where id = 1 ${lock}`,
+  );
+
+  test.each([...upgrades, COUNT])("M8: %s commits after any number of updates that have passed", async (upgrade) => {
+    const { a, b } = await setUp();
+    for (const updates of [1, 2, 70]) {
+      await a.run("begin; insert into reply values (1)");
+      for (let i = 0; i < updates; i++) await b.run(COUNT);
+      expect((await a.run(`${upgrade}; commit`)).at(-1)).toBe("COMMIT");
+    }
+    expect(await a.run("select n from post where id = 1")).toEqual([upgrade === COUNT ? "76" : "73"]);
+  });
+
+  test.each([...upgrades, COUNT])("M2: %s does not hide that the weaker lock was lost", async (upgrade) => {
+    const { link, a, b } = await setUp();
+    await a.run("begin; select from post where id = 1 for key share");
+    link.changeLeaders();
+    await b.run("delete from post where id = 1; insert into post values (1, 5)");
+    expect((await a.run(`${upgrade}; commit`)).at(-1)).toMatch(/^40001/);
+  });
+
+  test("L7: the unlock of ROLLBACK TO may arrive after the same lock was taken again", async () => {
+    const { link, a } = await setUp();
+    const late: TabletRequest[] = [];
+    link.onSend = (request) => (request.type === "unlock" && late.push(request) > 0 ? "lost" : undefined);
+    await a.run("begin; insert into reply values (1); savepoint s; update post set n = 5; rollback to s; release s");
+    await a.run(`${COUNT}; update post set n = 7 where id > 1`);
+    link.onSend = () => undefined;
+    expect(late.length).toBe(2);
+    for (const request of late) link.send(utf8(""), request, 1_000, () => undefined);
+    await link.clock.advance(1);
+    expect(await a.run("commit; select n from post order by id")).toEqual(["COMMIT", "1\n7\n7"]);
+  });
+});
+
+describe("M8: no limit of attempts", () => {
+  test("more workers than attempts take one job each", async () => {
+    const { server, a } = await setUp();
+    const count = ATTEMPTS_MAX + 3;
+    await a.run(
+      `create table job as select i id from generate_series(1, ${count}) i; alter table job add primary key (id)`,
+    );
+    const take = "begin; delete from job where id = (select min(id) from job); commit";
+    await a.run("begin; select from job where id = 1 for update");
+    const workers: Promise<readonly string[]>[] = [];
+    for (let i = 0; i < count; i++) workers.push((await server.connect()).start(take));
+    await a.run("commit");
+    expect(new Set((await server.until(Promise.all(workers))).map(String))).toEqual(new Set(["BEGIN,DELETE 1,COMMIT"]));
+  });
+
+  test("a child finds a parent that is updated between each snapshot and lock", async () => {
+    const { server, link, a, b } = await setUp();
+    link.readsNow = false;
+    let [isOver, updates] = [false, 0];
+    const send = link.send.bind(link);
+    link.send = (key, request, timeoutMs, done) => {
+      if (isOver || request.type !== "lock" || request.strength !== "key-share" || key.length <= 5)
+        return send(key, request, timeoutMs, done);
+      isOver = ++updates > 2 * defaultTransactionOptions.restartsMax;
+      void b.start(COUNT).then(() => send(key, request, timeoutMs, done));
+      return () => undefined;
+    };
+    expect(await server.until(a.start("begin; insert into reply values (1); commit"))).toEqual([
+      "BEGIN",
+      "INSERT 0 1",
+      "COMMIT",
+    ]);
+    expect(updates).toBe(1);
+  });
+
+  test("a load from rows that it locks runs again", async () => {
+    const { server, a } = await setUp();
+    const loader = await server.connect(server.newServer(3, withBatchesOf(1)));
+    await a.run("insert into post select i, 0 from generate_series(4, 150) i");
+    await a.run("begin; update post set n = 9 where id = 150");
+    const load = loader.start("begin; create table copy as select * from post for update; commit");
+    await server.cluster.pass(30);
+    await a.run("commit");
+    expect((await server.until(load)).at(-1)).toBe("COMMIT");
+    expect(await a.run("select count(*), sum(n) from copy")).toEqual(["150|9"]);
+  });
+
+  const holder = transactionId({ start: timestamp(1), process: 9, counter: 1 });
+  const refusals: readonly TabletAnswer[] = [
+    { type: "later", after: timestamp(1) },
+    { type: "no", refusal: { type: "intent", key: utf8("k"), holder } },
+    { type: "unknown" },
+  ];
+
+  test.each(refusals)("a commit in two tablets outlasts the answer $type", async (refusal) => {
+    const { link, a } = await setUp(["`\0\0\0\x01"]); // the catalog has its own tablet
+    let left = defaultCoordinatorOptions.laterMax + 2;
+    link.onSend = (request) => (request.type === "prepare" && request.attempt < 20 && left-- > 0 ? refusal : undefined);
+    left *= 2;
+    expect((await a.run(`begin; ${COUNT}; create table other (); commit`)).at(-1)).toBe("COMMIT");
+    expect(left).toBeLessThan(0);
+  });
+});
+
+test("a statement does not take a lock of its own upsert for proof that the row is unchanged", async () => {
+  const { server, a, b } = await setUp();
+  await b.run(`begin; ${COUNT}`);
+  const both = a.start(`
+    with u as (insert into post values (1, 0) on conflict (id) do update set n = 0 where false returning id)
+    update post set n = n + 1 where id + 0 = 1 + (select count(*) from u) returning n`);
+  await server.cluster.pass(30);
+  await b.run("commit");
+  expect(await server.until(both)).toEqual(["2"]);
+});
+
+test.each(["abc", "acb", "bac", "bca", "cab", "cba"])(
+  "D5: a request overtakes a waiting one instead of closing a cycle, in the order of age %s",
+  async (order) => {
+    const { server, ...sessions } = await setUp();
+    const { a, b, c } = sessions;
+    for (const name of order) await (name === "a" ? a : name === "b" ? b : c).run("begin; select from post");
+    await a.run(COUNT);
+    await b.run("insert into reply values (null)");
+    const locking = c.start("lock table reply; commit");
+    await server.cluster.pass(10);
+    const others = [a.start("insert into reply values (null); commit"), b.start(`${COUNT}; commit`)];
+    const results = await server.until(Promise.all([locking, ...others]));
+    expect(results.map((result) => result.at(-1))).toEqual(["COMMIT", "COMMIT", "COMMIT"]);
+  },
+);
+
+describe("DDL beside writers", () => {
+  test("L6: ADD FOREIGN KEY holds neither table while it waits for the other, and sends its notices once", async () => {
+    const { server, a, b } = await setUp();
+    await a.run("begin; select from post for update");
+    const adding = b.start(
+      "alter table reply drop column if exists x, add foreign key (post) references post not valid",
+    );
+    await server.cluster.pass(200);
+    expect(await a.run("insert into reply values (1); commit")).toEqual(["INSERT 0 1", "COMMIT"]);
+    expect(await server.until(adding)).toEqual(["ALTER TABLE"]);
+    expect(b.heard.notices.length).toBe(1);
+  });
+
+  test.each(["reply", "vote", "share"])("F1: a rewrite of a parent waits for the writers of %s", async (child) => {
+    const { server, a, b } = await setUp();
+    await a.run("create table vote (post int references post); create table share (post int references post)");
+    await a.run(`begin; insert into ${child} values (1)`);
+    const rewriting = b.start("begin; alter table post alter n type text; commit; delete from post");
+    await server.cluster.pass(200);
+    await a.run("commit");
+    expect((await server.until(rewriting)).at(-1)).toMatch(/^23503/);
+  });
+
+  // A writer can come between the announcement and the first portion only by waiting for the table.
+  test.each([1, 2, 3].flatMap((id) => ["n = 9", "id = 9, n = 9"].map((set) => [id, set] as const)))(
+    "I1, I3: CREATE INDEX CONCURRENTLY follows a writer of row %i that sets %s, and does not deadlock with it",
+    async (id, set) => {
+      const { server, link, a, b } = await setUp();
+      await a.run("update post set n = id");
+      link.readsNow = false;
+      const send = link.send.bind(link);
+      let writing: Promise<readonly string[]> | undefined;
+      link.send = (key, request, timeoutMs, done) => {
+        if (request.type !== "lock" || request.strength !== "share") return send(key, request, timeoutMs, done);
+        // After the scan of the first portion, one row is changed and another one is locked.
+        writing ??= a.start(
+          `begin; update post set ${set} where id = ${id}; commit; begin; update post set n = n where id = 3`,
+        );
+        void writing.then(() => send(key, request, timeoutMs, done));
+        return () => undefined;
+      };
+      const creating = b.start("create unique index concurrently by_n on post (n)");
+      await server.cluster.pass(100);
+      expect(writing).toBeDefined();
+      expect((await a.run("update post set n = n + 10 where id = 1 + 1 / 9; commit")).at(-1)).toBe("COMMIT");
+      expect(await server.until(creating)).toEqual(["CREATE INDEX"]);
+      const stored = await a.run("select n from post order by n + 0");
+      expect(await a.run("select n from post where n > 0 order by n")).toEqual(stored);
+      // No entry is left of an old value.
+      expect(await a.run(`insert into post values (20, ${id})`)).toEqual(["INSERT 0 1"]);
+    },
+  );
+});
+
+test.each(["nextval", "setval"])("no value from before setval comes after it, if %s begins first", async (first) => {
+  const { server, link, a, c } = await setUp();
+  await a.run("create sequence s");
+  link.answersProbes = true;
+  let isLate = true;
+  link.onSend = (request) => {
+    if (request.type !== "one-phase-commit" || !isLate) return undefined;
+    isLate = false;
+    return "lost-answer";
+  };
+  const calls = ["select nextval('s')", "select setval('s', 1000)"];
+  if (first === "setval") calls.reverse();
+  const earlier = a.start(calls[0] ?? "");
+  await server.cluster.pass(10);
+  await server.until(Promise.all([earlier, c.start(calls[1] ?? "")]));
+  expect(await a.run("select nextval('s') > 1000")).toEqual(["t"]);
+});

@@ -1,0 +1,96 @@
+/** Each conflict is found at each position of the work, on both sides of the threshold for bulk writes. */
+import { describe, expect, test } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
+import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
+import type { TabletWork } from "../tablet-protocol.ts";
+import { lockOf, TabletRig, writeOf } from "../testing/tablet-rig.ts";
+import { OVERTAKEN_MAX, PRIORITY_MS } from "./commit-priority.ts";
+import { BULK_WRITES } from "./validation.ts";
+
+const keyAt = (i: number): string => `é${String(i).padStart(3, "0")}`;
+
+describe.each([1, 2, BULK_WRITES - 1, BULK_WRITES, BULK_WRITES + 1])("work with %i writes", (count) => {
+  const keys = Array.from({ length: count }, (_, i) => keyAt(i));
+  const writes = keys.map((key) => writeOf(key, "new"));
+  const places = keys.filter((_, i) => i < 2 || i >= count - 2);
+  const guards: Readonly<Record<string, Partial<TabletWork>>> = {
+    "V1: a locked key": { locks: keys.map((key) => lockOf(key, TIMESTAMP_ZERO)) },
+    "V2: an absent key": { absent: keys.map(utf8) },
+  };
+
+  test.each(Object.entries(guards))("%s must not have a version", (_, guard) => {
+    for (const key of places) {
+      const rig = new TabletRig();
+      rig.commit(rig.begin(), { writes: [writeOf(key, "old")] });
+      rig.applyAll();
+      const id = rig.commit(rig.begin(), { writes, ...guard });
+      expect(rig.answer(id), key).toEqual({ type: "no", refusal: { type: "changed", key: utf8(key) } });
+    }
+  });
+
+  test("V4: no written key has an intent, or a newer version", () => {
+    for (const key of places) {
+      const [prepared, committed] = [new TabletRig(), new TabletRig()];
+      prepared.prepare(prepared.begin(), { writes: [writeOf(key, "other")] });
+      prepared.applyAll();
+      const refused = prepared.answer(prepared.commit(prepared.begin(), { writes }));
+      expect(refused, key).toMatchObject({ type: "no", refusal: { type: "intent" } });
+      const [transaction, at] = [committed.begin(), committed.now()];
+      committed.commit(committed.begin(), { writes: [writeOf(key, undefined)] });
+      committed.applyAll();
+      expect(committed.answer(committed.commit(transaction, { writes }, at))?.type, key).toBe("later");
+    }
+  });
+});
+
+test.each([1, 2, 3, 40])("V1: key-share finds a conflicting write at each position among %i versions", (count) => {
+  for (let conflict = 0; conflict <= count; conflict++) {
+    const rig = new TabletRig();
+    const seen = rig.now();
+    rig.commit(rig.begin(), { writes: [writeOf("p", "first")] }, seen);
+    for (let i = 1; i <= count; i++) {
+      rig.applyAll();
+      rig.commit(rig.begin(), { writes: [writeOf("p", "next", i === conflict ? "update" : "no-key-update")] });
+    }
+    rig.applyAll();
+    const id = rig.commit(rig.begin(), { writes: [writeOf("c", "child")], locks: [lockOf("p", seen, "key-share")] });
+    rig.applyAll();
+    expect(rig.answer(id)?.type, `version ${conflict}`).toBe(conflict === 0 ? "yes" : "no");
+  }
+});
+
+describe("G9: a commit that reads overtake", () => {
+  function starve() {
+    const rig = new TabletRig();
+    const transaction = rig.begin();
+    const locks = [lockOf("a", rig.locked(transaction, "a"))];
+    const read = (): string | undefined => rig.answer(rig.read("a", rig.now()))?.type;
+    const attempt = (): string | undefined => {
+      const at = rig.now();
+      read();
+      const id = rig.commit(transaction, { writes: [writeOf("a", "new")], locks }, at);
+      rig.applyAll();
+      return rig.answer(id)?.type;
+    };
+    for (let i = 0; i < OVERTAKEN_MAX; i++) expect(attempt()).toBe("later");
+    return { rig, transaction, read, attempt };
+  }
+
+  test("succeeds after a few attempts, and then reads are served again", () => {
+    const { rig, read, attempt } = starve();
+    expect(
+      rig.leader.readNow({ type: "read", at: rig.now(), keys: [utf8("a")], transaction: undefined }),
+    ).toBeUndefined();
+    expect(attempt()).toBe("yes");
+    expect(read()).toBe("values");
+  });
+
+  test("delays reads only until it gives up, or its time is over", () => {
+    const [aborted, silent] = [starve(), starve()];
+    aborted.rig.send({ type: "unlock", transaction: aborted.transaction, keys: [utf8("a")] });
+    expect(aborted.read()).toBe("values");
+    expect(silent.read()).toBe("unavailable");
+    silent.rig.nowMs += PRIORITY_MS;
+    expect(silent.read()).toBe("values");
+  });
+});

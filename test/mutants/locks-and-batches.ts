@@ -1,0 +1,301 @@
+/** Bugs of row locks at READ COMMITTED, and bugs at the boundaries of batches in transactions and in the writes of SQL. */
+import type { Mutant } from "./mutant.ts";
+
+const validation = "src/txn/tablet/validation.test.ts";
+const fastPaths = "src/txn/gateway/statement-now.test.ts";
+const boundaries = "src/sql/change/batch-boundaries.test.ts";
+const readCommitted = "src/sql/session/read-committed.test.ts";
+const isolation = "src/sql/session/isolation.test.ts";
+
+export const lockAndBatchMutants: readonly Mutant[] = [
+  {
+    name: "last-bulk-write-unchecked",
+    engine: "unit",
+    invariant: "txn V4",
+    test: validation,
+    edits: [{ file: "src/txn/tablet/validation.ts", find: "to: successor(last.key) }", replace: "to: last.key }" }],
+    why: "a bulk write overwrites a version or an intent of its last key",
+  },
+  {
+    name: "last-row-of-a-slice-unchecked",
+    engine: "unit",
+    invariant: "txn V1",
+    test: "src/txn/tablet/tablet-machine.test.ts",
+    edits: [
+      {
+        file: "src/txn/tablet/validation.ts",
+        find: "list.slice(from, from + partRows)",
+        replace: "list.slice(from, from + partRows - 1)",
+      },
+    ],
+    why: "a conflict at the end of a slice is applied",
+  },
+  {
+    name: "one-batch-of-locks-checked",
+    engine: "unit",
+    invariant: "txn M7",
+    test: fastPaths,
+    edits: [
+      {
+        file: "src/txn/gateway/lock-check.ts",
+        find: "this.#left.splice(-KEYS_AT_ONCE)",
+        replace: "this.#left.splice(0).slice(-KEYS_AT_ONCE)",
+      },
+    ],
+    why: "a duplicate is reported although an early lock was lost",
+  },
+  {
+    name: "sorted-writes-ignore-position",
+    engine: "unit",
+    invariant: "txn B2",
+    test: "src/txn/gateway/write-buffer.test.ts",
+    edits: [{ file: "src/txn/gateway/write-buffer.ts", find: "Math.min(end, position))", replace: "end)" }],
+    why: "a cursor sees later writes of its transaction if their keys ascend",
+  },
+  {
+    name: "grown-slots-forget-reads",
+    engine: "unit",
+    invariant: "txn S1",
+    test: "src/txn/tablet/timestamp-cache.test.ts",
+    edits: [
+      {
+        file: "src/txn/tablet/timestamp-cache.ts",
+        find: "before[i & (before.length - 1)] as number",
+        replace: "before[i] ?? 0",
+      },
+    ],
+    why: "half of the reads are forgotten when the timestamp cache grows",
+  },
+  {
+    name: "local-read-sees-later-writes",
+    engine: "unit",
+    invariant: "txn M1",
+    test: fastPaths,
+    edits: [
+      { file: "src/txn/gateway/statement-now.ts", find: "buffer.get(key, written))", replace: "buffer.get(key))" },
+    ],
+    why: "the fast path of a read sees later writes of its transaction",
+  },
+  {
+    name: "last-child-of-a-batch-unchecked",
+    engine: "unit",
+    invariant: "sql F1",
+    test: boundaries,
+    edits: [
+      {
+        file: "src/sql/change/references.ts",
+        find: "children.slice(at, at + size)",
+        replace: "children.slice(at, at + size - 1)",
+      },
+    ],
+    why: "the last child of each batch needs no parent",
+  },
+  {
+    name: "large-skip-locked-waits",
+    engine: "unit",
+    invariant: "sql U1",
+    test: boundaries,
+    edits: [
+      {
+        file: "src/sql/storage/sql-statement.ts",
+        find: "this.lock(part, strength, wait, ",
+        replace: 'this.lock(part, strength, "wait", ',
+      },
+    ],
+    why: "NOWAIT and SKIP LOCKED wait if they have more than one batch of keys",
+  },
+  {
+    name: "duplicate-across-bulk-parts",
+    engine: "unit",
+    invariant: "sql B1",
+    test: boundaries,
+    edits: [
+      {
+        file: "src/sql/change/bulk-writer.ts",
+        find: "compareBytes(from.key, last) > 0",
+        replace: "compareBytes(from.key, last) >= 0",
+      },
+    ],
+    why: "the first key of a part replaces the last key of the part before",
+  },
+  {
+    name: "last-stored-row-skipped",
+    engine: "unit",
+    invariant: "sql W1",
+    test: boundaries,
+    edits: [
+      {
+        file: "src/sql/change/stored-rows.ts",
+        find: "page.slice(at, at + this.#sizes.storedRows)",
+        replace: "page.slice(at, at + this.#sizes.storedRows - 1)",
+      },
+    ],
+    why: "DDL neither checks nor copies the last row of each batch",
+  },
+  {
+    name: "truncated-scan-counts-entries",
+    engine: "unit",
+    invariant: "sql U1",
+    test: boundaries,
+    edits: [
+      { file: "src/sql/change/deferrable-keys.ts", find: "entries.length >= limit", replace: "entries.length > limit" },
+    ],
+    why: "a duplicate of a deferrable key beyond the limit of a scan is missed",
+  },
+  {
+    name: "rewrite-locks-one-child",
+    engine: "unit",
+    invariant: "sql F1",
+    test: readCommitted,
+    edits: [
+      {
+        file: "src/sql/ddl/table-changes.ts",
+        find: "isCopied ? childrenOf(ddl, table) : []",
+        replace: "isCopied ? childrenOf(ddl, table).slice(0, 1) : []",
+      },
+    ],
+    why: "after a rewrite, a parent is deleted while its child waits for its commit",
+  },
+  {
+    name: "setval-beside-a-refill",
+    engine: "unit",
+    invariant: "sql V1",
+    test: readCommitted,
+    edits: [
+      {
+        file: "src/sql/session/sequence-values.ts",
+        find: "while (this.#taking.has(storage)) await this.#taking.get(storage)?.catch(() => undefined);",
+        replace: "",
+      },
+    ],
+    why: "values from before setval are handed out after it",
+  },
+  {
+    name: "portion-rereads-first-row",
+    engine: "unit",
+    invariant: "sql I1",
+    test: readCommitted,
+    edits: [
+      {
+        file: "src/sql/session/create-index-online.ts",
+        find: 'await writes.getLocked(locked, "share");',
+        replace: '[...(await writes.getLocked(locked.slice(0, 1), "share")), ...(await reads.get(locked.slice(1)))];',
+      },
+    ],
+    why: "a row that changed after the scan gets the entry of its old value",
+  },
+  {
+    name: "upgrade-keeps-first-version",
+    engine: "unit",
+    invariant: "txn M8",
+    test: readCommitted,
+    edits: [
+      {
+        file: "src/txn/gateway/held-locks.ts",
+        find: "if (grant === before.grant && seen > before.seen) before.seen = seen;",
+        replace: "",
+      },
+    ],
+    why: "inserting a child and then updating its parent fails with 40001",
+  },
+  {
+    name: "lost-lock-takes-later-version",
+    engine: "unit",
+    invariant: "txn M2",
+    test: "src/txn/gateway/held-locks.test.ts",
+    edits: [
+      {
+        file: "src/txn/gateway/held-locks.ts",
+        find: "if (grant === before.grant && seen > before.seen)",
+        replace: "if (seen > before.seen)",
+      },
+    ],
+    why: "a write during the loss of a lock is taken for one that has passed",
+  },
+  {
+    name: "later-locks-kept-while-waiting",
+    engine: "unit",
+    invariant: "txn M9",
+    test: isolation,
+    edits: [{ file: "src/txn/gateway/statement-run.ts", find: "...this.#state.restoreLocks(early), ", replace: "" }],
+    why: "transactions that lock in the same order deadlock",
+  },
+  {
+    name: "late-unlock-releases-new-lock",
+    engine: "unit",
+    invariant: "txn L7",
+    test: readCommitted,
+    edits: [
+      {
+        file: "src/txn/tablet/lock-table.ts",
+        find: "partial === undefined || epoch < partial.epoch;",
+        replace: "epoch >= 0;",
+      },
+    ],
+    why: "the unlock of ROLLBACK TO releases a lock that was taken after it",
+  },
+  {
+    name: "queued-request-is-a-deadlock",
+    engine: "unit",
+    invariant: "txn D5",
+    test: readCommitted,
+    edits: [
+      {
+        file: "src/txn/deadlock.ts",
+        find: "if (first === holder && queued !== undefined)",
+        replace: "if (first === holder && queued === null)",
+      },
+    ],
+    why: "a transaction is aborted although it only waits behind a queued request",
+  },
+  {
+    name: "readers-starve-a-commit",
+    engine: "unit",
+    invariant: "txn G9",
+    test: validation,
+    edits: [{ file: "src/txn/tablet/tablet-leader.ts", find: "this.#priority.overtaken(request);", replace: "" }],
+    why: "a commit of a frequently read key never gets a timestamp that is new enough",
+  },
+  {
+    name: "restarts-are-limited",
+    engine: "unit",
+    invariant: "txn M8",
+    test: readCommitted,
+    edits: [
+      {
+        file: "src/sql/session/statement-setup.ts",
+        find: "if (error instanceof RowChanged) return true;",
+        replace: "",
+      },
+    ],
+    why: "a statement fails with 40001 after waiting for 50 other transactions",
+  },
+  {
+    name: "ddl-waits-with-locks",
+    engine: "unit",
+    invariant: "sql L6",
+    test: readCommitted,
+    edits: [
+      {
+        file: "src/sql/catalog/ddl-locks.ts",
+        find: "!holdsOne || count === LOCK_ATTEMPTS_MAX",
+        replace: "holdsOne || count > 0",
+      },
+    ],
+    why: "ADD FOREIGN KEY deadlocks with a transaction that uses both tables",
+  },
+  {
+    name: "own-lock-hides-a-change",
+    engine: "unit",
+    invariant: "sql R1",
+    test: readCommitted,
+    edits: [
+      {
+        file: "src/txn/gateway/statement-run.ts",
+        find: "this.#mayRestart && this.#state.locks.hasSeenAfter(key, this.#snapshot)",
+        replace: "key.length < 0",
+      },
+    ],
+    why: "an update is lost if the statement has locked the row after its snapshot",
+  },
+];
