@@ -292,7 +292,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/gateway/statement-run.ts",
-        find: "this.#mayRestart && this.#state.locks.hasSeenAfter(key, this.#snapshot)",
+        find: "this.#mayRestart && locks.hasSeenAfter(key, this.#snapshot)",
         replace: "key.length < 0",
       },
     ],

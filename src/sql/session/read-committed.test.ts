@@ -63,18 +63,25 @@ describe("a lock upgrade", () => {
 });
 
 describe("M8: no limit of attempts", () => {
-  test("more workers than attempts take one job each", async () => {
-    const { server, a } = await setUp();
-    const count = ATTEMPTS_MAX + 3;
-    await a.run(
-      `create table job as select i id from generate_series(1, ${count}) i; alter table job add primary key (id)`,
-    );
-    const take = "begin; delete from job where id = (select min(id) from job); commit";
-    await a.run("begin; select from job where id = 1 for update");
-    const workers: Promise<readonly string[]>[] = [];
-    for (let i = 0; i < count; i++) workers.push((await server.connect()).start(take));
-    await a.run("commit");
-    expect(new Set((await server.until(Promise.all(workers))).map(String))).toEqual(new Set(["BEGIN,DELETE 1,COMMIT"]));
+  test("a worker gets a job after other workers have taken the first one again and again", async () => {
+    const { server, link, a, b } = await setUp();
+    const taken = ATTEMPTS_MAX + 3;
+    await a.run(`create table job (id int primary key); insert into job select generate_series(1, ${taken + 1})`);
+    link.readsNow = false;
+    let [isTaking, count] = [false, 0];
+    const send = link.send.bind(link);
+    link.send = (key, request, timeoutMs, done) => {
+      if (isTaking || count === taken || request.type !== "lock" || request.strength !== "update")
+        return send(key, request, timeoutMs, done);
+      isTaking = true;
+      void b.start(`delete from job where id = ${++count}`).finally(() => {
+        isTaking = false;
+        send(key, request, timeoutMs, done);
+      });
+      return () => undefined;
+    };
+    const take = a.start("begin; select id from job order by id limit 1 for update; commit");
+    expect(await server.until(take)).toEqual(["BEGIN", String(taken + 1), "COMMIT"]);
   });
 
   test("a child finds a parent that is updated between each snapshot and lock", async () => {

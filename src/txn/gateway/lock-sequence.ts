@@ -66,7 +66,7 @@ export class LockSequence {
 
   startRound(longestMs: number): readonly SendEffect[] {
     const { id: transaction, ids, options, lockEpoch: epoch } = this.#state;
-    const wanted = this.#left.slice(0, this.#window);
+    const wanted = this.#left.length <= this.#window ? this.#left : this.#left.slice(0, this.#window);
     this.#isTrial = longestMs > 0 && wanted.length > 1;
     const waitMs = this.#isTrial ? 0 : longestMs;
     this.#round = wanted.map(({ key, strength }) => {

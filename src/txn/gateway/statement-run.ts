@@ -207,9 +207,8 @@ export class StatementRun {
       }
       case "lock-rows": {
         const { keys, strength, shared } = statement;
-        const { locks } = this.#state;
-        const wanted = keys.filter((key) => !locks.covers(key, strength));
-        const first = shared === undefined || locks.covers(shared, "key-share") ? [] : each([shared], "key-share");
+        const first = shared === undefined || this.#isCovered(shared, "key-share") ? [] : each([shared], "key-share");
+        const wanted = keys.filter((key) => !this.#isCovered(key, strength));
         return this.#lock([...first, ...each(distinct(wanted), strength)], nowMs);
       }
       case "write": {
@@ -222,6 +221,15 @@ export class StatementRun {
         return this.#lock([...wanted.values()], nowMs);
       }
     }
+  }
+
+  /** `lock-rows`. An earlier call of the same SQL statement may have taken the lock after the snapshot. */
+  #isCovered(key: Uint8Array, strength: LockStrength): boolean {
+    const { locks } = this.#state;
+    if (!locks.covers(key, strength)) return false;
+    const isChanged = this.#mayRestart && locks.hasSeenAfter(key, this.#snapshot);
+    if (isChanged) (this.#rowStates ??= new Map()).set(keyName(key), "changed");
+    return true;
   }
 
   /** The transaction holds the lock that the write needs, and the write does not depend on the key's value. */
@@ -316,11 +324,7 @@ export class StatementRun {
         return done({ type: "locked" });
       case "lock-rows": {
         const { keys, shared } = statement;
-        // An earlier call of the same SQL statement may have taken the lock, after the snapshot.
-        const isChanged = (key: Uint8Array): boolean =>
-          this.#mayRestart && this.#state.locks.hasSeenAfter(key, this.#snapshot);
-        const stateOf = (key: Uint8Array): RowLockState =>
-          this.#rowStates?.get(keyName(key)) ?? (isChanged(key) ? "changed" : "locked");
+        const stateOf = (key: Uint8Array): RowLockState => this.#rowStates?.get(keyName(key)) ?? "locked";
         const states = keys.map(stateOf);
         if (shared !== undefined) states.push(stateOf(shared));
         return done({ type: "row-locks", states });

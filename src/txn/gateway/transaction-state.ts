@@ -152,7 +152,7 @@ export class TransactionState {
 
   /** At the end of the transaction. `wanted`: keys whose locks may have been granted without an answer so far. */
   releaseLocks(wanted: readonly Uint8Array[]): readonly SendEffect[] {
-    return this.#unlock([...wanted.filter((key) => !this.locks.has(key)), ...this.locks.rollBackTo(0)], {});
+    return this.#unlock(wanted.filter((key) => !this.locks.has(key)).concat(this.locks.keys), {});
   }
 
   #unlock(keys: readonly Uint8Array[], how: { readonly partial?: PartialUnlock }): readonly SendEffect[] {
