@@ -22,7 +22,9 @@ async function run(seed: number, hasFaults: boolean): Promise<ReadCommittedTally
   const load = readCommittedLoad(hasFaults);
   // Some seeds have links that reset connections. After an unanswered prepare, the staged form may have to abort.
   const network = tuning?.commitForm === "staged" ? { network: { link: defaultLink } } : {};
-  const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations: [], ...network };
+  // With five nodes replicas move after the splits. Under Paxos each change of members loses the tablet's locks.
+  const nodes = shape.consensus === "paxos" ? { nodes: 3 } : {};
+  const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations: [], ...network, ...nodes };
   const options = { ...shape, ...calm, tuning: { ...tuning, controller: {} }, readsNow: seed % 3 === 2 };
   await runSimulation(
     keyspaceScenario(seed, { ...options, durationMs: 5_000, commitsMin: 60, loads: [load], clients: 7 }),
