@@ -360,7 +360,7 @@ describe("a form", () => {
     const tagging = "<Tagging><TagSet><Tag><Key>größe</Key><Value>a&amp;b</Value></Tag></TagSet></Tagging>";
     const fields = { key: "${filename}", tagging, "x-amz-meta-name": "${filename}" };
     expect((await post([...anyValues(fields), ["starts-with", "$key", "$"]], fields)).status).toBe(403);
-    expect((await post([...anyValues(fields), ["starts-with", "$key", "scan"]], fields)).status).toBe(204);
+    expect((await post([...anyValues(fields), ["Starts-With", "$KEY", "scan"]], fields)).status).toBe(204);
     const { info } = await rig.store.get({ bucket: Bucket, key: "scan-猫.txt" });
     expect(info).toMatchObject({ tags: { größe: "a&b" }, metadata: { name: headerBytes("scan-猫.txt") } });
   });

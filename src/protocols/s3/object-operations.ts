@@ -166,7 +166,7 @@ export async function getObjectAttributes({ store }: S3Parts, request: S3Request
       ...(wanted.has("StorageClass") ? [field("StorageClass", "STANDARD")] : []),
       ...(wanted.has("ObjectSize") ? [field("ObjectSize", info.byteCount)] : []),
     ]),
-    { "last-modified": httpDate(info.modifiedMs), "x-amz-version-id": versionText(info.versionId) },
+    { "last-modified": httpDate(info.modifiedMs), "x-amz-version-id": info.versionId ?? undefined },
   );
 }
 

@@ -270,7 +270,8 @@ test("public ACLs allow strangers exactly what they do on Amazon S3", async () =
   let sample = await open();
   for (const { name, needs, call } of s3Cases) {
     const { status, code } = await rawCall(rig.endpoint, call(sample));
-    const isAllowed = Object.keys(needs).every((action) => allowed.includes(action));
+    const ofUpload = "PutObject" in needs ? ["PutObjectAcl", "PutObjectTagging"] : [];
+    const isAllowed = Object.keys(needs).every((action) => [...allowed, ...ofUpload].includes(action));
     expect([name, needs, status < 300 && code === undefined]).toEqual([name, needs, isAllowed]);
     if (isAllowed) sample = await open();
   }

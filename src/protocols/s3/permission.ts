@@ -34,6 +34,8 @@ export interface Access {
   readonly versionId?: string | null | undefined;
   /** The access is to all keys that begin with `key`. */
   readonly isPrefix?: boolean | undefined;
+  /** The action sets an attribute of an object that the request creates. A bucket ACL that allows the upload allows it too. */
+  readonly isOfUpload?: boolean;
   /** The parameters of a listing. The user needs the right only for its prefix. */
   readonly listing?: Listing | undefined;
 }
@@ -60,7 +62,8 @@ export function isAllowed(
   const policy = settings?.documents["policy"];
   const verdict = policy === undefined ? undefined : judge(policyOf(policy, bucket), context, { ...access, action });
   if (verdict !== undefined) return verdict === "allow"; // R2
-  const { right, acl } = s3Actions[action];
+  const { right } = s3Actions[action];
+  const { acl } = s3Actions[access.isOfUpload === true ? "s3:PutObject" : action];
   if (user !== undefined && hasRight(user, right, bucket, listing?.prefix ?? key)) return true;
   if (acl === undefined || (acl === "object-read" && access.isPrefix === true)) return false;
   const isAnonymous = user === undefined;

@@ -6,20 +6,21 @@
  *     bucket, or the signed form could be sent to any bucket of its signer.
  */
 import * as v from "valibot";
+import { checksumAlgorithms } from "./checksums.ts";
 import { S3Error } from "./s3-error.ts";
 
 const schema = v.object({
   expiration: v.string(),
   conditions: v.array(
     v.union([
-      v.strictTuple([v.picklist(["eq", "starts-with"]), v.string(), v.string()]),
+      v.strictTuple([v.pipe(v.string(), v.toLowerCase(), v.picklist(["eq", "starts-with"])), v.string(), v.string()]),
       v.strictTuple([v.literal("content-length-range"), v.number(), v.number()]),
       v.record(v.string(), v.union([v.string(), v.number()])),
     ]),
   ),
 });
 
-/** Fields that need no condition, because they are the policy itself or do not reach the object. */
+/** Fields that need no condition, because they are the policy itself, do not reach the object, or only verify it. */
 const freeFields: ReadonlySet<string> = new Set([
   "policy",
   "x-amz-signature",
@@ -27,6 +28,7 @@ const freeFields: ReadonlySet<string> = new Set([
   "awsaccesskeyid",
   "file",
   "filename",
+  ...checksumAlgorithms.map((algorithm) => `x-amz-checksum-${algorithm}`),
 ]);
 
 export interface SizeRange {

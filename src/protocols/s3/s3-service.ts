@@ -266,9 +266,10 @@ function accessesOf({ name, action, on }: Operation, { bucket, key, query, heade
   const { "x-amz-acl": acl, "x-amz-tagging": tags = "" } = headers;
   // Clients send `private` unasked. It grants nothing, so it needs no permission.
   if (acl !== undefined && aclGrants(acl, "READ", false) && creations.has(name)) {
-    accesses.push({ action: "s3:PutObjectAcl", bucket, key });
+    accesses.push({ action: "s3:PutObjectAcl", bucket, key, isOfUpload: true });
   }
-  if (tags !== "" && creations.has(name)) accesses.push({ action: "s3:PutObjectTagging", bucket, key });
+  if (tags !== "" && creations.has(name))
+    accesses.push({ action: "s3:PutObjectTagging", bucket, key, isOfUpload: true });
   return accesses;
 }
 
