@@ -96,9 +96,14 @@ export interface NodeOptions {
   readonly quorums?: string | QuorumSpec;
   /** Allows addresses beyond loopback without encryption and credentials. Default false. */
   readonly insecure?: boolean;
-  /** Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none. */
+  /**
+   * Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none.
+   */
   readonly domains?: readonly string[];
-  /** Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed. Default: none. */
+  /**
+   * Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+   * Default: none.
+   */
   readonly trustedProxies?: readonly string[];
   readonly limits?: Partial<Limits>;
   readonly timings?: Partial<Timings>;

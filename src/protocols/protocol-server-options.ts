@@ -22,9 +22,14 @@ export interface ProtocolServerOptions {
   readonly address: string;
   /** Allows an address that other machines can reach, although there is no encryption and no authentication. */
   readonly insecure?: boolean;
-  /** Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none. */
+  /**
+   * Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none.
+   */
   readonly domains?: readonly string[] | undefined;
-  /** Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed. Default: none. */
+  /**
+   * Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+   * Default: none.
+   */
   readonly trustedProxies?: readonly string[] | undefined;
   readonly coordination: EtcdBackend;
   /** Tablets and transactions, for the JSON API. A node without data has none. */

@@ -1,6 +1,6 @@
 /**
- * Stored files and foreign pages in a real browser: a stored file never runs in the node's origin, and a page of another
- * origin neither reads private files nor starts work.
+ * Stored files and foreign pages in a real browser: a stored file never runs in the node's origin, and a page of
+ * another origin neither reads private files nor starts work.
  */
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";

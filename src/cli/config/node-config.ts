@@ -73,9 +73,14 @@ export interface NodeConfigFile {
   readonly logLevel?: LogLevel;
   /** Allow addresses beyond loopback without TLS and credentials. */
   readonly insecure?: boolean;
-  /** Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none. */
+  /**
+   * Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none.
+   */
   readonly domains?: readonly string[];
-  /** Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed. Default: none. */
+  /**
+   * Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+   * Default: none.
+   */
   readonly trustedProxies?: readonly string[];
   /** So many tasks of jobs the node runs at once; 0: it runs none. Default: 1 if only this machine can reach the node, else 0. */
   readonly jobSlots?: number;

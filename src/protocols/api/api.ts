@@ -5,7 +5,8 @@
  *
  * P1. Each path has a limit on the size of a request's body. A larger body is refused before it is buffered.
  * P2. Every response is one JSON object. If the request failed, the object has the field `error`.
- * P3. If a request has a `Content-MD5`, or a digest in `x-amz-content-sha256`, its body is compared with it. Signed requests are bound to their bodies so.
+ * P3. If a request has a `Content-MD5`, or a digest in `x-amz-content-sha256`, its body is compared with it. Signed
+ *     requests are bound to their bodies so.
  */
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";

@@ -40,7 +40,10 @@ export type FileAccess = readonly [
 
 type Accesses = { readonly [Name in FileCallName]: (request: FileCalls[Name]["request"]) => readonly FileAccess[] };
 
-/** G1. Complete for every call: a new one does not compile without its actions. Files in the trash count as old versions. */
+/**
+ * G1. Complete for every call: a new one does not compile without its actions. Files in the trash count as old
+ * versions.
+ */
 export const accessesOf: Accesses = {
   buckets: () => [], // `FileGuard.known` leaves out the others
   "create-bucket": ({ bucket }) => [["s3:CreateBucket", bucket]],

@@ -41,7 +41,10 @@ export interface HttpServerOptions {
   readonly files?: (request: IncomingMessage, response: ServerResponse) => boolean;
   /** The handler of this prefix reads the bodies of `PUT` itself, and gives up clients that are silent. Default: there is none. */
   readonly uploads?: string;
-  /** Path prefixes whose GET starts work, and that no page uses. They reject browsers, which may send no `Sec-Fetch-Site`. */
+  /**
+   * Path prefixes whose GET starts work, and that no page uses. They reject browsers, which may send no
+   * `Sec-Fetch-Site`.
+   */
   readonly programsOnly?: readonly string[];
   /** Whether a page of this other origin may see the answer to a GET of this path. Default: never. */
   readonly mayRead?: (origin: string, path: string, host: string) => Promise<boolean>;

@@ -1,6 +1,6 @@
 /**
- * Rejects requests that foreign web pages send through a browser, because this port has no authentication. Any page that
- * a developer visits can send a request to 127.0.0.1.
+ * Rejects requests that foreign web pages send through a browser, because this port has no authentication. Any page
+ * that a developer visits can send a request to 127.0.0.1.
  * Source  CVE-2018-1098 and CVE-2018-1099, the same attacks on etcd; "Fetch Metadata Request Headers" (W3C).
  *
  * | The page uses | The browser reveals it in |
@@ -9,7 +9,8 @@
  * | `<script>`, `<img>`, a frame, a `no-cors` GET | `Sec-Fetch-Site` |
  * | DNS rebinding of its own name to 127.0.0.1 | `Host` |
  *
- * Browsers send `Sec-Fetch-Site` only to loopback and HTTPS. Elsewhere `SAME_ORIGIN_ONLY` keeps the response from the page.
+ * Browsers send `Sec-Fetch-Site` only to loopback and HTTPS. Elsewhere `SAME_ORIGIN_ONLY` keeps the response from the
+ * page.
  */
 import type { IncomingHttpHeaders } from "node:http";
 
@@ -48,7 +49,9 @@ export function judgeOrigin(headers: Headers, { trustHosts, allowsLinks }: Origi
   return { type: "refused", why: "pages of other origins may not call this node" };
 }
 
-/** Whether a page of this node's own origin loads the response as a script or a worker. Stored files never may be one. */
+/**
+ * Whether a page of this node's own origin loads the response as a script or a worker. Stored files never may be one.
+ */
 export function isSameOriginScript(headers: Headers): boolean {
   return (
     headers["sec-fetch-site"] === "same-origin" && /^script$|work(er|let)$/.test(String(headers["sec-fetch-dest"]))

@@ -27,7 +27,10 @@ export function readConditions(headers: Headers, prefix = ""): ReadConditions {
   };
 }
 
-/** `If-Modified-Since` has a meaning only for reads (RFC 9110, section 13.1.3). Fails with NotImplemented, InvalidArgument. */
+/**
+ * `If-Modified-Since` has a meaning only for reads (RFC 9110, section 13.1.3). Fails with NotImplemented,
+ * InvalidArgument.
+ */
 export function writeConditions(headers: Headers): { readonly conditions?: WriteConditions } {
   const match = headers["if-match"];
   const noneMatch = headers["if-none-match"];

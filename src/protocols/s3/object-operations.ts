@@ -105,8 +105,9 @@ export async function getObject({ store }: S3Parts, request: S3Request, settings
 }
 
 /**
- * An object has the same origin as the console and the HTTP API, which ask for no password. In a sandbox its scripts run in
- * an opaque origin, which this port rejects. Every object gets it: browsers also render types that do not look like HTML.
+ * An object has the same origin as the console and the HTTP API, which ask for no password. In a sandbox its scripts
+ * run in an opaque origin, which this port rejects. Every object gets it: browsers also render types that do not look
+ * like HTML.
  */
 const SANDBOX = "sandbox allow-scripts allow-forms allow-popups allow-downloads";
 

@@ -1,6 +1,6 @@
 /**
- * Each operation of S3 and each call of the file API × versioning state × version id × policy action and user right. The
- * expected actions are written down here, independently of `actions.ts`.
+ * Each operation of S3 and each call of the file API × versioning state × version id × policy action and user right.
+ * The expected actions are written down here, independently of `actions.ts`.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type AccessKey, type Action as Right, actions as allRights } from "../../access/users.ts";

@@ -34,7 +34,10 @@ export interface Access {
   readonly versionId?: string | null | undefined;
   /** The access is to all keys that begin with `key`. */
   readonly isPrefix?: boolean | undefined;
-  /** The action sets an attribute of an object that the request creates. A bucket ACL that allows the upload allows it too. */
+  /**
+   * The action sets an attribute of an object that the request creates. A bucket ACL that allows the upload allows it
+   * too.
+   */
   readonly isOfUpload?: boolean;
   /** The parameters of a listing. The user needs the right only for its prefix. */
   readonly listing?: Listing | undefined;
@@ -46,7 +49,9 @@ export interface Listing {
   readonly maxKeys?: string | undefined;
 }
 
-/** `settings` is undefined if the bucket does not exist yet. Returns a promise only if the object's ACL must be read. */
+/**
+ * `settings` is undefined if the bucket does not exist yet. Returns a promise only if the object's ACL must be read.
+ */
 export function isAllowed(
   store: Pick<ObjectStore, "get">,
   context: RequestContext,

@@ -2,8 +2,9 @@
  * Bucket policies: who may do what, beyond the rights of the users.
  * Source  "Policies and permissions in Amazon S3" of the Amazon S3 user guide, and the IAM JSON policy reference.
  *
- * Y1. A policy is rejected when it is stored if any part of it would not be enforced: an unknown element, action, principal,
- *     variable or condition, a malformed value, a duplicate key, or an action that applies to none of its resources.
+ * Y1. A policy is rejected when it is stored if any part of it would not be enforced: an unknown element, action,
+ *     principal, variable or condition, a malformed value, a duplicate key, or an action that applies to none of its
+ *     resources.
  * Y2. A `Deny` that matches is stronger than everything else.
  * Y3. For all keys with a prefix, an `Allow` counts if it has all of them, and a `Deny` if it may have one. So who may not read `docs/secret/*` cannot rename
  *     `docs/`, and read the files under their new names.

@@ -1,6 +1,7 @@
 /**
- * Rejects query parameters and headers that an operation would otherwise ignore. S3 chooses the operation by parameters,
- * so `PUT /bucket/key?annotation` would replace the object on a server that skipped what it does not know (ADR 64).
+ * Rejects query parameters and headers that an operation would otherwise ignore. S3 chooses the operation by
+ * parameters, so `PUT /bucket/key?annotation` would replace the object on a server that skipped what it does not know
+ * (ADR 64).
  *
  * Q1. PUT, POST and DELETE accept only the parameters and conditions of their operation, and only `x-amz-` headers that
  *     this server implements.
@@ -79,7 +80,10 @@ export function checkFeatures(query: S3Request["query"]): void {
 const objectWrites = ["PutObject", "CopyObject", "CompleteMultipartUpload", "DeleteObject"];
 const copies = ["CopyObject", "UploadPartCopy"];
 
-/** `x-amz-` headers that every operation accepts. As on Amazon S3, an upload in parts takes attributes only from its start. */
+/**
+ * `x-amz-` headers that every operation accepts. As on Amazon S3, an upload in parts takes attributes only from its
+ * start.
+ */
 const commonHeaders = [
   ...["date", "content-sha256", "decoded-content-length", "trailer", "algorithm", "credential", "signature"],
   ...["acl", "tagging", "metadata-directive", "tagging-directive", "expected-bucket-owner"],
@@ -132,8 +136,8 @@ function acceptsOnWrite(operation: Operation, name: string, value: string | unde
 }
 
 /**
- * The checksums of an empty body. SDKs put one into a presigned URL because they do not have the body, so it says nothing
- * about the upload.
+ * The checksums of an empty body. SDKs put one into a presigned URL because they do not have the body, so it says
+ * nothing about the upload.
  */
 const emptyChecksums: ReadonlySet<string> = new Set([
   "AAAAAA==",
@@ -150,7 +154,9 @@ export function withHoistedHeaders(sent: S3Request["headers"], query: S3Request[
   return withAllHoistedHeaders(sent, [...query].filter(isUsed));
 }
 
-/** The headers that a version 2 signature covers. Names count in any case, because `X-Amz-Copy-Source=…` is obeyed. */
+/**
+ * The headers that a version 2 signature covers. Names count in any case, because `X-Amz-Copy-Source=…` is obeyed.
+ */
 export function withAllHoistedHeaders(
   sent: S3Request["headers"],
   query: Iterable<readonly [string, string]>,

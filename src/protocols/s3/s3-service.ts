@@ -118,7 +118,9 @@ export class S3Service {
     };
   }
 
-  /** Fails with AccessForbidden if the page that sent the request may not do so. Returns the headers for its browser. */
+  /**
+   * Fails with AccessForbidden if the page that sent the request may not do so. Returns the headers for its browser.
+   */
   async #judgePage(request: S3Request): Promise<Readonly<Record<string, string>>> {
     const { origin, host = "" } = request.headers;
     const servesConsole = !request.isVirtualHosted && (this.#options.trustHosts || isLocalHost(host));
@@ -133,8 +135,8 @@ export class S3Service {
   }
 
   /**
-   * A signature is permission enough, and an anonymous read gets only public data. Other requests would let any page that a
-   * developer visits use the buckets on that machine.
+   * A signature is permission enough, and an anonymous read gets only public data. Other requests would let any page
+   * that a developer visits use the buckets on that machine.
    */
   #rejectForeignPage({ caller, method, headers }: S3Request): void {
     const isRead = method === "GET" || method === "HEAD";

@@ -7,8 +7,9 @@
  *     bit in any of them makes it wrong.
  * V2. `host` and every `x-amz-` header must be signed, or somebody on the way could add one.
  * V3. A request is valid for 15 minutes around its time, a presigned URL for as long as it says, at most seven days.
- * V4. Header values that are not ASCII are accepted as signed in either of two ways. Most clients sign the bytes that they send.
- *     Clients on Node.js send `é` as the byte E9, and sign its UTF-8. Clients also differ in whether a tab counts as a space.
+ * V4. Header values that are not ASCII are accepted as signed in either of two ways. Most clients sign the bytes that
+ *     they send. Clients on Node.js send `é` as the byte E9, and sign its UTF-8. Clients also differ in whether a tab
+ *     counts as a space.
  */
 import { hash } from "node:crypto";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
