@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { utf8 } from "./bytes.ts";
+import { fromUtf8, utf8 } from "./bytes.ts";
 
 test("utf8() writes what a TextEncoder does, whatever the length and wherever other letters stand", () => {
   const encoder = new TextEncoder();
@@ -12,4 +12,8 @@ test("utf8() writes what a TextEncoder does, whatever the length and wherever ot
       expect(utf8(mixed)).toEqual(encoder.encode(mixed));
     }
   }
+});
+
+test("fromUtf8() keeps a byte order mark at the start", () => {
+  expect(fromUtf8(utf8("\ufeffa"))).toBe("\ufeffa");
 });

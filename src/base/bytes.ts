@@ -16,7 +16,8 @@ export class BytesError extends Error {
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
+/** By default a decoder drops U+FEFF at the start, but in a key or a value it is data. */
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** Up to this length a loop is five times faster than the encoder, which makes a buffer outside of the heap. */
 const SHORT_TEXT = 64;
