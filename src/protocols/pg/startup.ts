@@ -69,7 +69,7 @@ export function settingsOf(parameters: ReadonlyMap<string, string>): ReadonlyMap
     if (["user", "database", "options", "replication"].includes(name) || name.startsWith("_pq_.")) continue;
     settings.set(name, value);
   }
-  const words = [...(parameters.get("options") ?? "").matchAll(/((?:\\.|[^\s\\])+)/g)].map(([word]) =>
+  const words = [...(parameters.get("options") ?? "").matchAll(/((?:\\.|[^ \t-\r\\])+)/g)].map(([word]) =>
     word.replace(/\\(.)/g, "$1"),
   );
   for (let i = 0; i < words.length; i++) {

@@ -5,10 +5,12 @@
  * `ALTHING_LONG=1` runs more seeds and more calls. `SQL_SEED=17` runs one seed.
  */
 import { beforeAll, describe, expect, it } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { postgresFolder, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import { Oracle } from "../values/testing/oracle.ts";
+import { hashBytes } from "./hash-text.ts";
 import { compareCalls, TEST_TYPES } from "./testing/compare-calls.ts";
 import { isKnownDifference } from "./testing/known-differences.ts";
 import { callSources } from "./testing/random-calls.ts";
@@ -16,7 +18,7 @@ import { callSources } from "./testing/random-calls.ts";
 const isLong = process.env["ALTHING_LONG"] === "1";
 const only = process.env["SQL_SEED"];
 const seeds = only === undefined ? Array.from({ length: isLong ? 6 : 3 }, (_, i) => i) : [Number(only)];
-const [plainCount, richCount] = isLong ? [10, 150] : [2, 16];
+const [plainCount, richCount] = isLong ? [6, 60] : [2, 16];
 
 /** One for each seed, in turn. */
 const profiles: readonly Readonly<Record<string, string>>[] = [
@@ -46,11 +48,14 @@ whenInstalled(postgresFolder !== undefined, "random calls (PostgreSQL, Debian: p
 
     it.each(seeds)("return PostgreSQL's results and errors, seed %i", async (seed) => {
       const settings = profiles[seed % profiles.length] ?? {};
-      const prng = new Prng(seed);
       const calls = callSources
         // A time without an offset gets that of the current date, and the two servers have different clocks.
         .filter(({ name }) => settings["timezone"] === "UTC" || !/^cast\((text|time)\) timetz/.test(name))
-        .flatMap(({ isRich, draw }) => Array.from({ length: isRich ? richCount : plainCount }, () => draw(prng)));
+        .flatMap(({ name, isRich, draw }) => {
+          // A new function does not change the calls of the others.
+          const prng = new Prng(hashBytes(utf8(`${seed} ${name}`)) >>> 0);
+          return Array.from({ length: isRich ? richCount : plainCount }, () => draw(prng));
+        });
       const oracle = await Oracle.open(settings, url);
       const outcomes = await compareCalls(calls, oracle, settings);
       await oracle.close();

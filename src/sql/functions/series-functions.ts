@@ -1,6 +1,5 @@
 /** generate_series: one value after the other, without keeping them. */
 import { SqlError } from "../sql-error.ts";
-import { isFiniteTimestamp } from "../values/date-time.ts";
 import { rescale } from "../values/numeric-text.ts";
 import { Numeric } from "../values/numeric.ts";
 import { compareNumeric, numericOf, signOf } from "../values/numeric-arithmetic.ts";
@@ -45,7 +44,6 @@ function* moments(from: bigint, to: bigint, step: Interval, add: Add, environmen
   let value = from;
   while (direction > 0n ? value <= to : value >= to) {
     yield value;
-    if (!isFiniteTimestamp(value)) return;
     value = add(value, step, environment);
   }
 }

@@ -97,9 +97,9 @@ function normalized(text: string, form: string): string {
 }
 
 const capitalize = (text: string): string =>
-  replaceEach(lowerCase(text), /[\p{L}\p{N}]+/gu, (word) => {
+  replaceEach(text, /[\p{Alphabetic}\p{Nd}]+/gu, (word) => {
     const [first = ""] = word;
-    return upperCase(first) + word.slice(first.length);
+    return upperCase(first) + lowerCase(word.slice(first.length));
   });
 
 function reversed(text: string): string {

@@ -40,7 +40,7 @@ export async function loadParser(): Promise<void> {
 
 /** All statements of a text: none for an empty one, or one with comments only. Throws `SqlError`: 42601 in general, 54001 for too deep nesting. */
 export function parseStatements(text: string): readonly ParsedStatement[] {
-  if (text.trim() === "") return [];
+  if (!/[^ \t-\r]/.test(text)) return [];
   if (text.length > statementCharactersMax) {
     throw new SqlError("54000", `statement is longer than ${statementCharactersMax} characters`);
   }

@@ -45,19 +45,22 @@ export function arrayTypeOf(element: SqlType, names: { readonly name?: string } 
 export function nestArrays(arrays: readonly (SqlArray | null)[]): SqlArray {
   const [first] = arrays;
   const lengths = first?.lengths ?? [];
+  const lowerBounds = first?.lowerBounds ?? [];
   const isSame = arrays.every(
-    (array) => array?.lengths.length === lengths.length && array.lengths.every((length, i) => length === lengths[i]),
+    (array) =>
+      array?.lengths.length === lengths.length &&
+      lengths.every((length, i) => length === array.lengths[i] && lowerBounds[i] === array.lowerBounds[i]),
   );
   if (!isSame) {
     throw new SqlError("2202E", "multidimensional arrays must have array expressions with matching dimensions");
   }
   if (lengths.length === 0) return new SqlArray([]);
   checkDimensions(lengths.length + 1);
-  return new SqlArray(joinedItems(arrays), [arrays.length, ...lengths]);
+  return new SqlArray(joinedItems(arrays), [arrays.length, ...lengths], [1, ...lowerBounds]);
 }
 
 /** The items of all arrays, one after the other. Fails with 54000 before it allocates too many. */
-export function joinedItems(arrays: readonly (SqlArray | null)[]): SqlValue[] {
+function joinedItems(arrays: readonly (SqlArray | null)[]): SqlValue[] {
   checkItemCount(arrays.reduce((count, array) => count + (array?.items.length ?? 0), 0));
   const items: SqlValue[] = [];
   for (const array of arrays) for (const item of array?.items ?? []) items.push(item);

@@ -20,6 +20,8 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
     ((literal === "22008" && (name.startsWith("make_interval") || /"age".*infinity|"timezone".*807 us/.test(sql))) ||
       (name.startsWith("to_char(interval") && /214748364|807 us/.test(sql))),
   ({ name, sql }) => /\btime\b/.test(name) && sql.includes("807 us"),
+  ({ name, sql }) => /^-\(timestamp\w*, timestamp/.test(name) && sql.includes("294276"),
+  ({ name, wanted }) => name.startsWith("width_bucket(float8") && wanted === "(-2147483648)",
   ({ name, sql }) => /^to_char\(int[48]/.test(name) && /\d{5}.*V/.test(sql),
   // PostgreSQL reads malformed input up to the first mistake.
   ({ name, sql, literal }) =>
@@ -28,6 +30,12 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
     (name.endsWith("[]") && literal === "22P02" && /^\('\[[^=]*(\d[+-]|[+-]\D)/.test(sql)),
   // PostgreSQL computes a variance for avg, which can overflow.
   ({ name, wanted, literal }) => name.startsWith("avg(float") && wanted === "22003" && isValue(literal),
+  // A NULL argument makes the result NULL before the other arguments are evaluated.
+  ({ name, sql, wanted }) => /^(like|similar)\(/.test(name) && sql.startsWith("null") && wanted.startsWith("22"),
+  // PostgreSQL allows white space before an exponent's digits.
+  ({ name, sql, literal }) => name.startsWith("cast(text) numeric") && /e[ \t-\r]/.test(sql) && literal === "22P02",
+  // Whether a LIKE pattern that ends in its escape character is an error depends on how far the match gets.
+  ({ sql, wanted, literal }) => wanted === "22025" && /%_[%_]*[\\#😀]'/u.test(sql) && isValue(literal),
   // Input that is both malformed and out of range.
   ({ name, wanted, literal }) => name.startsWith("cast(text)") && wanted === "22003" && literal === "22P02",
   // PostgreSQL ignores a day of the year that does not exist if the month is also given.

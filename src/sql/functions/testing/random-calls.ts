@@ -49,10 +49,12 @@ const roles: readonly (readonly [RegExp, ...(Draw | undefined)[]])[] = [
   [/^regexp_instr/, regexSubject, regex, position, position, option, regexFlags, option],
   [/^regexp_substr/, regexSubject, regex, position, position, regexFlags, option],
   [/^(regexp_|!?~\*?\(\w+, text|substring\(text, text\))/, regexSubject, regex, regexFlags],
-  [/^substring\(text, text, text/, regexSubject, similarPattern, escape],
+  [/^subscript\((anyarray|jsonb, int4)/, _, position, position],
+  [/^subscript/, _, jsonKey, option],
+  [/^(similar\(|substring\(text, text, text)/, regexSubject, similarPattern, escape],
   [/^similar_/, similarPattern, escape],
   [/^like_escape/, likePattern, escape],
-  [/^(!?~~\*?|like|notlike)\((?!bytea)/, regexSubject, likePattern],
+  [/^(!?~~\*?|like|notlike)\((?!bytea)/, regexSubject, likePattern, escape],
   [/^to_char\((time|interval)/, _, timePattern],
   [/^to_char/, _, texts.numberPattern],
   [/^to_number/, texts.formattedNumber, texts.numberPattern],
@@ -93,7 +95,7 @@ function actualType(declared: string, element: string, prng: Prng): string {
 
 export const typeSql = (type: string): string => type.replace(/^char\b/, '"char"');
 
-function callSql({ name, type }: FunctionDefinition, args: readonly string[]): string {
+function callSql({ name, type }: Callable, args: readonly string[]): string {
   if (!/^\w/.test(name)) return args.length === 1 ? `${name} (${args.join()})` : `(${args.join(`) ${name} (`)})`;
   if (type === "scalar") return `pg_catalog."${name}"(${args.join(", ")})`;
   if (type === "set") return `array(select pg_catalog."${name}"(${args.join(", ")})::text limit 20)`;
@@ -102,7 +104,12 @@ function callSql({ name, type }: FunctionDefinition, args: readonly string[]): s
   return `(select ${name}(${columns}) from rows from (${args.map((arg) => `unnest(${arg})`).join(", ")}) u(${columns}))`;
 }
 
-function functionSource(definition: FunctionDefinition): CallSource {
+type Callable = Pick<FunctionDefinition, "name" | "arguments" | "optionalCount" | "isVariadic" | "type">;
+
+function functionSource(
+  definition: Callable,
+  sql: RandomCall["sql"] = (list) => callSql(definition, list),
+): CallSource {
   const name = `${definition.name}(${definition.arguments.join(", ")})`;
   const [, ...draws] = roles.find(([pattern]) => pattern.test(name)) ?? [];
   const isFormatted = /^to_(date|timestamp)\(text/.test(name);
@@ -117,9 +124,41 @@ function functionSource(definition: FunctionDefinition): CallSource {
       const same = args.find((arg) => arg.type === type && draws.length === 0 && prng.chance(0.15));
       args.push(same ?? { type, text: prng.chance(0.04) ? null : (given[i] ?? (draws[i] ?? drawOf(type))(prng)) });
     }
-    return { name, args, sql: (list) => callSql(definition, list) };
+    return { name, args, sql };
   };
   return { name, isRich: isFormatted || draws.length > 0, draw };
+}
+
+/** Operations that are syntax, not entries of the catalog: a name, the argument types, and the expression. */
+const forms: readonly (readonly [string, string, string])[] = [
+  ["subscript", "anyarray int4", "($1)[$2]"],
+  ["subscript", "anyarray int4 int4", "($1)[$2][$3]"],
+  ["subscript", "anyarray int4 int4", "($1)[$2:$3]"],
+  ["subscript", "anyarray int4 int4", "($1)[:$2][$3:]"],
+  ["subscript", "jsonb text int4", "($1)[$2][$3]"],
+  ["subscript", "jsonb int4", "($1)[$2]"],
+  ["any", "anyelement anyarray", "$1 = any($2)"],
+  ["all", "anyelement anyarray", "$1 >= all($2)"],
+  ["in", "anyelement anyelement anyelement", "$1 not in ($2, $3)"],
+  ["between", "anyelement anyelement anyelement", "$1 between symmetric $2 and $3"],
+  ["distinct", "anyelement anyelement", "$1 is distinct from $2"],
+  ["greatest", "anyelement anyelement", "greatest($1, $2), least($1, $2), nullif($1, $2), coalesce($1, $2)"],
+  ["array", "anyarray anyarray", "array[$1, $2]"],
+  ["array", "anyarray", "(select array_agg(x) from (values ($1), ($1)) v(x))"],
+  ["sort", "anyarray", "array(select x from unnest($1) with ordinality u(x, n) order by x desc, n)"],
+  [
+    "group",
+    "anyarray anyarray",
+    "(select count(distinct x) from (select unnest($1) union all select unnest($2)) u(x))",
+  ],
+  ["like", "text text text", "$1 like $2 escape $3"],
+  ["similar", "text text text", "$1 similar to $2 escape $3"],
+];
+
+function formSource([name, types, template]: (typeof forms)[number]): CallSource {
+  const callable = { name, arguments: types.split(" "), optionalCount: 0, isVariadic: false, type: "scalar" } as const;
+  const sql: RandomCall["sql"] = (args) => template.replace(/\$(\d)/g, (_all, n) => args[Number(n) - 1] ?? "");
+  return { ...functionSource(callable, sql), isRich: true };
 }
 
 const modifiers = new Map(
@@ -161,7 +200,8 @@ const castTypes = [...scalarTypes, "text[]", "int4[]", "numeric[]", "pair[]"];
 export const callSources: readonly CallSource[] = [
   ...allFunctions
     .filter((it) => it.type !== "window" && it.volatility !== "volatile" && it.arguments.length > 0)
-    .map(functionSource)
+    .map((definition) => functionSource(definition))
     .filter(({ name }) => !notComparable.test(name)),
+  ...forms.map(formSource),
   ...castTypes.flatMap((from) => castTypes.filter((to) => hasCast(from, to)).map((to) => castSource(from, to))),
 ];

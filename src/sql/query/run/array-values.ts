@@ -1,19 +1,11 @@
 /** Building and reading arrays as PostgreSQL does: chapter 8.15 of its documentation. */
-import { SqlError } from "../../sql-error.ts";
-import { joinedItems } from "../../values/array-type.ts";
+import { nestArrays } from "../../values/array-type.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 
 /** ARRAY[ARRAY[1, 2], ARRAY[3, 4]]: one dimension more than the items have. */
 export function arrayOfItems(values: readonly SqlValue[]): SqlArray {
   const arrays = values as readonly (SqlArray | null)[];
-  const full = arrays.filter((array) => array !== null && array.items.length > 0) as readonly SqlArray[];
-  const [first] = full;
-  if (first === undefined) return new SqlArray([]);
-  const isSame = (other: SqlArray): boolean => other.lengths.join() === first.lengths.join();
-  if (full.length !== arrays.length || !full.every(isSame)) {
-    throw new SqlError("2202E", "multidimensional arrays must have array expressions with matching dimensions");
-  }
-  return new SqlArray(joinedItems(full), [full.length, ...first.lengths]);
+  return arrays.every((array) => array === null || array.items.length === 0) ? new SqlArray([]) : nestArrays(arrays);
 }
 
 /** a[i][j]; null outside of the array, and for another number of subscripts. */
