@@ -41,6 +41,7 @@ const slow: readonly string[] = [
   "src/fs/objects/object-faults.test.ts",
   "src/protocols/http2/{floods,interop}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
+  "src/sql/budget/{budget,every-function}.test.ts",
   "src/sql/query/differential.test.ts",
   "src/sql/query/run/spilling.test.ts",
   "src/sql/session/change-beside-writers.test.ts",

@@ -83,6 +83,7 @@ describe("the size of values", async () => {
   const server = new BudgetServer({ stepMs: 60_000 });
   const client = await server.connect();
   await client.run("CREATE TABLE slots (a int[]); INSERT INTO slots VALUES (ARRAY[1]); SET work_mem = '1GB'");
+  await client.run("CREATE TABLE pairs (a int, b int, PRIMARY KEY (a, b))");
   const doubling = (start: string, step: string): string =>
     `WITH RECURSIVE r (v) AS (SELECT ${start} UNION ALL SELECT ${step} FROM r) SELECT count(*) FROM r`;
 
@@ -102,6 +103,10 @@ describe("the size of values", async () => {
     "SELECT string_agg(repeat('x', 1000000), '') FROM generate_series(1, 10000)",
     "SELECT json_agg(repeat('x', 1000000)) OVER () FROM generate_series(1, 10000)",
     "SELECT ARRAY(SELECT repeat('x', 1000000) FROM generate_series(1, 10000))",
+    "SELECT DISTINCT array_fill(g, ARRAY[2000000]) FROM generate_series(1, 2) g",
+    "SELECT 1 FROM pairs WHERE a = ANY (array_fill(1, ARRAY[9000])) AND b = ANY (array_fill(1, ARRAY[9000]))",
+    "SELECT set_config('app.v' || g, repeat('x', 1000000), false) FROM generate_series(1, 100) g",
+    "SELECT set_config('app.v' || g, '', false) FROM generate_series(1, 2000) g",
     doubling("'é'", "v || v"),
     doubling("ARRAY['é']", "v || v"),
     doubling("to_jsonb(repeat('é', 1000))", "jsonb_build_array(v, v)"),
@@ -182,6 +187,18 @@ describe("U1: memory", () => {
     expect(await last(c)).toBe("MOVE 1");
     await b.session.close();
     await c.run("COMMIT");
+    expect(server.pool.heldBytes).toBe(0);
+  });
+
+  test("named portals count with their parameters until they are closed", async () => {
+    const server = new BudgetServer({ statementBytesMax: 25 * MB });
+    const { session } = await server.connect();
+    await server.until(session.prepare("p", "SELECT $1::text", []));
+    const bind = (name: string): string =>
+      outcomeOf(() => (session.bind(name, "p", ["é".repeat(10 * MB)]) === undefined ? "bound" : "waits"));
+    expect([bind("a"), bind("b")]).toEqual(["bound", "bound"]);
+    await server.until(session.closePortal("a"));
+    expect([bind("c"), bind("d")]).toEqual(["bound", "53200"]);
     expect(server.pool.heldBytes).toBe(0);
   });
 

@@ -57,7 +57,7 @@ export class Portal {
   readonly isHeld: boolean;
   /** Its statement has failed, so it cannot be run again, even after ROLLBACK TO. */
   isFailed = false;
-  /** Frees what its cursor keeps. */
+  /** Releases what was charged to the budget for it: its parameters, or the rows of its cursor. */
   onClose: (() => void) | undefined;
   #run: StatementRun | undefined;
   /** Rows that came in a batch and were not asked for yet. */

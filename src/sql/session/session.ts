@@ -11,6 +11,7 @@ import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { Budget, limitErrorOf, statementTimeout } from "../budget/budget.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
+import { bytesOf } from "../query/run/runtime.ts";
 import { follow, type Soon } from "../soon.ts";
 import { SqlError, transactionFailed } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -42,6 +43,9 @@ import { columnsOf, describe, runUtility } from "./utility.ts";
 
 /** Statements of one text between two turns for the rest of the node. Reads, and changes that are rolled back, may wait for nothing. */
 const PAUSE_STATEMENTS = 32;
+
+/** About what a portal takes in memory beside its parameters. */
+const PORTAL_BYTES = 1_000;
 
 /** Characters that are parsed in a few milliseconds. */
 const LARGE_TEXT = 16 * 1024;
@@ -370,7 +374,14 @@ export class Session implements SqlSession, SessionContext {
       if (prepared.statement === undefined && this.#block?.isFailed === true) throw transactionFailed();
       this.#refuseInFailed(prepared.statement);
       if (portal !== "" && this.portals.has(portal)) throw new SqlError("42P03", `cursor "${portal}" already exists`);
-      this.portals.set(portal, Portal.bound(portal, prepared, parameters));
+      const bound = Portal.bound(portal, prepared, parameters);
+      if (portal !== "") {
+        // A client can keep any number of named portals.
+        const bytes = PORTAL_BYTES + bytesOf(parameters);
+        this.budget.hold(bytes);
+        bound.onClose = () => this.budget.release(bytes);
+      }
+      this.portals.set(portal, bound);
     });
     return before === undefined || before.isDone ? undefined : this.#call(() => before.close());
   }

@@ -330,6 +330,8 @@ const CUSTOM_NAME = /^[a-z_\u0080-\uffff][\w$\u0080-\uffff]*(\.[a-z_\u0080-\ufff
 const nothing: ReadonlyMap<string, string> = new Map();
 /** Names may come from clients, in any spelling. */
 const KNOWN_MAX = 100;
+const SETTINGS_MAX = 1_000;
+const SETTINGS_LENGTH_MAX = 4 * 1024 * 1024;
 
 export class SessionSettings {
   readonly #state: SettingsState;
@@ -402,8 +404,23 @@ export class SessionSettings {
       if (key !== "session_authorization") throw fixedSetting(definition.name);
       if (value !== this.#state.user) throw notSupported("SET SESSION AUTHORIZATION to another user");
     }
+    this.#checkRoom(key, value);
     const checked = definition === undefined ? value : this.#check(definition, value);
     return this.#with(key, checked, isLocal);
+  }
+
+  /** Settings stay in memory for the whole session, and each SET copies them. */
+  #checkRoom(key: string, value: string): void {
+    const others = [...this.#state.session, ...this.#state.local].filter(([name]) => name !== key);
+    const length = others.reduce((sum, [name, text]) => sum + name.length + text.length, key.length + value.length);
+    if (others.length < SETTINGS_MAX && length <= SETTINGS_LENGTH_MAX) return;
+    throw new SqlError(
+      "54000",
+      `a session can set at most ${SETTINGS_MAX} parameters with ${SETTINGS_LENGTH_MAX} characters in total`,
+      {
+        hint: "Keep large values in a table, or run RESET ALL.",
+      },
+    );
   }
 
   /** As it was at the start of the session. */
@@ -411,6 +428,7 @@ export class SessionSettings {
     const key = keyOf(name);
     const value = this.#state.initial.get(key) ?? byName.get(key)?.value ?? (key.includes(".") ? "" : undefined);
     if (value === undefined) throw unknownSetting(name);
+    this.#checkRoom(key, "");
     if (byName.get(key)?.isFixed === true && key !== "session_authorization") throw fixedSetting(name);
     return this.#with(key, value, isLocal);
   }

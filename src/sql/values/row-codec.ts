@@ -13,6 +13,7 @@
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { BytesError, ByteWriter } from "../../base/bytes.ts";
 import { Slab } from "../../base/slab.ts";
+import { checkRowLength } from "../budget/value-size.ts";
 import type { SqlType, SqlTypes } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
 import { type StoredReader, storedReader, writeStored } from "./stored-value.ts";
@@ -47,6 +48,10 @@ export function encodeRow(values: readonly SqlValue[], columns: readonly StoredC
     const value = values[i] ?? null;
     if (value === null) continue;
     writeStored(out, value, (columns[i] as StoredColumn).type, types); // i is below the length, here and below
+    if (out.length > KEPT_BYTES_MAX) {
+      scratch.body = new ByteWriter(4_096);
+      checkRowLength(out.length); // many columns may share one large value
+    }
     ends.push(out.length);
     count++;
   }
@@ -61,7 +66,6 @@ export function encodeRow(values: readonly SqlValue[], columns: readonly StoredC
   const bytes = slab.take(front.length + out.length);
   front.copyTo(bytes, 0);
   out.copyTo(bytes, front.length);
-  if (out.length > KEPT_BYTES_MAX) scratch.body = new ByteWriter(4_096);
   return bytes;
 }
 

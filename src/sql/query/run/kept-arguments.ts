@@ -52,7 +52,7 @@ export class KeptArguments {
 
   /** Returns how many bytes it has grown by. */
   add(group: number, args: readonly SqlValue[], row: SqlRow): number {
-    this.#runtime.touch(args);
+    if (this.#keyOf !== undefined) this.#runtime.touch(args);
     const key = this.#keyOf?.(args);
     let own = this.#groups.get(group);
     if (own === undefined)

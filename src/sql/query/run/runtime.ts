@@ -22,6 +22,9 @@ import type { TemporaryFiles } from "./temporary-files.ts";
 /** R3. A row costs about a microsecond in most operators. */
 export const workUnitsMax = 2000;
 
+/** Keys are made outside of the watchdog, so the estimate bounds them: 300 MB of strings, or a million integers. */
+const TOUCH_WORK_MAX = 1_250_000_000;
+
 /** Operators with less in memory do not write files, unless the limit itself is so small. */
 const spilledBytesMin = 256 * 1024;
 
@@ -125,10 +128,11 @@ export class Runtime {
     return this.execution.pause?.();
   }
 
-  /** R3. Counts the work of hashing, comparing or copying these values. */
+  /** R3. Counts the work of making a key of these values. Fails with 54000 if that would take too long. */
   touch(values: readonly SqlValue[]): void {
     let work = 0;
     for (const value of values) work += workOf(value);
+    if (work > TOUCH_WORK_MAX) throw this.budget.stepTooLong();
     this.budget.spend(work);
   }
 

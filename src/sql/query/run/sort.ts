@@ -180,7 +180,7 @@ class SortedRuns {
     let out: SqlRow[] = [];
     for (let head = heap.pop(); head !== undefined; head = heap.pop()) {
       out.push(head.rows[head.at++] as SqlRow);
-      this.#runtime.touch(head.values);
+      for (const value of head.values) this.#runtime.budget.spend(workOf(value));
       if (head.at < head.rows.length) {
         head.values = valuesOf(head.rows[head.at] as SqlRow);
         heap.push(head);

@@ -22,6 +22,8 @@ import { bytesOf, type Runtime } from "./runtime.ts";
 
 /** Results of a correlated sub-query that one run keeps. */
 const resultsMax = 5000;
+/** For longer outer values the query runs again, because their keys would take too much memory. */
+const keptOuterBytesMax = 4000;
 
 type Compile = (e: Expression, place: Place) => Compute;
 
@@ -87,13 +89,13 @@ export function compileSubquery(e: Expression & SubqueryExpression, place: Place
     if (!isKept) return follow(result.collect(runtime), (done) => once(done, row, runtime));
     const results = runtime.kept(owner, () => new Map<RowKey, Result>());
     const outer = reads.map(({ slot }) => runtime.slots[slot] as SqlValue);
-    runtime.touch(outer);
+    if (bytesOf(outer) > keptOuterBytesMax) return follow(result.collect(runtime), (done) => once(done, row, runtime));
     const key = keyOf(outer);
     const known = results.get(key);
     if (known !== undefined) return result.value(known, row, runtime);
     if (results.size >= resultsMax) results.clear();
     return follow(result.collect(runtime), (done) => {
-      if (done.bytes + bytesOf(outer) < 2000) results.set(key, done);
+      if (done.bytes < 1000) results.set(key, done);
       return once(done, row, runtime);
     });
   };

@@ -24,7 +24,7 @@ import {
 } from "./operator.ts";
 import { type RowFormat, rowFormat } from "./row-file.ts";
 import { RowStore } from "./row-store.ts";
-import type { Runtime } from "./runtime.ts";
+import { type Runtime, workOf } from "./runtime.ts";
 import { ascending, type CompiledSortKey, columnKeys, compareKey, numberType, sortedRows } from "./sort.ts";
 
 export interface CompiledWindowCall {
@@ -310,7 +310,7 @@ export function window(parts: WindowParts): Operator {
       for await (const batch of sorted) {
         for (const row of batch) {
           if (runtime.budget.isDue) await runtime.spend(0);
-          runtime.touch(row);
+          for (let i = width; i < row.length; i++) runtime.budget.spend(workOf(row[i] ?? null));
           const differsAt = before === undefined ? -1 : difference(before, row);
           before = row;
           if (differsAt >= partition.length) group++;
