@@ -1,7 +1,7 @@
 /**
  * Every function, operator, aggregate and cast with huge, many and deeply nested arguments: each statement ends with
  * a result or a SQL error within twice its timeout, which is also the shortest election timeout. Time is CPU time.
- * By default a sample; `ALTHING_LONG=1` runs all statements, in about six minutes.
+ * By default a sample; `ALTHING_LONG=1` runs all statements, in about ten minutes.
  */
 import { expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";

@@ -244,9 +244,9 @@ export function meteredAggregate(call: CallFacts, body: AggregateBody): Aggregat
   if (call.name === "count" || !call.argumentTypes.some(isVariableSize)) return withFinish(call, body);
   const { add } = body;
   if (call.name === "sum" || call.name === "avg") {
-    // Their time depends on the scale of the sum so far, so it is measured often instead of being estimated.
+    // A short value takes long too if the sum so far has a large scale, so the clock is read often.
     const addNumber: AggregateBody["add"] = (state, environment, value) => {
-      environment.budget.spend(5 * DIGIT_WORK);
+      environment.budget.spend((5 + digitsOf(value as Numeric)) * DIGIT_WORK); // their only type of variable size
       return add(state, environment, value);
     };
     return withFinish(call, { ...body, add: addNumber });

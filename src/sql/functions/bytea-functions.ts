@@ -3,11 +3,12 @@ import { BytesError, concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { mapPieces, replaceEach } from "../budget/long-strings.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
+import { asciiLower } from "../values/ascii.ts";
 import { escapeBytes, parseEscapedBytes, parseHex, textOfBytes, uuidOfHex } from "../values/text-types.ts";
 import { fn, type FunctionDefinition, operator } from "./define-function.ts";
 
 function encode(bytes: Uint8Array, encoding: string): string {
-  switch (encoding.toLowerCase()) {
+  switch (asciiLower(encoding)) {
     case "hex":
       return hexOf(bytes);
     case "base64":
@@ -22,7 +23,7 @@ function encode(bytes: Uint8Array, encoding: string): string {
 const unknownEncoding = (encoding: string): SqlError => new SqlError("22023", `unrecognized encoding: "${encoding}"`);
 
 function decode(text: string, encoding: string): Uint8Array {
-  switch (encoding.toLowerCase()) {
+  switch (asciiLower(encoding)) {
     case "hex":
       return parseHex(text);
     case "base64":

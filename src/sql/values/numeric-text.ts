@@ -53,7 +53,7 @@ export function parseNumeric(text: string): Numeric | undefined {
 }
 
 function parseSpecial(text: string): Numeric | undefined {
-  switch (text.toLowerCase()) {
+  switch (text.length > "+infinity".length ? "" : text.toLowerCase()) {
     case "nan":
       return Numeric.NAN;
     case "infinity":

@@ -135,7 +135,7 @@ const NAME_BYTES_MAX = 63;
 /** Names of tables and columns are cut to 63 bytes, at the end of a character. */
 export function nameOfText(text: string): string {
   if (text.length * 3 <= NAME_BYTES_MAX) return text;
-  let name = text;
+  let name = text.slice(0, NAME_BYTES_MAX + 1); // a code unit is at least one byte
   while (utf8(name).length > NAME_BYTES_MAX) name = sliceCharacters(name, 0, characterCount(name) - 1);
   return name;
 }
