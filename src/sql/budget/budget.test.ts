@@ -231,9 +231,10 @@ describe("U3: a watched call", () => {
     return outcomeOf(() => budget.watched(0, () => "done"));
   }
 
-  test("is judged by CPU time, so a busy machine does not fail it", () => {
-    expect(outcomeOn({ share: 0.2, neededMs: 300 })).toBe("done");
-    expect(outcomeOn({ share: 0.2, neededMs: 500 })).toBe("54000");
+  test("gets more time only on a machine that starves it", () => {
+    expect(outcomeOn({ share: 0.15, neededMs: 300 })).toBe("done");
+    expect(outcomeOn({ share: 0.15, neededMs: 500 })).toBe("54000");
+    expect(outcomeOn({ share: 0.5, neededMs: 300 })).toBe("54000");
   });
 
   test("clears shared caches when it is interrupted", () => {

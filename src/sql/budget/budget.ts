@@ -28,7 +28,11 @@ const LONG_STEP_MS = 40;
 const REST_SHARE = 0.25;
 /** The heap is inspected whenever a session has created this many bytes. */
 const HEAP_CHECK_BYTES = 32 * 1024 * 1024;
-/** How often a call starts again because other processes had the CPU while the watchdog's time passed. */
+/**
+ * The watchdog counts elapsed time, as election timers do. A call that got less than this share of a CPU meanwhile
+ * starts again with more time: such a node is not healthy anyway, and short calls must not fail at random.
+ */
+const STARVED_SHARE = 0.2;
 const RESTARTS_MAX = 2;
 
 export interface BudgetOptions {
@@ -183,7 +187,7 @@ export class Budget {
       for (const cache of fragileCaches) cache.clear();
       if (timeoutMs <= allowedMs * slowdown) throw statementTimeout();
       const usedMs = watchdog.cpuMs() - fromMs;
-      if (usedMs > 0.7 * allowedMs || restarts === RESTARTS_MAX) throw this.stepTooLong();
+      if (usedMs > STARVED_SHARE * allowedMs || restarts === RESTARTS_MAX) throw this.stepTooLong();
       slowdown *= Math.min(8, allowedMs / usedMs);
       this.#stepStartMs = (this.#stepStartMs ?? 0) + usedMs;
     }
