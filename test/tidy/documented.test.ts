@@ -13,7 +13,8 @@ import { createProgram } from "../../src/cli/program.ts";
 import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/console/traffic.ts";
-import { requestMetrics, transactionMetrics } from "../../src/protocols/node-metrics.ts";
+import { requestMetrics, sqlMetrics, transactionMetrics } from "../../src/protocols/node-metrics.ts";
+import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
 import {
   misnumberedDecisions,
   section,
@@ -49,7 +50,8 @@ describe("undocumentedMetrics()", () => {
   for (const { name } of Object.values(gauges)) catalogue.set(name, "gauge");
   for (const { name } of Object.values(histograms)) catalogue.set(name, "histogram");
   const counted = transactionMetrics({ committed: 0, retry: 0, aborted: 0, unknown: 0 }, 0);
-  for (const { name, type } of [...requestMetrics(new Traffic()), ...counted]) catalogue.set(name, type);
+  for (const { name, type } of [...requestMetrics(new Traffic()), ...counted, ...sqlMetrics(MemoryPool.unlimited())])
+    catalogue.set(name, type);
 
   it("finds none", () => expect(undocumentedMetrics(section(operate, "Metrics"), catalogue)).toEqual([]));
   it("finds a metric that is missing, one that is gone, and one of another type", () => {

@@ -170,7 +170,7 @@ export function lookup({ parts, variables, keys, condition, isDirect, shown }: L
   const keep = (key: Uint8Array, value: Uint8Array | undefined, rows: SqlRow[], runtime: Runtime): void => {
     if (value === undefined) return;
     const row = decode(key, value);
-    if (value.length > LONG_ROW_BYTES) runtime.budget.created(value.length);
+    if (value.length > LONG_ROW_BYTES) runtime.budget.created(value.length, 0);
     if (condition === undefined || condition(row, runtime) === true) rows.push(row);
   };
   const take = (
