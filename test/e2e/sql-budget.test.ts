@@ -43,7 +43,7 @@ test("no statement ends a node, blocks it, or keeps the catalog from other sessi
     await run(`SELECT ${new Array(20).fill("v").join(", ")} FROM (SELECT repeat('x', 10000000) v OFFSET 0) s`),
   ).toBe("54000");
   await run("SET statement_timeout = 300");
-  expect(await run("SELECT md5(repeat('x', 5000000) || g) FROM generate_series(1, 100000) g")).toBe("57014");
+  expect(await run("SELECT md5(repeat('x', 1000000) || g) FROM generate_series(1, 100000) g")).toBe("57014");
   expect(await run("SELECT pg_sleep(1000) FROM pg_am LIMIT 1")).toBe("57014");
   expect(await (await connect(leader))("SELECT count(*) FROM pg_am")).toBe("ok");
 

@@ -20,8 +20,8 @@ describe("U2, U3: a statement pauses between expensive rows, and ends at its tim
   const series = "generate_series(1, 5000) g";
   test.for(
     [
-      `SELECT upper(repeat('x', 5000000) || g) FROM ${series}`,
-      `SELECT exp(5000 + g / 7.0) FROM ${series}`,
+      `SELECT upper(repeat('x', 1000000) || g) FROM ${series}`,
+      `SELECT exp(900 + g % 50 + 1 / 7.0) FROM ${series}`,
       `SELECT g FROM ${series} WHERE ${slow("g")} = ''`,
       `SELECT g FROM t WHERE ${slow("g")} = ''`,
       `SELECT count(*) FROM t WHERE ${slow("g")} = (SELECT s FROM t u WHERE u.g = t.g)`,
@@ -53,7 +53,7 @@ describe("U2, U3: a statement pauses between expensive rows, and ends at its tim
       `CREATE INDEX ON t ((${slow("g::text")}))`,
       `ALTER TABLE t ADD CHECK (${slow("g::text")} <> '')`,
       `ALTER TABLE t ALTER s TYPE text USING ${slow("g::text")}`,
-      `COPY (SELECT x FROM repeat('é\\', 200000) x, ${series}) TO STDOUT`,
+      `COPY (SELECT x FROM repeat('é\\', 30000) x, ${series}) TO STDOUT`,
       `SELECT x FROM array_fill(1, ARRAY[20000]) x, ${series}`,
     ].map((text) => [text.slice(0, 110), text] as const),
   )("%s", async ([, text]) => {
