@@ -15,7 +15,9 @@ import { saga } from "../../saga/saga.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { runRoutes } from "./run-routes.ts";
 
-const CASES = process.env["ALTHING_LONG"] === "1" ? 200 : 4;
+const isLong = process.env["ALTHING_LONG"] === "1";
+/** For each row. Long runs try all. */
+const CASES = 4;
 const inputs: Readonly<Record<string, object>> = { skip: { path: "reserve" }, answer: { name: "ok", ok: true } };
 
 function parsed(value: Uint8Array): unknown {
@@ -38,11 +40,8 @@ test("garbage in a row of a saga fails at most the request that reads it", async
   await cluster.until(engine.open());
   await cluster.until(engine.start(order, undefined, { id: "é" }));
   await cluster.pass(1_000);
-  const rows = cluster.db.withValues(byteValues);
-  const scan = () => cluster.collect(rows.scan<Tuple>({ prefix: ["althing saga"] }));
-  const valid = await scan();
+  const valid = await cluster.collect(cluster.db.withValues(byteValues).scan<Tuple>({ prefix: ["althing saga"] }));
   await cluster.until(engine.close());
-  const routes = runRoutes(cluster.gateway, ports).filter(({ path }) => path.startsWith("console/sagas"));
   const call = {
     names: [encodeURIComponent("é")],
     request: {} as IncomingMessage,
@@ -55,18 +54,18 @@ test("garbage in a row of a saga fails at most the request that reads it", async
       ...garbageValues(parsed(value)).map((one) => [key, one] as const),
       ...garbageKeys(key, 2).map((one) => [one, value] as const),
     ];
-    for (let i = 0; i < CASES; i++) {
-      const written = await scan();
-      await cluster.until(
-        rows.transaction((tx) => {
-          for (const [old] of written) tx.delete(old);
-          for (const row of [...valid, prng.pick(all)]) tx.put(row[0], row[1]);
+    for (const garbage of isLong ? all : Array.from({ length: CASES }, () => prng.pick(all))) {
+      const damaged = new MemoryCluster();
+      await damaged.until(
+        damaged.db.withValues(byteValues).transaction((tx) => {
+          for (const row of [...valid, garbage]) tx.put(row[0], row[1]);
         }),
       );
-      for (const route of routes) {
+      const routes = runRoutes(damaged.gateway, { ...ports, clock: damaged.link.clock });
+      for (const route of routes.filter(({ path }) => path.startsWith("console/sagas"))) {
         const answer = route.answer({ ...call, input: inputs[route.path.split("/").at(-1) ?? ""] ?? {} });
         // The API turns every other error into a response.
-        const failure = await cluster.until(
+        const failure = await damaged.until(
           answer.then(
             () => void answered++,
             (error: unknown) => error,
