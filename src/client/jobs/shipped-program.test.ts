@@ -1,7 +1,8 @@
+import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, realpath, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { hashOf, unpackProgram } from "./shipped-program.ts";
 
@@ -22,3 +23,45 @@ test("D1 a program is unpacked as it was submitted, or not at all", async () => 
     await rm(folder, { recursive: true, force: true });
   }
 });
+
+test("D2 a program runs without its sources, however its CommonJS modules require each other", async () => {
+  const root = await realpath(await mkdtemp(join(tmpdir(), "althing-shipped-")));
+  const files = {
+    "job.mjs": 'import run from "pä"; export default run;',
+    "node_modules/pä/index.js": `const early = [require("./a"), require("./b"), require("./c"), require("./sub/a")];
+      module.exports = () => [...early, require("./late")(), require('./données.json').word].join();
+      exports.unused = () => [require("./native.node"), require("not-installed"), require("node:os")];`,
+    "node_modules/pä/a.js": 'module.exports = "a" + require("./shared");',
+    "node_modules/pä/b.js": 'module.exports = "b" + require("./shared");',
+    "node_modules/pä/c.js": 'module.exports = "c" + require("./sha" + "red");',
+    "node_modules/pä/shared.js": "module.exports = 1;",
+    "node_modules/pä/sub/a.js": 'module.exports = "d" + require("./shared");',
+    "node_modules/pä/sub/shared.js": "module.exports = 2;",
+    "node_modules/pä/late.js": 'module.exports = () => "e" + require("./later") + require("./shared");',
+    "node_modules/pä/later.js": "module.exports = 3;",
+    "node_modules/pä/données.json": '{"word":"é"}',
+    "node_modules/pä/native.node": "",
+  };
+  const inProcess = (code: string): string => {
+    const head = `import * as shipped from ${JSON.stringify(new URL("./shipped-program.ts", import.meta.url).href)};
+      import { pathToFileURL } from "node:url";`;
+    return execFileSync(process.execPath, ["--input-type=module", "-e", head + code], { cwd: root, encoding: "utf8" });
+  };
+  try {
+    for (const [name, source] of Object.entries(files)) {
+      await mkdir(dirname(join(root, "source", name)), { recursive: true });
+      await writeFile(join(root, "source", name), source);
+    }
+    const text =
+      inProcess(`const recorder = new shipped.ImportRecorder("own"), main = pathToFileURL("source/job.mjs").href;
+      await import(main);
+      process.stdout.write(recorder.pack(main));`);
+    await rm(join(root, "source"), { recursive: true });
+    const program = unpackProgram(text, hashOf(text), join(root, "node"));
+    const output = inProcess(`const main = shipped.useShipped(${JSON.stringify(program)}, "own");
+      process.stdout.write((await import(pathToFileURL(main).href)).default());`);
+    expect(output).toBe("a1,b1,c1,d2,e31,é");
+  } finally {
+    await rm(root, { recursive: true, force: true });
+  }
+}, 60_000);

@@ -5,10 +5,11 @@
  * An import is answered from a table, not from the disk: packages need no `node_modules` on the nodes, and nothing there can take the place of a module.
  *
  * D1. A node runs only the program that was submitted. Users of S3 may write to the bucket in which it lies, and must not run code on the nodes.
+ * D2. A module that is required only inside a function is sent too, if its specifier is a string literal.
  */
 import { createHash } from "node:crypto";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { findPackageJSON, registerHooks } from "node:module";
+import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { createRequire, findPackageJSON, isBuiltin, registerHooks } from "node:module";
 import { basename, dirname, extname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { AlthingError } from "../../base/errors.ts";
@@ -33,6 +34,8 @@ const TABLE = "modules.json";
 /** Notes what modules import, from now on. */
 export class ImportRecorder {
   readonly #imports = new Map<string, Map<string, string>>();
+  /** The files that `require` has resolved, by directory and specifier. */
+  readonly #required = new Map<string, Map<string, string>>();
   readonly #own: string;
 
   /** `own`: the URL of `althing/mapreduce`. */
@@ -45,6 +48,11 @@ export class ImportRecorder {
         const imports = this.#imports.get(from) ?? new Map<string, string>();
         imports.set(specifier, result.url);
         this.#imports.set(from, imports);
+        if ([...context.conditions].includes("require") && from.startsWith("file:") && result.url.startsWith("file:")) {
+          const directory = dirname(fileURLToPath(from));
+          const required = this.#required.get(directory) ?? new Map<string, string>();
+          this.#required.set(directory, required.set(specifier, fileURLToPath(result.url)));
+        }
         return result;
       },
     });
@@ -52,31 +60,65 @@ export class ImportRecorder {
 
   /** The module `main`, with all that it has imported, as text. Fails with REQUEST_INVALID. */
   pack(main: string): string {
-    const urls = [main];
-    const modules: ShippedModule[] = [];
+    const numbers = new Map<string, number>();
+    const modules: (ShippedModule & { readonly imports: Record<string, number | null> })[] = [];
     let bytes = 0;
-    for (let i = 0; i < urls.length; i++) {
-      const url = urls[i] ?? "";
+    const add = (url: string): number | null => {
+      if (url === this.#own) return null;
+      if (numbers.has(url)) return numbers.get(url) as number; // checked on this line
       const file = fileURLToPath(url);
-      if ([".node", ".wasm"].includes(extname(file)))
-        throw new AlthingError("REQUEST_INVALID", `${file} is no JavaScript`);
+      if (!isJavaScript(file)) throw new AlthingError("REQUEST_INVALID", `${file} is no JavaScript`);
       const source = readFileSync(file, "utf8");
       bytes += source.length;
       if (bytes > PROGRAM_BYTES_MAX) {
         const most = `${PROGRAM_BYTES_MAX / 2 ** 20} MiB`;
         throw new AlthingError("REQUEST_TOO_LARGE", `its modules have more than ${most}`);
       }
-      const imports: Record<string, number | null> = {};
-      for (const [specifier, target] of this.#imports.get(url) ?? []) {
-        if (target === this.#own) imports[specifier] = null;
-        else if (target.startsWith("file:")) {
-          if (!urls.includes(target)) urls.push(target);
-          imports[specifier] = urls.indexOf(target);
-        }
+      numbers.set(url, modules.length);
+      return modules.push({ name: basename(file), source, packageType: packageTypeOf(url), imports: {} }) - 1;
+    };
+    add(main);
+    for (const [url, number] of numbers) {
+      const { imports } = modules[number] as (typeof modules)[number]; // `add` has pushed it
+      for (const [specifier, target] of this.#importsOf(url)) {
+        if (target.startsWith("file:")) imports[specifier] = add(target);
       }
-      modules.push({ name: basename(file), source, packageType: packageTypeOf(url), imports });
+    }
+    // D2. The job may never call these, so one that cannot be sent must not keep it from the nodes.
+    for (const [url, number] of numbers) {
+      const { source, imports } = modules[number] as (typeof modules)[number]; // `add` has pushed it
+      for (const [, , specifier = ""] of source.matchAll(LITERAL_REQUIRE)) {
+        const file = Object.hasOwn(imports, specifier) ? undefined : requiredFile(url, specifier);
+        if (file === undefined) continue;
+        const target = pathToFileURL(file).href;
+        const fits = numbers.has(target) || (isJavaScript(file) && bytes + statSync(file).size <= PROGRAM_BYTES_MAX);
+        if (fits) imports[specifier] = add(target);
+      }
     }
     return JSON.stringify(modules);
+  }
+
+  /** Node.js caches `require` by directory, and calls no hook if another file there has used the same specifier. */
+  #importsOf(url: string): ReadonlyMap<string, string> {
+    const file = fileURLToPath(url);
+    const children = new Set(createRequire(url).cache[file]?.children.map(({ filename }) => filename));
+    const cached = [...(children.size === 0 ? [] : (this.#required.get(dirname(file)) ?? []))]
+      .filter(([, target]) => children.has(target))
+      .map(([specifier, target]) => [specifier, pathToFileURL(target).href] as const);
+    return new Map([...cached, ...(this.#imports.get(url) ?? [])]);
+  }
+}
+
+const LITERAL_REQUIRE = /\brequire\(\s*(["'`])([^"'`\n]+)\1\s*\)/g;
+
+const isJavaScript = (file: string): boolean => ![".node", ".wasm"].includes(extname(file));
+
+/** Undefined: a built-in module, or an optional dependency that is not installed. */
+function requiredFile(from: string, specifier: string): string | undefined {
+  try {
+    return isBuiltin(specifier) ? undefined : createRequire(from).resolve(specifier);
+  } catch {
+    return undefined; // the call fails on the nodes as it would here
   }
 }
 
