@@ -119,11 +119,22 @@ export function json<T = unknown>(): Codec<T> {
   return jsonCodec as Codec<T>; // the caller says what it puts in, and gets that
 }
 
+/** Throws TypeError for what has no JSON, and for a Map, Set or Promise, which `JSON.stringify` writes as `{}`. */
+export function jsonText(value: unknown): string {
+  const text = JSON.stringify(value) as string | undefined;
+  if (text === undefined) throw new TypeError(`Cannot write a ${typeof value} as JSON`);
+  if (text.includes("{}")) JSON.stringify(value, rejectOpaque); // a replacer is slow
+  return text;
+}
+
+function rejectOpaque(_name: string, value: unknown): unknown {
+  if (!(value instanceof Map || value instanceof Set || value instanceof Promise)) return value;
+  throw new TypeError(`Cannot write a ${value.constructor.name} as JSON: convert it to an array or a plain object`);
+}
+
 const jsonCodec: Codec<unknown> = {
   write(out, value, isLast) {
-    const text = JSON.stringify(value) as string | undefined;
-    if (text === undefined) throw new TypeError(`Cannot write a ${typeof value} as JSON`);
-    str.write(out, text, isLast);
+    str.write(out, jsonText(value), isLast);
   },
   read: (input, isLast) => JSON.parse(str.read(input, isLast)) as unknown,
 };

@@ -9,7 +9,7 @@ import { jsonl } from "./formats/jsonl.ts";
 import { lines, words } from "./formats/lines.ts";
 import { runInline } from "./inline.ts";
 import { job } from "./job.ts";
-import { jsonl as jsonlOutput, text } from "./outputs.ts";
+import { csv as csvOutput, jsonl as jsonlOutput, text } from "./outputs.ts";
 import { slice } from "./slice.ts";
 
 const engine: fc.Arbitrary<EngineOptions> = fc.record({
@@ -393,4 +393,20 @@ test("a function that returns a promise fails the job, also with badRecords", ()
   }
   const reducing = job({ input: lines(), map: (line, emit) => emit(line, 1), reduce: later });
   expect(() => runInline(reducing, { input: "a\n" })).toThrow("`reduce` returned a promise");
+});
+
+test.each([
+  { name: "text", output: text() },
+  { name: "JSON lines", output: jsonlOutput() },
+  { name: "CSV", output: csvOutput() },
+  { name: "the shuffle", reduce: () => undefined },
+])("a value that JSON would empty fails the job in $name", (options) => {
+  const run = (value: unknown): unknown =>
+    runInline(job({ ...options, input: lines(), value: json(), map: (line, emit) => emit(line, value) }), {
+      input: ["é"],
+    });
+  expect(() => run({ empty: {}, text: "{}" })).not.toThrow();
+  for (const value of [new Set([1]), { nested: [new Map([["a", 1]])] }]) {
+    expect(() => run(value)).toThrow(/Cannot write a (Set|Map) as JSON/);
+  }
 });

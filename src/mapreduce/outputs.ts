@@ -1,5 +1,7 @@
 /** How the records of a result are written. */
+import { jsonText } from "./codecs.ts";
 import type { Arena } from "./engine/arena.ts";
+import { outputPath } from "./paths.ts";
 import { Slice } from "./slice.ts";
 
 export interface OutputFormat {
@@ -16,10 +18,10 @@ export interface OutputFormat {
 const encoder = new TextEncoder();
 
 /** One line a record: key, TAB, value. Elements of lists have a TAB between them, and other objects are written as JSON. */
-export function text(path?: string): OutputFormat {
+export function text(path?: string, ...extra: never[]): OutputFormat {
   return {
     type: "text",
-    path,
+    path: outputPath("text", path, extra),
     suffix: "",
     isCopy: false,
     write(out, key, value) {
@@ -30,23 +32,23 @@ export function text(path?: string): OutputFormat {
 }
 
 /** One JSON object a line: `{"key":…,"value":…}`. With null as its key, a record is written as its value alone. */
-export function jsonl(path?: string): OutputFormat {
+export function jsonl(path?: string, ...extra: never[]): OutputFormat {
   return {
     type: "jsonl",
-    path,
+    path: outputPath("jsonlOutput", path, extra),
     suffix: ".jsonl",
     isCopy: false,
     write(out, key, value) {
-      putLine(out, JSON.stringify(key === null || key === undefined ? (value ?? null) : { key, value }));
+      putLine(out, jsonText(key === null || key === undefined ? (value ?? null) : { key, value }));
     },
   };
 }
 
 /** One row a record (RFC 4180): the elements of the key, then those of the value. */
-export function csv(path?: string): OutputFormat {
+export function csv(path?: string, ...extra: never[]): OutputFormat {
   return {
     type: "csv",
-    path,
+    path: outputPath("csvOutput", path, extra),
     suffix: ".csv",
     isCopy: false,
     write(out, key, value) {
@@ -61,10 +63,10 @@ export function csv(path?: string): OutputFormat {
 }
 
 /** Bytes as they are, those of the key and then those of the value, with nothing between or behind them. */
-export function binary(path?: string): OutputFormat {
+export function binary(path?: string, ...extra: never[]): OutputFormat {
   return {
     type: "binary",
-    path,
+    path: outputPath("binaryOutput", path, extra),
     suffix: "",
     isCopy: true,
     write(out, key, value) {
@@ -87,7 +89,7 @@ function textOf(field: unknown): string {
   if (typeof field === "string") return field;
   if (typeof field === "number" || typeof field === "bigint" || typeof field === "boolean") return String(field);
   if (field instanceof Slice) return field.toString();
-  return JSON.stringify(field) ?? "";
+  return field === undefined ? "" : jsonText(field);
 }
 
 /** The same as `putLine`, for what most jobs write: without a list, and with no string for bytes. */

@@ -2,6 +2,7 @@
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Input } from "../job.ts";
+import { inputPaths } from "../paths.ts";
 import { Slice } from "../slice.ts";
 import type { Format, RecordReader, RecordSink } from "./format.ts";
 
@@ -11,8 +12,8 @@ export interface WholeFile {
 }
 
 /** One record a file. It must fit into memory. */
-export function files(paths: string | readonly string[] = []): Input<WholeFile> {
-  return { format: wholeFiles, paths: [paths].flat() };
+export function files(paths: string | readonly string[] = [], ...extra: never[]): Input<WholeFile> {
+  return { format: wholeFiles, paths: inputPaths("files", paths, extra) };
 }
 
 const wholeFiles: Format<WholeFile> = {
@@ -39,19 +40,19 @@ const wholeFiles: Format<WholeFile> = {
 };
 
 /** Records of `size` bytes each. What a map gets is valid until it returns: keep a copy if you need one. */
-export function fixed(size: number, paths: string | readonly string[] = []): Input<Uint8Array> {
-  return input(size, paths, (bytes, from, to) => bytes.subarray(from, to));
+export function fixed(size: number, paths: string | readonly string[] = [], ...extra: never[]): Input<Uint8Array> {
+  return input(size, inputPaths("fixed", paths, extra), (bytes, from, to) => bytes.subarray(from, to));
 }
 
 /** The same as slices, which are faster: `record.part(0, 10)` costs a tenth of `subarray`. */
-export function byteRecords(size: number, paths: string | readonly string[] = []): Input<Slice> {
+export function byteRecords(size: number, paths: string | readonly string[] = [], ...extra: never[]): Input<Slice> {
   const record = new Slice();
-  return input(size, paths, (bytes, from, to) => record.move(bytes, from, to));
+  return input(size, inputPaths("byteRecords", paths, extra), (bytes, from, to) => record.move(bytes, from, to));
 }
 
 type RecordAt<R> = (bytes: Uint8Array, from: number, to: number) => R;
 
-function input<R>(size: number, paths: string | readonly string[], recordAt: RecordAt<R>): Input<R> {
+function input<R>(size: number, paths: readonly string[], recordAt: RecordAt<R>): Input<R> {
   if (!Number.isInteger(size) || size < 1) {
     throw new AlthingError("REQUEST_INVALID", `Cannot read records of ${size} bytes: it must be a whole number from 1`);
   }
@@ -62,7 +63,7 @@ function input<R>(size: number, paths: string | readonly string[], recordAt: Rec
     // A record belongs to the split in which its first byte lies.
     open: ({ start, end }, sink) => new FixedReader(size, Math.ceil(start / size) * size, end, sink, recordAt),
   };
-  return { format, paths: [paths].flat() };
+  return { format, paths };
 }
 
 class FixedReader<R> implements RecordReader {

@@ -9,6 +9,7 @@ import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Input } from "../job.ts";
 import { MARKED_BYTES } from "../kernel/key-table.ts";
 import { textWords } from "../kernel/text-words.ts";
+import { inputPaths } from "../paths.ts";
 import { Slice } from "../slice.ts";
 import { distinctNames } from "./csv.ts";
 import type { Format, Range, ReadOptions, RecordReader, RecordSink } from "./format.ts";
@@ -50,7 +51,7 @@ export function byteCsv(paths: string | readonly string[] = [], options: ByteCsv
     headBytes: HEAD_BYTES,
     open: (range, sink, read) => new ByteCsvReader(range, sink, read, { header, separator }),
   };
-  return { format, paths: [paths].flat() };
+  return { format, paths: inputPaths("byteCsv", paths) };
 }
 
 class ByteCsvReader implements RecordReader, LineTarget, ByteRow {

@@ -5,6 +5,7 @@
 import type { Input } from "../job.ts";
 import { MARKED_BYTES } from "../kernel/key-table.ts";
 import { textWords } from "../kernel/text-words.ts";
+import { inputPaths } from "../paths.ts";
 import { Slice } from "../slice.ts";
 import type { Format, Range, RecordReader, RecordSink } from "./format.ts";
 import { LineBlocks, type LineTarget } from "./line-blocks.ts";
@@ -15,8 +16,8 @@ const RETURN = 13;
 const NEWLINES = NEWLINE * 0x01_01_01;
 
 /** One slice a line, without its end. Text is not checked: it may be no UTF-8. */
-export function byteLines(paths: string | readonly string[] = []): Input<Slice> {
-  return { format, paths: [paths].flat() };
+export function byteLines(paths: string | readonly string[] = [], ...extra: never[]): Input<Slice> {
+  return { format, paths: inputPaths("byteLines", paths, extra) };
 }
 
 const format: Format<Slice> = {

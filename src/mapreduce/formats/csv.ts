@@ -9,6 +9,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Input } from "../job.ts";
+import { inputPaths } from "../paths.ts";
 import type { Format, Range, ReadOptions, RecordReader, RecordSink } from "./format.ts";
 import { LineReader } from "./lines.ts";
 import { RowStarts } from "./quoted-rows.ts";
@@ -45,7 +46,7 @@ export function csv(paths: string | readonly string[] = [], options: CsvOptions 
     ...(quotedNewlines ? { startsOf: (wanted, bytesMax) => new RowStarts(wanted, bytesMax, separator) } : {}),
     open: (range, sink, read) => new CsvReader(range, sink, { ...read, header, separator, quotedNewlines }),
   };
-  return { format, paths: [paths].flat() };
+  return { format, paths: inputPaths("csv", paths) };
 }
 
 interface CsvReaderOptions extends ReadOptions {

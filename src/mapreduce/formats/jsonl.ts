@@ -1,11 +1,12 @@
 /** JSON values, one a line. Blank lines are skipped. */
 import type { Input } from "../job.ts";
+import { inputPaths } from "../paths.ts";
 import type { Format } from "./format.ts";
 import { LineReader } from "./lines.ts";
 
 /** `T` is what the caller knows of the values. Nothing checks it: a map that meets something else throws, and the record is a bad one. */
-export function jsonl<T = unknown>(paths: string | readonly string[] = []): Input<T> {
-  return { format: format as Format<T>, paths: [paths].flat() };
+export function jsonl<T = unknown>(paths: string | readonly string[] = [], ...extra: never[]): Input<T> {
+  return { format: format as Format<T>, paths: inputPaths("jsonl", paths, extra) };
 }
 
 const format: Format<unknown> = {

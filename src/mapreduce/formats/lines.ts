@@ -3,6 +3,7 @@ import { strictText } from "../codecs.ts";
 import { viewOf } from "../engine/arena.ts";
 import type { Input } from "../job.ts";
 import { present, textWords } from "../kernel/text-words.ts";
+import { inputPaths } from "../paths.ts";
 import type { Format, Range, RecordReader, RecordSink } from "./format.ts";
 import { LineBlocks, type LineTarget } from "./line-blocks.ts";
 import { RowBlocks, type RowRules } from "./quoted-rows.ts";
@@ -12,8 +13,8 @@ const NEWLINE = 10;
 const SHOWN_BYTES = 1_000;
 
 /** One string for each line, without its terminator (LF or CR LF) and without a leading byte order mark. */
-export function lines(paths: string | readonly string[] = []): Input<string> {
-  return { format: linesFormat, paths: [paths].flat() };
+export function lines(paths: string | readonly string[] = [], ...extra: never[]): Input<string> {
+  return { format: linesFormat, paths: inputPaths("lines", paths, extra) };
 }
 
 const linesFormat: Format<string> = {
