@@ -14,6 +14,7 @@ import {
   type ObjectInfo,
   type ObjectStore,
   type QuotaLimits,
+  type ReadConditions,
   Refusal,
   type WriteConditions,
 } from "../objects/object-store.ts";
@@ -48,6 +49,8 @@ type Answers = {
 export interface VersionRequest extends ReadRequest {
   /** An older one, in a bucket that keeps versions. Null: the one from before it did. Default: the newest. */
   readonly version?: string | null;
+  /** Those of an HTTP request. */
+  readonly conditions?: ReadConditions;
 }
 
 /** A digest that another thread may compute. */
@@ -100,9 +103,9 @@ export class StoredFiles implements FileService {
     return await this.#show(target, content, hexOf(found));
   }
 
-  async open({ path, from = 0, to, ifMatch, version }: VersionRequest): Promise<OpenedFile> {
-    const conditions = ifMatch === undefined ? {} : { conditions: { ifMatch: [ifMatch] } };
-    const which = version === undefined ? conditions : { ...conditions, versionId: version };
+  async open({ path, from = 0, to, ifMatch, version, conditions: given = {} }: VersionRequest): Promise<OpenedFile> {
+    const conditions = ifMatch === undefined ? given : { ...given, ifMatch: [ifMatch] };
+    const which = version === undefined ? { conditions } : { conditions, versionId: version };
     const { info, content } = await this.#store.get(fileName("read", path), which);
     const end = Math.min(to ?? info.byteCount, info.byteCount);
     return {

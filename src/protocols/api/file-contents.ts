@@ -18,12 +18,14 @@ import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import type { OpenedFile, WriteTarget } from "../../fs/files/file-service.ts";
 import type { PieceDigest, StoredFiles, VersionRequest } from "../../fs/files/stored-files.ts";
+import { Refusal } from "../../fs/objects/object-store.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { isSameOriginScript } from "../http/origin-guard.ts";
 import { respondJson } from "../http/respond.ts";
 import { headerText } from "../s3/attributes.ts";
 import { startDigests } from "../s3/body-digests.ts";
+import { isFresh, readConditions } from "../s3/conditions.ts";
 import { HttpBody, leave } from "../s3/http-body.ts";
 import { S3Error } from "../s3/s3-error.ts";
 import { apiFailure } from "./api-error.ts";
@@ -84,27 +86,42 @@ export class FileContents {
     if (isSameOriginScript(headers)) {
       throw new AlthingError("ACCESS_DENIED", `Cannot read ${path}: a stored file cannot be a script of this origin`); // C3
     }
+    // Other parameters pass, because pages add them to bypass caches. This one would return the wrong version.
+    if (url.query.has("versionId")) {
+      throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: the parameter is version here, not versionId`);
+    }
     const version = url.query.get("version") ?? undefined;
     const versionId = version === "null" ? null : version;
     await this.#guard?.check(request, [["s3:GetObject", path, { versionId }]]);
-    const range = rangeOf(headers.range);
-    const match = headers["if-match"];
-    const wanted: VersionRequest = {
-      path,
-      ...(match === undefined || match === "*" ? {} : { ifMatch: unquoted(match) }),
-      ...(versionId === undefined ? {} : { version: versionId }),
-    };
-    if (range?.type === "last") {
-      const { file, bytes } = await this.#files.open({ ...wanted, to: 0 });
-      await bytes[Symbol.asyncIterator]().return?.();
-      const { size, etag } = file;
-      const from = Math.max(0, size - range.count);
-      await this.#send(method, await this.#files.open({ ifMatch: etag, ...wanted, from }), { from }, response);
-      return;
+    const conditions = readConditions(headers as Readonly<Record<string, string | undefined>>); // only Set-Cookie is a list
+    const wanted: VersionRequest = { path, conditions, ...(versionId === undefined ? {} : { version: versionId }) };
+    try {
+      await this.#read(method, wanted, headers, response);
+    } catch (error) {
+      if (!(error instanceof Refusal) || error.reason !== "not-modified") throw error;
+      response.writeHead(304, { etag: `"${String(error.details["etag"])}"` }).end();
     }
-    const opened = await this.#files.open(range === undefined ? wanted : { ...wanted, from: range.from, to: range.to });
-    const known = headers["if-none-match"];
-    await this.#send(method, opened, range, response, known === undefined ? undefined : unquoted(known));
+  }
+
+  async #read(
+    method: string,
+    wanted: VersionRequest,
+    headers: IncomingMessage["headers"],
+    response: ServerResponse,
+  ): Promise<void> {
+    const range = rangeOf(headers.range);
+    const ifRange = headers["if-range"]?.toString();
+    if (range === undefined) return await this.#send(method, await this.#files.open(wanted), undefined, response);
+    if (range.type === "range" && ifRange === undefined) {
+      const { from, to } = range;
+      return await this.#send(method, await this.#files.open({ ...wanted, from, to }), range, response);
+    }
+    // The range depends on the file, so the second call must find the same one.
+    const { file, bytes } = await this.#files.open({ ...wanted, to: 0 });
+    await bytes[Symbol.asyncIterator]().return?.();
+    const given = range.type === "last" ? { from: Math.max(0, file.size - range.count) } : range;
+    const part = isFresh(ifRange, file) ? given : undefined;
+    await this.#send(method, await this.#files.open({ ...wanted, ...part, ifMatch: file.etag }), part, response);
   }
 
   /** C1, C2 */
@@ -113,7 +130,6 @@ export class FileContents {
     { file, bytes }: OpenedFile,
     range: { readonly from: number; readonly to?: number } | undefined,
     response: ServerResponse,
-    knownEtag?: string,
   ): Promise<void> {
     const from = range?.from ?? 0;
     const to = Math.min(range?.to ?? file.size, file.size);
@@ -127,10 +143,6 @@ export class FileContents {
     };
     const pieces = bytes[Symbol.asyncIterator]();
     try {
-      if (knownEtag === file.etag) {
-        response.writeHead(304, headers).end();
-        return;
-      }
       if (range !== undefined && from >= file.size) {
         response.writeHead(416, { ...headers, "content-range": `bytes */${file.size}`, "content-length": 0 }).end();
         return;
@@ -229,7 +241,7 @@ function rejectOthers(
   const ignored = Object.keys(headers).find((name) =>
     name === "if-match" || name === "if-none-match"
       ? !hasConditions
-      : /^(if-unmodified-since$|content-range$|x-amz-(?!date$|content-sha256$))/.test(name),
+      : /^(if-unmodified-since$|content-range$|x-althing-(?!metadata$)|x-amz-(?!date$|content-sha256$))/.test(name),
   );
   if (ignored !== undefined) throw refused(url.path(), `the header ${ignored.slice(0, 64)} is not supported here`);
 }

@@ -116,7 +116,7 @@ export function rangeOf(
 }
 
 /** `If-Range`: the range is wanted only if the object is still this one. */
-function isFresh(value: string | undefined, info: Pick<ObjectInfo, "etag" | "modifiedMs">): boolean {
+export function isFresh(value: string | undefined, info: Pick<ObjectInfo, "etag" | "modifiedMs">): boolean {
   if (value === undefined) return true;
   const ms = /^(W\/)?"/.test(value) ? Number.NaN : Date.parse(value);
   return Number.isNaN(ms) ? bareEtag(value) === info.etag : Math.floor(info.modifiedMs / 1_000) * 1_000 <= ms;

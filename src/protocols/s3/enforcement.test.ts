@@ -161,6 +161,16 @@ describe("a checksum", () => {
     }
   });
 
+  test("of an empty body in a presigned URL is verified, unless the SDK has added it", async () => {
+    const statusWith = async (input: Partial<s3.PutObjectCommandInput>): Promise<number> => {
+      const url = await getSignedUrl(client, new s3.PutObjectCommand({ Bucket, Key: "sum", ...input }));
+      return (await fetch(url, { method: "PUT", body: "not empty" })).status;
+    };
+    expect(await statusWith({})).toBe(200);
+    expect(await statusWith({ ChecksumAlgorithm: "SHA256" })).toBe(200);
+    expect(await statusWith({ ChecksumSHA256: hash("sha256", "", "base64") })).toBe(400);
+  });
+
   test.each([
     ["x-amz-checksum-sha512", "x-amz-checksum-sha512", "NotImplemented"],
     [undefined, "x-amz-checksum-crc32", "MalformedTrailerError"],
@@ -296,6 +306,41 @@ test("a copy through the file API is private, like one through S3", async () => 
   const body = Buffer.from(JSON.stringify({ from: `${bucket}/${SAMPLE_KEY}`, to: `${bucket}/copy` }));
   expect(await outcomeOf({ method: "POST", path: "/_althing/v1/files/copy", body })).toBe(200);
   expect((await rawCall(rig.endpoint, { path: `/${bucket}/copy` })).status).toBe(403);
+});
+
+test("reads have the same conditions in S3 and the file API", async () => {
+  const etag = String((await send({ method: "PUT", path: "/photos/if", body: "hello" })).headers["etag"]);
+  const [past, future] = [new Date(0).toUTCString(), new Date(2 ** 42).toUTCString()];
+  const cases: readonly (readonly [Readonly<Record<string, string>>, number])[] = [
+    [{ "if-match": `"other", ${etag}` }, 200],
+    [{ "if-match": '"other"' }, 412],
+    [{ "if-none-match": `"other", ${etag}` }, 304],
+    [{ "if-none-match": "*" }, 304],
+    [{ "if-none-match": '"other"' }, 200],
+    [{ "if-unmodified-since": past }, 412],
+    [{ "if-unmodified-since": future }, 200],
+    [{ "if-modified-since": past }, 200],
+    [{ "if-modified-since": future }, 304],
+    ...[etag, '"other"', past, future].map((value) => [{ "if-range": value }, 200] as const),
+  ];
+  for (const [conditions, status] of cases) {
+    const attributes = { ...conditions, "x-amz-object-attributes": "ETag" };
+    expect([conditions, (await send({ path: "/photos/if?attributes", headers: attributes })).status]).toEqual([
+      conditions,
+      status,
+    ]);
+    for (const range of [{}, { range: "bytes=1-2" }, { range: "bytes=-2" }]) {
+      const headers = { ...conditions, ...range };
+      const read = async (path: string): Promise<readonly unknown[]> => {
+        const answer = await send({ path, headers });
+        return answer.status === 412 ? [headers, 412] : [headers, answer.status, answer.text, answer.headers["etag"]];
+      };
+      expect(await read("/_althing/v1/files/photos/if")).toEqual(await read("/photos/if"));
+    }
+  }
+  expect((await send({ path: "/_althing/v1/files/photos/if?versionId=1" })).status).toBe(400);
+  const misspelt = { method: "PUT", path: "/_althing/v1/files/photos/if", headers: { "x-althing-meta": "{}" } };
+  expect((await send(misspelt)).status).toBe(400);
 });
 
 test("C4: the file API rejects a parameter or condition that it would ignore", async () => {

@@ -200,6 +200,32 @@ describe("a foreign page", () => {
     },
   );
 
+  test("cannot use the CORS rule of one bucket to copy from another", async () => {
+    const allow = (bucket: string, method: string): Promise<RawAnswer> => {
+      const rule = `<AllowedOrigin>https://app.test</AllowedOrigin><AllowedMethod>${method}</AllowedMethod>`;
+      const body = `<CORSConfiguration><CORSRule>${rule}</CORSRule></CORSConfiguration>`;
+      return send(fresh, { method: "PUT", path: `/${bucket}?cors`, body });
+    };
+    for (const bucket of ["open", "closed"]) await fresh.store.createBucket(bucket, { owner: "" });
+    await send(fresh, { method: "PUT", path: "/closed/a", body: "secret" });
+    await allow("open", "PUT");
+    const started = await send(fresh, { method: "POST", path: "/open/a?uploads" });
+    const uploadId = /<UploadId>(.*)<\/UploadId>/.exec(started.text)?.[1] ?? "";
+    const origin = "https://app.test";
+    const calls = [
+      { path: "/open/a", headers: { origin, "x-amz-copy-source": "closed/a" } },
+      { path: "/open/a?x-amz-copy-source=closed/a", headers: { origin } },
+      { path: `/open/a?partNumber=1&uploadId=${uploadId}`, headers: { origin, "x-amz-copy-source": "closed/a" } },
+    ];
+    for (const [method, status] of [
+      ["PUT", 403],
+      ["GET", 200],
+    ] as const) {
+      await allow("closed", method);
+      for (const call of calls) expect((await send(fresh, { method: "PUT", ...call })).status).toBe(status);
+    }
+  });
+
   test("cannot start a copy where its browser sends no Fetch Metadata", async () => {
     const answer = await send(plain, { path: "/_althing/v1/keyspace/copy", headers: { "user-agent": "Mozilla/5.0" } });
     expect(answer.status).toBe(403);

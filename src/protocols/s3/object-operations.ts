@@ -155,7 +155,7 @@ export async function getObjectAttributes({ store }: S3Parts, request: S3Request
   if ([...wanted].some((name) => !known.includes(name))) {
     throw new S3Error("InvalidArgument", `x-amz-object-attributes may have ${known.join(", ")}`);
   }
-  const { info } = await store.get({ bucket, key }, versionOf(query));
+  const { info } = await store.get({ bucket, key }, { ...versionOf(query), conditions: readConditions(headers) });
   const { checksum, partSizes } = info;
   return xmlAnswer(
     xmlDocument("GetObjectAttributesResponse", [

@@ -137,7 +137,7 @@ function acceptsOnWrite(operation: Operation, name: string, value: string | unde
 
 /**
  * The checksums of an empty body. SDKs put one into a presigned URL because they do not have the body, so it says
- * nothing about the upload.
+ * nothing about the upload. They add `x-amz-sdk-checksum-algorithm` then; without it the caller has chosen the value.
  */
 const emptyChecksums: ReadonlySet<string> = new Set([
   "AAAAAA==",
@@ -149,8 +149,9 @@ const emptyChecksums: ReadonlySet<string> = new Set([
 /** The headers that an operation sees: those that were sent, and those that a presigned URL has in its query. */
 export function withHoistedHeaders(sent: S3Request["headers"], query: S3Request["query"]): S3Request["headers"] {
   if (query.size === 0) return sent;
+  const isComputed = [...query.keys()].some((name) => /^x-amz-sdk-checksum-algorithm$/i.test(name));
   const isUsed = ([name, value]: readonly [string, string]): boolean =>
-    !signatureParameter.test(name) && !(emptyChecksums.has(value) && /^x-amz-checksum-/i.test(name));
+    !signatureParameter.test(name) && !(isComputed && emptyChecksums.has(value) && /^x-amz-checksum-/i.test(name));
   return withAllHoistedHeaders(sent, [...query].filter(isUsed));
 }
 

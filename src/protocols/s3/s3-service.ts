@@ -205,6 +205,11 @@ export class S3Service {
   /** Reading the source of a copy needs a permission of its own. */
   async #authorizeSource(request: S3Request): Promise<void> {
     const { bucket, key, versionId } = copySourceOf(request.headers);
+    const { origin } = request.headers;
+    // The CORS rule that admitted the request is the target's. It must not open the other buckets to the page.
+    if (origin !== undefined && (await this.#cors({ ...request, method: "GET", bucket }, origin)) === undefined) {
+      this.#rejectForeignPage({ ...request, method: "GET" });
+    }
     const source = await this.#options.store.bucket(bucket);
     checkOwner(source, request.headers["x-amz-source-expected-bucket-owner"]);
     await this.#authorize(request, { action: "s3:GetObject", bucket, key, versionId }, source.settings);
