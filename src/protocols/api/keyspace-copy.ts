@@ -152,7 +152,7 @@ async function* pagesOf(service: KeyspaceSource["service"]): AsyncGenerator<read
     let range: KeyRange | undefined = { from: EMPTY_BYTES, to: undefined };
     while (range !== undefined) {
       const step: TransactionStep = { type: "scan", range, reverse: false, limit, bytesMax: 4 * PAGE_BYTES };
-      const { rows, isCut }: { readonly rows: readonly Row[]; readonly isCut?: true } = await calls.call(
+      const page: { readonly rows: readonly Row[]; readonly isCut?: true } = await calls.call(
         "copy the keyspace",
         () => step,
         (result) => {
@@ -160,6 +160,7 @@ async function* pagesOf(service: KeyspaceSource["service"]): AsyncGenerator<read
           return result;
         },
       );
+      const { rows, isCut } = page;
       const last = rows.at(-1)?.[0];
       if (last === undefined) return;
       const isLast = rows.length < limit && isCut !== true;
