@@ -66,10 +66,19 @@ export function max(): Aggregate<number, number> {
   return aggregate({ tag: "max", state: f64, isNumber: true, isValue: true, start: same, merge, finish: same });
 }
 
+/** Not JSON, which would turn a total of NaN or Infinity into null, and so into 0. */
+const totalAndCount: Codec<readonly [number, number]> = {
+  write(out, [total, values], isLast) {
+    f64.write(out, total, false);
+    f64.write(out, values, isLast);
+  },
+  read: (input, isLast) => [f64.read(input, false), f64.read(input, isLast)],
+};
+
 export function mean(): Aggregate<number, number> {
   return aggregate<number, readonly [number, number], number>({
     tag: "mean",
-    state: json(),
+    state: totalAndCount,
     start: (value) => [value, 1],
     merge: (a, b) => [a[0] + b[0], a[1] + b[1]],
     finish: ([total, values]) => total / values,

@@ -410,3 +410,10 @@ test.each([
     expect(() => run(value)).toThrow(/Cannot write a (Set|Map) as JSON/);
   }
 });
+
+test.each(["NaN", "Infinity", "-Infinity"])("a sum or mean with %s is not a finite number", (odd) => {
+  for (const reduce of [sum(), mean()]) {
+    const one = job({ input: lines(), map: (line, emit) => emit("é", Number(line)), reduce });
+    expect(runInline(one, { input: ["1", odd, "2"] }).records).toEqual([["é", Number(odd)]]);
+  }
+});
