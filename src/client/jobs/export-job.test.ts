@@ -1,6 +1,39 @@
-/** Without the bundler. With it: `examples/jobs.test.ts`. */
+/** Exports that fail. Those that succeed: `examples/jobs.test.ts`. */
+import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { exportJob } from "./export-job.ts";
+
+test("an export of a broken job, or onto one of its modules, names the cause and writes nothing", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "althing-export-test-"));
+  const sources = {
+    "job.mjs": 'export { default } from "./é.mjs";',
+    "é.mjs": "export default {};",
+    "missing.mjs": 'export { default } from "not-installed";',
+    "named.mjs": "export const job = {};",
+  };
+  const cases = [
+    ["job.mjs", "job.mjs", /is a module of the job/],
+    ["job.mjs", "é.mjs", /is a module of the job/],
+    ["missing.mjs", "out.mjs", /not-installed/],
+    ["named.mjs", "out.mjs", /"default" is not exported/],
+  ] as const;
+  try {
+    for (const [name, source] of Object.entries(sources)) await writeFile(join(directory, name), source);
+    for (const [file, output, message] of cases) {
+      const exported = exportJob(join(directory, file), join(directory, output));
+      await expect(exported).rejects.toMatchObject({
+        code: "REQUEST_INVALID",
+        message: expect.stringMatching(message),
+      });
+    }
+    const left = (await readdir(directory)).map(async (name) => [name, await readFile(join(directory, name), "utf8")]);
+    expect(Object.fromEntries(await Promise.all(left))).toEqual(sources);
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}, 60_000);
 
 test("an export without vite, or with an old one, says what to install", async () => {
   vi.doMock("vite", () => Promise.reject(new Error("Cannot find package 'vite'")));

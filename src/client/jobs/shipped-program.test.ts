@@ -24,7 +24,7 @@ test("D1 a program is unpacked as it was submitted, or not at all", async () => 
   }
 });
 
-test("D2 a program runs without its sources, however its CommonJS modules require each other", async () => {
+test("a program runs without its sources, however its CommonJS modules require each other", async () => {
   const root = await realpath(await mkdtemp(join(tmpdir(), "althing-shipped-")));
   const files = {
     "job.mjs": 'import run from "pä"; export default run;',

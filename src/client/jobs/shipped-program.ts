@@ -5,7 +5,6 @@
  * An import is answered from a table, not from the disk: packages need no `node_modules` on the nodes, and nothing there can take the place of a module.
  *
  * D1. A node runs only the program that was submitted. Users of S3 may write to the bucket in which it lies, and must not run code on the nodes.
- * D2. A module that is required only inside a function is sent too, if its specifier is a string literal.
  */
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -84,7 +83,7 @@ export class ImportRecorder {
         if (target.startsWith("file:")) imports[specifier] = add(target);
       }
     }
-    // D2. The job may never call these, so one that cannot be sent must not keep it from the nodes.
+    // Modules that a function requires later. It may never be called, so one that cannot be sent is left out.
     for (const [url, number] of numbers) {
       const { source, imports } = modules[number] as (typeof modules)[number]; // `add` has pushed it
       for (const [, , specifier = ""] of source.matchAll(LITERAL_REQUIRE)) {
