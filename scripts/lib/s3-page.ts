@@ -40,6 +40,7 @@ export function s3Page(): string {
     "## Policies",
     "",
     "A policy is rejected with `MalformedPolicy` unless all of it is enforced.",
+    "In a bucket that never had versions, a `Deny` for an object also applies to `?versionId=null`.",
     "",
     "| Element | May contain |",
     "|---|---|",

@@ -4,7 +4,7 @@
  */
 import { S3Error } from "./s3-error.ts";
 import { isLike } from "./wildcards.ts";
-import { childrenOf, numberOf, readXml, textOf, type XmlElement } from "./xml-reader.ts";
+import { childrenOf, numberOf, onlyChildren, readXml, textOf, type XmlElement } from "./xml-reader.ts";
 import { element, field, xmlDocument } from "./xml-writer.ts";
 
 const RULES_MAX = 100;
@@ -19,9 +19,13 @@ export interface CorsRule {
   readonly maxAgeSeconds: number | undefined;
 }
 
-/** Fails with MalformedXML, InvalidRequest. */
+const ruleElements = ["ID", "AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader", "MaxAgeSeconds"];
+
+/** Fails with MalformedXML, InvalidRequest, NotImplemented. */
 export async function readCors(text: string): Promise<readonly CorsRule[]> {
   const root = await readXml(text, "CORSConfiguration");
+  onlyChildren(root, ["CORSRule"]);
+  for (const rule of root.children) onlyChildren(rule, ruleElements);
   const rules = childrenOf(root, "CORSRule").map((rule) => ({
     id: textOf(rule, "ID"),
     origins: textsOf(rule, "AllowedOrigin"),
@@ -40,6 +44,8 @@ export async function readCors(text: string): Promise<readonly CorsRule[]> {
         `Found unsupported HTTP method in CORS config. Unsupported method is ${unknown}`,
       );
     }
+    const exposed = rule.exposed.find((name) => /[^\x20-\x7e]/.test(name)); // it is sent in a header
+    if (exposed !== undefined) throw new S3Error("InvalidRequest", `ExposeHeader "${exposed}" is not a header name`);
     const stars = [...rule.origins, ...rule.headers].find((one) => one.split("*").length > 2);
     if (stars !== undefined) throw new S3Error("InvalidRequest", `"${stars}" can not have more than one wildcard`);
   }

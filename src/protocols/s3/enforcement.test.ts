@@ -308,6 +308,39 @@ test("a copy through the file API is private, like one through S3", async () => 
   expect((await rawCall(rig.endpoint, { path: `/${bucket}/copy` })).status).toBe(403);
 });
 
+test("R5: versionId=null evades no Deny in a bucket without versions", async () => {
+  const rights = [{ bucket: "denying", prefix: "", actions: ["read", "write", "delete"] as const }];
+  const key = await rig.addUser({ name: "grace", isAdmin: false, rights });
+  await rig.store.createBucket("denying", { owner: "" });
+  await send({ method: "PUT", path: "/denying/a", body: "secret" });
+  const calls: readonly RawCall[] = [
+    { path: "/denying/a?versionId=null" },
+    { path: "/denying/a?tagging&versionId=null" },
+    { path: "/_althing/v1/files/denying/a?version=null" },
+    { method: "PUT", path: "/denying/b", headers: { "x-amz-copy-source": "denying/a?versionId=null" } },
+    { method: "DELETE", path: "/denying/a?versionId=null" },
+  ];
+  const Action = ["s3:GetObject", "s3:GetObjectTagging", "s3:DeleteObject"];
+  for (const denied of ["a", "other"]) {
+    const Statement = { Effect: "Deny", Principal: "*", Action, Resource: `arn:aws:s3:::denying/${denied}` };
+    await send({ method: "PUT", path: "/denying?policy", body: JSON.stringify({ Statement }) });
+    for (const call of calls) {
+      const { status } = await send({ ...call, key });
+      expect([call, denied === "a" ? status === 403 : status < 300]).toEqual([call, true]);
+    }
+  }
+});
+
+test.each([
+  ["<ExposeHeader>a&#10;b</ExposeHeader>", "InvalidRequest"],
+  ["<ExposeHeader>&#26085;</ExposeHeader>", "InvalidRequest"],
+  ["<AllowedHeaders>*</AllowedHeaders>", "NotImplemented"],
+])("a CORS rule with %s is rejected", async (element, code) => {
+  const rule = `<CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod>${element}</CORSRule>`;
+  const body = `<CORSConfiguration>${rule}</CORSConfiguration>`;
+  expect(await outcomeOf({ method: "PUT", path: "/photos?cors", body })).toBe(code);
+});
+
 test("reads have the same conditions in S3 and the file API", async () => {
   const etag = String((await send({ method: "PUT", path: "/photos/if", body: "hello" })).headers["etag"]);
   const [past, future] = [new Date(0).toUTCString(), new Date(2 ** 42).toUTCString()];

@@ -6,6 +6,7 @@
  * R2. A `Deny` in the policy overrides a right. Administrators are exempt, so that they can repair a wrong policy.
  * R3. A `Deny` for a file also applies to the file in snapshots, where it has another path.
  * R4. A condition sees only values that the action uses. Adding `?prefix=` to a download satisfies no condition.
+ * R5. In a bucket that never had versions, `?versionId=null` is the object itself, and does not evade a `Deny` for it.
  */
 import { hasRight } from "../../access/users.ts";
 import type { BucketSettings, ObjectStore } from "../../fs/objects/object-store.ts";
@@ -66,6 +67,9 @@ export function isAllowed(
   const action = versionId === undefined ? access.action : (s3Actions[access.action].version ?? access.action);
   const policy = settings?.documents["policy"];
   const verdict = policy === undefined ? undefined : judge(policyOf(policy, bucket), context, { ...access, action });
+  if (policy !== undefined && action !== access.action && settings?.versioning === "never") {
+    if (judge(policyOf(policy, bucket), context, { ...access, versionId: undefined }) === "deny") return false; // R5
+  }
   if (verdict !== undefined) return verdict === "allow"; // R2
   const { right } = s3Actions[action];
   const { acl } = s3Actions[access.isOfUpload === true ? "s3:PutObject" : action];
