@@ -45,6 +45,11 @@ afterAll(async () => {
 });
 
 describe("a host name", () => {
+  test("that is not under a domain does not make its bucket look empty", async () => {
+    const answer = await signed(plain, { path: "/?list-type=2", headers: { host: "photos.localhost" } });
+    expect([answer.status, answer.text]).toEqual([405, expect.stringContaining("--domains")]);
+  });
+
   test.each(["store.s3.svc.cluster.local:7400", "storage.localhost", "photos.s3.example.test", "[::1]:7400"])(
     "names no bucket without a domain: %s",
     async (host) => {

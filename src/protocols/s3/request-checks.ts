@@ -56,6 +56,10 @@ function checkParameter(operation: Operation, name: string, { query, caller }: S
       `The request is for ${value}, but has the form of ${operation.name}. ${PATH_STYLE_HINT}`,
     );
   }
+  if (name === "list-type" && operation.on === "service") {
+    // The client would read the list of buckets as an empty bucket.
+    throw new S3Error("MethodNotAllowed", `ListObjectsV2 needs a bucket. ${PATH_STYLE_HINT}`);
+  }
   if (name === "partNumber" && (operation.name === "GetObject" || operation.name === "HeadObject")) return;
   if (name === "versionId" && operation.on === "object" && s3Actions[operation.action].version !== undefined) return;
   if (name === "partNumber" || name === "uploadId") {
