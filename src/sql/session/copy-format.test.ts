@@ -1,6 +1,6 @@
 /** Lines of COPY that arrive in pieces. Their meaning in general is compared with PostgreSQL in `test/sql`. */
 import { describe, expect, test } from "vitest";
-import { type CopyFormat, CopyParser } from "./copy-format.ts";
+import { type CopyFormat, CopyParser, formatLine } from "./copy-format.ts";
 
 const text: CopyFormat = {
   isCsv: false,
@@ -46,6 +46,26 @@ describe("pieces of any size give the same rows", () => {
 
 test("a forgotten quote is an error, and does not take the rest of the file as one value", () => {
   expect(() => rowsOf(csv, 'a,"b\nc,d\n', 4)).toThrow("unterminated CSV quoted field");
+});
+
+test("CSV reads what it writes, with any quote and escape character", () => {
+  const characters = ['"', "'", "$", "&", "`", "\\", "1"];
+  const row = [`é,${characters.join("$")}$$`, "$"];
+  for (const quote of characters) {
+    for (const escape of characters) {
+      const format = { ...csv, quote, escape };
+      expect(rowsOf(format, formatLine(row, ["a", "b"], format), 3)).toEqual([row]);
+    }
+  }
+});
+
+test("an end marker inside a line is an error", () => {
+  expect(() => rowsOf(text, "a\\.b\tc\n", 3)).toThrow("end-of-copy marker corrupt");
+  expect(rowsOf(text, "a\\\\.b\tc\n", 3)).toEqual([["a\\.b", "c"]]);
+});
+
+test("an empty line is a row of a table without columns", () => {
+  expect(new CopyParser(text, []).push("\n\n", true)).toEqual([[], []]);
 });
 
 test("nothing behind the end of the data is read", () => {

@@ -68,8 +68,9 @@ function csvField(value: string | null, name: string, format: CopyFormat, count:
     /[\n\r]/.test(value);
   if (!needs) return value;
   const escaped = (piece: string): string => {
-    const inner = piece.replaceAll(escape, escape + escape);
-    return quote === escape ? inner : inner.replaceAll(quote, escape + quote);
+    // Not `replaceAll`, whose replacement gives `$` a meaning.
+    const inner = piece.split(escape).join(escape + escape);
+    return quote === escape ? inner : inner.split(quote).join(escape + quote);
   };
   return quote + mapPieces(value, escaped) + quote;
 }
@@ -108,6 +109,7 @@ export class CopyParser {
       this.line++;
       if (line === "\\.") this.#isEnded = true;
       else if (!this.#isHeaderRead) this.#readHeader(line);
+      else if (line === "" && this.#names.length === 0) rows.push([]);
       else rows.push(this.#format.isCsv ? this.#csvFields(line) : this.#textFields(line));
       if (end < 0) break;
     }
@@ -163,8 +165,9 @@ export class CopyParser {
     const fields: string[] = [];
     let from = 0;
     for (let i = 0; i < line.length; i++) {
-      if (line[i] === "\\") i++;
-      else if (line[i] === delimiter) {
+      if (line[i] === "\\") {
+        if (line[++i] === ".") throw new SqlError("22P04", "end-of-copy marker corrupt");
+      } else if (line[i] === delimiter) {
         fields.push(line.slice(from, i));
         from = i + 1;
       }

@@ -26,6 +26,11 @@ export async function copy(session: SessionContext, node: CopyStmt, statement: P
     throw notSupported("COPY with a file of the server; use STDIN and STDOUT, or \\copy in psql");
   const format = formatOf(node.options ?? []);
   checkFormat(format, node);
+  const seen = new Set<string>();
+  for (const name of namesOf(node.attlist)) {
+    if (seen.has(name)) throw new SqlError("42701", `column "${name}" specified more than once`);
+    seen.add(name);
+  }
   return node.is_from === true ? await copyIn(session, node, format) : await copyOut(session, node, format, statement);
 }
 
@@ -189,6 +194,8 @@ function checkFormat(format: CopyFormat, { options = [], is_from: isFrom = false
   if (isCsv && delimiter === quote) throw new SqlError("22023", "COPY delimiter and quote must be different");
   if (format.null.includes(delimiter))
     throw new SqlError("0A000", "COPY delimiter must not appear in the NULL specification");
+  if (isCsv && format.null.includes(quote))
+    throw new SqlError("0A000", "CSV quote character must not appear in the NULL specification");
 }
 
 function checkForced({ forceQuote, forceNotNull, forceNull }: CopyFormat, names: readonly string[]): void {
@@ -232,11 +239,13 @@ function formatOf(options: readonly Node[]): CopyFormat {
   ];
   for (const name of given.keys())
     if (!known.includes(name)) throw new SqlError("42601", `option "${name}" not recognized`);
+  if (given.has("freeze")) booleanOption("freeze", given.get("freeze")); // only a hint, but it has to be valid
   const encoding = text("encoding");
   if (encoding !== undefined && !/^utf-?8$/i.test(encoding)) throw notSupported(`COPY with the encoding ${encoding}`);
   const single = (name: string, fallback: string): string => {
     const value = text(name) ?? fallback;
-    if (value.length !== 1) throw new SqlError("0A000", `COPY ${name} must be a single one-byte character`);
+    if (value.length !== 1 || value > "\x7f")
+      throw new SqlError("0A000", `COPY ${name} must be a single one-byte character`);
     return value;
   };
   const quote = single("quote", '"');

@@ -84,6 +84,16 @@ describe("a session", () => {
 });
 
 describe("COPY", () => {
+  it.for([
+    ["copy (select 1) to stdout (delimiter 'é')", "0A000"],
+    [`copy (select 1) to stdout (format csv, null '"')`, "0A000"],
+    ["copy (select 1) to stdout (freeze 'maybe')", "42601"],
+    ["create table twice (a int); copy twice (a, a) to stdout", "42701"],
+  ] as const)("rejects %s", async ([sql, state]) => {
+    const client = await new MemoryServer().connect();
+    expect((await client.run(sql)).at(-1)).toContain(state);
+  });
+
   /** What comes out, the tag, or the error. */
   async function copy(
     { server, session }: Awaited<ReturnType<typeof connected>>,
