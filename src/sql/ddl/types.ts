@@ -19,12 +19,9 @@ function newType(ddl: DdlContext, names: readonly string[]): Omit<UserType, "kin
 
 export function createEnum(ddl: DdlContext, { typeName, vals }: CreateEnumStmt): string {
   const labels = namesOf(vals);
-  for (const [i, label] of labels.entries()) {
-    checkLabel(ddl, label);
-    if (labels.indexOf(label) !== i) {
-      throw ddl.error("23505", 'duplicate key value violates unique constraint "pg_enum_typid_label_index"');
-    }
-  }
+  for (const label of labels) checkLabel(ddl, label);
+  if (new Set(labels).size < labels.length)
+    throw ddl.error("23505", 'duplicate key value violates unique constraint "pg_enum_typid_label_index"');
   ddl.change.put({
     ...newType(ddl, namesOf(typeName)),
     kind: "enum",

@@ -69,7 +69,7 @@ export class TransactionBlock {
   readonly written: Set<number> = new Set();
   /** That of the transaction's snapshot, if there is a newer one. READ COMMITTED always has the newest. */
   catalog: CatalogVersion | undefined;
-  #savepoints: readonly NamedSavepoint[] = [];
+  readonly #savepoints: NamedSavepoint[] = [];
 
   constructor(options: {
     readonly transaction: SqlTransaction;
@@ -118,10 +118,7 @@ export class TransactionBlock {
 
   async savepoint(name: string): Promise<void> {
     const number = await this.transaction.savepoint();
-    this.#savepoints = [
-      ...this.#savepoints,
-      { name, number, state: this.state, isReadOnly: this.isReadOnly, portals: portalsMade() },
-    ];
+    this.#savepoints.push({ name, number, state: this.state, isReadOnly: this.isReadOnly, portals: portalsMade() });
   }
 
   async release(name: string): Promise<void> {
@@ -129,7 +126,7 @@ export class TransactionBlock {
     const savepoint = this.#savepoints[at];
     assert(savepoint !== undefined, "a savepoint has a place");
     await this.transaction.release(savepoint.number);
-    this.#savepoints = this.#savepoints.slice(0, at);
+    this.#savepoints.length = at;
     this.isReadOnly = savepoint.isReadOnly; // as in PostgreSQL, the mode ends with its subtransaction
   }
 
@@ -139,7 +136,7 @@ export class TransactionBlock {
     const savepoint = this.#savepoints[at];
     assert(savepoint !== undefined, "a savepoint has a place");
     await this.transaction.rollBackTo(savepoint.number);
-    this.#savepoints = this.#savepoints.slice(0, at + 1);
+    this.#savepoints.length = at + 1;
     this.state = savepoint.state;
     this.isReadOnly = savepoint.isReadOnly;
     this.isFailed = false;
