@@ -175,6 +175,51 @@ describe("U1: memory", () => {
     expect([server.pool.rejections["statement-memory"], server.pool.heldBytes]).toEqual([1, 0]);
   });
 
+  test.for([
+    `INSERT INTO t SELECT g + 200 FROM ${rows} RETURNING repeat('é', 1000000) || g, g`,
+    `UPDATE t SET g = g RETURNING ${wide}, g`,
+    `DELETE FROM t RETURNING ${wide}, g`,
+    `INSERT INTO d (g) SELECT g FROM ${rows}`,
+    `ALTER TABLE t ADD v text DEFAULT repeat('x', 1000000) || random()`,
+  ])("a change fails long before it has computed a whole batch of large values: %s", async (text) => {
+    const server = new BudgetServer({ statementBytesMax: 20 * MB, stepMs: 60_000 });
+    const client = await server.connect();
+    await client.run(`CREATE TABLE t (g int); INSERT INTO t SELECT g FROM ${rows};
+      CREATE TABLE d (g int, v text DEFAULT repeat('x', 1000000) || random())`);
+    expect((await server.measure(client, text)).state).toMatch(/^(53200|54000)$/);
+    expect(client.session.environment.budget.createdBytes).toBeLessThan(80 * MB);
+  });
+
+  test("a batch of a change that ends early loses and repeats no row", async () => {
+    const client = await new BudgetServer({ stepMs: 60_000 }).connect();
+    const costly = (g: string): string => `length(repeat('é', 1000000 + ${g})) - 1000000`;
+    await client.run(`CREATE TABLE t (g int, n int GENERATED ALWAYS AS (${costly("g")}) STORED)`);
+    for (const change of ["INSERT INTO t SELECT generate_series(1, 30)", "UPDATE t SET g = g", "DELETE FROM t"]) {
+      const text = `WITH c AS (${change} RETURNING ${costly("n")} v) SELECT count(*), sum(v) FROM c`;
+      expect(await client.run(text)).toEqual(["30|465"]);
+    }
+  });
+
+  test("CREATE TABLE AS starts its load by bytes, so a few large rows may exceed the size of a transaction", async () => {
+    const client = await new BudgetServer({ stepMs: 60_000 }).connect();
+    const text = "CREATE TABLE t AS SELECT repeat('é', 400000) || g FROM generate_series(1, 24) g";
+    expect(await client.run(text)).toEqual(["SELECT 24"]);
+  });
+
+  test("the writes of open transactions share the pool, until they end or are rolled back", async () => {
+    const server = new BudgetServer({ bytesMax: 10 * MB, statementBytesMax: 10 * MB, stepMs: 60_000 });
+    const [a, b] = [await server.connect(), await server.connect()];
+    await a.run("CREATE TABLE t (v text)");
+    const insert = "INSERT INTO t SELECT repeat('é', 50000) FROM generate_series(1, 60)";
+    const last = async (client: typeof a, text: string): Promise<unknown> => (await client.run(text)).at(-1);
+    expect(await last(a, `BEGIN; SAVEPOINT s; ${insert}`)).toBe("INSERT 0 60");
+    expect(await last(b, insert)).toBe("53200 out of memory");
+    await a.run("ROLLBACK TO s");
+    expect([await last(b, insert), await last(a, insert)]).toEqual(["INSERT 0 60", "INSERT 0 60"]);
+    await a.run("COMMIT");
+    expect(server.pool.heldBytes).toBe(0);
+  });
+
   test("open cursors of all sessions share the pool, and free it however they end", async () => {
     const server = new BudgetServer({ bytesMax: 45 * MB, statementBytesMax: 30 * MB, stepMs: 60_000 });
     const [a, b, c] = [await server.connect(), await server.connect(), await server.connect()];

@@ -1,5 +1,6 @@
 /** The rows of UPDATE and DELETE, locked before anything happens to them. */
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { BATCH_BYTES } from "../budget/budget.ts";
 import { rowChanged, type TargetRows } from "../query/query-plan.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import type { Soon } from "../soon.ts";
@@ -21,6 +22,7 @@ export function changeLocked(
   return async (plain, give) => {
     const execution = changing(plain);
     const { session, writes } = execution;
+    const { budget } = execution.environment;
     const source = targets.run(execution);
     let count = 0;
     let isOutdated = false;
@@ -36,11 +38,16 @@ export function changeLocked(
           isOutdated ||= states.includes("changed");
         }
         const results: SqlRow[] = [];
+        let fullAt = budget.createdBytes + BATCH_BYTES;
         for (const row of isOutdated ? [] : rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
           const changed = change(row, execution);
           const after = changed instanceof Promise ? await changed : changed;
           count++;
-          if (returning !== undefined) results.push(await returning.evaluate(after, execution));
+          if (returning === undefined) continue;
+          results.push(await returning.evaluate(after, execution));
+          if (budget.createdBytes < fullAt) continue;
+          await give(results.splice(0));
+          fullAt = budget.createdBytes + BATCH_BYTES;
         }
         if (results.length > 0) await give(results);
         execution.check?.();

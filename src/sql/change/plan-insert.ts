@@ -3,9 +3,11 @@
  * Source  PostgreSQL 15, transformInsertStmt() and ExecOnConflictUpdate(), for the rules and the messages.
  */
 import type { InsertStmt } from "@pgsql/types";
+import { BATCH_BYTES } from "../budget/budget.ts";
 import type { Column, Table } from "../catalog/relation.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import { DEFAULT_VALUE, type PlanContext, type QueryRows } from "../query/query-plan.ts";
+import { bytesOf } from "../query/run/runtime.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { follow, type Soon } from "../soon.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -45,21 +47,27 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
       const sink = conflict === undefined ? new RowSink(writer, execution, mayLoad) : undefined;
       if (sink === undefined) await execution.session.lockForWrites(table);
       const given: QueryRows = source?.run(execution) ?? onlyOnce([allDefaults]);
+      const { budget } = execution.environment;
       let count = 0;
+      /** Rows that were left out of a batch, because its defaults and generated columns are large. */
+      let rest: readonly SqlRow[] | undefined;
       try {
         for (;;) {
-          const next = given.next();
-          const batch = next instanceof Promise ? await next : next;
+          const next: Soon<readonly SqlRow[] | undefined> = rest ?? given.next();
+          const batch: readonly SqlRow[] | undefined = next instanceof Promise ? await next : next;
           if (batch === undefined) {
             const finished = sink?.finish();
             if (finished !== undefined) await finished;
             return count;
           }
           const rows: SqlRow[] = [];
+          let fullAt = budget.createdBytes + BATCH_BYTES;
           for (const values of batch) {
             const row = complete(values, execution);
             rows.push(row instanceof Promise ? await row : row);
+            if (budget.createdBytes >= fullAt) break;
           }
+          rest = rows.length < batch.length ? batch.slice(rows.length) : undefined;
           const written = conflict === undefined ? rows : await conflict(rows, execution);
           const added = sink?.add(rows);
           if (added !== undefined) await added;
@@ -69,8 +77,11 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
             for (const row of written) {
               const withXmax = row.length > table.columns.length ? row : [...row, 0];
               results.push(await returning.evaluate(withXmax, execution));
+              if (budget.createdBytes < fullAt) continue;
+              await give(results.splice(0));
+              fullAt = budget.createdBytes + BATCH_BYTES;
             }
-            await give(results);
+            if (results.length > 0) await give(results);
           }
           execution.check?.();
           const pause = execution.session.spend(rows.length);
@@ -91,6 +102,7 @@ class RowSink {
   readonly #load: PrivateLoad | undefined;
   /** The first rows, while there may be few. */
   #waiting: SqlRow[] = [];
+  #waitingBytes = 0;
 
   constructor(writer: TableWriter, execution: ChangeExecution, mayLoad: boolean) {
     this.#writer = writer;
@@ -105,8 +117,12 @@ class RowSink {
 
   async #addTo(load: PrivateLoad, rows: readonly SqlRow[]): Promise<void> {
     if (!load.hasBegun) {
-      for (const row of rows) this.#waiting.push(row);
-      if (this.#waiting.length < this.#execution.session.batchSizes.loadRows) return;
+      for (const row of rows) {
+        this.#waiting.push(row);
+        this.#waitingBytes += bytesOf(row);
+      }
+      const isFew = this.#waiting.length < this.#execution.session.batchSizes.loadRows;
+      if (isFew && this.#waitingBytes < BATCH_BYTES) return;
       await load.begin();
       rows = this.#waiting;
       this.#waiting = [];

@@ -51,6 +51,7 @@ export class PrivateLoad {
       if (full === undefined) continue;
       return full.then((duplicate) => {
         this.#refuse(duplicate);
+        this.#execution.check?.();
         return this.#add(entries, i + 1);
       });
     }

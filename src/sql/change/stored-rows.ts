@@ -236,6 +236,7 @@ export class StoredRows implements RowChanges {
       for (const entry of await entriesOf(page)) {
         const added = sink.add(entry);
         refuse(added instanceof Promise ? await added : added);
+        if (added instanceof Promise) execution.check?.();
       }
     }
     refuse(await sink.finish());

@@ -7,6 +7,7 @@
  */
 import type { Table } from "../catalog/relation.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
+import { bytesOf } from "../query/run/runtime.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import type { SqlRow } from "../session/sql-session.ts";
 import { columnsOf, entryKey, storagePrefix } from "../storage/row-keys.ts";
@@ -70,6 +71,7 @@ export class TableCopy {
   async convert(page: readonly StoredRow[], earlier: readonly (StoredRow | undefined)[] = []): Promise<SqlRow[]> {
     const [execution, sources, reader] = [this.#execution, this.#sources, this.writer.reader()];
     const rows: SqlRow[] = [];
+    let bytes = 0;
     for (const [, stored] of page) {
       const before = this.#oldReader.open(stored).values();
       if (this.#isSame) {
@@ -91,6 +93,7 @@ export class TableCopy {
       for (const [i, { expression, isGenerated }] of sources.entries()) {
         if (isGenerated && expression !== undefined) row[i] = await expression.evaluate(row, execution);
       }
+      execution.environment.budget.checkRoom((bytes += bytesOf(row)));
       rows.push(row);
     }
     return rows;

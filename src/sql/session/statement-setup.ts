@@ -105,6 +105,7 @@ export class StatementSetup {
       batchSizes: session.parts.batchSizes,
       tabletStarts: (range) => session.parts.placement?.(range).map(({ from }) => from) ?? [],
       waits: session.advisoryLocks,
+      budget: session.budget,
     });
   }
 

@@ -26,6 +26,8 @@ import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } 
 
 /** A smaller page costs no less. */
 const FEW_ROWS = 8;
+/** About what a buffered write and its lock occupy in addition to the key and the value. */
+const WRITE_BYTES = 500;
 /** Conflicts with other writers of the key. If the key exists, an insert must not wait for foreign keys that refer to it. */
 const INSERT_STRENGTH = "no-key-update";
 
@@ -49,6 +51,8 @@ interface StatementContext {
   readonly pause: (() => Promise<void>) | undefined;
   readonly lockedEntriesMax: number;
   readonly plainRows: number;
+  /** Charges memory until the transaction ends. Fails with 53200. */
+  readonly hold: (bytes: number) => void;
   readonly batchSizes: BatchSizes;
 }
 
@@ -96,6 +100,8 @@ export class SqlStatement implements StatementWrites {
   readonly #changes = new Map<string, Change>();
   /** What has been given to this statement: it fails before it fills the memory of the node. */
   #bytes = 0;
+  /** The part of `#bytes` that earlier calls of `finish` have charged. */
+  #heldBytes = 0;
 
   constructor(context: StatementContext) {
     this.#context = context;
@@ -350,6 +356,8 @@ export class SqlStatement implements StatementWrites {
   finish(): Soon<Uint8Array | undefined> {
     const changes = [...this.#changes.values()];
     this.#changes.clear();
+    if (changes.length > 0) this.#context.hold(this.#bytes - this.#heldBytes + changes.length * WRITE_BYTES);
+    this.#heldBytes = this.#bytes;
     if (changes.some(({ locks }) => locks)) return this.#write(changes);
     this.#context.apply(changes);
     return undefined;

@@ -28,6 +28,7 @@ import type {
   TransactionService,
   TransactionStep,
 } from "../../txn/transaction-service.ts";
+import type { Budget } from "../budget/budget.ts";
 import type { Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import { type BatchSizes, defaultBatchSizes } from "./batch-sizes.ts";
@@ -48,6 +49,8 @@ export interface SqlTransactionOptions {
   readonly tabletStarts?: TabletStarts | undefined;
   /** Absent: its session has no other transactions with locks. */
   readonly waits?: SessionWaits | undefined;
+  /** Is charged for buffered writes until the transaction ends. */
+  readonly budget?: Budget | undefined;
   /** K4. For tests. */
   readonly lockedEntriesMax?: number;
   /** K5. For tests. */
@@ -86,7 +89,9 @@ export class SqlTransaction {
   #carrier: Promise<void> | undefined;
   #lost: Error | undefined;
   /** What had been written at each savepoint; a savepoint's number is its place, from 1. */
-  readonly #savepoints: Size[] = [];
+  readonly #savepoints: { readonly size: Size; readonly heldBytes: number }[] = [];
+  readonly #budget: Budget | undefined;
+  #heldBytes = 0;
   #size: Size = { bytes: 0, rows: 0 };
   readonly #sizeMax: Size;
   /** READ COMMITTED, so a statement may read beside the transaction, as long as that has written nothing (K3). */
@@ -107,6 +112,7 @@ export class SqlTransaction {
     // SERIALIZABLE has to remember what it has read.
     this.#tabletStarts = level === "serializable" ? undefined : options.tabletStarts;
     this.#waits = options.waits;
+    this.#budget = options.budget;
     this.#pause = pause;
     this.#level = level;
     this.#service = service;
@@ -154,6 +160,7 @@ export class SqlTransaction {
       readNow: (read, written) => this.#readNow(read, written),
       ahead: (range, program, snapshot) => this.#ahead(range, program, snapshot),
       apply: (writes) => this.#apply(writes),
+      hold: (bytes) => this.#holdOnly(this.#heldBytes + bytes),
       sizeMax: this.#sizeMax,
       keyBytesMax: this.#service.limits.keyBytesMax,
       isLatest,
@@ -167,7 +174,7 @@ export class SqlTransaction {
 
   /** The number of the savepoint. Higher numbers are later ones. */
   async savepoint(): Promise<number> {
-    const number = this.#savepoints.push(this.#size);
+    const number = this.#savepoints.push({ size: this.#size, heldBytes: this.#heldBytes });
     await this.#run({ type: "savepoint", number });
     return number;
   }
@@ -182,7 +189,9 @@ export class SqlTransaction {
     this.#writes = []; // they came after the savepoint, which took the earlier ones along
     await this.#carrier;
     this.#lost = undefined;
-    this.#size = this.#savepoints[number - 1] ?? this.#size;
+    const savepoint = this.#savepoints[number - 1];
+    this.#size = savepoint?.size ?? this.#size;
+    this.#holdOnly(Math.min(savepoint?.heldBytes ?? 0, this.#heldBytes));
     await this.#run({ type: "roll-back-to", number });
   }
 
@@ -193,6 +202,7 @@ export class SqlTransaction {
     const writes = this.#takeWrites();
     const plain = this.#begun === undefined && writes.length === 0 ? undefined : this.#plain;
     this.#isOver = true;
+    this.#holdOnly(0);
     if (plain === undefined) return;
     this.#isInDoubt = true;
     const outcome = await plain.commit(writes).catch(throwAsSql);
@@ -203,6 +213,7 @@ export class SqlTransaction {
   /** Never fails, and does not wait. */
   rollBack(): void {
     this.#isOver = true;
+    this.#holdOnly(0);
     this.#begun?.giveUp();
     this.#readers?.giveUp();
   }
@@ -212,6 +223,13 @@ export class SqlTransaction {
     if (this.#begun?.cancel === undefined) this.#begun?.giveUp();
     else this.#begun.cancel();
     this.#readers?.giveUp();
+  }
+
+  /** Sets the memory that is charged for this transaction. */
+  #holdOnly(bytes: number): void {
+    if (bytes > this.#heldBytes) this.#budget?.hold(bytes - this.#heldBytes);
+    else this.#budget?.release(this.#heldBytes - bytes);
+    this.#heldBytes = bytes;
   }
 
   /** Those who read ahead would not see the writes of this transaction. */
