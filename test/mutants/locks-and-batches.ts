@@ -217,7 +217,13 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "txn M9",
     test: isolation,
-    edits: [{ file: "src/txn/gateway/statement-run.ts", find: "...this.#state.restoreLocks(early), ", replace: "" }],
+    edits: [
+      {
+        file: "src/txn/gateway/statement-run.ts",
+        find: "...this.#state.restoreLocks(early), ...this.#lockRound",
+        replace: "...this.#lockRound",
+      },
+    ],
     why: "transactions that lock in the same order deadlock",
   },
   {
