@@ -6,8 +6,6 @@ import { EventLoopTurn } from "./event-loop-turn.ts";
 /** The longest delay that `setTimeout` can handle, about 24.8 days. A longer one would end at once. */
 const TIMEOUT_MS_MAX = 0x7fff_ffff;
 
-const resolved = Promise.resolve();
-
 export interface NodeClockOptions {
   readonly turn?: EventLoopTurn;
   /** Whether a timer keeps the process alive. Default false: a node is kept alive by its listeners and connections. */
@@ -18,6 +16,7 @@ export class NodeClock implements Clock {
   readonly sliceUnits: number = SLICE_UNITS;
   readonly #turn: EventLoopTurn;
   readonly #keepsAlive: boolean;
+  readonly #afterMicrotasks: (() => void)[] = [];
 
   constructor({ turn = new EventLoopTurn(), keepsAlive = false }: NodeClockOptions = {}) {
     this.#turn = turn;
@@ -40,9 +39,14 @@ export class NodeClock implements Clock {
     this.#turn.after(callback);
   }
 
-  /** Node.js runs a tick that a microtask has queued only after all other microtasks. */
+  /** Node.js runs a tick that a microtask has queued only after all other microtasks. All callbacks share one tick. */
   afterMicrotasks(callback: () => void): void {
-    void resolved.then(() => process.nextTick(callback));
+    if (this.#afterMicrotasks.push(callback) > 1) return;
+    queueMicrotask(() =>
+      process.nextTick(() => {
+        for (const waiting of this.#afterMicrotasks.splice(0)) waiting();
+      }),
+    );
   }
 
   during<T>(cause: string, work: () => T): T {

@@ -223,9 +223,14 @@ function beforeTransaction({ cluster }: SagaRig, meanwhile: () => Promise<void>)
     withValues: (...given) => {
       const db = cluster?.db.withValues(...given);
       if (db === undefined) throw new Error("the rig has no cluster");
-      const transaction = db.transaction.bind(db);
-      db.transaction = (...work) => (waited ??= meanwhile()).then(() => transaction(...work));
-      return db;
+      // A proxy, so that the transactions which the database begins for its own reads do not count.
+      return new Proxy(db, {
+        get: (target, name) => {
+          const member = (Reflect.get(target, name) as (...work: readonly unknown[]) => unknown).bind(target);
+          if (name !== "transaction") return member;
+          return (...work: readonly unknown[]) => (waited ??= meanwhile()).then(() => member(...work));
+        },
+      });
     },
   });
 }

@@ -83,8 +83,12 @@ export class Presence {
   }
 
   /** O1 */
+  get isTrusted(): boolean {
+    return this.#ports.clock.monotonicMs() < this.#trustedUntilMs && !this.#isOver;
+  }
+
   async mayBegin(): Promise<void> {
-    while (this.#ports.clock.monotonicMs() >= this.#trustedUntilMs || this.#isOver) await this.#trusted.promise;
+    while (!this.isTrusted) await this.#trusted.promise;
   }
 
   /** O3. Undefined: it does not rest. */

@@ -250,7 +250,7 @@ export class Worker implements RunHost {
   }
 
   async mayBegin(run: string): Promise<void> {
-    await this.#presence.mayBegin();
+    if (!this.#presence.isTrusted) await this.#presence.mayBegin();
     if (this.#isDraining) await new Promise<never>(() => undefined); // O7
     const hold = this.#recovery.holdOf(run);
     if (hold !== undefined) await hold.then(() => this.mayBegin(run));
