@@ -1,0 +1,236 @@
+/**
+ * Every public function that takes options rejects an unknown one. The list of functions comes from the package's types,
+ * so a new function fails here until it has a probe. Needs `npm run build` first.
+ */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import * as althing from "../../src/althing.ts";
+import * as client from "../../src/client.ts";
+import * as fs from "../../src/fs.ts";
+import * as mapreduce from "../../src/mapreduce.ts";
+import * as paxos from "../../src/paxos.ts";
+import * as raft from "../../src/raft.ts";
+import * as ring from "../../src/ring.ts";
+import * as saga from "../../src/saga.ts";
+import * as participant from "../../src/saga-participant.ts";
+import * as sagaTesting from "../../src/saga-testing.ts";
+import * as sim from "../../src/sim.ts";
+import { functionsWithOptions } from "./lib/public-functions.ts";
+
+const unknown = { noSuchOption: 1 };
+const bytes = new Uint8Array(1);
+const nothing = (): undefined => undefined;
+
+const directory = mkdtempSync(join(tmpdir(), "althing-options-"));
+const node = await althing.start({ memory: true });
+const machine = {
+  results: { encode: () => bytes, decode: nothing },
+  apply: nothing,
+  query: nothing,
+  snapshot: () => ({ async *chunks() {}, close: nothing }),
+  restore: () => Promise.resolve(),
+};
+const member = { id: 1, dir: directory, peers: [{ id: 1, address: "127.0.0.1:0" }], machine };
+const replica = await raft.replicate(member);
+const waiting = saga.saga("waiting", (ctx) => ctx.signal("never"));
+const engine = await saga.openEngine(node, { sagas: [waiting] });
+const run = await engine.start(waiting, null);
+
+afterAll(async () => {
+  await engine.close();
+  await replica.close();
+  await node.close();
+  rmSync(directory, { recursive: true });
+});
+
+type Probes = Readonly<Record<string, () => unknown>>;
+
+/** Calls a function, method or constructor of `target` past its types, and reads the first item of an iterator. */
+async function call(target: object, name: string, args: readonly unknown[]): Promise<unknown> {
+  const member = Reflect.get(target, name) as new (...given: unknown[]) => unknown;
+  const result: unknown = /^[A-Z]/.test(name) ? new member(...args) : await Reflect.apply(member, target, args);
+  if (typeof result === "object" && result !== null && Symbol.asyncIterator in result)
+    for await (const item of result as AsyncIterable<unknown>) return item;
+  return result;
+}
+
+/** One probe for each name in `calls`: the names, separated by spaces, and their arguments. */
+function probesOf(
+  prefix: string,
+  calls: Readonly<Record<string, readonly unknown[]>>,
+  using: object | ((probe: (target: object) => Promise<unknown>) => Promise<unknown>),
+): Probes {
+  return Object.fromEntries(
+    Object.entries(calls).flatMap(([names, args]) =>
+      names.split(" ").map((name) => {
+        const probe = (target: object): Promise<unknown> => call(target, name, args);
+        return [prefix + name, () => (typeof using === "function" ? using(probe) : probe(using))];
+      }),
+    ),
+  );
+}
+
+/** A wrong call inside a saga parks its run; the probe throws the reason. */
+async function inSaga(probe: (ctx: saga.SagaContext) => Promise<unknown>): Promise<void> {
+  const end = await sagaTesting.rehearse(saga.saga("probe", probe), null);
+  if (end.status !== "completed") throw new Error(JSON.stringify(end));
+}
+
+async function inSimulation(probe: (client: object) => Promise<unknown>): Promise<void> {
+  const plan = { ...sim.replicatedGroup({ nodes: 1, machine: () => machine }), durationMs: 100, clients: 1 };
+  const client = async (target: object): Promise<void> => void (await probe(target));
+  await sim.simulate(() => ({ ...plan, faults: "none", client }), { seed: 1, shrink: false });
+}
+
+const nodes = [{ id: "a" }];
+const placement = new ring.Ring({ nodes });
+const placements = ["Anchor", "Jump", "Ketama", "Maglev", "MultiProbe", "Rendezvous", "Ring", "SlotTable"] as const;
+const getN = { getN: ["key", 1, unknown] };
+const scan = { scan: [unknown] };
+const { coordination } = node;
+const request = [{}, unknown];
+const forward = {
+  step: ["a", nothing, unknown],
+  map: [[], nothing, unknown],
+  http: ["a", "https://a.example", unknown],
+};
+
+const probes: Probes = {
+  ...probesOf("althing ", { start: [{ memory: true, ...unknown }] }, althing),
+  ...probesOf("althing/client ", { connect: [node.address, unknown] }, client),
+  ...probesOf("althing/fs ", { connect: [node.address, unknown] }, fs),
+  ...probesOf("althing/raft ", { replicate: [{ ...member, ...unknown }] }, raft),
+  ...probesOf("althing/paxos ", { replicate: [{ ...member, ...unknown }] }, paxos),
+  ...probesOf("althing/mapreduce ", { "csv byteCsv run": ["file", unknown], job: [unknown] }, mapreduce),
+
+  ...probesOf("Sql.", { transaction: [nothing, unknown] }, { ...node.sql }),
+  ...probesOf("Database.", { "snapshot transaction": [nothing, unknown] }, node.db),
+  ...probesOf("Reader.", scan, node.db),
+  ...probesOf("DatabaseTransaction.", { "get getMany": [["a"], unknown], "scan scanAll": [unknown] }, (probe) =>
+    node.db.transaction(probe),
+  ),
+  ...probesOf(
+    "Files.",
+    {
+      "buckets health": [unknown],
+      "blockLocations bytes createBucket emptyTrash exists folderQuotas json list quota remove": ["a/b", unknown],
+      "removeBucket restore snapshots stat stream text trash trashDays usage": ["a/b", unknown],
+      "append copy removeSnapshot rename snapshot write": ["a/b", "a/c", unknown],
+      "setTrashDays splits": ["a/b", 1, unknown],
+      setQuota: ["a/b", {}, unknown],
+    },
+    node.files,
+  ),
+  ...probesOf("CoordinationServices.kv.", { "compact deleteRange put range txn": request }, coordination.kv),
+  ...probesOf("CoordinationServices.locks.", { "lock unlock": request }, coordination.locks),
+  ...probesOf("CoordinationServices.cluster.", { "add list promote remove update": request }, coordination.cluster),
+  ...probesOf(
+    "CoordinationServices.leases.",
+    { "grant keepAlive revoke timeToLive": request, list: [unknown] },
+    coordination.leases,
+  ),
+  ...probesOf(
+    "CoordinationServices.elections.",
+    { "campaign leader observe proclaim resign": request },
+    coordination.elections,
+  ),
+  ...probesOf(
+    "CoordinationServices.maintenance.",
+    { "alarm hashKv moveLeader": request, "hash snapshot": [unknown] },
+    coordination.maintenance,
+  ),
+
+  ...probesOf(
+    "GroupHandle.",
+    {
+      "callLeader changeMembers propose read transferLeader": [bytes, unknown],
+      "call submit whenReadable": [1, nothing, unknown],
+    },
+    replica.group,
+  ),
+  ...probesOf("ReplicatedNode.", { "addLearner addMember": [unknown], removeMember: [2, unknown] }, replica),
+
+  ...probesOf(
+    "althing/ring ",
+    {
+      [placements.join(" ")]: [{ nodes, ...unknown }],
+      "BoundedLoads analyze": [placement, unknown],
+      assignBounded: [placement, [], unknown],
+    },
+    ring,
+  ),
+  ...Object.fromEntries(
+    placements.flatMap((name) =>
+      Object.entries(
+        probesOf(`${name}.`, getN, new ring[name]({ nodes, ...(name === "SlotTable" && { replicas: 1 }) })),
+      ),
+    ),
+  ),
+  ...probesOf("BoundedLoads.", getN, new ring.BoundedLoads(placement)),
+  ...probesOf("Placement.", getN, ring.restorePlacement(placement.snapshot())),
+
+  ...probesOf("althing/saga ", { openEngine: [node, { sagas: [], ...unknown }], saga: ["a", unknown, nothing] }, saga),
+  ...probesOf("althing/saga/testing ", { rehearse: [waiting, null, unknown] }, sagaTesting),
+  ...probesOf(
+    "althing/saga/participant ",
+    { participant: [unknown, {}], "mysqlBarrier pgBarrier": [{}, unknown] },
+    participant,
+  ),
+  ...probesOf("SagaEngine.", { start: [waiting, null, unknown], list: [unknown], fork: [run.id, unknown] }, engine),
+  ...probesOf("Run.", { "approve reject": ["a", unknown], signal: ["a", null, unknown] }, run),
+  ...probesOf("CommonContext.", { "approve signal": ["a", unknown] }, inSaga),
+  ...probesOf(
+    "SagaContext.",
+    {
+      ...forward,
+      pivot: ["a", nothing, unknown],
+      lock: ["a", unknown],
+      child: ["a", waiting, null, unknown],
+      tx: ["a", nothing, unknown],
+    },
+    inSaga,
+  ),
+  ...probesOf("ForwardContext.", forward, (probe) => inSaga(async (ctx) => probe(await ctx.pivot("pivot", nothing)))),
+
+  ...probesOf(
+    "althing/sim ",
+    {
+      "SteeredRun TxnWorkload lockModel replicatedGroup": [unknown, {}],
+      "checkListAppend checkRwRegister killAtEveryWrite sequenceDiagram simulate": [[], unknown],
+      "checkLinearizability executeListAppend executeRwRegister": [sim.registerModel, [], unknown],
+    },
+    sim,
+  ),
+  "althing/sim simulationTests()": () => call({ test: sim.simulationTests(nothing) }, "test", ["a", nothing, unknown]),
+  ...probesOf("SimClient.", { call: [1, nothing, unknown] }, inSimulation),
+};
+
+/** Parameters that look like options and are not a user's choice. */
+const exempt: Readonly<Record<string, string>> = {
+  "althing AlthingError": "the cause and details of an error, as in the constructor of Error",
+  "althing EtcdError": "the cause of an error",
+  "althing SqlError": "the fields of an error",
+  "SqlError.with": "the fields of an error",
+  "Format.open": "the engine calls it",
+  "Slice.eachWord": "the parameter is a function",
+  "althing/saga SagaEngine": "its constructor takes internal ports; users call openEngine",
+};
+
+test("each public function with options has a probe", () => {
+  expect([...Object.keys(probes), ...Object.keys(exempt)].sort()).toEqual(functionsWithOptions());
+});
+
+test.each(Object.entries(probes))("%s rejects an unknown option", async (_, probe) => {
+  await expect(async () => await probe()).rejects.toThrow(/no option .{0,2}noSuchOption/);
+});
+
+test("a scenario, an inline run and a savepoint reject unknown options", async () => {
+  const plan = { ...sim.replicatedGroup({ machine: () => machine }), durationMs: 1, ...unknown };
+  await expect(sim.simulate(() => plan, { seed: 1 })).rejects.toThrow("no option noSuchOption");
+  const job = mapreduce.job({ input: mapreduce.lines(), map: nothing });
+  await expect(mapreduce.run(job, { inline: true, ...unknown })).rejects.toThrow("no option noSuchOption");
+  const inner = node.sql.transaction((sql) => sql.transaction(() => Promise.resolve(), { readOnly: true }));
+  await expect(inner).rejects.toThrow("has no option readOnly");
+});
