@@ -184,7 +184,7 @@ whenInstalled(postgresFolder !== undefined, "random queries (PostgreSQL, Debian:
     const { url } = await sharedPostgres();
     await using owner = await TextClient.open({ connectionString: url });
     const database = `corpus_${files.indexOf(name)}`;
-    await owner.query(`create database ${database} template template0`);
+    await owner.query(`create database ${database} template template0 lc_ctype 'C.UTF-8'`);
     await using client = await TextClient.open({ connectionString: new URL(database, url).href });
     await client.query("set timezone = 'UTC'");
     await play(client, name);

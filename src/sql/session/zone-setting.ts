@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, src/backend/commands/variable.c, check_timezone().
  */
 import type { TimeZones } from "../../ports/time-zones.ts";
+import { SqlError } from "../sql-error.ts";
 import { parseIntervalAs } from "../values/interval-typmod.ts";
 import { findZone, zoneNameOfOffset } from "../values/time-zone.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
@@ -22,5 +23,6 @@ export function zoneSetting(value: string, zones: TimeZones): string | undefined
     return findZone(zones, zoneNameOfOffset(Math.trunc(Number(value) * 3_600)))?.name;
   }
   const zone = findZone(zones, value);
-  return zone !== undefined && zone.at(0).eastSeconds % 60 === 0 ? zone.name : undefined;
+  if (zone === undefined || zone.at(0).eastSeconds % 60 === 0) return zone?.name;
+  throw new SqlError("22023", `time zone "${zone.name}" appears to use leap seconds`);
 }
