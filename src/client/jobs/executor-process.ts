@@ -61,6 +61,7 @@ export class ExecutorProcess {
         `--max-old-space-size=${heapMb}`,
         `--min-semi-space-size=${YOUNG_MB}`,
         "--disable-warning=ExperimentalWarning",
+        "--disable-warning=MODULE_TYPELESS_PACKAGE_JSON", // it would name a package.json that `unpackProgram` wrote
       ],
       serialization: "advanced",
       stdio: ["ignore", "pipe", "pipe", "ipc"],

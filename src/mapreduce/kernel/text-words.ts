@@ -34,7 +34,7 @@ const KEY_BYTES_MAX: number = 8 * 1024 * 1024;
 const AHEAD = 4;
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** Who gets the sums. */
 export interface SumOwner {
