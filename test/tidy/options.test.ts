@@ -192,7 +192,9 @@ const probes: Probes = {
     },
     inSaga,
   ),
-  ...probesOf("ForwardContext.", forward, (probe) => inSaga(async (ctx) => probe(await ctx.pivot("pivot", nothing)))),
+  ...probesOf("ForwardContext.", { ...forward, tx: ["a", nothing, unknown] }, (probe) =>
+    inSaga(async (ctx) => probe(await ctx.pivot("pivot", nothing))),
+  ),
 
   ...probesOf(
     "althing/sim ",
