@@ -69,7 +69,7 @@ describe("check()", () => {
 
   it("runs nothing beside a step that wants to be alone", async () => {
     const mark = (name: string): string =>
-      `touch ${folder}/${name}.runs; sleep 0.1; ls ${folder}/*.runs >> ${folder}/${name}.saw; rm ${folder}/${name}.runs`;
+      `: > ${folder}/${name}.runs; sleep 0.1; ls ${folder}/*.runs >> ${folder}/${name}.saw; rm ${folder}/${name}.runs`;
     const steps = ["a", "b", "c", "d"].map((name) => step(mark(name), { name, isAlone: name === "b" }));
     expect(await check(steps)).toEqual({ passed: 0, failed: 0 });
     expect(readFileSync(join(folder, "b.saw"), "utf8")).toBe(`${folder}/b.runs\n`);

@@ -10,7 +10,7 @@
  * step that fails in another way counts as one.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Project, type Tier, testFiles } from "../test/tiers.ts";
 import { changedFiles, closestTests } from "./lib/changes.ts";
@@ -38,7 +38,12 @@ function vitest(reports: string, name: string, args: readonly string[]): Step {
 }
 
 function tests(reports: string, tier: Tier, project: Project): Step {
-  const step = { ...vitest(reports, project, ["--project", project]), fileCount: testFiles(project, tier).length };
+  // The quick tier's unit tests outlast the other lane, and vitest would leave one of two cores idle.
+  const workers = tier === "quick" && project === "unit" ? [`--maxWorkers=${availableParallelism()}`] : [];
+  const step = {
+    ...vitest(reports, project, ["--project", project, ...workers]),
+    fileCount: testFiles(project, tier).length,
+  };
   const env = { ALTHING_TIER: tier };
   if (project !== "e2e") return { ...step, env, after: project === "tidy" ? ["build"] : [] };
   // Real nodes take a peer that gets no CPU time for a dead one, and report that to their clients.

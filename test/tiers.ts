@@ -35,12 +35,16 @@ const quick: readonly string[] = [
 /** Other tests of the full tier: each takes more than about four seconds of CPU time, or starts a system program. */
 const slow: readonly string[] = [
   "lab/lab.test.ts",
-  "src/cli/backup/{etcd-file,saved-files}.test.ts",
+  "src/cli/backup/{etcd-file,restored-keyspace,saved-files}.test.ts",
   "src/cli/simulation/kv-scenario.test.ts",
+  "src/client/jobs/{cluster-jobs,run-job}.test.ts",
   "src/embedded/node-thread.test.ts",
   "src/fs/objects/object-faults.test.ts",
-  "src/protocols/api/response-limits.test.ts",
+  "src/host/lmdb/{lmdb-exit,lmdb-full}.test.ts",
+  "src/protocols/api/{response-limits,transactions}.test.ts",
   "src/protocols/http2/{floods,interop}.test.ts",
+  "src/protocols/protocol-server.test.ts",
+  "src/protocols/s3/permission-matrix.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/sql/budget/{budget,every-function}.test.ts",
   "src/sql/change/batch-boundaries.test.ts",
@@ -60,6 +64,9 @@ const slow: readonly string[] = [
  */
 const long: readonly string[] = ["test/e2e/{rig-*,paxos-*,engine-churn,kubernetes,unread-answers}.test.ts"];
 
+/** Names with which a test file registers tests only where a system package is installed. */
+const needs = /\b(?:whenInstalled|describeWithNeeds|journalKinds|postgresFolder|hasEtcd)\b/;
+
 export const tierPatterns: readonly string[] = [...quick, ...slow, ...long];
 
 /** Every test file, as a path from the repository's root. */
@@ -78,8 +85,7 @@ export function projectOf(path: string): Project {
 export function tierOf(path: string): Tier {
   const project = projectOf(path);
   const isCandidate = project === "sim" || project === "e2e" ? matches(path, quick) : !matches(path, slow);
-  const hasNeeds = (): boolean =>
-    /\b(?:whenInstalled|describeWithNeeds)\(/.test(readFileSync(join(root, path), "utf8"));
+  const hasNeeds = (): boolean => needs.test(readFileSync(join(root, path), "utf8"));
   return isCandidate && !hasNeeds() ? "quick" : "full";
 }
 

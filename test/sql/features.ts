@@ -304,6 +304,7 @@ export interface TestedFeature {
 }
 
 const clients = "test/e2e/sql-clients.test.ts";
+const psql = "test/e2e/sql-psql.test.ts";
 const connection = "src/protocols/pg/pg-connection.test.ts";
 
 export const testedFeatures: readonly TestedFeature[] = [
@@ -318,12 +319,12 @@ export const testedFeatures: readonly TestedFeature[] = [
   { name: "Knex", file: clients, title: "Knex: migrations, forth and back" },
   {
     name: "COPY in and out, as text and CSV",
-    file: clients,
+    file: psql,
     title: "psql: COPY in and out, and an error with its position",
   },
   {
     name: "CREATE DATABASE, pg_catalog and information_schema, `\\d`, pg_dump",
-    file: clients,
+    file: psql,
     title: "psql describes a database, and what pg_dump writes of it makes the same one again",
   },
   {
