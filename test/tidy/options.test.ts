@@ -47,6 +47,9 @@ afterAll(async () => {
 
 type Probes = Readonly<Record<string, () => unknown>>;
 
+/** Runs a probe on a value that exists only inside a callback, such as a transaction. */
+type Scope = (probe: (target: object) => Promise<unknown>) => Promise<unknown>;
+
 /** Calls a function, method or constructor of `target` past its types, and reads the first item of an iterator. */
 async function call(target: object, name: string, args: readonly unknown[]): Promise<unknown> {
   const member = Reflect.get(target, name) as new (...given: unknown[]) => unknown;
@@ -57,16 +60,12 @@ async function call(target: object, name: string, args: readonly unknown[]): Pro
 }
 
 /** One probe for each name in `calls`: the names, separated by spaces, and their arguments. */
-function probesOf(
-  prefix: string,
-  calls: Readonly<Record<string, readonly unknown[]>>,
-  using: object | ((probe: (target: object) => Promise<unknown>) => Promise<unknown>),
-): Probes {
+function probesOf(prefix: string, calls: Readonly<Record<string, readonly unknown[]>>, using: object | Scope): Probes {
   return Object.fromEntries(
     Object.entries(calls).flatMap(([names, args]) =>
       names.split(" ").map((name) => {
         const probe = (target: object): Promise<unknown> => call(target, name, args);
-        return [prefix + name, () => (typeof using === "function" ? using(probe) : probe(using))];
+        return [prefix + name, () => (typeof using === "function" ? (using as Scope)(probe) : probe(using))];
       }),
     ),
   );
@@ -162,11 +161,11 @@ const probes: Probes = {
     ring,
   ),
   ...Object.fromEntries(
-    placements.flatMap((name) =>
-      Object.entries(
-        probesOf(`${name}.`, getN, new ring[name]({ nodes, ...(name === "SlotTable" && { replicas: 1 }) })),
-      ),
-    ),
+    placements.flatMap((name) => {
+      const options = { nodes, ...(name === "SlotTable" && { replicas: 1 }) };
+      const scope: Scope = async (probe) => probe((await call(ring, name, [options])) as object);
+      return Object.entries(probesOf(`${name}.`, getN, scope));
+    }),
   ),
   ...probesOf("BoundedLoads.", getN, new ring.BoundedLoads(placement)),
   ...probesOf("Placement.", getN, ring.restorePlacement(placement.snapshot())),
