@@ -430,13 +430,20 @@ async function firstThatAnswers(hosts: readonly string[]): Promise<string> {
 /** The rows of a job that has ended, and of one that runs. To run one would take longer than all other tests here. */
 async function putJob({ db }: Client): Promise<void> {
   const createdMs = Date.now() - 5_000;
+  const stage = { name: "count", inputs: [], hasReduce: true, isSorted: false };
   const header = {
     id: "job1",
     name: `count ${HTML}`,
     createdMs,
-    stages: [{ name: "count" }],
-    output: { path: "a/b" },
+    stages: [{ ...stage, suffix: "", outputs: {}, badRecordsMax: 0, sideFiles: {} }],
+    inputs: [],
+    output: { type: "cluster", path: "a/b" },
     rows: null,
+    staging: "a/.althing-job-job1",
+    programHash: "",
+    params: {},
+    partitions: null,
+    ...{ memoryMb: 512, attemptsMax: 4, silenceMs: 120_000, priority: 1, compress: false },
   };
   const state = {
     status: "done",
@@ -451,16 +458,16 @@ async function putJob({ db }: Client): Promise<void> {
     tx.put(key("state", "job1"), pack(state));
     tx.put(key("ended", state.endedMs, "job1"), "");
     tx.put(key("line", "job1", "worker", 1), pack([[createdMs, `line ${HTML}`]]));
-    tx.put(key("job", "job2"), pack({ ...header, id: "job2", name: "sort" }));
+    tx.put(key("job", "job2"), pack({ ...header, id: "job2", name: "sort", staging: "a/.althing-job-job2" }));
     tx.put(key("state", "job2"), pack({ ...state, status: "running", endedMs: null }));
     const [map, reduce] = [1, 0].map((done) => ({ done, total: 4, fraction: done / 2 }));
     const sizes = { inputBytes: 9, bytes: 4, records: 2, executors: 3, wanted: 3 };
     tx.put(key("summary", "job2"), pack({ stage: 0, map, reduce, ...sizes }));
     for (const [i, fraction] of [0.8, 0.9, 0.1].entries()) {
-      tx.put(key("order", "job2", `worker-${i}`), pack({ task: `map-${i}`, attempt: "a" }));
+      tx.put(key("order", "job2", `worker-${i}`), pack({ task: `map-${i}`, attempt: "a", revision: 1 }));
       tx.put(
         key("progress", "job2", `worker-${i}`),
-        pack([0, { type: "progress", attempt: "a", fraction, records: 1 }]),
+        pack([0, { type: "progress", attempt: "a", fraction, records: 1, bytes: 1 }]),
       );
     }
   });
