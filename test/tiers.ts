@@ -27,34 +27,40 @@ const directories: Readonly<Record<Project, RegExp>> = {
 
 /** The simulations and end-to-end tests of the quick tier. */
 const quick: readonly string[] = [
-  "examples/**",
+  "examples/*/*.test.ts",
+  "examples/{programs,transactions}.test.ts",
   "test/e2e/{etcd3-client,installed-package,sql-clients}.test.ts",
   "test/sim/{determinism,group-raft,wal}.test.ts",
 ];
 
-/** Other tests of the full tier: each takes more than about four seconds of CPU time, or starts a system program. */
+/** Other tests of the full tier: each takes more than about three seconds, or starts a system program. */
 const slow: readonly string[] = [
   "lab/lab.test.ts",
   "src/cli/backup/{etcd-file,restored-keyspace,saved-files}.test.ts",
+  "src/cli/http/api-client.test.ts",
   "src/cli/simulation/kv-scenario.test.ts",
-  "src/client/jobs/{cluster-jobs,run-job}.test.ts",
+  "src/client/jobs/{cluster-jobs,job-journal,run-job}.test.ts",
+  "src/coordination/bolt/bolt-file.test.ts",
   "src/embedded/node-thread.test.ts",
   "src/fs/objects/object-faults.test.ts",
-  "src/host/lmdb/{lmdb-exit,lmdb-full}.test.ts",
+  "src/host/lmdb/{lmdb-engine,lmdb-exit,lmdb-full}.test.ts",
+  "src/host/network/slow-link.test.ts",
+  "src/host/statement-parser.test.ts",
   "src/protocols/api/{response-limits,transactions}.test.ts",
-  "src/protocols/http2/{floods,interop}.test.ts",
+  "src/protocols/http2/{conformance,floods,interop}.test.ts",
   "src/protocols/protocol-server.test.ts",
-  "src/protocols/s3/permission-matrix.test.ts",
+  "src/protocols/s3/{enforcement,permission-matrix}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/sql/budget/{budget,every-function}.test.ts",
   "src/sql/change/batch-boundaries.test.ts",
   "src/sql/query/differential.test.ts",
   "src/sql/query/run/spilling.test.ts",
-  "src/sql/session/change-beside-writers.test.ts",
+  "src/sql/session/{change-beside-writers,complex-statements}.test.ts",
+  "src/storage/blobs/{blob-crash,compactor}.test.ts",
   "src/storage/wal/wal-corruption.test.ts",
   "src/txn/tablet/tablet-machine.test.ts",
-  "test/conformance/{core-fuzz,core-scenarios,paxos-fuzz,paxos-storm}.test.ts",
-  "test/tidy/{layers,lint-fires}.test.ts",
+  "test/conformance/{core-fuzz,core-scenarios,paxos-fuzz,paxos-quorums,paxos-storm}.test.ts",
+  "test/tidy/{layers,lint-fires,package}.test.ts",
 ];
 
 /**
