@@ -188,7 +188,7 @@ export class WorkBoard {
     await this.#db.transaction((tx) => tx.delete(row));
   }
 
-  /** Ends a job as failed, whoever its master is and whatever its rows contain. Does nothing if it has ended. */
+  /** Ends a job as failed, regardless of its master and of the contents of its rows. Does nothing if it has ended. */
   async abort(job: string, reason: string, endedMs: number): Promise<void> {
     await this.#db.transaction(async (tx) => {
       if ((await tx.get(key("open", job))) === undefined) return;

@@ -16,7 +16,7 @@ export function historyOf(claimed: ClaimedRun): { readonly entries: readonly Ent
   }
 }
 
-/** In the order in which they were sent. A cancelled run goes on, also if it was paused before. */
+/** In the order in which they were sent. A cancelled run resumes, even if it was paused. */
 export function deliverAll(run: LiveRun, messages: readonly InboxMessage[]): void {
   const cancelled = messages.findLastIndex(({ type }) => type === "cancel");
   for (const [index, message] of messages.entries()) {

@@ -218,7 +218,7 @@ export class LiveRun implements ProgramHost {
       controller.abort(
         new AlthingError(
           "SESSION_EXPIRED",
-          "Cannot go on with the attempt: its run is parked, or another process owns it",
+          "Cannot continue the attempt: its run is parked, or another process owns it",
         ),
       );
     }
@@ -476,7 +476,7 @@ export class LiveRun implements ProgramHost {
       // Only now, so that waiting for the journal does not use up the step's attempts.
       running.timer = this.#host.clock.timer(work.timeoutMs, () => {
         const message = `no answer within ${work.timeoutMs} ms`;
-        controller.abort(new AlthingError("TIMEOUT", `Cannot go on with the attempt: ${message}`));
+        controller.abort(new AlthingError("TIMEOUT", `Cannot continue the attempt: ${message}`));
         end({ type: "threw", path, failure: { type: "transient", message } });
       });
       const attempt = {
