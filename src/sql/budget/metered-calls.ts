@@ -43,6 +43,7 @@ const linear = namesOf(
 );
 /** Series expansions take long also for short arguments. */
 const transcendental = namesOf("exp ln log log10 pow power ^ sqrt factorial");
+const integers = namesOf("int2 int4 int8");
 const isRegularExpression = ({ name, argumentTypes }: CallFacts): boolean =>
   /^(!?~\*?|regexp_\w+)$/.test(name) || (name === "substring" && argumentTypes[1]?.category === "S");
 
@@ -181,6 +182,7 @@ const meteredComparison =
 
 export function meteredCast(from: SqlType, to: SqlType, convert: ResolvedCast["convert"]): ResolvedCast["convert"] {
   if (!isVariableSize(from) && !isVariableSize(to)) return convert;
+  if (to.name === "numeric" && integers.has(from.name)) return convert; // at most 1,000 digits, with a type modifier
   const byteWork = isFlat(from) && isFlat(to) ? BYTE_WORK : FORMAT_WORK;
   return (environment, value, typmod, isExplicit) => {
     const { budget } = environment;
@@ -243,10 +245,20 @@ export function meteredAggregate(call: CallFacts, body: AggregateBody): Aggregat
   // count(x) does not read its argument
   if (call.name === "count" || !call.argumentTypes.some(isVariableSize)) return withFinish(call, body);
   const { add } = body;
-  if (call.name === "sum" || call.name === "avg") {
+  if (call.name === "sum") {
+    // As in `meteredArithmetic`: the state is the sum so far, and its size shows how long the addition took.
+    const addToSum: AggregateBody["add"] = (state, environment, value) => {
+      const sum = add(state, environment, value);
+      const digits = digitsOf(sum as Numeric); // its only type of variable size
+      if (digits > SHORT_BYTES) environment.budget.spend(digits * DIGIT_WORK);
+      return sum;
+    };
+    return withFinish(call, { ...body, add: addToSum });
+  }
+  if (call.name === "avg") {
     // A short value takes long too if the sum so far has a large scale, so the clock is read often.
     const addNumber: AggregateBody["add"] = (state, environment, value) => {
-      environment.budget.spend((5 + digitsOf(value as Numeric)) * DIGIT_WORK); // their only type of variable size
+      environment.budget.spend((5 + digitsOf(value as Numeric)) * DIGIT_WORK); // its only type of variable size
       return add(state, environment, value);
     };
     return withFinish(call, { ...body, add: addNumber });
