@@ -74,7 +74,7 @@ export async function benchFs(args: readonly string[]): Promise<void> {
   const generator = new S3Generator();
   const systems: S3System[] = [];
   try {
-    const own = await startAlthing(subfolder(folder, "althing"), options.profiles);
+    const own = await startAlthing(subfolder(folder, "althing"), { profiles: options.profiles });
     systems.push(own);
     const version = seaweedVersion();
     if (version === undefined) say("SeaweedFS is not measured: there is no `weed` on the path");

@@ -12,6 +12,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchFs } = await import("./fs.ts");
     await benchFs(args);
   },
+  compare: async (args) => {
+    const { benchCompare } = await import("./compare.ts");
+    await benchCompare(args);
+  },
   steadiness: async (args) => {
     const { benchSteadiness } = await import("./steadiness.ts");
     await benchSteadiness(args);

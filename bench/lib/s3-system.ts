@@ -32,11 +32,19 @@ export interface AlthingSystem extends S3System {
   terms(): ReadonlyMap<string, number>;
 }
 
-/** `profiles`: a folder for a CPU profile of each thread, written at the end. */
-export async function startAlthing(folder: string, profiles?: string): Promise<AlthingSystem> {
-  const spec = althingSpec({ preferBuilt: true });
+interface StartOptions {
+  /** A directory for a CPU profile of each thread, written at the end. */
+  readonly profiles?: string | undefined;
+  /** The root of a built checkout. Default: this one. */
+  readonly build?: string;
+  readonly nodes?: number;
+}
+
+export async function startAlthing(folder: string, options: StartOptions = {}): Promise<AlthingSystem> {
+  const { profiles, build, nodes = NODES } = options;
+  const spec = althingSpec({ preferBuilt: true, build });
   const cluster = await Cluster.start(profiles === undefined ? spec : profiled(spec, profiles), {
-    ports: await freePorts(2 * NODES),
+    ports: await freePorts(2 * nodes),
     folder,
   });
   const call = (path: string, body: object): Promise<unknown> =>

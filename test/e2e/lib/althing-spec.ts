@@ -12,18 +12,27 @@ import type { ClusterSpec, NodePlan } from "./cluster.ts";
 import type { NodeCommand } from "./node-process.ts";
 
 const root = join(dirname(fileURLToPath(import.meta.url)), "..", "..", "..");
-const built = join(root, "dist", "bundle", "main.js");
+
+/** The bundled command of a built checkout. */
+export const builtCommand = (checkout: string): string => join(checkout, "dist", "bundle", "main.js");
+
+const built = builtCommand(root);
 
 /** The program of the tests, or with `preferBuilt` the bundle if it exists. */
 function althingProgram(options: { readonly preferBuilt: boolean }): string {
   return options.preferBuilt && existsSync(built) ? built : CLI;
 }
 
-/** A spec that runs the program of the tests or the bundle. The flags are added for every node. */
+/** A spec that runs the program of the tests, the bundle, or that of another `build`. Every node gets the flags. */
 export function althingSpec(
-  options: { readonly preferBuilt?: boolean; readonly flags?: readonly string[] } = {},
+  options: {
+    readonly preferBuilt?: boolean;
+    readonly build?: string | undefined;
+    readonly flags?: readonly string[];
+  } = {},
 ): ClusterSpec {
-  const program = althingProgram({ preferBuilt: options.preferBuilt ?? false });
+  const { build, preferBuilt = false } = options;
+  const program = build === undefined ? althingProgram({ preferBuilt }) : builtCommand(build);
   return {
     name: "althing",
     command(self, all, peerAddress) {
