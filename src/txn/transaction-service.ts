@@ -157,7 +157,7 @@ export type Statement = ByteLimit &
     | {
         readonly type: "read";
         readonly keys: readonly Uint8Array[];
-        /** READ COMMITTED: the timestamp of an earlier read, because one statement of SQL makes several calls. Only in the process of the gateway. */
+        /** READ COMMITTED: the timestamp of an earlier read, because one statement of SQL makes several calls. */
         readonly at?: Timestamp;
         /** How many writes of its own transaction the read sees; default: all. A cursor does not see what came after it. Only in the process of the gateway. */
         readonly written?: number;
@@ -267,7 +267,7 @@ export type StatementResult =
   | {
       readonly type: "values";
       readonly values: readonly (Uint8Array | undefined)[];
-      /** The snapshot timestamp, for the next calls of the same statement. Absent in answers of remote gateways. */
+      /** The snapshot timestamp, for the next calls of the same statement. */
       readonly at?: Timestamp;
       /** How many writes its own transaction had made. Absent: none. */
       readonly written?: number;

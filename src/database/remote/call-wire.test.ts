@@ -30,6 +30,7 @@ const ids = fc.array(id, { maxLength: 3 });
 
 const step = fc.oneof(
   fc.tuple(fc.record({ type: type("read"), keys }), locking).map(([a, b]) => ({ ...a, ...b })),
+  fc.record({ type: type("read"), keys, at }),
   fc
     .tuple(
       fc.record(
@@ -109,6 +110,11 @@ const outcome = fc.oneof(
 );
 const result = fc.oneof(
   fc.record({ type: type("values"), values: fc.array(maybe(bytes), { maxLength: 4 }) }),
+  fc.record({
+    type: type("values"),
+    values: fc.array(maybe(bytes), { maxLength: 4 }),
+    at: fc.integer({ min: 1 }).map(timestamp),
+  }),
   fc.record({ type: type("rows"), rows: fc.array(fc.tuple(bytes, bytes), { maxLength: 4 }), at }),
   fc.record({ type: fc.constantFrom("locked", "written", "done") }),
   fc.record({ type: type("exists"), key: bytes }),

@@ -76,6 +76,8 @@ export type CallAnswer =
 
 export const HANDLE_BYTES = 16;
 const VERSION = 1;
+/** Of the values in one response. It is the upper bound of `limits.transactionBytesMax`, so any single value fits. */
+export const READ_BYTES_MAX: number = 30 * 1024 * 1024;
 
 // A tag on the wire is an index in one of these lists. So new names go to the end.
 
@@ -97,7 +99,8 @@ const steps = [
   "savepoint",
   "release",
   "roll-back-to",
-] as const satisfies readonly TransactionStep["type"][];
+  "read-at",
+] as const satisfies readonly (TransactionStep["type"] | "read-at")[];
 /** Statements of SQL run beside their gateway, and need no encoding. */
 type LocalStep = Extract<TransactionStep, { readonly type: "lock-rows" | "locked-read" | "compute" }>;
 type LocalResult = Extract<StepResult, { readonly type: "row-locks" | "computed" | "declined" }>;
@@ -202,9 +205,11 @@ function takeWrites(input: ByteReader): readonly PlainWrite[] {
 
 function putStep(out: ByteWriter, step: TransactionStep): void {
   assert(!isLocal(step), "SQL's steps stay in the process of the gateway", { type: step.type });
-  out.u8(steps.indexOf(step.type));
+  const isReadAt = step.type === "read" && step.at !== undefined;
+  out.u8(steps.indexOf(isReadAt ? "read-at" : step.type));
   switch (step.type) {
     case "read":
+      if (step.at !== undefined) out.u53(step.at);
       putLocking(out, step);
       putKeys(out, step.keys);
       break;
@@ -238,17 +243,16 @@ function putStep(out: ByteWriter, step: TransactionStep): void {
 }
 
 const isLocal = (step: TransactionStep): step is LocalStep =>
-  step.type === "lock-rows" ||
-  step.type === "locked-read" ||
-  step.type === "compute" ||
-  (step.type === "read" && step.at !== undefined);
+  step.type === "lock-rows" || step.type === "locked-read" || step.type === "compute";
 
 function takeStep(input: ByteReader): TransactionStep {
   const type = takeTag(input, steps);
   switch (type) {
-    case "read": {
+    case "read":
+    case "read-at": {
+      const snapshot = type === "read" ? {} : { at: takeTimestamp(input) };
       const locking = takeLocking(input);
-      return { type, keys: takeKeys(input), ...locking };
+      return { type: "read", keys: takeKeys(input), ...locking, ...snapshot };
     }
     case "scan": {
       const locking = takeLocking(input);
@@ -362,7 +366,7 @@ function putResult(out: ByteWriter, result: StepResult): void {
   out.u8(results.indexOf(result.type));
   switch (result.type) {
     case "values":
-      out.varint(result.values.length);
+      out.u53(result.at ?? TIMESTAMP_ZERO).varint(result.values.length);
       for (const value of result.values) putOptional(out, value);
       break;
     case "rows":
@@ -395,9 +399,10 @@ function takeResult(input: ByteReader): StepResult {
   const type = takeTag(input, results);
   switch (type) {
     case "values": {
+      const at = takeTimestamp(input);
       const values: (Uint8Array | undefined)[] = [];
       for (let left = takeCount(input, 1); left > 0; left--) values.push(takeOptional(input));
-      return { type, values };
+      return at === TIMESTAMP_ZERO ? { type, values } : { type, values, at };
     }
     case "rows": {
       const at = takeTimestamp(input);

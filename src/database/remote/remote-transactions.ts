@@ -33,6 +33,7 @@ import type {
   TransactionStep,
 } from "../../txn/transaction-service.ts";
 import { type CallAction, type CallAnswer, decodeCallAnswer, encodeCall, HANDLE_BYTES } from "./call-wire.ts";
+import { isOverLimit, readInPages } from "./paged-read.ts";
 
 export interface CallLink {
   /** The number of nodes. `send` takes an index below it. */
@@ -110,22 +111,26 @@ export class RemoteTransactions implements TransactionService {
 
   /** V4 */
   #singleRead(transaction: RemoteTransaction, options: PlainTransactionOptions): PlainTransaction {
+    let current: PlainTransaction = transaction;
     const read = async (step: TransactionStep): Promise<StepResult> => {
       try {
-        return await transaction.read(step);
+        const result = await transaction.read(step);
+        if (!isOverLimit(result)) return result;
       } catch (error) {
         if (!hasCode(error, "REQUEST_INVALID")) throw error;
         this.#knowsReads = false;
-        const other = this.begin(options);
-        const result = await other.run([], step);
-        other.giveUp();
-        return result;
+      }
+      current = this.begin({ ...options, isSingleRead: false });
+      try {
+        return await current.run([], step);
+      } finally {
+        current.giveUp();
       }
     };
     return {
       run: (_, step) => read(step),
       commit: () => Promise.resolve({ type: "committed", at: TIMESTAMP_ZERO }), // it has nothing to commit
-      giveUp: () => transaction.giveUp(),
+      giveUp: () => current.giveUp(),
     };
   }
 
@@ -166,12 +171,19 @@ class RemoteTransaction implements PlainTransaction {
 
   run(writes: readonly PlainWrite[], step: TransactionStep): Promise<StepResult> {
     return this.#next(failed(ROLLED_BACK), async () => {
-      const answer = await this.#call({ type: "run", writes, step });
-      if (typeof answer === "string") return this.#ended(failed(LOST)); // without a commit nothing of it can happen
-      if (answer.type !== "result") throw wrongAnswer();
-      const { result } = answer;
-      return result.type === "failed" && !result.isRecoverable ? this.#ended(result) : result;
+      const result = await this.#run(writes, step);
+      if (step.type !== "read" || !isOverLimit(result)) return result;
+      return await readInPages(step, this.#options.limits.valueBytesMax, (page) => this.#run([], page));
     });
+  }
+
+  async #run(writes: readonly PlainWrite[], step: TransactionStep): Promise<StepResult> {
+    if (this.#isOver) return failed(ROLLED_BACK);
+    const answer = await this.#call({ type: "run", writes, step });
+    if (typeof answer === "string") return this.#ended(failed(LOST)); // without a commit nothing of it can happen
+    if (answer.type !== "result") throw wrongAnswer();
+    const { result } = answer;
+    return result.type === "failed" && !result.isRecoverable ? this.#ended(result) : result;
   }
 
   /** V4: instead of all other calls. */

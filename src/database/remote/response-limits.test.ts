@@ -3,14 +3,16 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";
 import type { IsolationLevel, StepResult, TransactionStep } from "../../txn/transaction-service.ts";
+import { TOO_MANY_BYTES } from "../../txn/txn-limits.ts";
 import { openDatabase } from "../database.ts";
 import { rowsAt } from "../held-snapshot.ts";
 import { MemoryCluster } from "../testing/memory-database.ts";
 import { RemoteLink } from "../testing/remote-link.ts";
 import { byteValues } from "../value-codec.ts";
+import { READ_BYTES_MAX } from "./call-wire.ts";
 import { OpenTransactions } from "./open-transactions.ts";
-import { RemoteTransactions } from "./remote-transactions.ts";
-import { READ_BYTES_MAX, TransactionSessions } from "./transaction-sessions.ts";
+import { type CallLink, RemoteTransactions } from "./remote-transactions.ts";
+import { TransactionSessions } from "./transaction-sessions.ts";
 
 const VALUE_BYTES = 1024 * 1024;
 const FITTING = READ_BYTES_MAX / VALUE_BYTES;
@@ -35,6 +37,7 @@ const db = openDatabase(service, { clock, random }).withValues(byteValues);
 const nameOf = (i: number): string => `größe/${String(i).padStart(3, "0")}`;
 const names = (count: number): string[] => Array.from({ length: count }, (_, i) => nameOf(i));
 const storedKeys = (count: number): Uint8Array[] => names(count).map((name) => utf8(`P${name}`));
+const lastBytes = (values: readonly (Uint8Array | undefined)[]) => values.map((value) => value?.at(-1));
 const tooLarge = { code: "REQUEST_TOO_LARGE" };
 
 async function run(level: IsolationLevel, step: TransactionStep): Promise<StepResult> {
@@ -59,12 +62,13 @@ beforeAll(async () => {
 describe.each(levels.flatMap((level) => [[level, {}] as const, [level, { lock: "update" }] as const]))(
   "a read at %s with %j",
   (level, locking) => {
-    it("returns exactly the limit, and is refused above it, also if it repeats one key", async () => {
+    it("returns every value below and above the limit, unless it repeats keys beyond it", async () => {
       const read = (keys: readonly string[]) =>
         cluster.until(db.transaction((tx) => tx.getMany(keys, locking), { isolation: level }));
       const values = await read([...names(FITTING), "missing"]);
-      expect(values.map((value) => value?.at(-1))).toEqual([...Array(FITTING).keys(), undefined]);
-      await expect(read(names(FITTING + 1))).rejects.toMatchObject(tooLarge);
+      expect(lastBytes(values)).toEqual([...Array(FITTING).keys(), undefined]);
+      const above = await read([...names(FITTING + 1).reverse(), "missing", nameOf(7)]);
+      expect(lastBytes(above)).toEqual([...[...Array(FITTING + 1).keys()].reverse(), undefined, 7]);
       await expect(read(new Array<string>(3_000).fill(nameOf(0)))).rejects.toMatchObject(tooLarge);
     });
   },
@@ -86,14 +90,51 @@ it.each([
       if (request.type === "read") unread = request.keys.length;
       return undefined;
     };
-    await expect(run("read-committed", step)).rejects.toMatchObject(tooLarge);
+    const call = {
+      handle: random.bytes(16),
+      number: 1,
+      isRepeated: false,
+      options: { level: "read-committed" },
+    } as const;
+    const response = cluster.until(sessions.answer({ ...call, action: { type: "run", writes: [], step } }));
+    if (step.type === "write") await expect(response).rejects.toMatchObject(tooLarge);
+    else expect(await response).toEqual({ type: "result", result: { type: "refused", why: TOO_MANY_BYTES } });
+    await cluster.until(sessions.answer({ ...call, action: { type: "give-up" } }));
+    await cluster.pass(10);
     expect(locks).toBeLessThan(LARGE_ROWS);
     expect(unread).toBeGreaterThan(LARGE_ROWS - FITTING - 1);
   },
 );
 
-it("a read without a transaction is refused too", async () => {
-  await expect(cluster.until(db.getMany(names(FITTING + 1)))).rejects.toMatchObject(tooLarge);
+it("a read without a transaction is paged too, in few calls if large values follow many small ones", async () => {
+  const small = Array.from({ length: SMALL_ROWS }, (_, i) => `a/${i}`);
+  const before = link.received.length;
+  const values = await cluster.until(db.getMany([...names(LARGE_ROWS), ...small]));
+  expect(lastBytes(values)).toEqual([...Array(LARGE_ROWS).keys(), ...small.map(() => 0)]);
+  expect(link.received.length - before).toBeLessThan(20);
+});
+
+it.each(levels)("V5: the pages of a read at %s see one snapshot, and the transaction's own writes", async (level) => {
+  const [first, last] = [utf8("Pa/0"), utf8("Pü")];
+  const writer = openDatabase(cluster.newGateway(), { clock, random }).withValues(byteValues);
+  let version = 0;
+  const send: CallLink["send"] = async (...call) => {
+    version++;
+    await writer.transaction((tx) => {
+      for (const key of ["a/0", "ü"]) tx.put(key, Uint8Array.of(version));
+    });
+    return await link.send(call[0], call[1]);
+  };
+  const racing = new RemoteTransactions({ link: { nodes: 1, send }, limits: service.limits, clock, random });
+  const transaction = racing.begin({ level });
+  const own = { key: utf8("Pö"), value: Uint8Array.of(99) };
+  const keys = [first, last, own.key, ...storedKeys(FITTING + 1)];
+  const result = await cluster.until(transaction.run([own], { type: "read", keys }));
+  transaction.giveUp();
+  await cluster.pass(100);
+  await cluster.until(writer.delete("ü"));
+  const [a, b, written] = result.type === "values" ? lastBytes(result.values) : [];
+  expect([a, written, version > 2]).toEqual([b, 99, true]);
 });
 
 it("a scan returns short pages, and its callers still get every row", async () => {

@@ -11,7 +11,7 @@
  * W3. A transaction that was rolled back keeps no rows in memory, because its client is gone.
  * W4. A `read` leaves nothing behind. If it is repeated it reads again, which changes nothing.
  * W5. A response has at most `READ_BYTES_MAX` bytes of values, checked before it is encoded. A scan returns a shorter
- *     page, and a larger read fails with REQUEST_TOO_LARGE.
+ *     page. A larger read is rejected, and the client repeats it in pages (`paged-read.ts`).
  *
  * Why repeated calls are answered from memory (W1):
  *     client  call 3: commit "balance = 90"              → node commits it
@@ -33,9 +33,10 @@ import type {
   TransactionStep,
 } from "../../txn/transaction-service.ts";
 import { TOO_MANY_BYTES } from "../../txn/txn-limits.ts";
-import type { CallAction, CallAnswer, TransactionCall } from "./call-wire.ts";
+import { type CallAction, type CallAnswer, READ_BYTES_MAX, type TransactionCall } from "./call-wire.ts";
 import { checkRows } from "./guarded-rows.ts";
 import type { OpenTransaction, OpenTransactions, ProtocolTransactions } from "./open-transactions.ts";
+import { bytesOf, isOverLimit } from "./paged-read.ts";
 
 interface LastCall {
   /** 0 before the first call. */
@@ -43,8 +44,6 @@ interface LastCall {
   readonly answer: Promise<CallAnswer>;
 }
 
-/** W5. The upper bound of `limits.transactionBytesMax`, so any single value fits. */
-export const READ_BYTES_MAX: number = 30 * 1024 * 1024;
 const PAGE_BYTES = 4 * 1024 * 1024;
 
 const ACKNOWLEDGED: CallAnswer = { type: "acknowledged" };
@@ -166,12 +165,12 @@ async function runLimited(
 ): Promise<StepResult> {
   const bytesMax = step.type === "scan" ? PAGE_BYTES : READ_BYTES_MAX;
   const result = await plain.run(writes, "number" in step ? step : { ...step, bytesMax });
-  let bytes = 0;
-  if (result.type === "values") for (const value of result.values) bytes += value?.length ?? 0;
-  if (bytes <= READ_BYTES_MAX && (result.type !== "refused" || result.why !== TOO_MANY_BYTES)) return result;
+  const fits = result.type === "values" ? bytesOf(result.values) <= READ_BYTES_MAX : !isOverLimit(result);
+  if (fits) return result;
+  if (step.type === "read") return { type: "refused", why: TOO_MANY_BYTES };
   throw new AlthingError(
     "REQUEST_TOO_LARGE",
-    `Cannot read more than ${READ_BYTES_MAX} bytes of values in one call: name fewer keys, or use a scan`,
+    `Cannot read more than ${READ_BYTES_MAX} bytes of values in one call: insert fewer keys`,
   );
 }
 
