@@ -86,14 +86,14 @@ interface JobAnswer {
   readonly job: JobRow;
   readonly tasks: readonly TaskView[];
   readonly lines: readonly string[];
-  readonly lineCount: number;
+  readonly isTruncated: boolean;
 }
 
 function Job({ id }: { readonly id: string }): JSX.Element {
   const { value, error, again } = useAnswer<JobAnswer>(`console/jobs/${encodeURIComponent(id)}`, { everyMs: 1_000 });
   const { isBusy, error: failure, run } = useDeed();
   if (value === undefined) return error === undefined ? <p class="quiet">Asking …</p> : <Problem>{error}</Problem>;
-  const { job, tasks, lines, lineCount } = value;
+  const { job, tasks, lines, isTruncated } = value;
   const { summary, stages, counters } = job;
   const cancel = (): void =>
     run(async () => {
@@ -156,9 +156,9 @@ function Job({ id }: { readonly id: string }): JSX.Element {
       )}
       <section aria-label="Log">
         <h2>Log</h2>
-        {lineCount > lines.length && (
+        {isTruncated && (
           <p class="quiet">
-            The last {lines.length} of {showCount(lineCount)} lines.
+            The last {showCount(lines.length)} lines. <code>althing job logs {id}</code> prints all.
           </p>
         )}
         {lines.length === 0 ? (

@@ -112,7 +112,7 @@ function RunPage({ id }: { readonly id: string }): JSX.Element {
   const { value, error, again } = useAnswer<SagaRun>(path, { everyMs: 1_000 });
   const { isBusy, error: failure, run: doIt } = useDeed();
   if (value === undefined) return error === undefined ? <p class="quiet">Asking …</p> : <Problem>{error}</Problem>;
-  const { run, timeline } = value;
+  const { run, timeline, isTruncated } = value;
   const act = (what: string, body: object = {}): void =>
     doIt(async () => {
       await ask(`${path}/${what}`, { body });
@@ -151,8 +151,13 @@ function RunPage({ id }: { readonly id: string }): JSX.Element {
       </section>
       <section aria-label="Steps">
         <h2>Steps</h2>
+        {isTruncated && (
+          <p class="quiet">
+            Only the newest steps are shown. <code>althing saga show {run.id}</code> prints all.
+          </p>
+        )}
         {timeline.length === 0 ? (
-          <p class="quiet">It has not begun yet.</p>
+          !isTruncated && <p class="quiet">It has not begun yet.</p>
         ) : (
           <Timeline
             rows={timeline}

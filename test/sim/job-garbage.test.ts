@@ -64,7 +64,14 @@ test.each([
       const { cluster, book } = world;
       const label = `${key.map(String).join().slice(0, 60)} = ${fromUtf8(value).slice(0, 1_000)}`;
       await cluster.until(cluster.db.withValues(byteValues).put(key, value));
-      await cluster.until(Promise.all([book.list(100), book.lines("a"), book.tasks("a")])); // as the console does
+      await cluster.until(
+        Promise.all([
+          book.list(100),
+          book.lines("a"),
+          book.newestLines("a", { rows: 99, chars: 9_999 }),
+          book.tasks("a"),
+        ]),
+      ); // as the console does
       await cluster.pass(100);
       restart(); // the next master reads the plan and the log, and the next worker cleans up
       await world.submit("b", 1);

@@ -7,7 +7,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { certain } from "../../database/certain.ts";
 import type { Database } from "../../database/database.ts";
-import { type Key, textOfKey } from "../../database/database-key.ts";
+import { type Key, type Span, textOfKey } from "../../database/database-key.ts";
 import type { Reader } from "../../database/database-transaction.ts";
 import { textValues } from "../../database/value-codec.ts";
 import type { RunningTask } from "../master/job-events.ts";
@@ -19,6 +19,7 @@ import {
   type JobView,
   key,
   pack,
+  type Row,
   readRow,
   restOf,
   rowsBelow,
@@ -174,10 +175,37 @@ export class JobBook {
   /** What its functions have printed, and why tasks were tried again. */
   async lines(id: string): Promise<readonly string[]> {
     const rows = await this.#db.snapshot((snapshot) => rowsBelow(snapshot, ["line", id]));
-    const lines = rows.flatMap(
-      ({ value }) => validRow<readonly (readonly [ms: number, text: string])[]>("line", value) ?? [],
-    );
-    return lines.sort(([a], [b]) => a - b).map(([, text]) => text);
+    return linesIn(rows);
+  }
+
+  /**
+   * The same within a limit of rows and characters. Each worker has its own range of rows. Their newest rows are read
+   * in turns, so that one worker does not crowd out the others.
+   */
+  async newestLines(
+    id: string,
+    limits: { readonly rows: number; readonly chars: number },
+  ): Promise<{ readonly lines: readonly string[]; readonly isTruncated: boolean }> {
+    return await this.#db.snapshot(async (snapshot) => {
+      const prefix = key("line", id);
+      const rows: Row[] = [];
+      let chars = 0;
+      const lines = (): readonly string[] => linesIn(rows.sort((a, b) => compareRows(a.rest, b.rest)));
+      // A queue. Each range yields its last row, and adds two: the workers before that row's, and its earlier rows.
+      const ranges: Span[] = [{ prefix }];
+      for (const range of ranges) {
+        for await (const [row, value] of snapshot.scan({ ...range, reverse: true, limit: 1 })) {
+          if (rows.length >= limits.rows || chars >= limits.chars) return { lines: lines(), isTruncated: true };
+          const rest = restOf(row, prefix.length);
+          rows.push({ rest, value });
+          chars += value.length;
+          const from = range.from ?? prefix;
+          const worker = [...prefix, ...rest.slice(0, 1)];
+          ranges.push({ from, to: worker }, { from: worker, to: row });
+        }
+      }
+      return { lines: lines(), isTruncated: false };
+    });
   }
 
   /** What its processes do at the moment. One whose share is far behind that of the others is a straggler. */
@@ -239,6 +267,17 @@ export class JobBook {
     });
     return rows.length === PAGE;
   }
+}
+
+/** By worker, then by number, as their keys are. */
+const compareRows = ([a = "", x]: Row["rest"], [b = "", y]: Row["rest"]): number =>
+  a === b ? Number(x) - Number(y) : a < b ? -1 : 1;
+
+function linesIn(rows: readonly Row[]): readonly string[] {
+  const lines = rows.flatMap(
+    ({ value }) => validRow<readonly (readonly [ms: number, text: string])[]>("line", value) ?? [],
+  );
+  return lines.sort(([a], [b]) => a - b).map(([, text]) => text);
 }
 
 export async function viewOf(reader: Reader<string>, id: string): Promise<JobView | undefined> {

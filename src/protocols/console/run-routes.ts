@@ -6,12 +6,15 @@ import { NodeRandom } from "../../host/node-random.ts";
 import { JobBook, unknownJob } from "../../mapreduce/cluster/job-book.ts";
 import { type JobSummary, type JobView, outputOf } from "../../mapreduce/cluster/job-rows.ts";
 import type { Ports } from "../../ports/ports.ts";
+import { decodeEntries } from "../../saga/entry.ts";
 import type { RunView } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
+import { rowValues } from "../../saga/journals/journal-rows.ts";
+import { readNewestEntries } from "../../saga/journals/run-histories.ts";
 import { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import type { Run } from "../../saga/engine/run-handle.ts";
 import type { RunStatus } from "../../saga/run/run-events.ts";
-import type { TimelineRow } from "../../saga/timeline.ts";
+import { type TimelineRow, timelineOf } from "../../saga/timeline.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { fields, flag, oneOf, parseRequest, type Schema, wholeText } from "../api/fields.ts";
 import type { ApiCall, ApiRoute } from "../api/route.ts";
@@ -33,6 +36,8 @@ export interface SagaPage {
 export interface SagaRun {
   readonly run: RunView;
   readonly timeline: readonly TimelineRow[];
+  /** Older steps were left out. */
+  readonly isTruncated: boolean;
 }
 
 const JOBS_MAX = 200;
@@ -43,6 +48,8 @@ const RUNS = 100;
 const LOOKED_MAX = 1_000;
 /** Steps in one answer, the newest ones. */
 const TIMELINE_MAX = 1_000;
+/** What one request reads of a run's journal or a job's log. Both can be far larger than the memory of the node. */
+const READ_LIMITS = { rows: 2_000, chars: 8_000_000 };
 
 const statuses = ["queued", "running", "compensating", "stuck", "paused", "parked", "completed", "aborted"] as const;
 statuses satisfies readonly RunStatus[];
@@ -78,9 +85,10 @@ function jobRoutes(book: JobBook): readonly ApiRoute[] {
       answer: async (call) => {
         const id = nameOf(call);
         parseRequest(none, call.input, "look at the job");
-        const [job, tasks, lines] = await Promise.all([book.look(id), book.tasks(id), book.lines(id)]);
+        const [job, tasks, log] = await Promise.all([book.look(id), book.tasks(id), book.newestLines(id, READ_LIMITS)]);
         if (job === undefined) throw unknownJob(id);
-        return { job: jobOf(job), tasks, lines: lines.slice(-LINES_MAX), lineCount: lines.length };
+        const isTruncated = log.isTruncated || log.lines.length > LINES_MAX;
+        return { job: jobOf(job), tasks, lines: log.lines.slice(-LINES_MAX), isTruncated };
       },
     },
     {
@@ -126,9 +134,14 @@ function sagaRoutes(db: Database, ports: Pick<Ports, "clock" | "random">): reado
       path: "console/sagas/{}",
       answer: async (call): Promise<SagaRun> => {
         parseRequest(none, call.input, "look at the run");
-        const run = engine().run(nameOf(call));
-        const [view, timeline] = await Promise.all([run.look(), run.timeline()]);
-        return { run: view, timeline: timeline.slice(-TIMELINE_MAX) };
+        const id = nameOf(call);
+        const [view, newest] = await Promise.all([
+          engine().run(id).look(),
+          db.withValues(rowValues, "own").snapshot((snapshot) => readNewestEntries(snapshot, id, READ_LIMITS)),
+        ]);
+        const timeline = timelineOf(newest.entries.flatMap(decodeEntries));
+        const isTruncated = newest.isTruncated || timeline.length > TIMELINE_MAX;
+        return { run: view, timeline: timeline.slice(-TIMELINE_MAX), isTruncated };
       },
     },
     change("retry", none, (run) => run.retry()),

@@ -90,6 +90,42 @@ export async function readEntries(snapshot: Reader<string>, id: string): Promise
   return last === "" ? entries : [...entries, last];
 }
 
+/** The end of a run's journal. */
+export interface NewestEntries {
+  /** As `Journal.entries`. */
+  readonly entries: readonly string[];
+  /** Older entries were left out. */
+  readonly isTruncated: boolean;
+}
+
+/** Reads at most `rows` rows, and stops after the row that exceeds `chars` characters. */
+export async function readNewestEntries(
+  snapshot: Reader<string>,
+  id: string,
+  limits: { readonly rows: number; readonly chars: number },
+): Promise<NewestEntries> {
+  const [{ homes = [], last = "" } = {}] = await readRuns(snapshot, [id]);
+  // Each home has its own range. They are merged, so that the limits hold for their sum.
+  const cursors = [];
+  for (const part of entryParts(homes)) {
+    const scan = snapshot.scan({ prefix: key(part, id, "entry"), reverse: true, pageRows: PAGE_ROWS });
+    const iterator = scan[Symbol.asyncIterator]();
+    cursors.push({ iterator, next: await iterator.next(), rows: [] as Row[] });
+  }
+  const numberIn = ({ value }: IteratorResult<Row>): number => numberOf((value as Row)[0]); // it is not done
+  let open = cursors.filter(({ next }) => next.done !== true);
+  for (let rows = 0, chars = 0; open.length > 0 && rows < limits.rows && chars < limits.chars; rows++) {
+    const newest = open.reduce((a, b) => (numberIn(b.next) > numberIn(a.next) ? b : a));
+    const row = newest.next.value as Row; // it is not done
+    newest.rows.push(row);
+    chars += row[1].length;
+    newest.next = await newest.iterator.next();
+    open = open.filter(({ next }) => next.done !== true);
+  }
+  const entries = inOrder(cursors.flatMap(({ rows }) => wholeRows(rows.reverse())));
+  return { entries: last === "" ? entries : [...entries, last], isTruncated: open.length > 0 };
+}
+
 /** A write that was repeated may have left the same row in two places. */
 function inOrder(rows: readonly Row[]): readonly string[] {
   const byNumber = new Map(rows.map(([row, text]) => [numberOf(row), text]));
