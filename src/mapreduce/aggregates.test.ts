@@ -10,7 +10,11 @@ const all: readonly (readonly [Aggregate<number, unknown>, (values: readonly num
   [min(), (values) => Math.min(...values)],
   [max(), (values) => Math.max(...values)],
   [mean(), (values) => values.reduce((a, b) => a + b) / values.length],
-  [topK(3), (values) => [...values].sort((a, b) => b - a).slice(0, 3)],
+  [
+    topK(3),
+    (values) =>
+      [...values.filter((a) => !Number.isNaN(a)).sort((a, b) => b - a), ...values.filter(Number.isNaN)].slice(0, 3),
+  ],
   [first(), (values) => values[0]],
   [collect(), (values) => values],
   [distinct(), (values) => new Set(values).size],
@@ -19,7 +23,9 @@ const all: readonly (readonly [Aggregate<number, unknown>, (values: readonly num
 test.each(all.map(([aggregate, naive]) => [aggregate.tag, aggregate, naive] as const))(
   "A1 %s gives the same however the values are cut",
   (_, aggregate, naive) => {
-    const parts = fc.array(fc.array(fc.integer({ min: -50, max: 50 }), { minLength: 1 }), {
+    const nonFinite = fc.constantFrom(Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY);
+    const number = fc.oneof({ arbitrary: fc.integer({ min: -50, max: 50 }), weight: 9 }, nonFinite);
+    const parts = fc.array(fc.array(number, { minLength: 1 }), {
       minLength: 1,
       maxLength: 5,
     });
@@ -41,6 +47,25 @@ test.each(all.map(([aggregate, naive]) => [aggregate.tag, aggregate, naive] as c
     );
   },
 );
+
+test("the state of collect() keeps non-finite numbers, bytes and strings at any depth", () => {
+  const { value } = fc.letrec((tie) => ({
+    value: fc.oneof(
+      { maxDepth: 3 },
+      fc.constantFrom<unknown>(null, Number.NaN, Number.NEGATIVE_INFINITY, 1.5, "nNaN", "!", "", "größe 𝄞", "null"),
+      fc.uint8Array({ maxLength: 3 }),
+      fc.array(tie("value"), { maxLength: 3 }),
+      fc.dictionary(fc.constantFrom("0", "語", "__proto__"), tie("value"), { noNullPrototype: true }),
+    ),
+  }));
+  const { state } = collect();
+  const property = fc.property(value, (given) => {
+    const out = new Arena(1);
+    state.write(out, [given], false);
+    expect(state.read(new Cursor(out.bytes, 0, out.length), false)).toEqual([given]);
+  });
+  fc.assert(property, { seed: 1, numRuns: 500 });
+});
 
 test("distinct() estimates large numbers", () => {
   const values = Array.from({ length: 20_000 }, (_, i) => `value ${i % 10_000}`);

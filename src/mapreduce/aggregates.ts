@@ -6,7 +6,7 @@
  *     in order. Sums of fractions are rounded, so their last digits depend on the cut.
  */
 import { utf8 } from "../base/bytes.ts";
-import { bytes, type Codec, f64, json } from "./codecs.ts";
+import { bytes, type Codec, f64, json, losslessJson } from "./codecs.ts";
 
 export interface Aggregate<V, R> {
   (values: Iterable<V>): R;
@@ -56,17 +56,17 @@ export function count(): Aggregate<unknown, number> {
   return aggregate({ tag: "count", state: f64, isNumber: true, start: () => 1, merge: plus, finish: same });
 }
 
+/** NaN if any value is NaN, wherever it is (A1). The same holds for `max`. */
 export function min(): Aggregate<number, number> {
-  const merge = (a: number, b: number): number => (b < a ? b : a);
+  const merge = (a: number, b: number): number => Math.min(a, b);
   return aggregate({ tag: "min", state: f64, isNumber: true, isValue: true, start: same, merge, finish: same });
 }
 
 export function max(): Aggregate<number, number> {
-  const merge = (a: number, b: number): number => (b > a ? b : a);
+  const merge = (a: number, b: number): number => Math.max(a, b);
   return aggregate({ tag: "max", state: f64, isNumber: true, isValue: true, start: same, merge, finish: same });
 }
 
-/** Not JSON, which would turn a total of NaN or Infinity into null, and so into 0. */
 const totalAndCount: Codec<readonly [number, number]> = {
   write(out, [total, values], isLast) {
     f64.write(out, total, false);
@@ -85,13 +85,19 @@ export function mean(): Aggregate<number, number> {
   });
 }
 
-/** The `count` values with the largest `by`, largest first. Of equal ones the earlier. */
+/** A total order. `b - a` alone is NaN for NaN, and for two equal infinities. */
+function descending(a: number, b: number): number {
+  const difference = b - a;
+  return Number.isNaN(difference) ? Number(Number.isNaN(a)) - Number(Number.isNaN(b)) : difference;
+}
+
+/** The `count` values with the largest `by`, largest first. Of equal ones the earlier. NaN comes last. */
 export function topK<V>(count: number, by: (value: V) => number = Number): Aggregate<V, readonly V[]> {
   return aggregate<V, readonly V[], readonly V[]>({
     tag: "topK",
     state: json(),
     start: (value) => (count > 0 ? [value] : []),
-    merge: (a, b) => [...a, ...b].sort((x, y) => by(y) - by(x)).slice(0, count),
+    merge: (a, b) => [...a, ...b].sort((x, y) => descending(by(x), by(y))).slice(0, count),
     finish: same,
   });
 }
@@ -144,7 +150,7 @@ export function distinct(): Aggregate<unknown, number> {
   return aggregate<unknown, Sketch, number>({
     tag: "distinct",
     state: sketchCodec,
-    start: (value) => [hash53(utf8(JSON.stringify(value) ?? ""))],
+    start: (value) => [hash53(utf8(value === undefined ? "" : losslessJson(value)))],
     merge(a, b) {
       if (!(a instanceof Uint8Array) && !(b instanceof Uint8Array)) {
         const all = [...new Set([...a, ...b])];

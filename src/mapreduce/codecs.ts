@@ -7,6 +7,7 @@
  *
  * Example: `tuple(str, desc(u32))` sorts ["ann", 9], ["ann", 7], ["bob", 8].
  */
+import { fromBase64, toBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
 import { type Arena, Cursor } from "./engine/arena.ts";
 
@@ -114,29 +115,76 @@ export const f64: KeyCodec<number> = {
   },
 };
 
-/** What JSON can hold, for values only: its bytes have no useful order. */
+/** JSON values, which may also contain NaN, Infinity and Uint8Array. Not for keys: its bytes have no useful order. */
 export function json<T = unknown>(): Codec<T> {
   return jsonCodec as Codec<T>; // the caller says what it puts in, and gets that
 }
 
-/** Throws TypeError for what has no JSON, and for a Map, Set or Promise, which `JSON.stringify` writes as `{}`. */
-export function jsonText(value: unknown): string {
+/** What `JSON.stringify` writes for a non-finite number, a Map, Set or Promise, a Uint8Array and a Buffer. */
+const MAYBE_LOSSY = /null|\{\}|\{"0":|"Buffer"/;
+/**
+ * Begins JSON in which the first character of each string is its type: `s` string, `n` number, `b` bytes.
+ * For example, `["a", NaN]` is written as `!["sa","nNaN"]`.
+ */
+const TYPED = "!";
+
+const isNonFinite = (value: unknown): boolean => typeof value === "number" && !Number.isFinite(value);
+const isOpaque = (value: unknown): value is object =>
+  value instanceof Map || value instanceof Set || value instanceof Promise;
+
+function stringify(value: unknown): string {
   const text = JSON.stringify(value) as string | undefined;
   if (text === undefined) throw new TypeError(`Cannot write a ${typeof value} as JSON`);
-  if (text.includes("{}")) JSON.stringify(value, rejectOpaque); // a replacer is slow
   return text;
 }
 
-function rejectOpaque(_name: string, value: unknown): unknown {
-  if (!(value instanceof Map || value instanceof Set || value instanceof Promise)) return value;
+/** Whether JSON would change the value. It is faster than a replacer. `JSON.stringify` has rejected cycles before. */
+function isLossy(value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return isNonFinite(value);
+  if (value instanceof Uint8Array || isOpaque(value) || "toJSON" in value) return true;
+  return (Array.isArray(value) ? value : Object.values(value)).some(isLossy);
+}
+
+/** For output. Throws TypeError for what has no JSON, or would be written as `null` or `{}`. */
+export function jsonText(value: unknown): string {
+  const text = stringify(value);
+  if (MAYBE_LOSSY.test(text) && isLossy(value)) JSON.stringify(value, rejectLossy);
+  return text;
+}
+
+function rejectLossy(_name: string, value: unknown): unknown {
+  if (isNonFinite(value)) throw new TypeError(`Cannot write ${String(value)} as JSON: convert it to null or a string`);
+  if (!isOpaque(value)) return value;
   throw new TypeError(`Cannot write a ${value.constructor.name} as JSON: convert it to an array or a plain object`);
+}
+
+function toTyped(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
+  const original = this[name]; // before `toJSON`
+  if (original instanceof Uint8Array) return `b${toBase64(original)}`;
+  if (typeof value === "string") return `s${value}`;
+  return isNonFinite(value) ? `n${String(value)}` : rejectLossy(name, value);
+}
+
+function fromTyped(_name: string, value: unknown): unknown {
+  if (typeof value !== "string") return value;
+  const data = value.slice(1);
+  return value.startsWith("s") ? data : value.startsWith("n") ? Number(data) : fromBase64(data);
+}
+
+/** The string that `json()` stores. Throws TypeError for what has no JSON, and for a Map, Set or Promise. */
+export function losslessJson(value: unknown): string {
+  const text = stringify(value);
+  return MAYBE_LOSSY.test(text) && isLossy(value) ? TYPED + JSON.stringify(value, toTyped) : text;
 }
 
 const jsonCodec: Codec<unknown> = {
   write(out, value, isLast) {
-    str.write(out, jsonText(value), isLast);
+    str.write(out, losslessJson(value), isLast);
   },
-  read: (input, isLast) => JSON.parse(str.read(input, isLast)) as unknown,
+  read(input, isLast) {
+    const text = str.read(input, isLast);
+    return (text.startsWith(TYPED) ? JSON.parse(text.slice(TYPED.length), fromTyped) : JSON.parse(text)) as unknown;
+  },
 };
 
 type Elements<T extends readonly KeyCodec<unknown>[]> = {

@@ -9,7 +9,7 @@ import { jsonl } from "./formats/jsonl.ts";
 import { lines, words } from "./formats/lines.ts";
 import { runInline } from "./inline.ts";
 import { job } from "./job.ts";
-import { csv as csvOutput, jsonl as jsonlOutput, text } from "./outputs.ts";
+import { csv as csvOutput, jsonl as jsonlOutput, type OutputFormat, text } from "./outputs.ts";
 import { slice } from "./slice.ts";
 
 const engine: fc.Arbitrary<EngineOptions> = fc.record({
@@ -33,6 +33,7 @@ const keys = fc.constantFrom(
   "a".repeat(70),
   "b",
   "ä",
+  "語𝄞",
   "zz",
 );
 const pairs = fc.array(fc.tuple(keys, fc.integer({ min: -9, max: 9 })), { maxLength: 80 });
@@ -225,7 +226,7 @@ test("slices count the same words as strings, and can be turned into them", () =
   fc.assert(
     fc.property(
       fc.string({
-        unit: fc.constantFrom("a", "b", "Z", "_", "7", " ", "-", "\n", "long".repeat(200), "b ".repeat(300)),
+        unit: fc.constantFrom("a", "b", "Z", "_", "7", "ß", "語", " ", "-", "\n", "long".repeat(200), "b ".repeat(300)),
         maxLength: 200,
       }),
       engine,
@@ -417,3 +418,17 @@ test.each(["NaN", "Infinity", "-Infinity"])("a sum or mean with %s is not a fini
     expect(runInline(one, { input: ["1", odd, "2"] }).records).toEqual([["é", Number(odd)]]);
   }
 });
+
+test.each(["NaN", "Infinity", "-Infinity"])(
+  "collect() keeps %s through the shuffle, and JSON output rejects it",
+  (odd) => {
+    const options = { input: ["1", odd, "2"], engine: { memoryBytes: 1 } };
+    const run = (output: OutputFormat) =>
+      runInline(
+        job({ input: lines(), map: (line, emit) => emit("é", Number(line)), reduce: collect<number>(), output }),
+        options,
+      );
+    expect(run(text()).text).toBe(`é\t1\t${odd}\t2\n`);
+    expect(() => run(jsonlOutput())).toThrow(`Cannot write ${odd} as JSON`);
+  },
+);
