@@ -1,6 +1,6 @@
 /** Althing's sagas for `npm run bench saga`. */
 import { existsSync } from "node:fs";
-import { type PeerOptions, type SagaPeer, TOGETHER } from "./saga-peer.ts";
+import { type PeerOptions, type SagaPeer, STEP, TOGETHER } from "./saga-peer.ts";
 
 /** As built for the package if it is there, because a program does not start from TypeScript: removing types takes longer than everything else. */
 const built = new URL("../../dist/saga.js", import.meta.url);
@@ -16,17 +16,17 @@ export async function openAlthing({ url, isHanging, stepped, woken, hanging }: P
   const undone = new Map<string, number>();
   const steps = saga("steps", async (ctx, count: number) => {
     let done = 0;
-    for (let i = 0; i < count; i++) done += await ctx.step("step", () => 1);
+    for (let i = 0; i < count; i++) done += await ctx.step(STEP, () => 1);
     return done;
   });
   const undo = saga("undo", async (ctx) => {
     const compensate = (): void => void undone.set(ctx.run, (undone.get(ctx.run) ?? 0) + 1);
-    for (let i = 0; i < 5; i++) await ctx.step("step", () => i, { compensate });
+    for (let i = 0; i < 5; i++) await ctx.step(STEP, () => i, { compensate });
     throw new Abort("it is full");
   });
   const fan = saga("fan", async (ctx, count: number) => {
     const items = Array.from({ length: count }, (_, i) => i);
-    return (await ctx.map(items, (c, i) => c.step("step", () => i), { concurrency: count })).length;
+    return (await ctx.map(items, (c, i) => c.step(STEP, () => i), { concurrency: count })).length;
   });
   const long = saga("long", async (ctx, { alone, together }: { readonly alone: number; readonly together: number }) => {
     let done = 0;
@@ -36,12 +36,12 @@ export async function openAlthing({ url, isHanging, stepped, woken, hanging }: P
     };
     const page = Array.from({ length: TOGETHER }, () => 1);
     for (let i = 0; i < alone; i++) done += await ctx.step("first", one);
-    for (let i = 0; i < together; i += TOGETHER) done += (await ctx.map(page, (c) => c.step("step", one))).length;
+    for (let i = 0; i < together; i += TOGETHER) done += (await ctx.map(page, (c) => c.step(STEP, one))).length;
     for (let i = 0; i < alone; i++) done += await ctx.step("last", one);
     return done;
   });
   const sleep = saga("sleep", async (ctx, untilMs: number) => {
-    await ctx.step("step", () => 1);
+    await ctx.step(STEP, () => 1);
     await ctx.sleep(untilMs - ctx.now());
     woken(Date.now() - untilMs);
   });

@@ -2,7 +2,7 @@
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { type PeerOptions, type SagaPeer, TOGETHER } from "./saga-peer.ts";
+import { type PeerOptions, type SagaPeer, STEP, TOGETHER } from "./saga-peer.ts";
 
 interface Handle<R> {
   getResult(): Promise<R>;
@@ -30,7 +30,7 @@ interface Dbos {
 export async function openDbos({ url, packages, isHanging, stepped, woken, hanging }: PeerOptions): Promise<SagaPeer> {
   const path = createRequire(join(packages, "package.json")).resolve("@dbos-inc/dbos-sdk");
   const { DBOS } = (await import(pathToFileURL(path).href)) as { readonly DBOS: Dbos };
-  const one = (): Promise<number> => DBOS.runStep(() => Promise.resolve(1), { name: "step" });
+  const one = (): Promise<number> => DBOS.runStep(() => Promise.resolve(1), { name: STEP });
   const steps = DBOS.registerWorkflow(
     async (count: number) => {
       let done = 0;
@@ -69,7 +69,7 @@ export async function openDbos({ url, packages, isHanging, stepped, woken, hangi
             stepped();
             return Promise.resolve(1);
           },
-          { name: "step" },
+          { name: STEP },
         );
       for (let i = 0; i < alone; i++) done += await step();
       for (let i = 0; i < together; i += TOGETHER) {

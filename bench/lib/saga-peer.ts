@@ -37,6 +37,9 @@ export interface PeerOptions {
   readonly hanging: () => void;
 }
 
+/** The name of most steps. It is in every entry of a journal, and not ASCII, so that ASCII fast paths do not decide. */
+export const STEP = "étape €";
+
 /** Steps of `long` that happen at the same time. */
 export const TOGETHER = 100;
 

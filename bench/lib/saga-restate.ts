@@ -2,7 +2,7 @@
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { type PeerOptions, type SagaPeer, TOGETHER } from "./saga-peer.ts";
+import { type PeerOptions, type SagaPeer, STEP, TOGETHER } from "./saga-peer.ts";
 
 /** The part of `@restatedev/restate-sdk` that the benchmark uses. */
 interface Context {
@@ -30,7 +30,7 @@ export async function openRestate({
   const path = createRequire(join(packages, "package.json")).resolve("@restatedev/restate-sdk");
   const restate = (await import(pathToFileURL(path).href)) as Restate;
   const promises = restate.RestatePromise ?? restate.CombineablePromise;
-  const one = (ctx: Context): Promise<number> => ctx.run("step", () => 1);
+  const one = (ctx: Context): Promise<number> => ctx.run(STEP, () => 1);
   const handlers = {
     steps: async (ctx: Context, count: number) => {
       let done = 0;
@@ -56,7 +56,7 @@ export async function openRestate({
     long: async (ctx: Context, { alone, together }: { readonly alone: number; readonly together: number }) => {
       let done = 0;
       const step = (): Promise<number> =>
-        ctx.run("step", () => {
+        ctx.run(STEP, () => {
           stepped();
           return 1;
         });

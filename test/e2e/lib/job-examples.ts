@@ -9,8 +9,8 @@ export interface ExampleJob {
   readonly params?: Readonly<Record<string, string>>;
 }
 
-/** Names that sort differently from their numbers. */
-const name = (i: number): string => `${"abcdefgh"[i % 8]}${i.toString(36)}`;
+/** Names that sort differently from their numbers. Some are not ASCII. */
+const name = (i: number): string => `${"abcdeß語h"[i % 8]}${i.toString(36)}`;
 
 /** `lines`: of the longest input. A text of 30,000 lines is more than one megabyte, which is two tasks. */
 export function exampleJobs(seed: number, lines: number): readonly ExampleJob[] {

@@ -99,7 +99,7 @@ export class JobNodes implements ProcessWorld {
   constructor(seed: number, faults: readonly Fault[] = []) {
     this.prng = new Prng(seed);
     this.faults = faults;
-    for (let i = 0; i < MAPS; i++) this.files.write(`in/${i}`, `text ${i}`, 10_000_000);
+    for (let i = 0; i < MAPS; i++) this.files.write(`in/${i}`, `größe 語 ${i}`, 10_000_000);
   }
 
   get random(): Random {
