@@ -25,6 +25,9 @@ const { value } = fc.letrec((tie) => ({
       fc.uint8Array().map((bytes) => Buffer.from(bytes)),
     ),
     fc.array(tie("value"), { maxLength: 3 }),
+    fc
+      .tuple(fc.array(tie("value"), { maxLength: 2 }), fc.nat())
+      .map(([rows, count]) => Object.assign(rows, { count, command: "UPDATE" })),
     fc.dictionary(text, tie("value"), { maxKeys: 3, noNullPrototype: true }),
   ),
 }));
@@ -44,6 +47,15 @@ it.each([
   [[new Date(0), undefined], "undefined (at 1)"],
 ])("encodePayload() rejects what would be read back differently: %j", (given, why) => {
   expect(() => encodePayload(given)).toThrow(why);
+});
+
+it("the rows of a query keep their count, at any depth", () => {
+  const rows = Object.assign([], { count: 3, command: "UPDATE" });
+  const [top, { inner }] = [
+    decodePayload<typeof rows>(encodePayload(rows)),
+    decodePayload<{ inner: (typeof rows)[] }>(encodePayload({ inner: [rows] })),
+  ];
+  expect([top.count, top.command, inner[0]?.count]).toEqual([3, "UPDATE", 3]);
 });
 
 it("isSamePayload() ignores the order of properties, and nothing else", () => {

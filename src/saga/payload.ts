@@ -6,7 +6,8 @@
  *
  * A `Date`, a `bigint`, a `Uint8Array`, a `Buffer` and the numbers that JSON lacks are read back as they were written.
  * A query result and an interval of the npm package `pg` become plain objects with their data. Instances of other
- * classes are rejected, because they would silently lose their methods.
+ * classes are rejected, because they would silently lose their methods. The rows of `node.sql` and of postgres.js keep
+ * their `count` and `command`.
  */
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { DEPTH_MAX, type JsonCompatible, jsonText } from "../database/value-codec.ts";
@@ -48,13 +49,18 @@ export function isSamePayload(a: JsonValue, b: JsonValue): boolean {
 function plainText(value: unknown): string | undefined {
   try {
     const text = jsonText(value as JsonCompatible); // `jsonText` checks it
-    return text.includes(QUOTED_TAG) ? undefined : text;
+    return text.includes(QUOTED_TAG) || containsRows(value) ? undefined : text;
   } catch {
     return undefined;
   }
 }
 
 const isObject = (value: unknown): value is object => typeof value === "object" && value !== null;
+const isRows = (array: readonly unknown[]): boolean => "command" in array && "count" in array;
+const containsRows = (value: unknown): boolean =>
+  Array.isArray(value)
+    ? isRows(value) || value.some(containsRows)
+    : isObject(value) && Object.values(value).some(containsRows);
 const tag = (type: string, value: unknown): object => ({ [TAG]: type, value });
 
 /** Leaves unsupported values in place, so that `jsonText` reports them with their path. */
@@ -63,7 +69,12 @@ function tagged(value: unknown, depth: number): unknown {
   if (typeof value === "number") return Number.isFinite(value) ? value : tag("number", String(value));
   if (!isObject(value)) return value;
   if (depth === 0) throw new TypeError(`the value is nested more than ${DEPTH_MAX} levels deep, or contains itself`);
-  if (Array.isArray(value)) return Array.from(value, (item) => tagged(item, depth - 1));
+  if (Array.isArray(value)) {
+    const items = Array.from(value, (item) => tagged(item, depth - 1));
+    if (!isRows(value)) return items;
+    const { count, command } = value as { readonly count?: unknown; readonly command?: unknown };
+    return tag("rows", { items, count: tagged(count, depth - 1), command });
+  }
   if (value instanceof DateClass) return tag("Date", tagged(value.getTime(), depth));
   if (value instanceof Uint8Array)
     return tag(BufferClass?.isBuffer(value) === true ? "Buffer" : "bytes", toBase64(value));
@@ -102,6 +113,10 @@ function revived(stored: unknown): unknown {
       return fromBase64(String(value));
     case "Buffer":
       return BufferClass?.from(fromBase64(String(value))) ?? fromBase64(String(value));
+    case "rows": {
+      const { items, ...properties } = value as { readonly items: Iterable<unknown> };
+      return Object.assign([...items], properties); // throws for anything else
+    }
     case "Object":
       return Object.fromEntries(value as readonly (readonly [string, unknown])[]); // throws for anything else
     default:
