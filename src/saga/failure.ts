@@ -93,14 +93,30 @@ export function failureOfAttempt(error: unknown): Failure {
 }
 
 /** What the saga's function has thrown, outside of its steps. Only what it throws on purpose leads to compensation. */
-export function failureOfProgram(error: unknown): Failure {
-  for (let at: unknown = error, depth = 0; at instanceof Error && depth < CAUSES_MAX; at = at.cause, depth++) {
+export function failureOfProgram(error: unknown, level = 0): Failure {
+  for (let at: unknown = error, depth = level; at instanceof Error && depth < CAUSES_MAX; at = at.cause, depth++) {
+    const combined = at instanceof AggregateError ? failureOfAll(at, depth + 1) : undefined;
+    if (combined !== undefined) return combined;
     if (at instanceof StepFailed) return { type: "step-failed", ...textsOf(error) };
     if (at instanceof Cancelled) return { type: "cancelled", ...textsOf(error) };
     const abort = abortIn(at);
     if (abort !== undefined) return { ...abort, message: textsOf(error).message };
   }
   return { type: "bug", ...textsOf(error) };
+}
+
+/** `Promise.any` rejects with the errors of all its promises. Undefined: there is none, or one of them is a bug. */
+function failureOfAll({ errors, name }: AggregateError, level: number): Failure | undefined {
+  const failures = Array.isArray(errors) ? errors.map((inner) => failureOfProgram(inner, level)) : [];
+  const type = (["bug", "cancelled", "abort", "step-failed"] as const).find((one) =>
+    failures.some((failure) => failure.type === one),
+  );
+  if (type === undefined || type === "bug") return undefined;
+  return {
+    type,
+    name,
+    message: cut(`no promise was fulfilled (${failures.map(({ message }) => message).join("; ")})`),
+  };
 }
 
 /** The error that the saga's function sees. */

@@ -22,7 +22,7 @@ export interface RunHeader {
   readonly saga: string;
   readonly version: number;
   readonly input: JsonValue;
-  /** Two runs of one id have different ones. See `randomPartOf`. */
+  /** Two runs of one id have different ones. See `randomPartOf` and `instanceOf`. */
   readonly seed: string;
   readonly createdMs: number;
   /** The run begins when it is its turn there. */
@@ -32,6 +32,17 @@ export interface RunHeader {
 export const SEED_MARK = "~";
 /** What `ctx.random()` depends on: a fork has it from the first run, and a part of its own behind it. */
 export const randomPartOf = (seed: string): string => seed.split(SEED_MARK, 1)[0] ?? seed;
+
+/**
+ * Distinguishes two runs that have the same id, one after the other. A child run has the instance of its parent: if it
+ * is deleted before the parent has recorded its result, it is started again, and its steps must keep their keys.
+ */
+export const instanceOf = (seed: string): string => seed.slice(seed.lastIndexOf(SEED_MARK) + 1);
+
+/** The idempotency key of a step. That of its compensation is the same, followed by `UNDO_SUFFIX`. */
+export const stepKey = ({ id, seed }: Pick<RunHeader, "id" | "seed">, path: string): string =>
+  `${id}/${instanceOf(seed)}/${path}`;
+export const UNDO_SUFFIX = "/undo";
 
 export interface RunState {
   readonly status: RunStatus;

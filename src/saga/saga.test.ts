@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { Abort, Cancelled } from "./failure.ts";
 import { saga } from "./saga.ts";
-import { journalKinds, SagaRig } from "./testing/saga-rig.ts";
+import { journalKinds, SagaRig, withoutInstance } from "./testing/saga-rig.ts";
 
 describe.each(journalKinds)("a saga on the %s journal", (kind) => {
   it("returns its result, and does each step once", async () => {
@@ -19,7 +19,7 @@ describe.each(journalKinds)("a saga on the %s journal", (kind) => {
     const engine = await rig.engine([order]);
     const run = await rig.until(engine.start(order, { item: "chair" }, { id: "o1" }));
     expect(await rig.until(run.result())).toBe("chair");
-    expect(done).toEqual(["o1/reserve", "o1/ship"]);
+    expect(done.map(withoutInstance)).toEqual(["o1/reserve", "o1/ship"]);
     expect((await rig.until(run.entries())).map(({ type }) => type)).toEqual(["step", "done", "step", "done", "ended"]);
     const again = await rig.until(engine.start(order, { item: "chair" }, { id: "o1" }));
     expect(await rig.until(again.result())).toBe("chair");
@@ -76,13 +76,13 @@ describe.each(journalKinds)("a saga on the %s journal", (kind) => {
     const first = await rig.engine([order], {}, (journal) => dying(journal, () => hang === false));
     const run = await rig.until(first.start(order, undefined, { id: "r" }));
     await rig.clock.advance(1_000);
-    expect(done).toEqual(["r/a", "r/b"]);
+    expect(done.map(withoutInstance)).toEqual(["r/a", "r/b"]);
     hang = false; // the first process cannot reach the journal any more
     const diedMs = rig.clock.monotonicMs();
     const second = await rig.engine([order]);
     expect(await rig.until(second.run(run.id).result())).toBe("end");
     expect(rig.clock.monotonicMs() - diedMs).toBeLessThan(5_000);
-    expect(done).toEqual(["r/a", "r/b", "r/b"]);
+    expect(done).toEqual([done[0], done[1], done[1]]);
   });
 
   it("writes many long inputs and results that come at the same time", async () => {

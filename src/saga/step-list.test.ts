@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { Abort } from "./failure.ts";
 import { saga } from "./saga.ts";
-import { SagaRig } from "./testing/saga-rig.ts";
+import { SagaRig, withoutInstance } from "./testing/saga-rig.ts";
 
 interface Order {
   readonly item: string;
@@ -22,7 +22,7 @@ it("a list of steps is a saga with the results of all, and compensates in revers
       name: "ship",
       action: ({ key }, { input, results }) => {
         if (!input.isSafe) throw new Abort("the road is closed");
-        return [results["reserve"], key];
+        return [results["reserve"], withoutInstance(key)];
       },
     },
   ]);

@@ -9,6 +9,7 @@ import { connect } from "../../src/client.ts";
 import { postgresFolder, sharedPostgres } from "../../src/host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../src/host/postgres/testing/when-installed.ts";
 import { type JournalSource, openEngine, type SagaEvent, saga } from "../../src/saga.ts";
+import { stepKey } from "../../src/saga/journal.ts";
 import { isLong } from "./lib/faults/needs.ts";
 import { NodeProcess } from "./lib/node-process.ts";
 import { sleep, until } from "./lib/until.ts";
@@ -44,7 +45,8 @@ async function expectLeaseIsKept(worker: NodeProcess, source: JournalSource): Pr
   await sleep(1_000); // the heartbeat thread loads its modules
   const run = await engine.start(blocking, BLOCK_MS);
   await run.result();
-  expect([worker.logTail().match(/^attempt .*/gm), isLost()]).toEqual([[`attempt ${run.id}/render`], undefined]);
+  const key = stepKey(await run.look(), "render");
+  expect([worker.logTail().match(/^attempt .*/gm), isLost()]).toEqual([[`attempt ${key}`], undefined]);
 }
 
 it("a step that blocks the event loop keeps its run, with a client; a suspended process loses it", async () => {

@@ -1,7 +1,7 @@
 /** Sagas that seeds make up, with deaths of their processes. `ALTHING_LONG=1` tries 10,000 in memory, and 100 on each other journal. */
 import { it } from "vitest";
 import { journalKinds } from "../../src/saga/testing/saga-rig.ts";
-import { runProgramSeed } from "./lib/saga-programs.ts";
+import { runProgramSeed, runProgramWithShutdowns } from "./lib/saga-programs.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 const LONG_MS = 4 * 3_600_000;
@@ -23,6 +23,14 @@ it(
       if (!isLong && points > 80) continue;
       for (let at = 0; at < points; at++, tried++) await runProgramSeed(seed, "memory", at);
     }
+  },
+  LONG_MS,
+);
+
+it.each(journalKinds)(
+  "O7: orderly shutdowns repeat no step or compensation of any saga on the %s journal",
+  async (journal) => {
+    for (let seed = 1; seed <= seeds[journal]; seed++) await runProgramWithShutdowns(seed, journal);
   },
   LONG_MS,
 );

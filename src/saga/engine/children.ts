@@ -7,6 +7,7 @@ import { Deferred } from "../../base/deferred.ts";
 import { type ErrorCode, hasCode } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import { Abort, Mistake } from "../failure.ts";
+import type { ChildId } from "../run/live-run.ts";
 import { cancelled, type Outcome } from "../run/outcome.ts";
 import type { AnySaga } from "../saga.ts";
 import { ID_BYTES_MAX } from "../stored-data.ts";
@@ -22,7 +23,7 @@ const hopeless = ["REQUEST_INVALID", "REQUEST_TOO_LARGE", "CONFLICT"] as const s
 /** Whether a start that has failed so would fail again, whoever tries it. */
 export const isHopeless = (error: unknown): error is Error => hopeless.some((code) => hasCode(error, code));
 
-type Start = (saga: AnySaga, input: unknown, id: string) => Promise<Run>;
+type Start = (saga: AnySaga, input: unknown, id: ChildId) => Promise<Run>;
 
 export class Children {
   readonly #ports: EnginePorts;
@@ -38,8 +39,8 @@ export class Children {
   }
 
   /** Starts the run unless it exists, and waits for its result. `signal` ends the wait, and not the run. */
-  async child(id: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
-    const { length } = utf8(id);
+  async child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
+    const { length } = utf8(id.id);
     // A write with a longer key would keep all runs of the process waiting.
     if (length > ID_BYTES_MAX) {
       const why = `the names on the way to it have ${length} bytes, and at most ${ID_BYTES_MAX} are allowed`;

@@ -4,7 +4,7 @@ import { sleep } from "../../ports/clock.ts";
 import type { SagaContext } from "../context.ts";
 import { Abort } from "../failure.ts";
 import { type AnySaga, saga } from "../saga.ts";
-import { intercepted, type JournalKind, journalKinds, SagaRig } from "../testing/saga-rig.ts";
+import { intercepted, type JournalKind, journalKinds, SagaRig, withoutInstance } from "../testing/saga-rig.ts";
 import type { EngineSettings } from "./engine-options.ts";
 import type { SagaEngine } from "./saga-engine.ts";
 
@@ -185,7 +185,7 @@ it("a run that survives each crash is never parked, however many there are", asy
 it("a cancellation compensates a run that was parked for its crashes, without another attempt", async () => {
   const undone: string[] = [];
   const world = await supervised("memory", (crash) => [
-    saga("poison", (ctx) => ctx.step("crash", crash, { compensate: ({ key }) => undone.push(key) })),
+    saga("poison", (ctx) => ctx.step("crash", crash, { compensate: ({ key }) => undone.push(withoutInstance(key)) })),
   ]);
   const { rig, client } = world;
   const run = await rig.until(client.start(named("poison"), undefined, { id: "p" }));

@@ -10,7 +10,7 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Saga } from "../context.ts";
-import type { RunHeader, RunView } from "../journal.ts";
+import { type RunHeader, type RunView, SEED_MARK } from "../journal.ts";
 import { encodePayload, isSamePayload } from "../payload.ts";
 import type { RunServices } from "../run/run-services.ts";
 import { type AnySaga, checkedInput, checkName } from "../saga.ts";
@@ -41,6 +41,8 @@ interface StartAs {
   /** It was made up at random for this run. */
   readonly isNewId?: boolean;
   readonly queue?: string | undefined;
+  /** For a child run: the instance of its parent. */
+  readonly instance?: string;
   /** An existing run must have the same input. Not for children and schedules, whose input may change with a deployment. */
   readonly comparesInput?: boolean;
 }
@@ -83,7 +85,7 @@ export class SagaEngine {
         return this.#sentMs;
       },
     };
-    this.#children = new Children(ports, this.#access, (saga, input, id) => this.#start(saga, input, { id }), tell);
+    this.#children = new Children(ports, this.#access, (saga, input, id) => this.#start(saga, input, id), tell);
   }
 
   /**
@@ -144,14 +146,14 @@ export class SagaEngine {
   async #start<I, O>(
     saga: Saga<I, O>,
     input: I,
-    { id, isNewId = false, queue, comparesInput = false }: StartAs,
+    { id, isNewId = false, queue, instance, comparesInput = false }: StartAs,
   ): Promise<Run<O>> {
     const header: RunHeader = {
       id,
       saga: saga.name,
       version: saga.version,
       input: this.#json(saga.name, await checkedInput(saga, input)),
-      seed: this.#access.newId(),
+      seed: this.#access.newId() + (instance === undefined ? "" : SEED_MARK + instance),
       createdMs: this.#ports.clock.wallMs(),
       ...(queue === undefined ? {} : { queue }),
     };

@@ -23,7 +23,7 @@ import type { Random } from "../../ports/random.ts";
 import { Mistake } from "../failure.ts";
 import type { ClaimedRun, RunHeader, Served, WorkerView } from "../journal.ts";
 import { isResting } from "../journals/journal-rules.ts";
-import { LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
+import { type ChildId, LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
 import type { Outcome } from "../run/outcome.ts";
 import type { StatusChange } from "../run/run-events.ts";
 import type { RunServices } from "../run/run-services.ts";
@@ -232,7 +232,7 @@ export class Worker implements RunHost {
     throw new Mistake(`Cannot begin the transaction: this journal is not in a cluster of Althing; ${next}`);
   }
 
-  async child(id: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
+  async child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
     return await this.#host.children.child(id, saga, input, signal);
   }
 

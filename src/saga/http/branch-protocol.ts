@@ -4,8 +4,8 @@
  *         W3C Trace Context, section 3.2 (traceparent).
  *
  *     POST /charge HTTP/1.1
- *     Idempotency-Key: "o1/charge"     the same in each attempt; the compensation has another one
- *     Saga-Run: o1
+ *     Idempotency-Key: "o1/5f…c2/charge"   the same in each attempt; the compensation appends `/undo`
+ *     Saga-Run: o1                     a later run may have the same id, but never the same keys
  *     Saga-Branch: charge              the step
  *     Saga-Op: action                  or compensate
  *     Saga-Timeout-Ms: 60000           after so long, nobody listens any more

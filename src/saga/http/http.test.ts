@@ -63,7 +63,7 @@ it("a request has the headers of its branch, and its answer is the result", asyn
   expect(end.output).toBe("é");
   expect(seen[0]).toMatchObject({ method: "POST", url: `${shop}/charge?currency=eur`, body: '{"cents":5}' });
   expect(seen[0]?.headers).toMatchObject({
-    "idempotency-key": '"rehearsal/charge"',
+    "idempotency-key": expect.stringMatching(/^"rehearsal\/[0-9a-f]{24}\/charge"$/),
     "saga-run": "rehearsal",
     "saga-branch": "charge",
     "saga-op": "action",

@@ -11,6 +11,7 @@ import type { StandardSchema } from "../context.ts";
 import { Abort, NotYet } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import { type SignedRequest, signatureFault } from "../http/signature.ts";
+import { UNDO_SUFFIX } from "../journal.ts";
 import type { Barrier, Passed } from "./barrier.ts";
 
 export interface ServiceCall<B = unknown> extends Branch {
@@ -63,7 +64,9 @@ export async function answerOf<C, B>(
   try {
     const work = (db: C): unknown => handler(call, db);
     const passed: Passed =
-      barrier === undefined ? { type: "done", value: await work(undefined as C) } : await barrier.pass(call, work); // without a barrier, C is undefined
+      barrier === undefined
+        ? { type: "done", value: await work(undefined as C) }
+        : await barrier.pass(barrierBranchOf(call), work); // without a barrier, C is undefined
     if (passed.type === "late") return failed(409, "it was undone before it came");
     const value = passed.type === "empty" ? undefined : passed.value;
     return value === undefined ? { status: 204, headers: {}, body: "" } : json(200, value as JsonCompatible);
@@ -76,6 +79,12 @@ export async function answerOf<C, B>(
     onError?.(error);
     return failed(500, "the service has failed; its log says why"); // A2
   }
+}
+
+/** The barrier identifies a step by its idempotency key, because a later run may have the same id and step names. */
+function barrierBranchOf({ run, op, key }: ServiceCall): Branch {
+  const ofAction = op === "compensate" && key.endsWith(UNDO_SUFFIX) ? key.slice(0, -UNDO_SUFFIX.length) : key;
+  return { run, op, branch: ofAction.startsWith(`${run}/`) ? ofAction.slice(run.length + 1) : ofAction };
 }
 
 /** Text: what is wrong with the request. */

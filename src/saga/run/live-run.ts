@@ -17,7 +17,7 @@ import { type Entry, encodeEntry, type JsonValue } from "../entry.ts";
 import { cut, errorOf, type Failure, failureOfAttempt, failureOfProgram, Mistake } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
-import { randomPartOf } from "../journal.ts";
+import { instanceOf, randomPartOf, stepKey, UNDO_SUFFIX } from "../journal.ts";
 import { hasEnded, isResting } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
 import type { AnySaga } from "../saga.ts";
@@ -41,6 +41,12 @@ export interface RunChange {
   readonly written?: () => void;
 }
 
+export interface ChildId {
+  readonly id: string;
+  /** The instance of its parent. */
+  readonly instance: string;
+}
+
 export interface RunHost {
   readonly clock: Clock;
   readonly random: Random;
@@ -53,7 +59,7 @@ export interface RunHost {
   mayBegin(run: string): Promise<void>;
   once(run: string, path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown>;
   /** Runs another saga under this id, or waits for it if it runs already. */
-  child(id: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
+  child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
   /** Cancels that run, and resolves when it has ended; with undefined if there is none, or `isWanted` has become false. */
   withdraw(id: string, isWanted: () => boolean): Promise<Outcome | undefined>;
   /** An attempt begins, or has ended and is not recorded yet. */
@@ -125,7 +131,7 @@ export class LiveRun implements ProgramHost {
     this.#start = start;
     this.run = start.id;
     this.seed = randomPartOf(start.seed);
-    this.instance = start.seed;
+    this.instance = instanceOf(start.seed);
     this.#beginning = beginningOf(start.entries ?? [], start.input);
     const { entries, before, received } = this.#beginning;
     this.#recorded = before + entries.length;
@@ -261,7 +267,8 @@ export class LiveRun implements ProgramHost {
       const settle = (outcome: Outcome): void => {
         if (outcome.type === "done" && call.type === "step" && call.role === "pivot") this.hasPivoted = true;
         if (outcome.type === "done") resolve(outcome.data);
-        else reject(errorOf(outcome.failure));
+        // The end of the function cancels its timers. A rejection would be unhandled in `void ctx.sleep(ms).then(…)`.
+        else if (this.#last.status !== "completed" && !this.isReplaced) reject(errorOf(outcome.failure));
       };
       this.#calls.set(path, { settle, work });
       this.tell({ type: "call", path, call });
@@ -328,7 +335,7 @@ export class LiveRun implements ProgramHost {
 
   async child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
     this.#hasLocks = true; // its locks are ours
-    return await this.#host.child(`${this.run}/${path}`, saga, input, signal);
+    return await this.#host.child({ id: `${this.run}/${path}`, instance: this.instance }, saga, input, signal);
   }
 
   async #program(): Promise<void> {
@@ -373,7 +380,7 @@ export class LiveRun implements ProgramHost {
         return;
       case "attempt": {
         const { path, number } = effect;
-        void this.#attempt(path, `${this.run}/${path}`, number, true, (attempt, work) => work.action(attempt));
+        void this.#attempt(path, stepKey(this.#start, path), number, true, (attempt, work) => work.action(attempt));
         return;
       }
       case "undo":
@@ -435,7 +442,7 @@ export class LiveRun implements ProgramHost {
   }
 
   #undo({ path, number, data, reason }: Extract<RunEffect, { readonly type: "undo" }>): void {
-    void this.#attempt(path, `${this.run}/${path}/undo`, number, false, (attempt, { compensate }) => {
+    void this.#attempt(path, stepKey(this.#start, path) + UNDO_SUFFIX, number, false, (attempt, { compensate }) => {
       const { input } = this.#beginning;
       return compensate?.(attempt, { input: decodePayload(input), output: decodePayload(data), reason });
     });

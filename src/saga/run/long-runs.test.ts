@@ -4,7 +4,7 @@ import { crashEverywhere, rehearse } from "../../saga-testing.ts";
 import type { SagaContext } from "../context.ts";
 import { Abort } from "../failure.ts";
 import { saga } from "../saga.ts";
-import { SagaRig } from "../testing/saga-rig.ts";
+import { SagaRig, withoutInstance } from "../testing/saga-rig.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -27,7 +27,7 @@ describe("ctx.checkpoint()", () => {
       const charges = new Set<string>();
       const end = await run(subscription(charges), first);
       expect(end).toMatchObject({ status: "completed", output: ["silence", "silence"] });
-      expect([...charges]).toEqual([
+      expect([...charges].map(withoutInstance)).toEqual([
         "rehearsal/charge",
         expect.stringMatching(/^rehearsal\/#\d+\/charge$/),
         expect.stringMatching(/^rehearsal\/#\d+\/charge$/),

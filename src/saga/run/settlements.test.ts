@@ -1,6 +1,6 @@
 /** The combinators of `Promise` over operations of `ctx`. Generated programs: `test/sim/saga-programs.test.ts`. */
 import { describe, expect, it } from "vitest";
-import { crashEverywhere } from "../../saga-testing.ts";
+import { crashEverywhere, rehearse } from "../../saga-testing.ts";
 import type { SagaContext } from "../context.ts";
 import { Abort } from "../failure.ts";
 import { saga } from "../saga.ts";
@@ -66,7 +66,7 @@ it.each([
 ])(
   "L4: of two steps that end together, the same one wins behind %i and %i helpers, wherever the process dies",
   (a, b) =>
-    crashEverywhere(async (rehearse) => {
+    crashEverywhere(async (run) => {
       const race = saga("race", async (ctx) => {
         const both = [
           nested(
@@ -81,7 +81,7 @@ it.each([
         const winner = await Promise.race(both);
         return [winner, await ctx.step("note", () => winner)];
       });
-      expect((await rehearse(race, undefined)).output).toEqual(["a", "a"]);
+      expect((await run(race, undefined)).output).toEqual(["a", "a"]);
     }),
 );
 
@@ -120,4 +120,34 @@ describe("a changed function that makes the same calls", () => {
         (await ctx.race({ a: () => nested(depth, Promise.resolve()), b: () => nested(5, Promise.resolve()) })).branch;
     expect(await replayed(raceOf(0), { next: raceOf(20) })).toEqual(["a", "a"]);
   });
+});
+
+describe("a Promise.any whose promises all reject", () => {
+  const fail = (ctx: SagaContext, name: string, error: Error) =>
+    ctx.step(name, () => Promise.reject(error), { retry: { attemptsMax: 1 } });
+  const aborts: Program = (ctx) => Promise.any([fail(ctx, "ä", new Abort("voll")), fail(ctx, "ö", new Error("weg"))]);
+  it.each<[string, string, Program]>([
+    ["with failed steps", "aborted", aborts],
+    ["inside another one", "aborted", (ctx) => Promise.any([aborts(ctx), fail(ctx, "ü", new Abort("no"))])],
+    ["inside ctx.any", "aborted", (ctx) => ctx.any({ a: aborts, b: aborts })],
+    ["with a bug", "parked", (ctx) => Promise.any([aborts(ctx), Promise.reject(new TypeError("typo"))])],
+    ["without promises", "parked", () => Promise.any([])],
+  ])("%s leaves the run %s", async (_, status, program) => {
+    let isUndone = false;
+    const tested = saga("tested", async (ctx) => {
+      await ctx.step("reserve", () => 1, { compensate: () => (isUndone = true) });
+      await program(ctx);
+    });
+    expect([(await rehearse(tested, undefined)).status, isUndone]).toEqual([status, status === "aborted"]);
+  });
+});
+
+it("timers and signals that are pending at a checkpoint or at the end cause no unhandled rejection", async () => {
+  const rejected: unknown[] = [];
+  const reminded = saga("reminded", async (ctx, round: number): Promise<number> => {
+    for (const pending of [ctx.sleep(86_400_000), ctx.signal("später")]) pending.catch((error) => rejected.push(error));
+    await ctx.step("work", () => 1);
+    return round === 0 ? await ctx.checkpoint(1) : round;
+  });
+  expect([(await rehearse(reminded, 0)).output, rejected]).toEqual([1, []]);
 });

@@ -171,3 +171,6 @@ export class SagaRig {
     );
   }
 }
+
+/** An idempotency key without its random part: `RUN/STEP`. */
+export const withoutInstance = (key: string): string => key.replace(/\/[0-9a-f]{24}\//, "/");

@@ -3,15 +3,16 @@
  * die. Stories that people write have one rare thing each; these have several at a time.
  */
 import { Prng } from "../../../src/base/prng.ts";
+import { sleep } from "../../../src/ports/clock.ts";
 import type { SagaContext } from "../../../src/saga/context.ts";
 import type { Run } from "../../../src/saga/engine/run-handle.ts";
 import { decodeEntries } from "../../../src/saga/entry.ts";
-import { Abort } from "../../../src/saga/failure.ts";
-import type { RunView } from "../../../src/saga/journal.ts";
+import { Abort, failureOfProgram } from "../../../src/saga/failure.ts";
+import { type RunView, stepKey } from "../../../src/saga/journal.ts";
 import { hasEnded } from "../../../src/saga/journals/journal-rules.ts";
 import { replayRun } from "../../../src/saga/rehearsal/replay.ts";
 import { type AnySaga, saga } from "../../../src/saga/saga.ts";
-import type { JournalKind } from "../../../src/saga/testing/saga-rig.ts";
+import { type JournalKind, SagaRig } from "../../../src/saga/testing/saga-rig.ts";
 import { ManualClock, settle } from "../../../src/sim/testing/manual-clock.ts";
 import { type Fault, SagaProcesses, type ServicesOf } from "./saga-processes.ts";
 import { demand } from "./saga-stories.ts";
@@ -61,7 +62,7 @@ async function combine(
   const begun = parts.map((part, index) => play(part).finally(() => order.push(index)));
   try {
     if (type === "Promise.race") return await Promise.race(begun);
-    if (type === "Promise.any") return await Promise.any(begun).catch(() => Promise.reject(new Abort(name)));
+    if (type === "Promise.any") return await Promise.any(begun);
     if (type === "Promise.all") return (await Promise.all(begun)).flat();
     return (await Promise.allSettled(begun)).flatMap((end) => (end.status === "fulfilled" ? end.value : []));
   } finally {
@@ -87,7 +88,7 @@ function sagaOf(call: ServicesOf): AnySaga {
     const { type, name, ms, parts } = whole;
     const branches = Object.fromEntries(parts.map((part) => [part.name, (c: SagaContext) => play(c, part)]));
     const otherwise = (error: unknown): readonly string[] => {
-      if (error instanceof Abort) return [];
+      if (failureOfProgram(error).type === "abort") return [];
       throw error;
     };
     switch (type) {
@@ -150,7 +151,7 @@ export async function runProgramSeed(seed: number, journal: JournalKind = "memor
 
 async function runProgram(seed: number, journal: JournalKind, deathAt: number | undefined): Promise<number> {
   const prng = new Prng(seed);
-  const plain = [partOf(prng, "a", 3), partOf(prng, "ß", 2)];
+  const plain = [partOf(prng, "a", 3), partOf(prng, "ß語𝄞", 2)];
   const parts = seed % 3 === 0 ? plain : plain.map((part) => withPromises(prng, part));
   const drawn = Array.from({ length: prng.below(4) }, (): Fault => ({ at: prng.below(80), type: "death" }));
   const faults: readonly Fault[] = deathAt === undefined ? drawn : [{ at: deathAt, type: "death" }];
@@ -159,7 +160,7 @@ async function runProgram(seed: number, journal: JournalKind, deathAt: number | 
   const client = await rig.engine([]);
   world.start();
   const tested = sagaOf(() => Promise.resolve());
-  const run = await rig.until(client.start(tested, parts, { id: "r" }));
+  const run = await rig.until(client.start(tested, parts, { id: "größe-𝄞" }));
   for (const name of parts.flatMap(signalsOf)) {
     rig.clock.timer(prng.below(600), () => void run.signal(name).catch(() => undefined)); // it may have ended
   }
@@ -173,6 +174,31 @@ async function runProgram(seed: number, journal: JournalKind, deathAt: number | 
     await checkRun(world, tested, other);
   }
   return world.points;
+}
+
+/** O7: one process after the other executes the program for a moment, and shuts down. */
+export async function runProgramWithShutdowns(seed: number, journal: JournalKind): Promise<void> {
+  const prng = new Prng(seed);
+  const parts = [partOf(prng, "a", 3), partOf(prng, "ß語𝄞", 2)].map((part) => withPromises(prng, part));
+  const rig = new SagaRig(journal, seed);
+  const keys: string[] = [];
+  const tested = sagaOf((_, key, tookMs = 0) => {
+    keys.push(key);
+    return sleep(rig.clock, tookMs);
+  });
+  const run = await rig.until((await rig.engine([])).start(tested, parts));
+  for (let round = 1; ; round++) {
+    const engine = await rig.engine([tested]);
+    await rig.clock.advance(prng.below(20 * round));
+    if (prng.chance(0.03)) await rig.until(run.cancel().catch(() => undefined)); // it may have ended
+    await rig.until(engine.close(), 2_000);
+    const { status, note, crashes } = await rig.until(run.look());
+    if (hasEnded(status)) break;
+    const isSound = crashes === undefined && rig.events.every(({ type }) => type === "run-ended");
+    demand(isSound && round < 200, "the run continues", { seed, status, note, events: rig.events });
+  }
+  const repeated = keys.filter((key, index) => keys.indexOf(key) < index);
+  demand(repeated.length === 0, "O7: an orderly shutdown repeats nothing", { seed, repeated });
 }
 
 async function endOf({ rig }: SagaProcesses, run: Run): Promise<RunView> {
@@ -199,7 +225,7 @@ async function checkRun({ rig, services }: SagaProcesses, tested: AnySaga, view:
     const kept = JSON.parse(data) as readonly string[]; // what `inOrder` returned
     demand(kept.every(isLeft), "what the program counts on is done, and not undone", { id, kept });
   } else {
-    demand(!begun.some((path) => isLeft(`${id}/${path}`)), "S4: an aborted run leaves nothing", { id, entries });
+    demand(!begun.some((path) => isLeft(stepKey(view, path))), "S4: an aborted run leaves nothing", { id, entries });
     const last = entries.slice(entries.findIndex(({ type }) => type === "unwinding"));
     const undone = last.filter((entry) => entry.type === "undone").map(({ path }) => path);
     demand(new Set(undone).size === undone.length, "S4: each compensation is recorded once", { id, undone });

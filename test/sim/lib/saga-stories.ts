@@ -6,7 +6,7 @@ import { workerTimings } from "../../../src/saga/engine/engine-options.ts";
 import { REST_AFTER_MS } from "../../../src/saga/engine/presence.ts";
 import type { Entry } from "../../../src/saga/entry.ts";
 import { Abort } from "../../../src/saga/failure.ts";
-import type { RunView } from "../../../src/saga/journal.ts";
+import { type RunView, stepKey } from "../../../src/saga/journal.ts";
 import { saga } from "../../../src/saga/saga.ts";
 import type { JournalKind } from "../../../src/saga/testing/saga-rig.ts";
 import { type Fault, SagaProcesses, type ServicesOf } from "./saga-processes.ts";
@@ -237,7 +237,7 @@ export interface SagaRunOptions {
   readonly isRested?: boolean;
 }
 
-const RUN = "r1";
+const RUN = "größe-語-𝄞";
 /** Longer than any pause, lease and retry of one run together. */
 const END_MS = 600_000;
 
@@ -304,7 +304,7 @@ function check(
   demand(new Set(undos).size === undos.length, "S4: each compensation is recorded once", { undos });
   const called = new Set(services.calls.map(({ key }) => key));
   for (const path of undos) {
-    const isCalled = called.has(`${RUN}/${path}`);
+    const isCalled = called.has(stepKey(view, path));
     demand(isCalled || faults.length > 0, "S4: only what was started is compensated", { path });
   }
   const inOrder = undos.toSorted((a, b) => begun.indexOf(b) - begun.indexOf(a));
