@@ -30,6 +30,7 @@ export function s3Page(): string {
     "stronger than all of them, but not for administrators. Requests without a signature need a policy or an ACL. As long as the cluster has no users,",
     "everybody on the machine of the node may do everything, and nobody else anything.",
     "",
+    "GetObjectAttributes needs `s3:GetObject` as well as `s3:GetObjectAttributes`, or both actions for versions.",
     "A public ACL on a new object also needs `s3:PutObjectAcl`, and tags need `s3:PutObjectTagging`. A copy needs permission to",
     "read its source. `x-amz-expected-bucket-owner` is compared with the name of the user who created the bucket.",
     "",

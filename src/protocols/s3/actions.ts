@@ -18,6 +18,7 @@ type ObjectAction =
   | `s3:${"Get" | "Delete"}Object${"" | "Version"}`
   | `s3:${"Get" | "Put" | "Delete"}Object${"" | "Version"}Tagging`
   | `s3:${"Get" | "Put"}Object${"" | "Version"}Acl`
+  | `s3:GetObject${"" | "Version"}Attributes`
   | `s3:${"PutObject" | "AbortMultipartUpload" | "ListMultipartUploadParts"}`;
 
 export type S3Action = BucketAction | ObjectAction | "s3:CreateBucket" | "s3:ListAllMyBuckets";
@@ -64,6 +65,13 @@ export const s3Actions: Readonly<Record<S3Action, ActionRule>> = {
 
   "s3:GetObject": { on: "object", right: "read", acl: "object-read", version: "s3:GetObjectVersion" },
   "s3:GetObjectVersion": { on: "object", right: "read", acl: "object-read" },
+  "s3:GetObjectAttributes": {
+    on: "object",
+    right: "read",
+    acl: "object-read",
+    version: "s3:GetObjectVersionAttributes",
+  },
+  "s3:GetObjectVersionAttributes": { on: "object", right: "read", acl: "object-read" },
   "s3:PutObject": write,
   "s3:AbortMultipartUpload": write,
   "s3:ListMultipartUploadParts": write,

@@ -275,7 +275,7 @@ export const operations: readonly Operation[] = [
     method: "GET",
     ...object,
     query: ["attributes"],
-    action: "s3:GetObject",
+    action: "s3:GetObjectAttributes",
     run: objects.getObjectAttributes,
   },
   {

@@ -80,7 +80,9 @@ const s3Cases: readonly Case[] = [
   op("ListMultipartUploads", { ListBucketMultipartUploads: "list" }),
   op("ListParts", { ListMultipartUploadParts: "write" }),
   ...["ListObjects", "ListObjectsV2", "HeadBucket"].map((name) => op(name, list)),
-  ...["HeadObject", "GetObjectAttributes"].map((name) => op(name, get)),
+  op("HeadObject", get),
+  op("GetObjectAttributes", { ...get, GetObjectAttributes: "read" }),
+  op("GetObjectAttributes", { GetObjectVersion: "read", GetObjectVersionAttributes: "read" }, ofVersion),
   ...["PutObject", "PostObject", "CreateMultipartUpload", "UploadPart", "CompleteMultipartUpload"].map((name) =>
     op(name, put),
   ),
@@ -103,9 +105,7 @@ const s3Cases: readonly Case[] = [
       `--edge\r\nContent-Disposition: form-data; name="acl"\r\n\r\npublic-read\r\n${String(call.body)}`,
     ),
   })),
-  ...["GetObject", "HeadObject", "GetObjectAttributes"].map((name) =>
-    op(name, { GetObjectVersion: "read" }, ofVersion),
-  ),
+  ...["GetObject", "HeadObject"].map((name) => op(name, { GetObjectVersion: "read" }, ofVersion)),
   op("GetObjectTagging", { GetObjectVersionTagging: "read" }, ofVersion),
   op("PutObjectTagging", { PutObjectVersionTagging: "write" }, ofVersion),
   op("DeleteObjectTagging", { DeleteObjectVersionTagging: "write" }, ofVersion),
@@ -260,7 +260,7 @@ test("a bucket is created with the right manage, through both doors", async () =
 
 test("public ACLs allow strangers exactly what they do on Amazon S3", async () => {
   const allowed = ["ListBucket", "ListBucketVersions", "ListBucketMultipartUploads", "GetBucketLocation", "GetObject"];
-  allowed.push("PutObject", "DeleteObject", "AbortMultipartUpload", "ListMultipartUploadParts");
+  allowed.push("PutObject", "DeleteObject", "AbortMultipartUpload", "ListMultipartUploadParts", "GetObjectAttributes");
   const open = async (): Promise<SampleBucket> => {
     const sample = await sampleBucket(rig.store, "enabled"); // only the current version becomes public
     await rig.store.changeBucket(sample.bucket, (old) => ({ ...old, documents: { acl: "public-read-write" } }));

@@ -4,7 +4,7 @@
  *
  * R1. A request is denied unless a right, a policy or an ACL allows it.
  * R2. A `Deny` in the policy overrides a right. Administrators are exempt, so that they can repair a wrong policy.
- * R3. A `Deny` for a file also applies to the file in snapshots, where it has another path.
+ * R3. A `Deny` for a file, a listed prefix or the source of a copy also applies in snapshots, which have other paths.
  * R4. A condition sees only values that the action uses. Adding `?prefix=` to a download satisfies no condition.
  * R5. In a bucket that never had versions, `?versionId=null` is the object itself, and does not evade a `Deny` for it.
  */
@@ -16,7 +16,7 @@ import { aclGrants } from "./acl.ts";
 import { type S3Action, s3Actions } from "./actions.ts";
 import { isMissing } from "./failure.ts";
 import { type BucketPolicy, parsePolicy } from "./policy.ts";
-import type { PolicyFacts } from "./policy-conditions.ts";
+import type { ConditionKey, PolicyFacts } from "./policy-conditions.ts";
 import type { Caller } from "./s3-request.ts";
 
 /** Who sends a request, and how. */
@@ -97,12 +97,20 @@ export function isBucketVisible(caller: Caller, bucket: string): boolean {
 function judge(policy: BucketPolicy, context: RequestContext, access: Access): "allow" | "deny" | undefined {
   const { action, bucket, key, isPrefix = false } = access;
   const user = context.caller.type === "user" ? context.caller.user.name : undefined;
-  const facts = factsOf(context, access);
-  const at = (path: string): "allow" | "deny" | undefined => {
+  const given = factsOf(context, access);
+  const at = (path: string, facts: PolicyFacts): "allow" | "deny" | undefined => {
     const resource = s3Actions[action].on === "object" ? `${bucket}/${path}` : bucket;
     return policy.judge({ user, action, resource, isPrefix, facts });
   };
-  return pathsOutsideSnapshots(key).some((path) => at(path) === "deny") ? "deny" : at(key); // R3
+  const isDeniedOutside = (name: ConditionKey): boolean =>
+    pathsOutsideSnapshots(given(name) ?? "").some(
+      (path) => at(key, (asked) => (asked === name ? path : given(asked))) === "deny",
+    );
+  const isDenied =
+    pathsOutsideSnapshots(key).some((path) => at(path, given) === "deny") ||
+    isDeniedOutside("s3:prefix") ||
+    isDeniedOutside("s3:x-amz-copy-source");
+  return isDenied ? "deny" : at(key, given); // R3
 }
 
 /** R4 */
@@ -117,9 +125,9 @@ function factsOf(context: RequestContext, { listing, versionId }: Access): Polic
       case "aws:currenttime":
         return new Date(context.nowMs).toISOString();
       case "aws:referer":
-        return headers["referer"];
+        return decoded(headers["referer"]);
       case "aws:useragent":
-        return headers["user-agent"];
+        return decoded(headers["user-agent"]);
       case "aws:username":
         return caller.type === "user" ? caller.user.name : undefined;
       case "s3:prefix":
@@ -127,7 +135,7 @@ function factsOf(context: RequestContext, { listing, versionId }: Access): Polic
       case "s3:delimiter":
         return listing?.delimiter;
       case "s3:max-keys":
-        return listing?.maxKeys;
+        return canonicalCount(listing?.maxKeys);
       case "s3:versionid":
         return versionId === null ? "null" : versionId;
       case "s3:x-amz-copy-source":
@@ -140,6 +148,14 @@ function factsOf(context: RequestContext, { listing, versionId }: Access): Polic
     }
   };
 }
+
+/** As the listing reads it: an empty value is no value, and leading zeros do not matter. */
+const canonicalCount = (text: string | undefined): string | undefined =>
+  text === "" ? undefined : text?.replace(/^0+(?=\d)/, "");
+
+/** A header has one character for each byte, and a policy is Unicode. */
+const decoded = (header: string | undefined): string | undefined =>
+  header === undefined ? undefined : Buffer.from(header, "latin1").toString();
 
 /** `bucket/key`, so that another spelling of the same source does not evade a `Deny`. */
 function canonicalSource(header: string | undefined): string | undefined {
