@@ -141,6 +141,16 @@ it("counts no orphan that somebody else deletes during the sweep", async () => {
   expect((await site(1).upkeep.state()).orphanBytes).toBe(0);
 });
 
+it("updates the metrics between audits", async () => {
+  await put(1, blob(5));
+  observer.events.length = 0;
+  await clock.advance(100);
+  const { bytes } = await site(1).upkeep.state();
+  expect(bytes).toBeGreaterThan(0);
+  expect(observer.of("files-audited")).toEqual([]);
+  expect(observer.of("files-checked").map((event) => event["bytes"])).toContain(bytes);
+});
+
 describe("FilesReporter", () => {
   const reporter = (): FilesReporter => {
     const placement = {

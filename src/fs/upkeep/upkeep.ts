@@ -173,6 +173,8 @@ export class Upkeep {
       const { version } = this.#options.placement;
       for (let i = 0; i < LOOKS && !signal.aborted && this.#options.placement.version === version; i++) {
         await sleep(clock, (checkMs / LOOKS) * (0.5 + random.unit() / 2), signal); // not all nodes at once
+        if (!signal.aborted)
+          await this.#publish().catch((error: unknown) => reportTaskFailure(observer, "file-metrics", error));
       }
       if (signal.aborted) return;
       try {
@@ -183,6 +185,11 @@ export class Upkeep {
           observer.observe({ type: "audit-delayed", level: "info", why: error.message });
       }
     }
+  }
+
+  /** Updates the metrics. It needs no database, so they also follow the disk between audits and without a leader. */
+  async #publish(): Promise<void> {
+    this.#options.ports.observer.observe({ type: "files-checked", ...(await this.state()) });
   }
 
   async #look(): Promise<void> {
@@ -208,7 +215,7 @@ export class Upkeep {
     for (const id of (await store())?.damagedBlobs ?? []) this.#missing.set(blobIdText(id), id);
     await this.#fetchMissing(version);
     await this.#deleteSurplus();
-    ports.observer.observe({ type: "files-checked", ...(await this.state()) });
+    await this.#publish();
     await this.#noteSettled(version);
     await this.#options.renewSession(); // K5
   }
