@@ -196,9 +196,10 @@ export async function du(context: CommandContext, typed: readonly string[], opti
     const paths = typed.length > 0 ? typed : (await files.buckets({ signal })).map(({ name }) => name);
     const rows: string[][] = [];
     for (const path of paths) {
-      const { bytes, files: count } = await files.usage(path, { signal });
-      output.record({ path, bytes, files: count });
-      rows.push([showBytes(bytes), String(count), path]);
+      const used = await files.usage(path, { signal });
+      output.record({ path, ...used });
+      const pending = used.pendingBytes === undefined ? "" : ` (and ${showBytes(used.pendingBytes)} being freed)`;
+      rows.push([showBytes(used.bytes), String(used.files), path + pending]);
     }
     output.table([{ title: "SIZE", align: "right" }, { title: "FILES", align: "right" }, { title: "PATH" }], rows);
     return "success";
@@ -285,6 +286,9 @@ export async function quota(
     output.record({ path, ...limit, used, folders });
     output.line(`${path}: ${showBytes(used.bytes)} of ${limit.bytes === null ? "any size" : showBytes(limit.bytes)}`);
     output.line(`${" ".repeat(path.length)}  ${used.files} of ${limit.files ?? "any number of"} files`);
+    if (used.pendingBytes !== undefined) {
+      output.line(`${" ".repeat(path.length)}  ${showBytes(used.pendingBytes)} of deleted files are being freed`);
+    }
     if (folders.length === 0) return "success";
     output.table(
       [

@@ -75,6 +75,8 @@ function nextStep({ code, details }: AlthingError): string | undefined {
       return `look with ${hint("fs ls BUCKET")}, or remove it with everything in it: ${hint("fs rm -r BUCKET")}`;
     case "quota-exceeded":
       return `remove something, or raise the limit: ${hint("fs quota PATH")} with --bytes SIZE or --files COUNT`;
+    case "space-pending":
+      return `${hint("fs quota BUCKET")} shows what is being freed; --bytes SIZE raises the limit`;
     default:
       return undefined;
   }

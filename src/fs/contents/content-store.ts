@@ -34,6 +34,9 @@ export interface Extent {
   readonly byteCount: number;
 }
 
+/** `bucket` is the name of the bucket whose quota counts the content until it is deleted. */
+export type ReleasedContent = Content & { readonly bucket?: string | undefined };
+
 export interface ContentStore {
   /** Begins a new content. `inline: false`: also a small one becomes a blob, because it will be a part of a larger content. */
   write(options?: { readonly inline?: boolean }): ContentWriter;
@@ -55,9 +58,13 @@ export interface ContentStore {
    * A committed transaction has removed the only reference to these contents. Their blobs are deleted when no read uses them any more. If this
    * node stops before that, the next audit finds them.
    */
-  release(contents: readonly Content[]): void;
+  release(contents: readonly ReleasedContent[]): void;
+  /** Deletes new contents that no row has ever named. No reader or backup can need them, so nothing delays this. */
+  discard(contents: readonly Content[]): void;
+  /** By bucket, the bytes that this node released at least `ageMs` ago and has not deleted yet. */
+  pendingBytes(ageMs: number): ReadonlyMap<string, number>;
   /**
-   * The last transaction that may name these new contents has ended. Every finished content is settled, released or
+   * The last transaction that may name these new contents has ended. Every finished content is settled, discarded or
    * abandoned; until then audits leave its blobs alone. After `unknown`, an audit deletes them unless a row names them.
    */
   settle(contents: readonly Content[], outcome: "committed" | "unknown"): void;

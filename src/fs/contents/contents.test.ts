@@ -12,6 +12,7 @@ import { type BlobNodes, type BlobPlacement, BLOBS_A_REQUEST } from "./blob-node
 import { BodyBuffers } from "./body-buffers.ts";
 import { FIRST_RUN, partsOf, RUN_BLOBS } from "./content-blobs.ts";
 import type { Content, ContentWriter } from "./content-store.ts";
+import { RELEASES_MAX } from "./releases.ts";
 import { ReplicatedContents } from "./replicated-contents.ts";
 
 const BLOB_BYTES = 8_000;
@@ -390,6 +391,35 @@ describe("ContentStore.release()", () => {
     isHeld = async () => false;
     await clock.advance(60_000);
     expect(nodes.counts).toEqual([0, 0, 0, 0]);
+  });
+
+  it("counts pending bytes by bucket and age until they are deleted", async () => {
+    const [first, second] = [await written(20_000), await written(9_000)];
+    isHeld = async () => true;
+    contents.release([{ ...first, bucket: "a" }]);
+    await clock.advance(30_000);
+    contents.release([{ ...second, bucket: "b" }]);
+    expect(Object.fromEntries(contents.pendingBytes(0))).toEqual({ a: 20_000, b: 9_000 });
+    expect(Object.fromEntries(contents.pendingBytes(30_000))).toEqual({ a: 20_000 });
+    isHeld = async () => false;
+    await clock.advance(15_000);
+    expect([contents.pendingBytes(0).size, contents.releases.bytes]).toEqual([0, 0]);
+  });
+
+  it("E5: a full queue still counts what a backup holds, and deletes the blobs of rejected writes", async () => {
+    const rejected = await written(20_000);
+    isHeld = async () => true;
+    for (let first = 0; first < RELEASES_MAX + 2; first++) {
+      contents.releases.add([{ session: 8, first, byteCount: 1 }], { bucket: "a" });
+    }
+    contents.discard([rejected]);
+    await clock.advance(1_000);
+    expect(nodes.counts).toEqual([0, 0, 0, 0]);
+    expect(contents.pendingBytes(0).get("a")).toBe(RELEASES_MAX + 2);
+    nodes.delete = async () => undefined;
+    isHeld = async () => false;
+    await clock.advance(15_000);
+    expect([contents.pendingBytes(0).size, contents.releases.bytes]).toEqual([0, 0]);
   });
 
   it("E2: waits for a reader on any node", async () => {

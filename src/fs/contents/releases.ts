@@ -7,6 +7,8 @@
  * E2. A client that was reading the content goes on to the end, unless that takes longer than `READERS_MS`.
  * E3. Nothing that had a name is deleted while a backup holds the blobs (`upkeep/holds.ts`), or while nobody can tell.
  * E4. A deletion that a node has missed leads to an audit as soon as that node is connected again.
+ * E5. Contents beyond `RELEASES_MAX` stay pending until no backup holds the blobs, because no audit deletes them earlier.
+ *     Contents that never had a name have a limit of their own, so a backup does not keep them.
  *
  * Example: node 1 deletes a film that a client of node 3 has half received.
  *     1. Node 1 waits a moment: a read may have got the film's extents before the deletion, and begin only now.
@@ -24,10 +26,11 @@ import type { Extent } from "./content-store.ts";
 interface Release {
   readonly runs: readonly BlobRun[];
   readonly bytes: number;
-  /** From then on nobody waits for readers. */
-  readonly untilMs: number;
+  readonly bucket: string | undefined;
+  /** When it was released. */
+  readonly sinceMs: number;
   /** When readers are asked for. */
-  readonly atMs: number;
+  atMs: number;
   readonly wasNamed: boolean;
 }
 
@@ -50,8 +53,12 @@ export class Releases {
   readonly #options: ReleasesOptions;
   /** In the order of `atMs`, as long as the delays are equal; those that wait for readers are in `#busy`. */
   #waiting: Release[] = [];
+  /** Waiting, or being deleted. */
+  readonly #pending = new Set<Release>();
+  /** E5: bytes by bucket. */
+  readonly #overflow = new Map<string | undefined, number>();
+  #namedCount = 0;
   #isWorking = false;
-  #bytes = 0;
   /** E4 */
   readonly #missed = new Set<NodeId>();
   readonly #closing = new AbortController();
@@ -62,7 +69,21 @@ export class Releases {
 
   /** The size of the contents whose blobs are not deleted yet. */
   get bytes(): number {
-    return this.#bytes;
+    let sum = 0;
+    for (const { bytes } of this.#pending) sum += bytes;
+    for (const bytes of this.#overflow.values()) sum += bytes;
+    return sum;
+  }
+
+  /** As `ContentStore.pendingBytes`. */
+  pendingBytes(ageMs: number): ReadonlyMap<string, number> {
+    const latestMs = this.#options.clock.monotonicMs() - ageMs;
+    const sums = new Map<string, number>();
+    for (const [bucket, bytes] of this.#overflow) if (bucket !== undefined) sums.set(bucket, bytes);
+    for (const { bucket, bytes, sinceMs } of this.#pending) {
+      if (bucket !== undefined && sinceMs <= latestMs) sums.set(bucket, (sums.get(bucket) ?? 0) + bytes);
+    }
+    return sums;
   }
 
   /** E4. Returns whether an audit is needed now, once for each missed deletion. */
@@ -73,25 +94,25 @@ export class Releases {
   }
 
   /** `wasNamed: false`: no metadata ever named them, so nobody reads them. */
-  add(extents: readonly Extent[], { wasNamed = true }: { readonly wasNamed?: boolean } = {}): void {
+  add(
+    extents: readonly Extent[],
+    { wasNamed = true, bucket }: { readonly wasNamed?: boolean; readonly bucket?: string | undefined } = {},
+  ): void {
     if (extents.length === 0 || this.#closing.signal.aborted) return;
     const { clock, observer, blobBytes } = this.#options;
-    if (this.#waiting.length >= RELEASES_MAX) {
+    const bytes = bytesIn(extents);
+    if ((wasNamed ? this.#namedCount : this.#pending.size - this.#namedCount) >= RELEASES_MAX) {
       observer.observe({ type: "releases-full", level: "info" });
       this.#missed.add(this.#options.nodes.self);
+      if (wasNamed) this.#overflow.set(bucket, (this.#overflow.get(bucket) ?? 0) + bytes); // E5
       return;
     }
-    const nowMs = clock.monotonicMs();
-    const atMs = wasNamed ? nowMs + FIRST_MS : nowMs;
-    const bytes = bytesIn(extents);
-    this.#bytes += bytes;
-    this.#waiting.push({
-      bytes,
-      runs: extents.map((extent) => blobRun(extent, blobBytes)),
-      atMs,
-      wasNamed,
-      untilMs: wasNamed ? nowMs + READERS_MS : nowMs,
-    });
+    const sinceMs = clock.monotonicMs();
+    const runs = extents.map((extent) => blobRun(extent, blobBytes));
+    const release = { runs, bytes, bucket, sinceMs, atMs: wasNamed ? sinceMs + FIRST_MS : sinceMs, wasNamed };
+    this.#waiting.push(release);
+    this.#pending.add(release);
+    if (wasNamed) this.#namedCount++;
     if (!this.#isWorking) void this.#work();
   }
 
@@ -118,10 +139,17 @@ export class Releases {
         due.some(({ wasNamed }) => wasNamed) && (await this.#isHeld()) ? due.filter((one) => one.wasNamed) : [];
       const free = held.length === 0 ? due : due.filter(({ wasNamed }) => !wasNamed);
       const busy = await this.#withReaders(free, nowMs);
-      for (const release of [...held, ...busy]) this.#waiting.push({ ...release, atMs: nowMs + AGAIN_MS }); // E2, E3
+      for (const release of [...held, ...busy]) {
+        release.atMs = nowMs + AGAIN_MS; // E2, E3
+        this.#waiting.push(release);
+      }
       const unused = free.filter((release) => !busy.has(release));
       await this.#delete(unused.flatMap(({ runs }) => runs));
-      for (const { bytes } of unused) this.#bytes -= bytes;
+      for (const release of unused) {
+        this.#pending.delete(release);
+        if (release.wasNamed) this.#namedCount--;
+      }
+      if (free.some(({ wasNamed }) => wasNamed)) this.#overflow.clear(); // E5
     }
     this.#isWorking = false;
   }
@@ -136,7 +164,7 @@ export class Releases {
   }
 
   async #withReaders(releases: readonly Release[], nowMs: number): Promise<ReadonlySet<Release>> {
-    const asked = releases.filter(({ untilMs }) => untilMs > nowMs);
+    const asked = releases.filter(({ wasNamed, sinceMs }) => wasNamed && nowMs - sinceMs < READERS_MS);
     const runs = asked.flatMap((release) => release.runs.map((run) => ({ release, run })));
     const busy = new Set<Release>();
     for (let from = 0; from < runs.length; from += BLOBS_A_REQUEST) {

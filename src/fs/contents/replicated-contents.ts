@@ -16,7 +16,7 @@ import type { BodyBuffers } from "./body-buffers.ts";
 import { BodyMemory } from "./body-memory.ts";
 import { blobRun, slotRanges } from "./content-blobs.ts";
 import { ContentReader } from "./content-reader.ts";
-import type { Content, ContentStore, ContentWriter, Extent, LocatedRange } from "./content-store.ts";
+import type { Content, ContentStore, ContentWriter, Extent, LocatedRange, ReleasedContent } from "./content-store.ts";
 import { BlobContentWriter, inlineLimit } from "./content-writer.ts";
 import { CopyFetcher } from "./copy-fetcher.ts";
 import { CopyWriter } from "./copy-writer.ts";
@@ -81,10 +81,7 @@ export class ReplicatedContents implements ContentStore {
       memory: this.#memory,
       crc32: bodies.pageBytes === BLOCK_BYTES ? (bytes, seed) => ports.kernels.crc32(bytes, seed) : undefined,
       newId: (size) => this.#options.ids.newId(size),
-      discard: (extents) => {
-        this.#settle(extents, "certain");
-        this.releases.add(extents, { wasNamed: false });
-      },
+      discard: (extents) => this.#discard(extents),
       inlineBytesMax: inlineLimit(options),
       blobBytes: this.#blobBytes,
     });
@@ -121,10 +118,25 @@ export class ReplicatedContents implements ContentStore {
     }));
   }
 
-  release(contents: readonly Content[]): void {
-    const extents = contents.flatMap((content) => (content.type === "blobs" ? content.extents : []));
+  release(contents: readonly ReleasedContent[]): void {
+    for (const [bucket, some] of Map.groupBy(contents, (content) => content.bucket)) {
+      const extents = extentsOf(some);
+      this.#settle(extents, "certain");
+      this.releases.add(extents, { bucket });
+    }
+  }
+
+  discard(contents: readonly Content[]): void {
+    this.#discard(extentsOf(contents));
+  }
+
+  #discard(extents: readonly Extent[]): void {
     this.#settle(extents, "certain");
-    this.releases.add(extents);
+    this.releases.add(extents, { wasNamed: false });
+  }
+
+  pendingBytes(ageMs: number): ReadonlyMap<string, number> {
+    return this.releases.pendingBytes(ageMs);
   }
 
   settle(contents: readonly Content[], outcome: "committed" | "unknown"): void {
@@ -147,3 +159,6 @@ export class ReplicatedContents implements ContentStore {
     this.releases.close();
   }
 }
+
+const extentsOf = (contents: readonly Content[]): readonly Extent[] =>
+  contents.flatMap((content) => (content.type === "blobs" ? content.extents : []));

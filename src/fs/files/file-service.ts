@@ -34,6 +34,11 @@ export interface BlockLocation {
 export interface Usage {
   readonly bytes: number;
   readonly files: number;
+  /**
+   * Deleted bytes that a backup or a download still keeps on the disks. They count in the bucket's quota in addition to
+   * `bytes`. Absent if there are none, and for a part of a bucket.
+   */
+  readonly pendingBytes?: number;
 }
 
 /** What a bucket or a folder may hold. Null: no limit. */

@@ -208,8 +208,8 @@ function answersOf(store: ObjectStore, pageFiles: number): Answers {
     },
     usage: async ({ path }) => {
       const { bucket, key: prefix } = bucketAndPrefix("measure", path);
-      const { bytes, objects } = await store.usage(bucket, prefix);
-      return { bytes, files: objects };
+      const { bytes, objects, ...pending } = await store.usage(bucket, prefix);
+      return { bytes, files: objects, ...pending };
     },
     health: () => store.contents.health(),
     quota: ({ path, ...change }) => quotaOf(store, path, change),

@@ -72,7 +72,7 @@ export async function append(
         joiner.consider(name, attempt.extents);
         return attempt.result;
       }
-      if (head !== undefined) parts.contents.release([head.content]);
+      if (head !== undefined) parts.contents.discard([head.content]);
       head = undefined;
       content = await asBlobs(parts.contents, content);
       const { bytes } = attempt;
@@ -100,7 +100,7 @@ async function attemptIn(
   const earlier =
     found === undefined || token === undefined ? undefined : await rows.get(tokenKey(found.place.key, token));
   if (earlier !== undefined) {
-    work.released.push(...[content, ...(head === undefined ? [] : [head.content])].filter(isBlobs)); // P2
+    for (const unused of [content, ...(head === undefined ? [] : [head.content])].filter(isBlobs)) work.release(unused); // P2
     const result = JSON.parse(fromUtf8(decodeFile(earlier).value)) as Appended; // written by `remember`
     return { type: "done", result, extents: [] };
   }
@@ -109,7 +109,7 @@ async function attemptIn(
   const joined = join(before, content, head);
   if (joined === undefined) return { type: "head", bytes: before.type === "inline" ? before.bytes : EMPTY_BYTES };
   const isHeadUsed = before.type === "inline" && before.bytes.length > 0;
-  if (head !== undefined && !isHeadUsed) work.released.push(head.content);
+  if (head !== undefined && !isHeadUsed) work.release(head.content);
   const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]); // unique, and with a `-`: nobody has read the whole
   const result = { offset: byteCountOf(before), etag };
   const modifiedMs = clock.wallMs();

@@ -23,6 +23,7 @@ function rig() {
     names: {} as NameTree, // nothing is removed
     load: async (_, needs) => void sizes.push(needs.length),
     demandSessions: async () => undefined,
+    pending: { check: () => Promise.resolve(), watch: () => undefined },
     contents: { release: () => undefined, requestAudit: () => undefined },
     removeGarbage: () => undefined,
   });

@@ -22,12 +22,13 @@ import type { DatabaseTransaction } from "../../database/database-transaction.ts
 import type { GuessedReads } from "../../database/guessed-reads.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Content, ContentStore } from "../contents/content-store.ts";
+import type { Content, ContentStore, ReleasedContent } from "../contents/content-store.ts";
 import type { KeptPlace, NameTree } from "../name-tree.ts";
 import { TransactionRows } from "../transaction-rows.ts";
 import { Gathering } from "./gathering.ts";
 import { type ObjectName, Refusal } from "./object-store.ts";
 import { mayHaveCommitted } from "./owned-content.ts";
+import type { PendingSpace } from "./pending-space.ts";
 
 /** What a transaction does besides writing rows. */
 export class Work {
@@ -35,18 +36,26 @@ export class Work {
   /** Where a file was removed: its folders may be empty now. */
   readonly emptied: KeptPlace[] = [];
   /** Contents that no row names after the commit. */
-  readonly released: Content[] = [];
+  readonly released: ReleasedContent[] = [];
+  /** The name of the bucket that the running change writes to. Its quota counts what the change releases. */
+  bucket: string | undefined;
   /** The transaction adds an entry for `garbage.ts`. */
   hasGarbage = false;
 
   constructor(rows: TransactionRows) {
     this.rows = rows;
   }
+
+  release(content: Content): void {
+    this.released.push({ ...content, bucket: this.bucket });
+  }
 }
 
 export interface Change<R> extends Needs {
   /** New blobs that the change names. */
   readonly contents?: readonly Content[];
+  /** The bucket that it writes to. Default: that of the last of `objects`. */
+  readonly bucket?: string;
   /** G6: it writes an object that usually does not exist yet. */
   readonly isPut?: boolean;
   run(work: Work): Promise<R>;
@@ -67,6 +76,7 @@ export interface ChangeQueueOptions {
   /** Fails if one of these sessions has ended, and keeps them from ending before the commit. */
   readonly demandSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
   readonly contents: Pick<ContentStore, "release" | "requestAudit">;
+  readonly pending: Pick<PendingSpace, "check" | "watch">;
   readonly removeGarbage: () => void;
   /** Changes in one transaction at most. */
   readonly batchMax?: number;
@@ -160,7 +170,7 @@ export class ChangeQueue {
     const changes = batch.map(({ change }) => change);
     const arePuts = changes.every(({ isPut }) => isPut === true); // G6
     if (!arePuts) this.#puts.forget();
-    const { contents, removeGarbage } = this.#options;
+    const { contents, pending, removeGarbage } = this.#options;
     let work: Work | undefined;
     try {
       const runner = arePuts ? this.#puts : this.#options.database;
@@ -173,7 +183,10 @@ export class ChangeQueue {
         if (outcome?.type === "done") resolve(outcome.result);
         else reject(outcome?.error);
       });
-      if (work !== undefined && work.released.length > 0) contents.release(work.released); // G2
+      if (work !== undefined && work.released.length > 0) {
+        contents.release(work.released); // G2
+        pending.watch();
+      }
       if (work?.hasGarbage === true) removeGarbage();
     } catch (error) {
       if (work !== undefined && work.released.length > 0 && mayHaveCommitted(error)) contents.requestAudit();
@@ -192,12 +205,12 @@ export class ChangeQueue {
     work: Work,
     changes: readonly Change<unknown>[],
   ): Promise<readonly Outcome[]> {
-    const { names, load, demandSessions } = this.#options;
+    const { names, load, demandSessions, pending } = this.#options;
     await load(work.rows, changes); // G6: the first read may guess the most
     const sessions = sessionsOf(changes);
     if (sessions.length > 0) await demandSessions(tx, sessions);
     const outcomes: Outcome[] = [];
-    for (const change of changes) outcomes.push(await attempt(work, change));
+    for (const change of changes) outcomes.push(await attempt(work, change, pending));
     if (work.emptied.length > 0) await names.prune(work.rows, work.emptied);
     work.rows.flush();
     return outcomes;
@@ -205,11 +218,16 @@ export class ChangeQueue {
 }
 
 /** G1 */
-async function attempt(work: Work, change: Change<unknown>): Promise<Outcome> {
+async function attempt(work: Work, change: Change<unknown>, pending: ChangeQueueOptions["pending"]): Promise<Outcome> {
   const { rows, emptied, released } = work;
   const [mark, places, contents] = [rows.mark, emptied.length, released.length];
+  const bucket = change.bucket ?? change.objects.at(-1)?.bucket;
+  work.bucket = bucket;
   try {
-    return { type: "done", result: await change.run(work) };
+    const result = await change.run(work); // first, because its errors are final and a retry would not help
+    if (bucket !== undefined && change.contents?.some(isInBlobs) === true)
+      await pending.check(rows, bucket, change.contents);
+    return { type: "done", result };
   } catch (error) {
     if (!(error instanceof Refusal)) throw error; // the transaction has failed, or there is a bug
     rows.undoTo(mark);
@@ -218,6 +236,8 @@ async function attempt(work: Work, change: Change<unknown>): Promise<Outcome> {
     return { type: "refused", error };
   }
 }
+
+const isInBlobs = ({ type }: Content): boolean => type === "blobs";
 
 function sessionsOf(changes: readonly Change<unknown>[]): readonly number[] {
   const sessions = new Set<number>();

@@ -62,6 +62,7 @@ import {
 } from "./object-store.ts";
 import { ObjectVersions, reportedId, resultOf, rowsOf, targetIn } from "./object-versions.ts";
 import { owning } from "./owned-content.ts";
+import { PendingSpace } from "./pending-space.ts";
 import { type LoadedObjects, ReadQueue } from "./read-queue.ts";
 import { SharedBlobs } from "./shared-blobs.ts";
 import { DatabaseSnapshots } from "./snapshot-store.ts";
@@ -126,7 +127,7 @@ export interface OpenObjectStore extends ObjectStore {
   beginLifecycle(): void;
   /** Starts removing the rows that this or another node has left, for example when it stopped (`garbage.ts`). */
   removeGarbage(): void;
-  /** Ends the lifecycle work. Requests are still served. */
+  /** Ends the background work. Requests are still served. */
   close(): Promise<void>;
 }
 
@@ -143,6 +144,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   readonly #buckets: BucketTable;
   readonly #uploads: Uploads;
   readonly #garbage: Garbage;
+  readonly #pending: PendingSpace;
   readonly #joiner: TailJoiner;
   readonly #lifecycle: Lifecycle;
 
@@ -171,6 +173,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     this.snapshots = new DatabaseSnapshots({ ...own, removeGarbage });
     this.#node = node;
     this.#buckets = new BucketTable(database, clock);
+    this.#pending = new PendingSpace({ database, contents, clock, observer, node });
     this.#parts = {
       database,
       contents,
@@ -186,6 +189,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         names,
         demandSessions,
         contents,
+        pending: this.#pending,
         removeGarbage,
         load: async (rows, needs) => {
           await this.#load(rows, needs, { counts: true });
@@ -232,6 +236,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   close(): Promise<void> {
+    this.#pending.close();
     return this.#lifecycle.close();
   }
 
@@ -370,7 +375,10 @@ class DatabaseObjectStore implements OpenObjectStore {
       objects: [name],
       run: async (work) => {
         const target = await targetIn(work.rows, name);
-        if (versionId !== undefined) return await versions.deleteVersion(work, target, versionId, conditions);
+        // Tools that delete what ListObjectVersions returns name the version `null`. That must not bypass the trash.
+        if (versionId !== undefined && (versionId !== null || !hasTrash(target.bucket))) {
+          return await versions.deleteVersion(work, target, versionId, conditions);
+        }
         if (!hasTrash(target.bucket)) return await versions.delete(work, target, clock.wallMs(), conditions);
         const found = await versions.find(work.rows, target);
         if (found !== undefined) {
@@ -494,11 +502,14 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   /** Of all versions. The whole bucket and folders with a quota cost a few rows, other folders as many as they have. */
-  async usage(bucket: string, prefix = ""): Promise<{ readonly bytes: number; readonly objects: number }> {
+  async usage(bucket: string, prefix = ""): ReturnType<ObjectStore["usage"]> {
     const { database, quotas } = this.#parts;
     return await database.snapshot(async (snapshot) => {
       const row = await bucketIn(snapshot, bucket);
-      if (prefix === "") return await countedIn(snapshot, row.id);
+      if (prefix === "") {
+        const pendingBytes = await this.#pending.bytesOf(snapshot, bucket);
+        return { ...(await countedIn(snapshot, row.id)), ...(pendingBytes > 0 && { pendingBytes }) };
+      }
       const of = snapshotAt(row, prefix);
       if (of !== undefined) {
         const source = await sourceIn(snapshot, { bucket, key: prefix });

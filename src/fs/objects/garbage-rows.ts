@@ -7,7 +7,7 @@ import { garbageKey } from "./object-keys.ts";
 export type GarbageRow =
   | ({ readonly type: "parts" } & EndedUpload)
   | { readonly type: "bucket" }
-  | { readonly type: "layout" }
+  | { readonly type: "layout"; readonly bucket: string | undefined }
   | ({ readonly type: "snapshot" } & KeptRows);
 
 /** The bucket that still counts the garbage, unless it was deleted. */

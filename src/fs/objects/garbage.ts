@@ -112,6 +112,7 @@ export class Garbage {
 
   /** Returns whether the entry may have more rows. So do the methods below. */
   #removeSome(work: Work, id: string, row: GarbageRow): Promise<boolean> {
+    work.bucket = row.type === "bucket" || row.bucket === "" ? undefined : row.bucket;
     switch (row.type) {
       case "bucket":
         return this.#ofBucket(work, id);

@@ -5,6 +5,7 @@
  *     ["fs", "c", bucket, node]                what a node has counted in a bucket, or in a folder with a quota
  *     ["fs", "d", lineage]                     what snapshots share with a file (`lineages.ts`)
  *     ["fs", "e", session, blob]               the extra references to shared blobs (`shared-blobs.ts`)
+ *     ["fs", "f", name]                        deleted bytes of a bucket that are not freed yet (`pending-space.ts`)
  *     ["fs", "k", bucket, path]                the quota of a folder (`folder-quotas.ts`)
  *     ["fs", "n", folder, name]                the newest version of an object, or a folder (`name-tree.ts`)
  *     ["fs", "n", folder, name, 1, n]          an older version, the newest of them first
@@ -53,6 +54,9 @@ export const countsOf = (bucket: string): RowSpan => ({
 export const lineageKey = (lineage: string): Tuple => [SPACE, "d", lineage];
 
 export const sharedKey = (session: number, counter: number): Tuple => [SPACE, "e", session, counter];
+
+/** By name, so that deleting a bucket and creating it again does not reset it. */
+export const pendingSpaceKey = (name: string): Tuple => [SPACE, "f", name];
 
 const QUOTAS: Tuple = [SPACE, "k"];
 export const quotaKey = (bucket: string, folder: string): Tuple => [...QUOTAS, bucket, folder];

@@ -391,7 +391,8 @@ class Pair {
       check: async () => {
         const result = await done;
         if (typeof result === "string") throw new Error(`a delete was refused: ${result}`);
-        if (versionId !== undefined) {
+        const isTrashed = this.#hasTrash && plain.versioning === "never";
+        if (versionId !== undefined && !(versionId === null && isTrashed)) {
           expect(result.isDeleteMarker).toBe(plain.version(one.key, versionId)?.isMarker ?? false);
           plain.remove(one.key, versionId);
         } else if (plain.versioning === "never") {

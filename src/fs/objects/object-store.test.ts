@@ -211,3 +211,14 @@ describe("changes that arrive together", () => {
     expect(await world.text("d")).toBe("the text of d");
   });
 });
+
+test("deleting the version null does not bypass the trash", async () => {
+  const own = new ObjectWorld();
+  const { store } = own;
+  await own.bucket();
+  await own.until(store.changeBucket("photos", (old) => ({ ...old, trashDays: 1 })));
+  await own.until(own.put("猫", "größer als ein Blob"));
+  await own.until(store.delete(own.nameOf("猫"), { versionId: null }));
+  await own.until(store.trash.restore(own.nameOf("猫")));
+  expect(await own.text("猫")).toBe("größer als ein Blob");
+});

@@ -31,6 +31,7 @@ export type RefusalReason =
   | "part-too-small"
   | "wrong-checksum"
   | "quota-exceeded"
+  | "space-pending"
   | "read-only";
 
 /** Why a request about files is refused, and the code that programs see. `protocols/s3` has S3's code for each reason. */
@@ -60,6 +61,8 @@ export const refusals: {
   "part-too-small": "REQUEST_INVALID",
   "wrong-checksum": "REQUEST_INVALID",
   "quota-exceeded": "QUOTA_EXCEEDED",
+  /** The write fits into the quota once deleted bytes are freed. */
+  "space-pending": "GROUP_OVERLOADED",
   /** The path leads into a snapshot. */
   "read-only": "ACCESS_DENIED",
 };
@@ -412,8 +415,11 @@ export interface ObjectStore {
   changeFolderQuota(bucket: string, folder: string, change: (limits: QuotaLimits) => QuotaLimits): Promise<void>;
   /** Those of the folders whose names begin with `prefix`, at most `limit`. */
   folderQuotas(bucket: string, prefix: string, limit: number): Promise<readonly FolderQuota[]>;
-  /** The bytes and objects below a prefix. */
-  usage(bucket: string, prefix?: string): Promise<{ readonly bytes: number; readonly objects: number }>;
+  /** The bytes and objects below a prefix. A whole bucket has `pendingBytes` while `pending-space.ts` counts any. */
+  usage(
+    bucket: string,
+    prefix?: string,
+  ): Promise<{ readonly bytes: number; readonly objects: number; readonly pendingBytes?: number }>;
 }
 
 export interface CopyOptions {

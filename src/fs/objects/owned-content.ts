@@ -5,7 +5,7 @@ import type { Content, ContentStore } from "../contents/content-store.ts";
 export const mayHaveCommitted = (error: unknown): boolean =>
   !(error instanceof AlthingError) || error.retry === "unsafe";
 
-/** Runs the last transaction that may name the contents. If it fails, they are released or left to an audit. */
+/** Runs the last transaction that may name the contents. If it fails, they are discarded or left to an audit. */
 export async function owning<R>(store: ContentStore, contents: readonly Content[], work: () => Promise<R>): Promise<R> {
   try {
     const result = await work();
@@ -22,7 +22,7 @@ export function giveUp(store: ContentStore, contents: readonly Content[], error:
   const blobs = contents.filter(({ type }) => type === "blobs");
   if (blobs.length === 0) return;
   if (mayHaveCommitted(error)) store.settle(blobs, "unknown");
-  else store.release(blobs);
+  else store.discard(blobs);
 }
 
 /** The same bytes as blobs, for a content that will be a part of a larger one. */

@@ -54,9 +54,9 @@ export class SharedBlobs {
   }
 
   /** C1. Drops a reference to each blob of each extent, and releases the blobs that have none left. */
-  async drop({ rows, released }: Work, extents: readonly Extent[], isShared: boolean): Promise<void> {
-    const unused = isShared ? await this.#dropShared(rows, extents) : extents;
-    if (unused.length > 0) released.push({ type: "blobs", byteCount: bytesIn(unused), extents: unused });
+  async drop(work: Work, extents: readonly Extent[], isShared: boolean): Promise<void> {
+    const unused = isShared ? await this.#dropShared(work.rows, extents) : extents;
+    if (unused.length > 0) work.release({ type: "blobs", byteCount: bytesIn(unused), extents: unused });
   }
 
   async #dropShared(rows: TransactionRows, extents: readonly Extent[]): Promise<readonly Extent[]> {

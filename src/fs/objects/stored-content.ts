@@ -211,7 +211,7 @@ async function dropUser(work: Work, layout: Layout): Promise<void> {
   const key = layoutKey(layout.id);
   if (users > 1) return work.rows.put(key, encode({ users: users - 1 }));
   work.rows.delete(key);
-  addGarbage(work.rows, layout.id, { type: "layout" });
+  addGarbage(work.rows, layout.id, { type: "layout", bucket: work.bucket });
   work.hasGarbage = true;
 }
 

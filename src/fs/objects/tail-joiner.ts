@@ -78,7 +78,7 @@ export class TailJoiner {
         const content = found?.newest.content;
         const at = content?.type === "blobs" ? indexOfRun(content.extents, old.extents) : -1;
         if (found === undefined || content?.type !== "blobs" || at < 0) {
-          work.released.push(joined); // J1
+          work.release(joined); // J1
           return;
         }
         const extents = content.extents.toSpliced(at, old.extents.length, ...joined.extents);

@@ -135,6 +135,7 @@ export class Uploads {
     const key = partKey(upload.uploadId, partNumber);
     return await this.#parts.changes.submit({
       objects: [],
+      bucket: upload.bucket,
       keys: [bucketKey(upload.bucket), uploadKey(upload.uploadId), key],
       ...(!isShared && { contents: [content] }),
       run: async (work) => {

@@ -78,6 +78,14 @@ export class PacedContents implements ContentStore {
     this.#kept.settle(contents, outcome);
   }
 
+  discard(contents: readonly Content[]): void {
+    this.#kept.discard(contents);
+  }
+
+  pendingBytes(): ReadonlyMap<string, number> {
+    return this.#kept.pendingBytes();
+  }
+
   requestAudit(): void {
     this.#kept.requestAudit();
   }

@@ -4,7 +4,14 @@
  */
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { Content, ContentStore, ContentWriter, Extent, LocatedRange } from "../contents/content-store.ts";
+import type {
+  Content,
+  ContentStore,
+  ContentWriter,
+  Extent,
+  LocatedRange,
+  ReleasedContent,
+} from "../contents/content-store.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 
 export interface MemoryContentsOptions {
@@ -24,6 +31,8 @@ export class MemoryContents implements ContentStore {
   readonly unsettled: Set<string> = new Set();
   /** Unnamed blobs may be left, because a transaction had an unknown outcome. */
   needsAudit = false;
+  /** While it is set, released contents wait here, as during a backup. */
+  held: ReleasedContent[] | undefined;
   readonly #options: Required<MemoryContentsOptions>;
   #next: number;
 
@@ -47,7 +56,7 @@ export class MemoryContents implements ContentStore {
         return Promise.resolve(written);
       },
       abandon: () => {
-        if (written !== undefined) this.release([written]);
+        if (written !== undefined) this.discard([written]);
       },
     };
   }
@@ -111,7 +120,20 @@ export class MemoryContents implements ContentStore {
       .flatMap((extent) => this.namesOf(extent));
   }
 
-  release(contents: readonly Content[]): void {
+  release(contents: readonly ReleasedContent[]): void {
+    if (this.held === undefined) this.discard(contents);
+    else this.held.push(...contents);
+  }
+
+  pendingBytes(): ReadonlyMap<string, number> {
+    const sums = new Map<string, number>();
+    for (const { bucket, ...content } of this.held ?? []) {
+      if (bucket !== undefined) sums.set(bucket, (sums.get(bucket) ?? 0) + this.bytesOf(content).length);
+    }
+    return sums;
+  }
+
+  discard(contents: readonly Content[]): void {
     for (const name of this.#namesIn(contents)) {
       this.unsettled.delete(name);
       if (!this.blobs.delete(name)) throw new Error(`Cannot release the blob ${name}: it was released before`);

@@ -26,6 +26,7 @@ const codeOfRefusal: { readonly [Reason in RefusalReason]: S3ErrorCode } = {
   "part-too-small": "EntityTooSmall",
   "wrong-checksum": "BadDigest",
   "quota-exceeded": "QuotaExceeded",
+  "space-pending": "SlowDown",
   "read-only": "AccessDenied",
 };
 
@@ -93,7 +94,7 @@ export function s3Failure(
 }
 
 /** Refusals whose own text says more than S3's, such as which limit it was. */
-const speaking: ReadonlySet<RefusalReason> = new Set(["quota-exceeded", "read-only"]);
+const speaking: ReadonlySet<RefusalReason> = new Set(["quota-exceeded", "space-pending", "read-only"]);
 
 function refusalError({ reason, details, message }: Refusal, hasVersion: boolean): S3Error {
   const headers: Record<string, string> = {};
