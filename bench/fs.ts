@@ -24,7 +24,7 @@ import { type AlthingSystem, cpuMs, lostTerms, type S3System, startAlthing } fro
 import { seaweedVersion, startSeaweed } from "./lib/seaweed.ts";
 
 const BUCKET = "bench";
-const SMALL = { bytes: 1024, connections: 64, prefix: "small/", folderObjects: 1_000 };
+const SMALL = { bytes: 1024, connections: 64, prefix: "süß/", folderObjects: 1_000 };
 const LARGE_BYTES = 64 * 2 ** 20;
 /** In each round. */
 const LARGE_OBJECTS = 3;
@@ -141,7 +141,7 @@ async function runRounds(
         ceilings.digests.push(digestRate());
       }
       for (const method of ["PUT", "GET"] as const) {
-        for (const contestant of order) await measureLarge(generator, contestant, round, method, `large-${round}-${i}`);
+        for (const contestant of order) await measureLarge(generator, contestant, round, method, `groß-${round}-${i}`);
       }
     }
   }
@@ -224,7 +224,7 @@ async function measureNames(generator: S3Generator, system: AlthingSystem, optio
     const folders = await list(generator, system, "names", { delimiter: "/" });
     if (folders.prefixes !== FOLDERS) throw new Error(`Cannot use the run: there are ${folders.prefixes} folders`);
     foldersMs.push(folders.ms);
-    const [from, to] = i % 2 === 0 ? ["0000/", "other/"] : ["other/", "0000/"];
+    const [from, to] = i % 2 === 0 ? ["0000/", "süß/"] : ["süß/", "0000/"];
     const beganMs = performance.now();
     await system.call("files/rename", { from: `renames/${from}`, to: `renames/${to}` });
     renameMs.push(performance.now() - beganMs);

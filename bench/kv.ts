@@ -84,7 +84,7 @@ async function runRounds(contestants: readonly Contestant[], options: Options): 
     for (const variant of variants) {
       const sized = options.quick ? smaller(variant) : variant;
       for (const contestant of round % 2 === 0 ? contestants : contestants.toReversed()) {
-        const key = `bench/${round}/${variant.name}`;
+        const key = `é猫/${round}/${variant.name}`;
         const result = await runVariant(contestant.cluster, sized, key);
         if (round === 0) continue;
         (contestant.rates[variant.name] ??= []).push(result.requestsPerSecond);

@@ -211,7 +211,7 @@ const alive = setInterval(() => undefined, 1_000); // the clock's timers do not 
 try {
   await exchange(requestOf("PUT", "/bench"));
   await exchange(requestOf("PUT", "/names"));
-  const small = { prefix: "small/", folderObjects: 1_000 };
+  const small = { prefix: "süß/", folderObjects: 1_000 };
   const perRequest = 1_000 / OBJECTS;
   let first = 0;
   await measure("PUT of 1 KiB", "µs", perRequest, async () => {
@@ -225,7 +225,7 @@ try {
   await measure("GET of 1 KiB", "µs", perRequest, async () => () => exchangeAll(gets, CLIENTS));
 
   const named = { prefix: "", folderObjects: Math.ceil(KEYS / 100) };
-  const body = Buffer.from("0123456789abcdef");
+  const body = Buffer.from("0123456789aé猫");
   const fill = Array.from({ length: KEYS }, (_, i) => requestOf("PUT", `/names/${keyOf(named, i)}`, {}, body));
   await exchangeAll(fill, 256);
   await store.durable.checkpoint(new Uint8Array(8)); // from now on the keys are read from LMDB

@@ -97,8 +97,8 @@ const EtcdTxnRequest = message({ success: repeatedNested(2, RequestOp) });
 
 async function loadEtcd(etcd: Cluster, puts: number, clients: number): Promise<number> {
   const leader = await until("a leader", 10_000, () => etcd.leader());
-  const value = Buffer.alloc(256, "v");
-  const success = Array.from({ length: puts }, (_, i) => ({ put: putRequest(`bench/t${i}`, value) }));
+  const value = Buffer.alloc(256, "é");
+  const success = Array.from({ length: puts }, (_, i) => ({ put: putRequest(`é猫/t${i}`, value) }));
   const report = await runH2load({
     endpoint: leader.endpoint,
     method: "/etcdserverpb.KV/Txn",

@@ -70,7 +70,9 @@ export async function runVariant(cluster: Cluster, variant: Variant, key: string
 
 /** A value that tells to which key it belongs. */
 function valueFor(key: string): Buffer {
-  return Buffer.from(key.padEnd(VALUE_BYTES, "."));
+  const value = Buffer.alloc(VALUE_BYTES, "·");
+  value.write(Buffer.byteLength(key) % 2 === 0 ? key : `${key} `);
+  return value;
 }
 
 async function mustPut(endpoint: string, key: string, value: Uint8Array): Promise<void> {

@@ -24,8 +24,8 @@ export function residentBytes(cluster: Cluster): readonly number[] {
   return cluster.nodes.map((node) => node.process.rssBytes());
 }
 
-const keyOf = (index: number): string => `memory/${String(index).padStart(8, "0")}`;
-const valueOf = (index: number): Buffer => Buffer.from(`value ${index} `.padEnd(VALUE_BYTES, "x"));
+const keyOf = (index: number): string => `größ/${String(index).padStart(8, "0")}`;
+const valueOf = (index: number): Buffer => Buffer.alloc(VALUE_BYTES, `größe ${index} `);
 
 async function writeKeys(endpoint: string, count: number): Promise<void> {
   const kv = new KvClient(endpoint, { timeoutMs: 20_000 });

@@ -86,5 +86,5 @@ export function keyOf(
   index: number,
 ): string {
   const folder = String(Math.floor(index / folderObjects)).padStart(4, "0");
-  return `${prefix}${folder}/${String(index).padStart(8, "0")}`;
+  return `${prefix}${folder}/é${String(index).padStart(6, "0")}`;
 }

@@ -13,7 +13,7 @@ export interface UnsignedRequest {
   readonly method: string;
   /** `host:port`. */
   readonly host: string;
-  /** Letters, digits, `-`, `_`, `.` and `/`: nothing that would have to be encoded. */
+  /** Not percent-encoded. */
   readonly path: string;
   readonly query?: Readonly<Record<string, string>>;
   /** The bytes of the body, and their digest in hexadecimal digits or `UNSIGNED-PAYLOAD`. */
@@ -46,7 +46,8 @@ export class S3Signer {
   }
 
   /** The head of the request as it goes over the connection, with the empty line at its end. */
-  head({ method, host, path, query = {}, bodyBytes, payload }: UnsignedRequest): string {
+  head({ method, host, path: plain, query = {}, bodyBytes, payload }: UnsignedRequest): string {
+    const path = plain.split("/").map(encode).join("/");
     const pairs = Object.entries(query).map(([name, value]) => `${encode(name)}=${encode(value)}`);
     const search = pairs.sort().join("&");
     const signed = `host:${host}\nx-amz-content-sha256:${payload}\nx-amz-date:${this.#time}\n`;

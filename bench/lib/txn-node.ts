@@ -8,7 +8,7 @@ import { encodeKey, type Key } from "../../src/database/database-key.ts";
 import type { TxnJob, TxnMeasure, TxnRequest } from "./txn-jobs.ts";
 
 const KEY_BYTES_MAX = 1_024;
-const VALUE = "v".repeat(254); // 256 bytes with its quotes
+const VALUE = "é".repeat(127); // 256 bytes with its quotes
 
 const [id = "1", dir = "", members = "[]"] = process.argv.slice(2);
 const list = JSON.parse(members) as readonly InitialMember[]; // from the parent process
