@@ -23,7 +23,7 @@ type Operation =
     }
   | { readonly type: "savepoint"; readonly fails: boolean; readonly inner: readonly Operation[] };
 
-const key = fc.string({ unit: fc.constantFrom("a", "m", "z"), minLength: 1, maxLength: 2 });
+const key = fc.string({ unit: fc.constantFrom("a", "m", "é", "猫"), minLength: 1, maxLength: 2 });
 const plain: fc.Arbitrary<Operation> = fc.oneof(
   fc.record({ type: fc.constantFrom("put", "insert"), key, value: fc.nat(99) }),
   fc.record({ type: fc.constantFrom("delete", "get"), key }),

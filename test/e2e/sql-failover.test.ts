@@ -93,7 +93,7 @@ class Lists {
 }
 
 async function apply(client: pg.Client, op: PlannedOp): Promise<AppendOp> {
-  const table = op.key.charCodeAt(op.key.length - 1) % 2 === 0 ? "low" : "high";
+  const table = /[02468]\D*$/.test(op.key) ? "low" : "high";
   if (op.type === "read") {
     const { rows } = await client.query<{ list: number[] }>(`select list from ${table} where key = $1`, [op.key]);
     return { type: "read", key: op.key, list: rows[0]?.list ?? [] };

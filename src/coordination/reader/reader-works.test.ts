@@ -56,13 +56,13 @@ class Rig {
 
 /** Two of them are more than one piece of an answer. */
 const LONG = "x".repeat(40_000);
-const key = fc.constantFrom("a", "b", "c", "d", "e", "f", "g", "h").map(utf8);
+const key = fc.constantFrom("a", "b", "c", "d", "e", "f", "g", "é").map(utf8);
 const rangeEnd = fc.constantFrom(new Uint8Array(0), new Uint8Array([0]), utf8("d"), utf8("g"));
 const change = fc.oneof(
   {
     weight: 6,
     arbitrary: fc
-      .record({ key, value: fc.constantFrom("1", "2", "three", LONG).map(utf8) })
+      .record({ key, value: fc.constantFrom("1", "2", "süß", LONG).map(utf8) })
       .map((q) => command(CommandTag.put, PutRequest, q)),
   },
   {

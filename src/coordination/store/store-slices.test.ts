@@ -52,9 +52,9 @@ class Rig {
   }
 }
 
-const key = fc.constantFrom("a", "b", "c", "d", "e", "f", "g", "h").map(utf8);
+const key = fc.constantFrom("a", "b", "c", "d", "e", "f", "g", "é").map(utf8);
 const rangeEnd = fc.constantFrom(new Uint8Array(0), new Uint8Array([0]), utf8("d"), utf8("g"));
-const put = fc.record({ key, value: fc.constantFrom("1", "2", "three").map(utf8), lease: fc.constantFrom(0n, 1n) });
+const put = fc.record({ key, value: fc.constantFrom("1", "2", "süß").map(utf8), lease: fc.constantFrom(0n, 1n) });
 const deletion = fc.record({ key, rangeEnd, prevKv: fc.boolean() });
 const range = fc.record({
   key,

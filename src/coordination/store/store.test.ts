@@ -115,7 +115,7 @@ const rangeEnd = fc.oneof(
   { weight: 1, arbitrary: fc.constant(new Uint8Array([0])) },
   { weight: 2, arbitrary: key },
 );
-const value = fc.constantFrom("1", "2", "three").map(utf8);
+const value = fc.constantFrom("1", "2", "süß").map(utf8);
 const lease = fc.constantFrom(0n, 0n, 0n, 1n, 2n, -3n);
 const revision = fc.oneof({ weight: 3, arbitrary: fc.constant(0) }, fc.integer({ min: -1, max: 30 }));
 const bound = fc.oneof({ weight: 6, arbitrary: fc.constant(0) }, fc.integer({ min: 1, max: 30 }));

@@ -72,6 +72,6 @@ export class TxnWorkload {
   }
 
   #newKey(): { readonly key: string; written: number } {
-    return { key: `k${this.#made++}`, written: 0 };
+    return { key: `k${this.#made++}é`, written: 0 };
   }
 }

@@ -7,7 +7,7 @@ import { PlainRouting } from "../testing/plain-routing.ts";
 import { transactionId } from "../transaction-id.ts";
 import { splitRange, splitWork } from "./commit-work.ts";
 
-const key = fc.stringMatching(/^[a-d]{1,2}$/);
+const key = fc.stringMatching(/^[a-cé]{1,2}$/);
 const transaction = transactionId({ start: timestamp(5), process: 1, counter: 1 });
 
 describe("splitWork()", () => {

@@ -13,7 +13,7 @@ import { WriteBuffer } from "./write-buffer.ts";
 
 const AT = timestamp(9);
 const transaction = transactionId({ start: timestamp(5), process: 1, counter: 1 });
-const key = fc.stringMatching(/^[a-d]{1,3}$/);
+const key = fc.stringMatching(/^[a-cé]{1,3}$/);
 const pace = { retryMs: 1, retryMsMax: 1 };
 
 /** A tablet's answer to a scan of what `store` holds. */

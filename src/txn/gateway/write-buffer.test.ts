@@ -5,7 +5,7 @@ import { containsKey } from "../../keyspace/key-range.ts";
 import { ReadSet } from "./read-set.ts";
 import { WriteBuffer } from "./write-buffer.ts";
 
-const key = fc.stringMatching(/^[a-c]{1,2}$/);
+const key = fc.stringMatching(/^[abé]{1,2}$/);
 
 type Op =
   | { readonly type: "put"; readonly key: string; readonly value: string | undefined; readonly isWeak: boolean }
@@ -53,7 +53,9 @@ describe("WriteBuffer", () => {
             const puts = log.filter((put) => put.key === fromUtf8(write.key));
             expect(write.strength).toBe(puts.some(({ isWeak }) => !isWeak) ? "update" : "no-key-update");
           }
-          expect(buffer.bytes).toBe(log.reduce((sum, put) => sum + put.key.length + utf8(put.value ?? "").length, 0));
+          expect(buffer.bytes).toBe(
+            log.reduce((sum, put) => sum + utf8(put.key).length + utf8(put.value ?? "").length, 0),
+          );
           const within = buffer.within({ from: utf8("b"), to: utf8("c") }).map((write) => fromUtf8(write.key));
           expect(within).toEqual([...last.keys()].filter((name) => name >= "b" && name < "c").sort());
           const position = marks[marks.length >> 1] ?? 0;

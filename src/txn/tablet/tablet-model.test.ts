@@ -22,7 +22,7 @@ import { TabletRig } from "../testing/tablet-rig.ts";
 
 type Level = "serializable" | "repeatable-read" | "read-committed";
 const levels: readonly Level[] = ["serializable", "serializable", "repeatable-read", "read-committed"];
-const names = ["a", "b", "c", "d"] as const;
+const names = ["a", "b", "é", "猫"] as const;
 
 interface Read {
   readonly at: Timestamp;
@@ -171,7 +171,7 @@ class History {
       case 0:
         return this.#read(client, singleKeyRange(utf8(name)));
       case 1:
-        return this.#read(client, { from: utf8(name), to: prng.below(2) === 0 ? undefined : utf8("d") });
+        return this.#read(client, { from: utf8(name), to: prng.below(2) === 0 ? undefined : utf8("猫") });
       case 2:
         return this.#write(client, name); // without reading it
       case 3:
@@ -196,7 +196,7 @@ class History {
 
   #write(client: Client, name: string): void {
     const isDeleted = this.prng.below(5) === 0;
-    const value = isDeleted ? undefined : utf8(`${++this.#values}`);
+    const value = isDeleted ? undefined : utf8(`é${++this.#values}`);
     client.writes.set(name, { key: utf8(name), value, strength: "update" });
   }
 

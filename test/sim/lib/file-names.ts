@@ -19,7 +19,7 @@ import type { SimNode } from "../../../src/sim/sim-cluster.ts";
 export type Client = SimClient<SimNode & { readonly objects: ObjectStore }>;
 
 const bucket = "names";
-const FILES = ["a", "deep/b"];
+const FILES = ["a", "tié/b"];
 const FIRST = "v0";
 export const patient: { readonly timeoutMs: number } = { timeoutMs: 20_000 };
 

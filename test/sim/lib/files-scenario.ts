@@ -136,7 +136,7 @@ export function filesScenario(
 
   const write = async (client: Client): Promise<void> => {
     const one: Stored = {
-      key: `${client.random.chance(0.3) ? "folder/" : ""}file ${++written}`,
+      key: `${client.random.chance(0.3) ? "größ/" : ""}fié ${++written}`,
       seed: written,
       bytes: sizeOf(client, bytesMax),
       isDeleting: false,
