@@ -5,7 +5,7 @@
  * Each node reports such bytes in one row for each bucket, which writers read if the bucket has a quota.
  *
  *     quota 100, a backup runs     put 60, delete it      0 used
- *     5 to 10 seconds later        the node reports 60    a put of 50 is rejected with `space-pending`; 40 fit
+ *     2 to 4 seconds later         the node reports 60    a put of 50 is rejected with `space-pending`; 40 fit
  *     the backup ends              the row is removed     the put succeeds
  *
  * F1. Bytes count only after they have waited for `REPORT_MS`, so an ordinary deletion writes no report and delays no
@@ -26,7 +26,7 @@ import { bucketKey, pendingSpaceKey } from "./object-keys.ts";
 import { Refusal } from "./object-store.ts";
 
 /** F1. Also the interval between reports. */
-export const REPORT_MS = 5_000;
+export const REPORT_MS = 2_000;
 /** F3 */
 export const EXPIRY_MS = 60_000;
 

@@ -23,7 +23,7 @@ export interface UpkeepState {
   readonly lost: number;
   /**
    * Bytes that no file needs and that are not deleted yet, usually because of a reader or a backup: contents that this
-   * node has released, and orphans that its audit has found.
+   * node has released, or orphans that its audit has found, whichever is more.
    */
   readonly orphanBytes: number;
   /** Bytes of deleted blobs that compaction has not freed yet. */

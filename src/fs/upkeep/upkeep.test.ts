@@ -29,6 +29,7 @@ class Site {
 let clock: ManualClock;
 let sites: Map<NodeId, Site>;
 let observer: FakeObserver;
+let releasedBytes: number;
 /** What the rest of the cluster is like. */
 let named: Extent[];
 let live: Set<number>;
@@ -55,6 +56,7 @@ const placesOf = (id: BlobId): readonly number[] => ids.filter((node) => site(no
 beforeEach(async () => {
   clock = new ManualClock();
   observer = new FakeObserver();
+  releasedBytes = 0;
   [named, live, owners, version, sessions] = [[], new Set<number>(), [1, 2, 3], 1, 1];
   [silent, reading, duringScan] = [new Set<number>(), [], async () => undefined];
   isHeld = false;
@@ -122,7 +124,7 @@ function start(self: NodeId, one: Site): void {
     },
     liveSessions: async () => new Map([...live].map((session) => [session, WRITER])),
     removeGarbage: () => undefined,
-    releasedBytes: () => 0,
+    releasedBytes: () => releasedBytes,
     sessionCount: async () => sessions,
     renewSession: async () => undefined,
     isHeld: async () => isHeld,
@@ -139,6 +141,16 @@ it("counts no orphan that somebody else deletes during the sweep", async () => {
   await untilAudited();
   expect(placesOf(blob(5))).toEqual([]);
   expect((await site(1).upkeep.state()).orphanBytes).toBe(0);
+});
+
+it("counts a released blob once while a backup keeps it", async () => {
+  await put(1, blob(5));
+  isHeld = true;
+  await untilAudited();
+  const { orphanBytes } = await site(1).upkeep.state();
+  expect(orphanBytes).toBeGreaterThan(0);
+  releasedBytes = orphanBytes;
+  expect((await site(1).upkeep.state()).orphanBytes).toBe(orphanBytes);
 });
 
 it("updates the metrics between audits", async () => {

@@ -156,7 +156,8 @@ export class Upkeep {
       damaged: stats?.damaged ?? 0,
       missing: this.#missing.size,
       lost: this.#lost,
-      orphanBytes: this.#orphanBytes + this.#options.releasedBytes(),
+      // Not the sum: the audit also finds the blobs that this node has released and a backup or a reader keeps.
+      orphanBytes: Math.max(this.#orphanBytes, this.#options.releasedBytes()),
       garbageBytes: stats === undefined ? 0 : stats.bytes - stats.liveBytes,
       surplus: this.#surplus.surplus.length,
       auditedVersion: this.#audited?.version ?? 0,

@@ -270,7 +270,7 @@ function accessesOf({ name, action, on }: Operation, { bucket, key, query, heade
   const { versionId } = on === "object" ? versionOf(query) : {};
   const listing = action.startsWith("s3:ListBucket") ? listingOf(query) : undefined;
   const accesses: Access[] = [{ action, bucket, key, versionId, listing }];
-  if (name === "GetObjectAttributes") accesses.push({ action: "s3:GetObject", bucket, key, versionId });
+  if (name === "GetObjectAttributes") accesses.push({ bucket, key, versionId, action: "s3:GetObject" });
   const { "x-amz-acl": acl, "x-amz-tagging": tags = "" } = headers;
   // Clients send `private` unasked. It grants nothing, so it needs no permission.
   if (acl !== undefined && aclGrants(acl, "READ", false) && creations.has(name)) {
