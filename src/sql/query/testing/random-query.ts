@@ -358,6 +358,13 @@ export class QueryGenerator {
       const other = this.#from(1);
       const items = columns.map(({ type }) => this.expression(type, other.columns, 1));
       sql = `${sql} ${kind} SELECT ${items.join(", ")} FROM ${other.from}`;
+      // INTERSECT may return either 1.1 or 1.10: PostgreSQL takes the row of the input that it estimates to be smaller.
+      if (kind.startsWith("INTERSECT") && columns.some(({ type }) => type === "numeric")) {
+        const list = columns.map(({ type, sql: name }) =>
+          type === "numeric" ? `trim_scale(${name}) AS ${name}` : name,
+        );
+        sql = `SELECT ${list.join(", ")} FROM (${sql}) AS intersected`;
+      }
     }
     if (this.#chance(8)) {
       const name = this.#name("z");
