@@ -16,7 +16,7 @@ export interface DataFile {
   readonly seed: number;
 }
 
-/** The first `count` made-up words, each with the number that it is for. About one word in five is not ASCII. */
+/** The first `count` made-up words, each with the number that it is for. About one word in four is not ASCII. */
 const wordsOf = (count: number): readonly Uint8Array[] => {
   const syllables = ["ka", "lo", "mi", "ter", "ün", "ves", "dra", "in", "po", "sel"];
   return Array.from({ length: count }, (_, i) =>

@@ -432,3 +432,23 @@ test.each(["NaN", "Infinity", "-Infinity"])(
     expect(() => run(jsonlOutput())).toThrow(`Cannot write ${odd} as JSON`);
   },
 );
+
+test("words() counts as its regular expression does, with non-ASCII letters and separators", () => {
+  const counted = job({
+    input: lines(),
+    map(line, emit) {
+      for (const word of words(line)) emit(word, 1);
+    },
+    reduce: sum(),
+  });
+  const letter = fc.constantFrom("a", "ü", "語", "𐐀", "e\u0301", "٣", " ", " ", "\n", "ß".repeat(900));
+  const separator = fc.constantFrom("“", "。", "\u00a0", "😀", "\ufffd", "€");
+  const unit = fc.oneof({ arbitrary: letter, weight: 100 }, separator);
+  const property = fc.property(fc.string({ unit, maxLength: 300, size: "max" }), engine, (input, options) => {
+    const found = input.match(/[\p{L}\p{N}\p{M}_]+/gu) ?? [];
+    const expected = [...Map.groupBy(found, (word) => word)].map(([word, all]) => [word, all.length] as const);
+    const { records } = runInline(counted, { input, engine: options });
+    expect(new Map(records)).toEqual(new Map(expected));
+  });
+  fc.assert(property, { seed: 1, numRuns: 200 });
+});

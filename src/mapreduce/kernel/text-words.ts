@@ -32,6 +32,11 @@ const STRINGS_MAX: number = 2 ** 18;
 const KEY_BYTES_MAX: number = 8 * 1024 * 1024;
 /** A map that leaves words out emits one of the next ones. */
 const AHEAD = 4;
+/** The kernel treats every non-ASCII character as a letter. Each distinct word is checked once against this. */
+const WORD = /^[\p{L}\p{N}\p{M}_]+$/u;
+const NOT_A_WORD = "";
+/** After a text with a separator such as “ or 。, the next ones probably have one too, and would be searched twice. */
+const SKIPPED_TEXTS = 16;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -57,6 +62,8 @@ class TextWords {
   #rows = new Int32Array(ENTRIES_MAX);
   #count = 0;
   #next = 0;
+  /** How many of the next non-ASCII texts `find` does not search. */
+  #skipped = 0;
   /** Of the sums. */
   #owner: SumOwner | undefined;
 
@@ -98,25 +105,35 @@ class TextWords {
     return count;
   }
 
-  /** The words of a text. Undefined: it is not plain, or too long. */
+  /** The words of a text. Undefined: it is too long, or may contain a separator that is not ASCII. */
   find(text: string): readonly string[] | undefined {
     const { length } = text;
     if (length > TEXT_BYTES) return undefined;
     this.turn++;
     const table = this.#table;
+    let byteCount = length;
     if (text === present.text) copyWords(table.view, TEXT, present.view, present.from, present.from + length);
     else {
-      const { read, written } = encoder.encodeInto(text, table.bytes.subarray(TEXT, TEXT + length));
-      if (read !== length || written !== length) return undefined;
+      const room = this.#skipped > 0 ? length : TEXT_BYTES; // only ASCII fits into `length` bytes
+      const { read, written } = encoder.encodeInto(text, table.bytes.subarray(TEXT, TEXT + room));
+      if (read !== length) {
+        this.#skipped = Math.max(0, this.#skipped - 1);
+        return undefined;
+      }
+      byteCount = written;
     }
     const found: string[] = [];
     this.#count = 0;
     this.#next = 0;
-    for (let at = TEXT, end = TEXT + length; at < end; ) {
+    for (let at = TEXT, end = TEXT + byteCount; at < end; ) {
       const to = pieceEnd(table.bytes, at, end);
       if (to - at > PIECE_BYTES) return undefined;
       this.#add(found, at, to);
       at = to;
+    }
+    if (byteCount > length && found.includes(NOT_A_WORD)) {
+      this.#skipped = SKIPPED_TEXTS;
+      return undefined;
     }
     this.#count = found.length;
     return found;
@@ -190,7 +207,9 @@ class TextWords {
   /** Of its own: a part of the line would keep the whole page in memory. */
   #stringOf(row: number): string {
     const from = this.#table.keyAt(row);
-    return decoder.decode(this.#table.bytes.subarray(from, from + this.#table.lengthOf(row)));
+    const byteCount = this.#table.lengthOf(row);
+    const word = decoder.decode(this.#table.bytes.subarray(from, from + byteCount));
+    return word.length === byteCount || WORD.test(word) ? word : NOT_A_WORD;
   }
 }
 
