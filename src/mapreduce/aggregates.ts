@@ -6,7 +6,7 @@
  *     in order. Sums of fractions are rounded, so their last digits depend on the cut.
  */
 import { utf8 } from "../base/bytes.ts";
-import { bytes, type Codec, f64, json, losslessJson } from "./codecs.ts";
+import { bytes, type Codec, f64, json, losslessJson, wrongType } from "./codecs.ts";
 
 export interface Aggregate<V, R> {
   (values: Iterable<V>): R;
@@ -79,7 +79,10 @@ export function mean(): Aggregate<number, number> {
   return aggregate<number, readonly [number, number], number>({
     tag: "mean",
     state: totalAndCount,
-    start: (value) => [value, 1],
+    start(value) {
+      if (typeof value !== "number") throw wrongType(value, "a number");
+      return [value, 1];
+    },
     merge: (a, b) => [a[0] + b[0], a[1] + b[1]],
     finish: ([total, values]) => total / values,
   });

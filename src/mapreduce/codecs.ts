@@ -31,10 +31,22 @@ const strict = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true });
 const ZERO = 0x01;
 const END = 0x00;
 
+/**
+ * Jobs run without a type check, and the fields of CSV and JSON records are untyped. JavaScript would convert them
+ * silently: the string "5" as a number would be written as 50.
+ */
+export function wrongType(value: unknown, expected: string): TypeError {
+  const type = Array.isArray(value) ? "an array" : typeof value === "object" ? "an object" : `a ${typeof value}`;
+  const given = value === undefined || value === null ? String(value) : type;
+  const hint = "convert it, or set the job's `key` or `value` to another codec";
+  return new TypeError(`Expected ${expected}, but got ${given}: ${hint}`);
+}
+
 /** Text. */
 export const str: KeyCodec<string> = {
   isOrdered: true,
   write(out, value, isLast) {
+    if (typeof value !== "string") throw wrongType(value, "a string");
     const from = out.length;
     putText(out, value);
     if (!isLast) delimit(out, from);
@@ -49,6 +61,7 @@ export const str: KeyCodec<string> = {
 export const bytes: KeyCodec<Uint8Array> = {
   isOrdered: true,
   write(out, value, isLast) {
+    if (!(value instanceof Uint8Array)) throw wrongType(value, "a Uint8Array");
     const from = out.length;
     out.append(value, 0, value.length);
     if (!isLast) delimit(out, from);
@@ -63,6 +76,7 @@ export const bytes: KeyCodec<Uint8Array> = {
 export const u32: KeyCodec<number> = {
   isOrdered: true,
   write(out, value) {
+    if (typeof value !== "number") throw wrongType(value, "a number");
     if (value >>> 0 !== value)
       throw new RangeError(`Cannot write ${value} as u32: it is no whole number from 0 to 2^32 - 1`);
     out.reserve(4);
@@ -94,6 +108,7 @@ const isLittle = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
 export const f64: KeyCodec<number> = {
   isOrdered: true,
   write(out, value) {
+    if (typeof value !== "number") throw wrongType(value, "a number");
     out.reserve(8);
     const at = out.length;
     float[0] = value + 0; // −0 + 0 is 0
@@ -198,6 +213,7 @@ export function tuple<const T extends readonly KeyCodec<unknown>[]>(...elements:
     isOrdered: true,
     elements: codecs,
     write(out, value, isLast) {
+      if (!Array.isArray(value)) throw wrongType(value, "an array");
       const values = value as readonly unknown[];
       if (values.length !== codecs.length) {
         throw new RangeError(`Cannot write a tuple of ${values.length}: the key has ${codecs.length} elements`);

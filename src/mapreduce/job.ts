@@ -147,12 +147,23 @@ export function job<R, K = string, V = number>(options: JobOptions<R, K, V>): Jo
   if (unknown !== undefined) throw invalid(`there is no option "${unknown}"`);
   if (typeof options.map !== "function") throw invalid("`map` must be a function");
   for (const option of ["map", "combine", "reduce"] as const) {
+    const given: unknown = Reflect.get(options, option);
+    if (given !== undefined && typeof given !== "function")
+      throw invalid(`\`${option}\` must be a function or an aggregate, such as \`sum()\``);
     // Nobody would wait for it, so what it emits later would be lost.
-    if (/Async|Generator/.test(Object.prototype.toString.call(Reflect.get(options, option))))
+    if (/Async|Generator/.test(Object.prototype.toString.call(given)))
       throw invalid(`\`${option}\` must be a plain function, without \`async\` and \`*\`: it is done when it returns`);
   }
   const inputs = Array.isArray(input) ? (input as readonly Input<R>[]) : [input as Input<R>]; // isArray does not narrow readonly arrays
   if (inputs.length === 0) throw invalid("it has no input");
+  const output = options.output ?? text();
+  for (const one of inputs) checkPart("input", one, "format", 'a format, such as `lines()` or `csv("data.csv")`');
+  for (const one of [output, ...Object.values(outputs)])
+    checkPart("output", one, "write", "a format, such as `text()`");
+  checkPart("key", key, "write", "a codec, such as `str` or `tuple(str, u32)`");
+  checkPart("value", value, "write", "a codec, such as `f64` or `json()`");
+  if (partition !== "hash" && partition !== "sorted" && typeof partition !== "function")
+    throw invalid('`partition` must be "hash", "sorted" or a function');
   if (groupBy !== undefined) {
     const elements = key.elements?.length ?? 0;
     if (!Number.isInteger(groupBy) || groupBy < 1 || groupBy > elements) {
@@ -162,10 +173,10 @@ export function job<R, K = string, V = number>(options: JobOptions<R, K, V>): Jo
   if (partitions !== undefined && !(Number.isInteger(partitions) && partitions >= 1 && partitions <= PARTITIONS_MAX)) {
     throw invalid(`\`partitions\` must be a whole number from 1 to ${PARTITIONS_MAX}, and is ${partitions}`);
   }
-  for (const [output, { path }] of Object.entries(outputs)) {
-    if (!/^[a-zA-Z][\w-]{0,99}$/.test(output))
-      throw invalid(`"${output}" in \`outputs\` cannot be the name of a folder: use letters, digits and "-"`);
-    if (path !== undefined) throw invalid(`"${output}" in \`outputs\` has a path, and is in the folder of \`output\``);
+  for (const [named, { path }] of Object.entries(outputs)) {
+    if (!/^[a-zA-Z][\w-]{0,99}$/.test(named))
+      throw invalid(`"${named}" in \`outputs\` cannot be the name of a folder: use letters, digits and "-"`);
+    if (path !== undefined) throw invalid(`"${named}" in \`outputs\` has a path, and is in the folder of \`output\``);
   }
   checkKnownOptions("define the job: badRecords", badRecords, ["max"]);
   if (!(badRecords.max >= 0)) throw invalid("`badRecords.max` must be a number from 0");
@@ -183,11 +194,40 @@ export function job<R, K = string, V = number>(options: JobOptions<R, K, V>): Jo
     key,
     value,
     partition,
-    output: options.output ?? text(),
+    map: rejectingResult("map", Reflect.get(options, "map"), 2),
+    ...(reduce === undefined || "tag" in reduce ? {} : { reduce: rejectingResult("reduce", reduce, 3) }),
+    output,
     outputs,
     sideFiles,
     badRecords,
   });
+}
+
+/** Catches a path in place of a format, and missing parentheses as in `input: lines`. */
+function checkPart(option: string, part: unknown, member: string, expected: string): void {
+  if (typeof part !== "object" || part === null || !(member in part))
+    throw invalid(`\`${option}\` must be ${expected}`);
+}
+
+/**
+ * A function that returns its result instead of taking `emit`, as reducers do in CouchDB and Spark, would leave an empty
+ * output. So would `reduce: sum`. Functions that declare `emit`, their last of `parameters`, are not wrapped.
+ */
+function rejectingResult<Args extends readonly unknown[]>(
+  option: string,
+  call: (...args: Args) => unknown,
+  parameters: number,
+): (...args: Args) => unknown {
+  if (call.length >= parameters) return call;
+  return function (this: unknown, ...args) {
+    const result: unknown = Reflect.apply(call, this, args);
+    if (result === undefined || result instanceof Promise) return result; // the task reports a promise
+    throw new TypeError(
+      typeof result === "function"
+        ? `\`${option}\` returned a function: an aggregate needs parentheses, as in \`sum()\``
+        : `\`${option}\` returned a value, which would be lost: pass it to \`emit\`, parameter ${parameters} of \`${option}\``,
+    );
+  };
 }
 
 function invalid(why: string): AlthingError {

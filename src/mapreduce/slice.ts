@@ -1,6 +1,6 @@
 /** A part of a page of bytes, as a record, a key or a value: without a copy and without a string. */
 import { fromUtf8 } from "../base/bytes.ts";
-import type { KeyCodec } from "./codecs.ts";
+import { type KeyCodec, wrongType } from "./codecs.ts";
 import { EDGES } from "./kernel/key-table.ts";
 import { textWords } from "./kernel/text-words.ts";
 
@@ -130,9 +130,10 @@ export function copyOf(emitted: unknown): unknown {
 /** For keys and values that are slices. A reduce gets a copy. */
 export const slice: KeyCodec<Slice> = {
   isOrdered: true,
-  write: (out, { bytes, from, to }, isLast) => {
+  write: (out, value, isLast) => {
+    if (!(value instanceof Slice)) throw wrongType(value, "a slice");
     if (!isLast) throw new RangeError("Cannot put a slice in front of other elements of a key: use `str` or `bytes`");
-    out.append(bytes, from, to);
+    out.append(value.bytes, value.from, value.to);
   },
   read(input) {
     const copy = new Slice(input.bytes.slice(input.at, input.end));

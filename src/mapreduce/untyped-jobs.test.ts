@@ -1,0 +1,83 @@
+/** Jobs run without a type check. A mistake that the compiler would find must fail the job, not change its output. */
+import { describe, expect, test } from "vitest";
+import { collect, count, distinct, first, max, mean, min, sum, topK } from "./aggregates.ts";
+import { bytes, desc, f64, json, str, tuple, u32 } from "./codecs.ts";
+import { lines } from "./formats/lines.ts";
+import { identityReduce } from "./identity-reduce.ts";
+import { runInline } from "./inline.ts";
+import { type Emit, job, type JobOptions } from "./job.ts";
+import { text } from "./outputs.ts";
+import { Slice, slice } from "./slice.ts";
+
+const emitting = (key: unknown, value: unknown) => (_: string, emit: Emit<unknown, unknown>) => emit(key, value);
+
+function run(options: object): readonly unknown[] {
+  const all = { input: lines(), map: emitting("é", 1), ...options };
+  return runInline(job(all as JobOptions<string, unknown, unknown>), { input: ["a", "b"] }).records; // past the types
+}
+
+const samples = {
+  string: "5",
+  number: 5,
+  bytes: Uint8Array.of(5),
+  slice: new Slice(Uint8Array.of(53)),
+  array: ["5"],
+  undefined: undefined,
+  null: null,
+  boolean: true,
+  bigint: 5n,
+  object: { length: 1 },
+  date: new Date(5),
+};
+
+describe.each([
+  ["str", str, "string"],
+  ["f64", f64, "number"],
+  ["u32", u32, "number"],
+  ["bytes", bytes, "bytes"],
+  ["slice", slice, "slice"],
+  ["tuple", tuple(str), "array"],
+  ["desc", desc(f64), "number"],
+] as const)("the codec %s", (_, codec, own) => {
+  test.each(Object.entries(samples))("accepts only its own type: %s", (type, sample) => {
+    for (const options of [
+      { key: codec, map: emitting(sample, 1) },
+      { value: codec, map: emitting("é", sample) },
+    ]) {
+      const attempt = () => run({ ...options, reduce: identityReduce });
+      if (type === own) expect(attempt()).toHaveLength(2);
+      else expect(attempt).toThrow(/Expected .*, but got .*: convert it/);
+    }
+  });
+});
+
+test.each([sum(), min(), max(), mean()])("a numeric aggregate accepts only numbers: %#", (reduce) => {
+  for (const sample of Object.values(samples).filter((one) => typeof one !== "number"))
+    expect(() => run({ map: emitting("é", sample), reduce })).toThrow(/number/);
+});
+
+test.each([sum, count, min, max, mean, topK, distinct, first, collect])("%o needs its parentheses", (reduce) => {
+  expect(() => run({ reduce })).toThrow("an aggregate needs parentheses");
+});
+
+test.each([
+  [{ map: (line: string) => [line, 1] }, "`map` returned a value"],
+  [{ reduce: (_: string, values: Iterable<number>) => [...values].length }, "`reduce` returned a value"],
+  [{ combine: () => undefined, reduce: identityReduce }, "Expected a number, but got undefined"],
+  [{ reduce: "sum" }, "`reduce` must be a function"],
+  [{ input: lines }, "`input` must be a format"],
+  [{ input: ["a.txt"] }, "`input` must be a format"],
+  [{ input: undefined }, "`input` must be a format"],
+  [{ output: text }, "`output` must be a format"],
+  [{ outputs: { errors: "errors" } }, "`output` must be a format"],
+  [{ key: "string" }, "`key` must be a codec"],
+  [{ value: json }, "`value` must be a codec"],
+  [{ partition: "range", reduce: sum() }, "`partition` must be"],
+])("rejects %o", (options, message) => {
+  expect(() => run(options)).toThrow(message);
+});
+
+test("a function with rest parameters can emit", () => {
+  const map = (...args: readonly [string, Emit<string, number>]) => args[1](args[0], 1);
+  expect(run({ map })).toHaveLength(2);
+});
