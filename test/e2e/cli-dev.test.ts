@@ -4,10 +4,13 @@
  * an error of the supervisor can be told from an error of the nodes.
  */
 import { spawnSync } from "node:child_process";
+import { lookup } from "node:dns";
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { Agent } from "node:http";
 import os from "node:os";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
+import { S3 } from "@aws-sdk/client-s3";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { freePorts } from "../../src/cli/dev/port-check.ts";
 import { hasEtcd } from "../../src/cli/testing/real-etcd.ts";
@@ -247,6 +250,24 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     expect(events(second)[0]?.["s3"]).toEqual(s3);
     second.child.kill("SIGINT");
     expect((await second.done).code).toBe(0);
+  });
+
+  onAlthing?.("serves S3 clients on localhost, with the bucket in the host name or in the path", async () => {
+    const cluster = dev("--nodes", "1");
+    await cluster.waitFor('"event":"ready"');
+    const credentials = events(cluster)[0]?.["s3"] as { accessKeyId: string; secretAccessKey: string }; // as documented
+    // Not every resolver knows the names under localhost.
+    const httpAgent = new Agent({ lookup: (_, options, done) => lookup("127.0.0.1", options, done) });
+    const object = { Bucket: "photos", Key: "größe/名前.txt" };
+    const clients = ["localhost", "s3.localhost"].flatMap((host) =>
+      [false, true].map((forcePathStyle) => {
+        const settings = { region: "us-east-1", credentials, forcePathStyle, requestHandler: { httpAgent } };
+        return new S3({ endpoint: `http://${host}:${port}`, ...settings });
+      }),
+    );
+    await clients[0]?.createBucket({ Bucket: object.Bucket });
+    await clients[0]?.putObject({ ...object, Body: "grüß" });
+    for (const client of clients) expect(await (await client.getObject(object)).Body?.transformToString()).toBe("grüß");
   });
 
   test("exit 5: the folder is in use, a port is in use; each error is one line with the cause and the next step", async () => {

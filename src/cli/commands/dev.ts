@@ -40,6 +40,9 @@ import { nodeV8Flags } from "../v8-flags.ts";
 /** The nodes have a leader already, so it takes a few milliseconds, unless a disk is full. */
 const FIRST_USER_MS = 10_000;
 
+/** Given the endpoint `http://localhost:7400`, the AWS SDKs put the bucket into the host name by default. */
+const DOMAINS = "localhost,s3.localhost";
+
 export interface DevOptions extends GlobalOptions {
   readonly nodes?: number;
   readonly port?: number;
@@ -54,6 +57,7 @@ export async function dev(context: CommandContext, options: DevOptions): Promise
     (node: ProfileNode): NodeCommand => ({
       file: process.execPath,
       args: [...nodeV8Flags, mainFile(), ...nodeFlags(plan, node)],
+      env: { ALTHING_DOMAINS: process.env["ALTHING_DOMAINS"] ?? DOMAINS },
     });
   return await runDev(context, options, commandFor, { hasUsers: true });
 }
@@ -405,7 +409,8 @@ class Narrator {
     row("curl", `curl -s http://${first}/v3/kv/range -d '{"key":"${Buffer.from("greeting").toString("base64")}"}'`);
     row("etcd3", `new Etcd3({ hosts: [${endpoints.map((endpoint) => `"http://${endpoint}"`).join(", ")}] })`);
     row("database", clientHint(endpoints.join(",")));
-    row("data", `${this.#shown(folder)}/node-1 … node-${nodes.length}, logs beside them in node-N.log`);
+    const rest = nodes.length > 1 ? ` … node-${nodes.length}, logs beside them in node-N.log` : ", log in node-1.log";
+    row("data", `${this.#shown(folder)}/node-1${rest}`);
     this.#output.note();
     this.help();
   }

@@ -67,6 +67,12 @@ describe("a host name", () => {
     expect((await signed(named, { path, headers: { host } })).text).toBe("hello");
   });
 
+  test("under a domain is named as the cause when a path-style client finds no bucket", async () => {
+    const answer = await signed(named, { path: "/photos/a", headers: { host: "storage.example.test" } });
+    expect([answer.code, answer.text]).toEqual(["NoSuchBucket", expect.stringContaining("selects the bucket storage")]);
+    expect((await signed(named, { path: "/missing/a" })).text).not.toContain("host name");
+  });
+
   test("of a bucket has no paths of the node", async () => {
     await allowWhen(named);
     const headers = { host: "photos.example.test" };

@@ -15,6 +15,10 @@ export interface S3Address {
 export const PATH_STYLE_HINT =
   "If the client puts the bucket into the host name, switch it to path style or add the domain to the node's --domains";
 
+/** For the opposite mistake: a path-style client whose endpoint is a name under a configured domain. */
+export const hostedStyleHint = (bucket: string): string =>
+  `The host name selects the bucket ${bucket}. If it is the endpoint of a path-style client, add it to the node's domains`;
+
 /** The node's `domains` setting. Nothing is inferred from other host names. */
 export class Domains {
   /** The longest first, so that `s3.example.com` is not a bucket of `example.com` if both are configured. */

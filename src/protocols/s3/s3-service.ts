@@ -38,7 +38,7 @@ import { type Operation, operationOf } from "./operations.ts";
 import { type Access, isAllowed, type Listing } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
-import { addressOf, type Domains } from "./s3-address.ts";
+import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
 import { S3Error } from "./s3-error.ts";
 import { type ByteSource, type Caller, type S3Answer, type S3Parts, type S3Request, versionOf } from "./s3-request.ts";
 import type { SignedRequest } from "./signature.ts";
@@ -83,7 +83,9 @@ export class S3Service {
       return cors === NO_HEADERS ? answer : { ...answer, headers: { ...answer.headers, ...cors } };
     } catch (error) {
       const failure = this.#failureOf(error, raw.path, /(^|&)versionId=/.test(raw.query));
-      return new S3Error(failure.code, failure.message, { ...failure.headers, ...cors });
+      const inHost = failure.code === "NoSuchBucket" ? this.#options.domains?.bucketOf(raw.headers["host"]) : undefined;
+      const message = inHost === undefined ? failure.message : `${failure.message}. ${hostedStyleHint(inHost)}`;
+      return new S3Error(failure.code, message, { ...failure.headers, ...cors });
     }
   }
 
