@@ -12,6 +12,7 @@
  */
 import { fromUtf8, utf8 } from "./base/bytes.ts";
 import { AlthingError } from "./base/errors.ts";
+import { checkNoOptions } from "./base/known-options.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "./config/limits.ts";
 import {
   type AutoCompaction,
@@ -129,7 +130,8 @@ export class KeyValue {
   }
 
   /** Resolves with the revision when the write is durable on a majority. */
-  async put(key: string, value: string): Promise<number> {
+  async put(key: string, value: string, options?: never): Promise<number> {
+    checkNoOptions("put", options);
     demandText("put", "key", key);
     demandText("put", "value", value);
     const request = PutRequest.make({ key: utf8(key), value: utf8(value) });
@@ -137,7 +139,8 @@ export class KeyValue {
   }
 
   /** Linearizable: sees every write that was acknowledged before the call. */
-  async get(key: string): Promise<string | undefined> {
+  async get(key: string, options?: never): Promise<string | undefined> {
+    checkNoOptions("get", options);
     demandText("get", "key", key);
     const response = await this.#coordination.kv.range(RangeRequest.make({ key: utf8(key) }));
     const [found] = response.kvs;
@@ -145,7 +148,8 @@ export class KeyValue {
   }
 
   /** Returns whether there was something to delete. */
-  async delete(key: string): Promise<boolean> {
+  async delete(key: string, options?: never): Promise<boolean> {
+    checkNoOptions("delete", options);
     demandText("delete", "key", key);
     const response = await this.#coordination.kv.deleteRange(DeleteRangeRequest.make({ key: utf8(key) }));
     return response.deleted > 0;

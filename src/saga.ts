@@ -176,6 +176,10 @@ function addressOf(source: JournalSource): JournalAddress | undefined {
 
 async function journalOf(source: JournalSource, home: Home | undefined): Promise<Journal> {
   if (typeof source !== "string") return "db" in source ? new DatabaseJournal(source.db, home) : source;
+  if (!source.includes("://") || source.startsWith("http")) {
+    const next = 'for a cluster, pass `await connect(endpoints)` of "althing/client"';
+    throw new AlthingError("CONFIG_INVALID", `Cannot open the engine: a string must be a postgres:// URL; ${next}`);
+  }
   const link = await PgLink.open(source);
   try {
     await prepareTables(link);

@@ -25,6 +25,14 @@ export function checkKnownOptions(action: string, options: unknown, known: reado
   }
 }
 
+/**
+ * For a function without options whose counterparts elsewhere have some, such as a TTL for `put`. It declares the
+ * parameter as `options?: never`. Throws `AlthingError` REQUEST_INVALID.
+ */
+export function checkNoOptions(action: string, options: unknown): void {
+  if (options !== undefined) throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: this call takes no options`);
+}
+
 /** Where a method takes its options, and their names. */
 export interface MethodOptions {
   /** The position of the options among the arguments. */

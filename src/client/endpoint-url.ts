@@ -26,8 +26,13 @@ export function readEndpoint(text: string): { readonly url: string } | { readonl
 
 /** A list of nodes as programs give it. Fails with CONFIG_INVALID. */
 export function urlsOf(endpoints: string | readonly string[]): readonly string[] {
-  const texts = (typeof endpoints === "string" ? endpoints.split(",") : [...endpoints]).map((text) => text.trim());
+  const texts = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
+  if (!Array.isArray(texts) || texts.some((text) => typeof text !== "string")) {
+    const expected = 'a string or an array of strings, as in connect("127.0.0.1:7400")';
+    throw new AlthingError("CONFIG_INVALID", `Cannot connect: the endpoints must be ${expected}`);
+  }
   const urls = texts
+    .map((text: string) => text.trim())
     .filter((text) => text !== "")
     .map((text) => {
       const read = readEndpoint(text);

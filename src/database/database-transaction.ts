@@ -10,7 +10,7 @@ import type { Timestamp } from "../base/timestamp.ts";
 import { isEmptyRange, type KeyRange, prefixRange, successor } from "../keyspace/key-range.ts";
 import { type LockStrength, lockStrengths } from "../txn/tablet-protocol.ts";
 import type { TransactionStep } from "../txn/transaction-service.ts";
-import { checkKnownOptions } from "../base/known-options.ts";
+import { checkKnownOptions, checkNoOptions } from "../base/known-options.ts";
 import { encodeSpan, type Key, type KeyForm, KeySequence, type Span, textOfKey } from "./database-key.ts";
 import { keyIn, partsIn, type Reach } from "./own-rows.ts";
 import type { Answer, TransactionCalls } from "./transaction-calls.ts";
@@ -104,18 +104,21 @@ export class DatabaseTransaction<V> implements Reader<V> {
   }
 
   /** Needs no `await`. Later reads of this transaction see the value; everybody else sees it after the commit. */
-  put(key: Key, value: V): void {
+  put(key: Key, value: V, options?: never): void {
+    checkNoOptions("put", options);
     this.#calls.write("put", this.#keyOf("put", key), encodeValue("put", this.#codec, value));
   }
 
   /** Needs no `await`, like `put`. The key need not exist. */
-  delete(key: Key): void {
+  delete(key: Key, options?: never): void {
+    checkNoOptions("delete", options);
     this.#calls.write("delete", this.#keyOf("delete", key), undefined);
   }
 
   /** Fails with AlthingError KEY_EXISTS if the key exists. The transaction can go on then. */
-  insert(key: Key, value: V): Promise<void> {
+  insert(key: Key, value: V, options?: never): Promise<void> {
     const step = (): TransactionStep => {
+      checkNoOptions("insert", options);
       const write = {
         key: this.#keyOf("insert", key),
         value: encodeValue("insert", this.#codec, value),

@@ -5,6 +5,7 @@
  * Source  `docs/guide/transactions.md`, which explains it to users.
  */
 import { AlthingError } from "../base/errors.ts";
+import { checkNoOptions } from "../base/known-options.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import type { CallerOptions } from "./caller-deadline.ts";
 import { kindOf } from "./database-errors.ts";
@@ -113,11 +114,13 @@ class RunnerDatabase<V> implements Database<V> {
     return this.transaction(work, { ...options, ...SNAPSHOT });
   }
 
-  get<T extends V = V>(key: Key): Promise<T | undefined> {
+  get<T extends V = V>(key: Key, options?: never): Promise<T | undefined> {
+    if (options !== undefined) return rejectReadOptions();
     return this.transaction((snapshot) => snapshot.get<T>(key), SINGLE_READ);
   }
 
-  getMany<T extends V = V>(keys: readonly Key[]): Promise<readonly (T | undefined)[]> {
+  getMany<T extends V = V>(keys: readonly Key[], options?: never): Promise<readonly (T | undefined)[]> {
+    if (options !== undefined) return rejectReadOptions();
     return this.transaction((snapshot) => snapshot.getMany<T>(keys), SINGLE_READ);
   }
 
@@ -131,15 +134,22 @@ class RunnerDatabase<V> implements Database<V> {
     return thenEnd(new DatabaseTransaction(calls, this.#codec, this.#reach).scan<K, T>(options), () => calls.giveUp());
   }
 
-  async put(key: Key, value: V): Promise<void> {
+  async put(key: Key, value: V, options?: never): Promise<void> {
+    checkNoOptions("put", options);
     await this.#write("put", key, encodeValue("put", this.#codec, value));
   }
 
-  async delete(key: Key): Promise<void> {
+  async delete(key: Key, options?: never): Promise<void> {
+    checkNoOptions("delete", options);
     await this.#write("delete", key, undefined);
   }
 
-  async update<T extends V = V>(key: Key, change: (value: T | undefined) => T | undefined): Promise<T | undefined> {
+  async update<T extends V = V>(
+    key: Key,
+    change: (value: T | undefined) => T | undefined,
+    options?: never,
+  ): Promise<T | undefined> {
+    checkNoOptions("update", options);
     if (typeof change !== "function") throw invalidChange(`a function, not ${kindOf(change)}`);
     const { limits } = this.#runner.service;
     // The types are the caller's claim.
@@ -178,4 +188,9 @@ async function* thenEnd<T>(items: AsyncIterable<T>, end: () => void): AsyncGener
   } finally {
     end();
   }
+}
+
+function rejectReadOptions(): Promise<never> {
+  const message = "Cannot get: this call takes no options; to lock a key, read it in db.transaction()";
+  return Promise.reject(new AlthingError("REQUEST_INVALID", message));
 }

@@ -86,10 +86,10 @@ function listed<I>(doing: string, steps: readonly ListedStep<I>[]): SagaFunction
  * Names of sagas, steps and branches. They stand in paths such as `all/tax/rate#2`, so `/` and `#` are refused, and in keys of HTTP
  * requests, so line ends are too.
  */
-export function checkName(doing: string, name: unknown): asserts name is string {
-  if (typeof name !== "string" || name === "") throw invalid(doing, "a name must be a text that is not empty");
-  if (name.length > NAME_MAX) throw invalid(doing, `a name has at most ${NAME_MAX} characters`);
-  if (/[/#]|\p{C}/u.test(name)) throw invalid(doing, "a name must not contain /, # or control characters");
+export function checkName(doing: string, name: unknown, what = "a name"): asserts name is string {
+  if (typeof name !== "string" || name === "") throw invalid(doing, `${what} must be a string that is not empty`);
+  if (name.length > NAME_MAX) throw invalid(doing, `${what} has at most ${NAME_MAX} characters`);
+  if (/[/#]|\p{C}/u.test(name)) throw invalid(doing, `${what} must not contain /, # or control characters`);
 }
 
 /** Fails with AlthingError REQUEST_INVALID. */

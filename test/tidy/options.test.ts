@@ -208,6 +208,22 @@ const probes: Probes = {
   ...probesOf("SimClient.", { call: [1, nothing, unknown] }, inSimulation),
 };
 
+/** Calls whose counterparts in other libraries take a TTL, a prefix, a lock or a timeout. */
+const withoutOptions: Probes = {
+  ...probesOf("KeyValue.", { "get delete": ["a", unknown], put: ["a", "b", unknown] }, node.kv),
+  ...probesOf("DatabaseTransaction.", { delete: ["a", unknown], "put insert": ["a", 1, unknown] }, (probe) =>
+    node.db.transaction(probe),
+  ),
+  ...probesOf("Run.", { result: [unknown] }, run),
+};
+
+/** The same for an interface, whose types do not show the parameter. */
+const ofDatabase = probesOf(
+  "Database.",
+  { "get getMany delete": [["a"], unknown], "put update": ["a", nothing, unknown] },
+  node.db,
+);
+
 /** Parameters that look like options and are not a user's choice. */
 const exempt: Readonly<Record<string, string>> = {
   "althing AlthingError": "the cause and details of an error, as in the constructor of Error",
@@ -220,7 +236,7 @@ const exempt: Readonly<Record<string, string>> = {
 };
 
 test("each public function with options has a probe", () => {
-  expect([...Object.keys(probes), ...Object.keys(exempt)].sort()).toEqual(functionsWithOptions());
+  expect([probes, withoutOptions, exempt].flatMap(Object.keys).sort()).toEqual(functionsWithOptions());
 });
 
 test.each(Object.entries(probes))("%s rejects an unknown option", async (_, probe) => {
@@ -234,4 +250,17 @@ test("a scenario, an inline run and a savepoint reject unknown options", async (
   await expect(mapreduce.run(job, { inline: true, ...unknown })).rejects.toThrow("no option noSuchOption");
   const inner = node.sql.transaction((sql) => sql.transaction(() => Promise.resolve(), { readOnly: true }));
   await expect(inner).rejects.toThrow("has no option readOnly");
+});
+
+test.each(Object.entries({ ...withoutOptions, ...ofDatabase }))("%s rejects all options", async (_, probe) => {
+  await expect(async () => await probe()).rejects.toThrow("this call takes no options");
+});
+
+test("options or an address in place of a connection name the right call", async () => {
+  for (const entry of [client, fs]) {
+    for (const endpoints of [{ endpoints: [node.address] }, 7400, [7400], null])
+      await expect(call(entry, "connect", [endpoints])).rejects.toThrow("must be a string or an array of strings");
+  }
+  for (const address of [node.address, `http://${node.address}`])
+    await expect(saga.openEngine(address, {})).rejects.toThrow("await connect(endpoints)");
 });

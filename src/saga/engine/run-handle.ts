@@ -1,6 +1,6 @@
 /** A run as its starter sees it: its result, and what people may do to it. */
 import { AlthingError } from "../../base/errors.ts";
-import { checkKnownOptions } from "../../base/known-options.ts";
+import { checkKnownOptions, checkNoOptions } from "../../base/known-options.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import { decodeEntries, type JsonValue, type RecordedEntry } from "../entry.ts";
 import { cut, type Failure, Mistake } from "../failure.ts";
@@ -53,7 +53,8 @@ export class Run<O = unknown> {
    * The result of the saga. Fails with AlthingError SAGA_ABORTED when it failed and everything was compensated, SAGA_PARKED when it waits for a
    * person or no process has had its version for a minute, NOT_FOUND.
    */
-  async result(): Promise<O> {
+  async result(options?: never): Promise<O> {
+    checkNoOptions("wait for the result", options);
     const current = this.#access.currentRun();
     if (current === this.id || current?.startsWith(`${this.id}/`) === true) {
       throw new Mistake(`a step of the run ${this.id} waits for the result of its own run, which would never come`);

@@ -132,8 +132,8 @@ export class SagaEngine {
     comparesInput: boolean,
   ): Promise<Run<O>> {
     const { id = this.#newRunId(), queue } = options;
-    checkName("start a run", id);
-    if (queue !== undefined) checkName("start a run", queue);
+    checkName("start a run", id, "its id");
+    if (queue !== undefined) checkName("start a run", queue, "the name of its queue");
     return await this.#start(saga, input, { id, isNewId: options.id === undefined, queue, comparesInput });
   }
 
@@ -184,7 +184,7 @@ export class SagaEngine {
   async fork(from: string, options: ForkOptions = {}): Promise<Run> {
     checkKnownOptions("fork a run", options, ["before", "id"]);
     const { id = this.#newRunId() } = options;
-    checkName("fork a run", id);
+    checkName("fork a run", id, "the new id");
     const { journal, clock } = this.#ports;
     await forkRun(journal, from, { ...options, id }, this.#access.newId(), Math.floor(clock.wallMs()));
     this.wake();
