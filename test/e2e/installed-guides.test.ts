@@ -1,9 +1,10 @@
 /**
  * Every TypeScript example of the guides runs against the packed tarball, each in a process and directory of its own.
  * An example that continues the text around it gets what that text provides. An example with `…` in its code is an
- * outline; the others that cannot run are listed with their reasons.
+ * outline; the others that cannot run are listed with their reasons. Every `althing` command of the README and the
+ * guides must exist in the installed program, with its flags.
  */
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -11,6 +12,7 @@ import { root } from "../../scripts/lib/repository.ts";
 import { freePorts } from "./lib/free-ports.ts";
 import { InstalledProject } from "./lib/installed-project.ts";
 import { codeBlocks, surroundings } from "./lib/page-code.ts";
+import { shellCommands } from "./lib/page-commands.ts";
 
 /** A piece of the example's code, and why it cannot run here. */
 const cannotRun: Readonly<Record<string, string>> = {
@@ -136,4 +138,32 @@ test.each(runnable)("$page, example $number", async ({ page, number, code, earli
 test("most examples run, and each listed exception exists", () => {
   expect(runnable.length / examples.length).toBeGreaterThan(0.8);
   expect(Object.keys(cannotRun).filter((piece) => !examples.some(({ code }) => code.includes(piece)))).toEqual([]);
+});
+
+const commandsOf = (page: string) => shellCommands(readFileSync(join(root, page), "utf8"));
+const helpTexts = new Map<string, string>();
+
+/** The first subcommand or flag of `words` that the help of the installed program does not list. */
+async function unknownWord(words: readonly string[], depth = 0): Promise<string | undefined> {
+  const path = words.slice(0, depth);
+  const help = helpTexts.get(path.join(" ")) ?? (await project.althing(...path, "--help")).stdout;
+  helpTexts.set(path.join(" "), help);
+  const names = [...help.matchAll(/^ {2}(?:-\w, )?([\w|-]+)/gm)].flatMap(([, name = ""]) => name.split("|"));
+  const next = words[depth];
+  if (/^Usage: .*\[command\]/.test(help) && next !== undefined && !next.startsWith("-"))
+    return names.includes(next) ? await unknownWord(words, depth + 1) : next;
+  return words.find((word) => word.startsWith("--") && !names.includes(word.replace(/=.*/, "")));
+}
+
+const pages = ["README.md", ...readdirSync(join(root, "docs/guide")).map((page) => `docs/guide/${page}`)];
+
+test.each(pages)("the commands and flags of %s exist", async (page) => {
+  for (const words of commandsOf(page)) expect(await unknownWord(words), words.join(" ")).toBeUndefined();
+});
+
+test("the check finds the commands of the pages, and unknown subcommands and flags", async () => {
+  expect(pages.flatMap(commandsOf).length).toBeGreaterThan(100);
+  const page = "`althing fs putt a`\n```\n$ A=1 althing fs put --fast a b # --c\nexport $(althing keys create)\n```\n";
+  const found = await Promise.all(shellCommands(page).map((words) => unknownWord(words)));
+  expect(found).toEqual(["--fast", "keys", "putt"]);
 });
