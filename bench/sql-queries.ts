@@ -23,7 +23,7 @@ const tables = new MemoryTables([
       ["filler", "character(84)"],
     ],
     primaryKey: ["aid"],
-    rows: Array.from({ length: ROWS }, (_, i) => [String(i), String(i % 10), String((i * 7) % 1000), "x"]),
+    rows: Array.from({ length: ROWS }, (_, i) => [String(i), String(i % 10), String((i * 7) % 1000), "é"]),
   },
 ]);
 const stored: StoredRow[] = [];

@@ -107,7 +107,7 @@ async function main(): Promise<void> {
     await node.sql`create table t (aid int primary key, bid int, abalance int, filler char(84))`;
     for (let from = 1; from <= rows; from += 10_000) {
       const to = Math.min(rows, from + 9_999);
-      await node.sql.query(`insert into t select i, i % 10, i * 7 % 1000, 'x' from generate_series(${from}, ${to}) i`);
+      await node.sql.query(`insert into t select i, i % 10, i * 7 % 1000, 'é' from generate_series(${from}, ${to}) i`);
     }
     const worker = new Worker(new URL(import.meta.url), { workerData: Number(node.address.split(":").at(-1)) });
     const micros = async (job: Omit<Job, "rows">): Promise<number> => {

@@ -126,7 +126,7 @@ async function prepareTables(sql: SqlServer): Promise<void> {
     CREATE TABLE pgbench_branches (bid int NOT NULL PRIMARY KEY, bbalance int, filler char(88));
     INSERT INTO pgbench_branches VALUES (1, 0);
     INSERT INTO pgbench_tellers SELECT n, 1, 0 FROM generate_series(1, ${TELLERS}) n;
-    INSERT INTO pgbench_accounts SELECT n, 1, 0, 'x' FROM generate_series(1, ${ACCOUNTS}) n`;
+    INSERT INTO pgbench_accounts SELECT n, 1, 0, 'é' FROM generate_series(1, ${ACCOUNTS}) n`;
   for await (const result of session.query(text)) if (result.type !== "done") throw new Error("not a change");
   await session.close();
 }

@@ -24,10 +24,10 @@ const typeOf = (name: string): SqlType => {
 };
 const names = ["int8", "text", "text", "int4", "numeric", "float8", "timestamptz", "bool"];
 const columns = names.map((name, i): StoredColumn => ({ id: i + 1, type: typeOf(name), missing: null }));
-const regions = ["north", "south", "east", "west"];
+const regions = ["north", "süd", "east", "west"];
 const valuesOf = (i: number): SqlValue[] => [
   BigInt(i),
-  `item number ${i}`,
+  `Größe № ${i}`,
   regions[i % 4] ?? "",
   i % 11,
   new Numeric(BigInt(i % 100_000), 2),

@@ -18,8 +18,8 @@ const schema = `
   CREATE INDEX ON posts (author);
   CREATE INDEX ON posts (at);
   CREATE INDEX ON jobs (run_at);
-  INSERT INTO users (email, name) SELECT n || '@example.org', 'User ' || n FROM generate_series(1, ${USERS}) n;
-  INSERT INTO posts SELECT n, 1 + n % ${USERS}, 'Post ' || n, '2024-01-01 00:00Z'::timestamptz + n * interval '1 min' FROM generate_series(1, ${POSTS}) n;
+  INSERT INTO users (email, name) SELECT n || '@example.org', 'Zoë ' || n FROM generate_series(1, ${USERS}) n;
+  INSERT INTO posts SELECT n, 1 + n % ${USERS}, 'Beitrag № ' || n, '2024-01-01 00:00Z'::timestamptz + n * interval '1 min' FROM generate_series(1, ${POSTS}) n;
   INSERT INTO jobs SELECT n, n FROM generate_series(1, ${POSTS}) n`;
 
 /** `n` is from 1 to `USERS`, `run` counts. */
@@ -56,7 +56,7 @@ const statements: readonly (readonly [name: string, sql: string, values: Values]
     "INSERT INTO users (email) VALUES ($1) RETURNING email",
     (_, run) => [email(-run)],
   ],
-  ["insert with a foreign key", "INSERT INTO posts VALUES ($1, $2, 'New', now())", (n, run) => [-run, n]],
+  ["insert with a foreign key", "INSERT INTO posts VALUES ($1, $2, 'Nouveauté', now())", (n, run) => [-run, n]],
   [
     "update from a list",
     "UPDATE posts p SET title = 'x' FROM unnest($1::int[]) v (id) WHERE p.id = v.id",

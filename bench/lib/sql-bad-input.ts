@@ -67,7 +67,7 @@ const inputs: readonly BadInput[] = [
   { name: "overflow", bytes: () => [query("select id + 2147483647 from locked")], sqlState: "22003" },
   {
     name: "gone in the middle of COPY",
-    bytes: () => [query("copy copied from stdin"), message("d", Buffer.from("some text\n".repeat(1_000)))],
+    bytes: () => [query("copy copied from stdin"), message("d", Buffer.from("du café\n".repeat(1_000)))],
   },
   {
     name: `silent in a transaction, with a limit of ${IDLE_LIMIT_MS} ms`,

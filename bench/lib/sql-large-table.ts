@@ -64,7 +64,7 @@ export async function connectTo({ port, database }: System): Promise<Client & As
 function* linesOf(rows: number): Generator<string> {
   for (let from = 0; from < rows; from += LINES_AT_ONCE) {
     let text = "";
-    for (let id = from; id < Math.min(rows, from + LINES_AT_ONCE); id++) text += `${id}\t${valueOf(id)}\tname ${id}\n`;
+    for (let id = from; id < Math.min(rows, from + LINES_AT_ONCE); id++) text += `${id}\t${valueOf(id)}\tnäme ${id}\n`;
     yield text;
   }
 }

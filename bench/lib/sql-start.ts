@@ -18,7 +18,7 @@ const PROGRAM = `
   const answeredMs = performance.now() - fromMs;
   if (one !== 1) throw new Error("a wrong answer");
   await node.sql\`create table if not exists notes (id serial primary key, text text)\`;
-  await node.sql\`insert into notes (text) values ('hello')\`;
+  await node.sql\`insert into notes (text) values ('héllo')\`;
   await new Promise((resolve) => setTimeout(resolve, Number(idleMs)));
   console.log(JSON.stringify({ startedMs, answeredMs, bytes: process.memoryUsage.rss() }));
   await node.close();
