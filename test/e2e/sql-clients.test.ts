@@ -237,12 +237,13 @@ describe("clients", () => {
   });
 });
 
-test("the OIDs of enums and composite types in pg_type are those of the protocol", async () => {
+test("the OIDs of enums, composite types and row types in pg_type are those of the protocol", async () => {
   const client = new pg.Client({ connectionString: `postgres://althing@${node.address}/postgres` });
   await client.connect();
   for (const label of ["traurig", "fröhlich"]) {
     await client.query(`create type "mö$$d" as enum ('${label}'); create type pair as (m "mö$$d"[]);
-      create table pairs (m "mö$$d" default '${label}', ms "mö$$d"[], p pair, ps pair[])`);
+      create table "zeile ü" (id serial primary key); alter table "zeile ü" add gone int; alter table "zeile ü" drop gone;
+      create table pairs (m "mö$$d" default '${label}', ms "mö$$d"[], p pair, ps pair[], r "zeile ü", rs "zeile ü"[])`);
     const { fields } = await client.query("table pairs");
     const { rows } = await client.query<{
       oid: number;
@@ -251,7 +252,7 @@ test("the OIDs of enums and composite types in pg_type are those of the protocol
     expect(rows.map(({ oid }) => oid)).toEqual(fields.map(({ dataTypeID }) => dataTypeID));
     const labels = await client.query("select enumlabel from pg_enum where enumtypid = $1", [rows[0]?.oid]);
     expect(labels.rows).toEqual([{ enumlabel: label }]);
-    await client.query(`drop table pairs; drop type pair; drop type "mö$$d"`);
+    await client.query(`drop table pairs, "zeile ü"; drop type pair; drop type "mö$$d"`);
   }
   await client.end();
 });

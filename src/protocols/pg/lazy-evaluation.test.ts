@@ -134,6 +134,31 @@ whenInstalled(postgresFolder !== undefined, "side effects and guards (PostgreSQL
     expect(Math.min(seen.errors, seen.results)).toBeGreaterThan(places.length);
   });
 
+  test("EXISTS evaluates a select list, ORDER BY and GROUP BY only where PostgreSQL does", async () => {
+    await using pair = await ServerPair.open({ ...rowByRow, jit: "off" });
+    await pair.prepare(tables);
+    const from = "FROM u WHERE u.id = t.id";
+    const endings = ["", "LIMIT 1", "LIMIT 0", "LIMIT -1", "LIMIT NULL", "LIMIT (SELECT 1)", "OFFSET 0", "FOR UPDATE"];
+    const queries = [
+      ...[...endings, "ORDER BY 1", "GROUP BY 1", "GROUP BY (), ()", "HAVING true"].map((end) => `? ${from} ${end}`),
+      ...["DISTINCT ?", "max(?)", "?, rank() OVER ()", "generate_series(1, 0)"].map((list) => `${list} ${from}`),
+      "?",
+      "? WHERE t.id > 1",
+      `1 ${from} ORDER BY ?`,
+      `?, misspelt ${from}`,
+      `? FROM (SELECT ${from} LIMIT 0) s`,
+    ];
+    for (const inner of queries) {
+      const exists = `EXISTS (SELECT ${inner.replace("?", "nextval('calls')")})`;
+      for (const sql of [`SELECT ${exists} FROM t WHERE id = 2`, `SELECT id FROM t WHERE id = 2 AND NOT ${exists}`]) {
+        for (const text of [sql, "SELECT nextval('calls'); SELECT setval('calls', 1, false)"]) {
+          const { althing, postgres } = await pair.send(query(text));
+          expect.soft(althing, sql).toBe(postgres);
+        }
+      }
+    }
+  });
+
   test("a guarding condition protects the expressions of views, sub-queries and CTEs", async () => {
     await using pair = await ServerPair.open();
     await pair.prepare(`

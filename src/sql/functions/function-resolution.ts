@@ -193,7 +193,8 @@ function finish(
   });
   const { isStrict, volatility } = definition;
   const name = definition.name;
-  const facts = { name, casts, argumentTypes, resultType, isStrict, volatility, origin };
+  const takesAny = declared.map((type) => type === "any");
+  const facts = { name, casts, argumentTypes, takesAny, resultType, isStrict, volatility, origin };
   const order =
     form.argumentNames?.some((given) => given !== undefined) === true
       ? positionsOf(definition, form.argumentNames)

@@ -30,6 +30,8 @@ export interface ResolvedCall {
   readonly casts: readonly (ResolvedCast | undefined)[];
   /** The types after the casts. */
   readonly argumentTypes: readonly SqlType[];
+  /** For each argument, whether it is declared as `"any"`, which gives a parameter no type. */
+  readonly takesAny?: readonly boolean[];
   readonly resultType: SqlType;
   /** A null argument makes the result null, and `evaluate` must not be called then. */
   readonly isStrict: boolean;

@@ -27,7 +27,7 @@ const COLUMNS_MAX = 1_600;
  * to decode results. It must run before anything refers to the type. The detour over two unused OIDs avoids a collision
  * between the old pair and the new one.
  */
-function renumbered(name: string, { oid, arrayOid }: UserType): string {
+function renumbered(name: string, { oid, arrayOid }: Pick<UserType, "oid" | "arrayOid">): string {
   return `DO ${literal(`DECLARE own oid[]; move record; BEGIN
     SELECT ARRAY[oid, typarray] INTO own FROM pg_catalog.pg_type WHERE oid = ${literal(name)}::regtype;
     IF EXISTS (SELECT FROM pg_catalog.pg_type WHERE oid IN (${oid}, ${arrayOid}) AND oid <> ALL (own)) THEN RETURN; END IF;
@@ -166,6 +166,7 @@ export class SchemaText {
     );
     return [
       `CREATE ${table.isUnlogged === true ? "UNLOGGED " : ""}TABLE ${name} (${columns.join(", ")})${parametersOf(table)}`,
+      renumbered(name, { oid: table.rowType, arrayOid: table.rowArrayType }),
       ...(changes.length === 0 ? [] : [`ALTER TABLE ${name} ${changes.join(", ")}`]),
       ...table.constraints.flatMap((constraint) =>
         constraint.type === "foreign-key" ? [] : this.#constraint(table, constraint),

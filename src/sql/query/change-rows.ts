@@ -126,11 +126,12 @@ export class ChangeBinding {
       throw binding.error("42712", `table name "${twin.name ?? ""}" specified more than once`, undefined);
     }
     scope.tables = [...target.tables, ...otherTables];
+    // WHERE comes first, as in PostgreSQL: a parameter gets its type where it is first used.
+    scope.clause = "WHERE";
+    const condition = where && toBoolean(binding, binding.binders.expression(binding, scope, where), "WHERE");
     scope.clause = "UPDATE";
     const shared: Computed[] = [];
     const assignments = this.#assignments(table, list, shared);
-    scope.clause = "WHERE";
-    const condition = where && toBoolean(binding, binding.binders.expression(binding, scope, where), "WHERE");
     let node: QueryNode = others === undefined ? scan : join("inner", scan, others, undefined);
     if (condition !== undefined) node = { type: "filter", input: node, condition };
     const presences = otherTables.flatMap(({ isNullable, presence }) =>

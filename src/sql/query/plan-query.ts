@@ -27,7 +27,7 @@ const columnsMax = 1664;
 /** `text` is what positions in errors refer to. */
 export function planQuery(statement: SelectStmt, text: string, context: PlanContext): OperatorPlan {
   const binding = new Binding(context, text, binders);
-  return withinSteps(() => planBound(binding, bindQuery(binding, undefined, statement)));
+  return withinSteps(() => planBound(binding, bindQuery(binding, undefined, statement, { consumer: "client" })));
 }
 
 /** With its operators, for EXPLAIN. */

@@ -17,6 +17,13 @@ const parametersMax = 2 ** 17;
 /** Views in views, and queries in queries: each takes a few frames of the stack. */
 const depthMax = 500;
 
+export interface SelectOptions {
+  /** Literals keep the type unknown, because UNION or INSERT give them another one than text. */
+  readonly keepUnknown?: boolean;
+  /** Who reads the rows, if not another query. EXISTS ignores the columns, so the query may come without them. */
+  readonly consumer?: "client" | "exists";
+}
+
 /** Expressions contain queries, and queries expressions. So each part gets the others from here. */
 export interface Binders {
   expression(binding: Binding, scope: Scope, node: Node): Expression;
@@ -24,7 +31,7 @@ export interface Binders {
     binding: Binding,
     scope: Scope,
     statement: SelectStmt,
-    options?: { readonly keepUnknown?: boolean },
+    options?: SelectOptions,
   ): BoundQuery;
 }
 

@@ -372,8 +372,9 @@ function bindSubquery(
       : "RowExpr" in testexpr
         ? expandRow(binding, scope, testexpr.RowExpr.args ?? [])
         : [bindExpression(binding, scope, testexpr)];
-  const { node, columns } = binding.binders.query(binding, scope, select);
-  if (subLinkType === "EXISTS_SUBLINK") {
+  const isExists = subLinkType === "EXISTS_SUBLINK";
+  const { node, columns } = binding.binders.query(binding, scope, select, isExists ? { consumer: "exists" } : {});
+  if (isExists) {
     if (!hasLocks(node)) return make("exists", node, bool);
     const count = constantOf(1n, binding.type("int8")); // only the first row is locked
     return make("exists", { type: "limit", input: node, count, offset: undefined, ties: undefined }, bool);

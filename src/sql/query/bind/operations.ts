@@ -140,11 +140,17 @@ export function callOf(
 
 export function convertArguments(
   binding: Binding,
-  call: { readonly name: string; readonly argumentTypes: readonly SqlType[] },
+  call: Pick<ResolvedCall, "name" | "argumentTypes" | "takesAny">,
   args: readonly Expression[],
   location: number | undefined,
 ): readonly Expression[] {
   return args.map((arg, i) => {
+    if (arg.type === "parameter" && call.takesAny?.[i] === true && binding.parameters[arg.index] === undefined) {
+      const name = `$${arg.index + 1}`;
+      throw binding.error("42P18", `could not determine data type of parameter ${name}`, arg.location, {
+        hint: `Add a cast, for example ${name}::text.`,
+      });
+    }
     const type = call.argumentTypes[i];
     if (type === undefined || type.oid === arg.dataType.oid) return arg;
     const done = coerce(binding, arg, type);

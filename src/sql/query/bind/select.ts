@@ -15,7 +15,7 @@ import type { Computed, Expression, QueryNode, SetFunction, SortKey, Variable } 
 import { constantOf, isVolatile, keyOf, variableOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { variablesOf } from "../bound/query-node.ts";
-import type { Binding, BoundQuery } from "./binding.ts";
+import type { Binding, BoundQuery, SelectOptions } from "./binding.ts";
 import { coerce, coerceTo, isUnknown, toBoolean, toKnown, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
 import { expandRow, expandStar } from "./expressions.ts";
@@ -28,11 +28,6 @@ import { bindSetOperation } from "./set-operations.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
 import { bindSubscripts, fieldsOf } from "./subscripts.ts";
 import { bindWith } from "./with.ts";
-
-export interface SelectOptions {
-  /** Literals keep the type unknown, because UNION or INSERT give them another one than text. */
-  readonly keepUnknown?: boolean;
-}
 
 export function bindQuery(
   binding: Binding,
@@ -75,9 +70,11 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
   const condition = bindCondition(binding, scope, statement.whereClause, "WHERE");
   const having = bindCondition(binding, scope, statement.havingClause, "HAVING");
 
+  const isSentAsIs = options.consumer === "client" && !(statement.groupClause ?? statement.distinctClause);
   const outputs = targets.map(({ name, expression }): Computed => {
     const known = options.keepUnknown === true ? expression : toKnown(binding, expression);
-    return { variable: outputVariable(binding, name, known), expression: known };
+    const variable = outputVariable(binding, name, known);
+    return { variable, expression: isSentAsIs ? withLiteralsOf(expression, known) : known };
   });
   const order = (statement.sortClause ?? []).map((node) => {
     const sort = as(node, "SortBy") ?? {};
@@ -89,6 +86,7 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
   const { from, locks } = lockedRows(binding, scope, statement, sources, grouping !== undefined);
 
   let node: QueryNode = condition === undefined ? from : { type: "filter", input: from, condition };
+  const filtered = node;
   const early = setsIn(grouping?.expressions ?? [], scope.sets);
   if (grouping !== undefined) node = grouping.over(withSets(node, early));
   const grouped: Grouping["map"] =
@@ -139,6 +137,7 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
   } else node = sortedList(node, sets, computed, keys, distinctOn);
   if (locks.length > 0) node = { type: "lock", input: node, locks };
   node = limited(binding, scope, statement, node, keys);
+  if (options.consumer === "exists" && isPlainExists(scope, statement, node)) return { node: filtered, columns: [] };
   const columns = outputs.map(({ variable }) => variable);
   if (computed.length > outputs.length) {
     node = {
@@ -148,6 +147,28 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
     };
   }
   return { node, columns };
+}
+
+/** The binary format of `row('a')` names the type of each field, and PostgreSQL sends `unknown` for a literal. */
+function withLiteralsOf(written: Expression, known: Expression): Expression {
+  if (written.type !== "row" || known.type !== "row") return known;
+  const args = known.args.map((arg, i) => {
+    const field = written.args[i] ?? arg;
+    return field.type === "constant" ? field : withLiteralsOf(field, arg);
+  });
+  return { ...known, args };
+}
+
+/**
+ * Whether only FROM and WHERE decide if the query has a row. EXISTS then evaluates nothing else, not even `nextval`.
+ * Source  PostgreSQL 15, src/backend/optimizer/plan/subselect.c, simplify_EXISTS_query().
+ */
+function isPlainExists({ aggregates, windows, sets }: Scope, statement: SelectStmt, top: QueryNode): boolean {
+  const { groupClause = [], havingClause, limitOffset, lockingClause } = statement;
+  if (aggregates.length + windows.length + sets.length > 0 || (havingClause ?? limitOffset ?? lockingClause)) return false;
+  if (groupClause.some((node) => "GroupingSet" in node)) return false;
+  const count = top.type === "limit" && statement.limitCount !== undefined ? top.count : undefined;
+  return count === undefined || (count.type === "constant" && Number(count.value ?? 1) > 0);
 }
 
 /**
