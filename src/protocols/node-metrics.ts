@@ -152,10 +152,11 @@ export function transactionMetrics(
   ];
 }
 
-export function sqlMetrics({ heldBytes, bytesMax, rejections }: MemoryPool): readonly SampledMetric[] {
+export function sqlMetrics({ heldBytes, sessionBytes, bytesMax, rejections }: MemoryPool): readonly SampledMetric[] {
   return [
     one("althing_sql_memory_bytes", "gauge", "Memory that SQL statements and cursors hold on this node.", heldBytes),
     one("althing_sql_memory_limit_bytes", "gauge", "Memory that they may hold together.", bytesMax),
+    one("althing_sql_session_memory_bytes", "gauge", "Memory of prepared statements and settings.", sessionBytes),
     {
       name: "althing_sql_budget_rejections_total",
       type: "counter",

@@ -79,8 +79,6 @@ export class PgConnection {
   #hasFailed = false;
   /** G1 */
   #skipsToSync = false;
-  /** Formats of results, by portal. */
-  readonly #formats = new Map<string, readonly number[]>();
   /** They come between transactions only. */
   #unheard: SqlNotification[] = [];
   #unheardBytes = 0;
@@ -303,7 +301,7 @@ export class PgConnection {
       case "sync": {
         this.#skipsToSync = false;
         const ended = session.sync();
-        return ended === undefined ? this.#synced(session) : ended.then(() => this.#synced(session));
+        return ended === undefined ? this.#ready(session) : ended.then(() => this.#ready(session));
       }
       case "flush":
         return this.#stream.flush();
@@ -341,23 +339,16 @@ export class PgConnection {
 
   async #execute({ portal, rowsMax }: Message<"execute">, session: SqlSession): Promise<void> {
     const endsHere = this.#stream.peek()?.type === "sync";
+    const formats = session.formatsOf(portal); // the statement may commit, which closes its portal
     const result = await session.execute(portal, rowsMax, endsHere);
     if (result.type === "done") this.#stream.writer.complete(result.tag);
-    else await this.#send(result, this.#formats.get(portal) ?? [], true);
+    else await this.#send(result, formats, true);
   }
 
   async #close({ kind, name }: Message<"describe" | "close">, session: SqlSession): Promise<void> {
     if (kind === "statement") await session.closeStatement(name);
-    else {
-      await session.closePortal(name);
-      this.#formats.delete(name);
-    }
+    else await session.closePortal(name);
     this.#stream.writer.plain("3");
-  }
-
-  #synced(session: SqlSession): Promise<void> | undefined {
-    if (session.transaction === "none") this.#formats.clear();
-    return this.#ready(session);
   }
 
   /**
@@ -409,8 +400,7 @@ export class PgConnection {
       if (isFresh || description.parameterTypes.every(({ schema }) => schema === "pg_catalog")) throw error;
       return session.refreshParameters(message.statement).then(() => this.#bind(message, session, true));
     }
-    const bound = session.bind(message.portal, message.statement, values);
-    this.#formats.set(message.portal, message.resultFormats);
+    const bound = session.bind(message.portal, message.statement, values, message.resultFormats);
     if (bound === undefined) this.#stream.writer.plain("2");
     return bound?.then(() => this.#stream.writer.plain("2"));
   }
@@ -421,7 +411,7 @@ export class PgConnection {
     if (columns !== undefined && session.transaction === "failed") throw transactionFailed();
     if (description !== undefined) this.#stream.writer.parameterDescription(description.parameterTypes);
     if (columns === undefined) this.#stream.writer.plain("n");
-    else this.#stream.writer.rowDescription(columns, kind === "portal" ? (this.#formats.get(name) ?? []) : []);
+    else this.#stream.writer.rowDescription(columns, kind === "portal" ? session.formatsOf(name) : []);
   }
 
   // Results

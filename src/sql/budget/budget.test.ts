@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { defaultTimings } from "../../config/limits.ts";
 import type { Watchdog } from "../../ports/watchdog.ts";
+import { MemoryServer } from "../session/testing/memory-server.ts";
 import { outcomeOf } from "../values/testing/test-environment.ts";
 import { Budget, clearedByInterrupts } from "./budget.ts";
 import { MemoryPool } from "./memory-pool.ts";
@@ -79,6 +80,27 @@ describe("without a timeout", async () => {
   });
 });
 
+describe("on a host that gives the node 30 % of a CPU", async () => {
+  // Every watched call needs 200 ms of CPU time, which is more than the first attempt gets.
+  let cpuMs = 0;
+  const watchdog: Watchdog = {
+    cpuMs: () => cpuMs,
+    isHeapLow: () => false,
+    run: (work, timeoutMs) => (timeoutMs * 0.3 >= 200 ? { value: work() } : void (cpuMs += timeoutMs * 0.3)),
+  };
+  const memory = new MemoryServer();
+  const client = await memory.connect(memory.newServer(2, { steps: { watchdog, stepMsMax: () => 400 } }));
+  const list = "repeat('\"élément\",', 100000) || '1'";
+  test.for([
+    `SELECT length(jsonb_pretty(('[' || ${list} || ']')::jsonb))`,
+    `SELECT length(to_jsonb(('{' || ${list} || '}')::text[])::text)`,
+    `SELECT length(regexp_replace(${list}, '\\W+', ' ', 'g'))`,
+    "SELECT length(jsonb_agg(jsonb_build_object('é', g))::text) FROM generate_series(1, 100000) g",
+  ])("a call on an ordinary value succeeds: %s", async (text) => {
+    expect(await client.run(text)).toEqual([expect.stringMatching(/^\d{6,7}$/)]);
+  });
+});
+
 describe("the size of values", async () => {
   const server = new BudgetServer({ stepMs: 60_000 });
   const client = await server.connect();
@@ -107,6 +129,8 @@ describe("the size of values", async () => {
     "SELECT 1 FROM pairs WHERE a = ANY (array_fill(1, ARRAY[9000])) AND b = ANY (array_fill(1, ARRAY[9000]))",
     "SELECT set_config('app.v' || g, repeat('x', 1000000), false) FROM generate_series(1, 100) g",
     "SELECT set_config('app.v' || g, '', false) FROM generate_series(1, 2000) g",
+    "SELECT ('[' || repeat('1e131071,', 5000) || '1]')::jsonb",
+    "SELECT ('[' || repeat('1E+99999,', 5000) || '1]')::json::jsonb",
     doubling("'é'", "v || v"),
     doubling("ARRAY['é']", "v || v"),
     doubling("to_jsonb(repeat('é', 1000))", "jsonb_build_array(v, v)"),
@@ -261,7 +285,7 @@ describe("U1: memory", () => {
 
 describe("U3: a watched call", () => {
   /** A machine that gives this thread a share of one CPU, for a call that needs `neededMs`. */
-  function outcomeOn({ share = 1, neededMs = 0, isHeapLow = false }): string {
+  function outcomeOn({ share = 1, neededMs = 0, isHeapLow = false, work = 1e12 }): string {
     let cpuMs = 0;
     const watchdog: Watchdog = {
       cpuMs: () => cpuMs,
@@ -273,10 +297,17 @@ describe("U3: a watched call", () => {
     };
     const budget = new Budget({ steps: { watchdog, stepMsMax: () => 400 } });
     budget.created(50 * MB, 0);
-    return outcomeOf(() => budget.watched(0, () => "done"));
+    return outcomeOf(() => budget.watched(0, () => "done", work));
   }
 
-  test("gets more time only on a machine that starves it", () => {
+  test("with an ordinary estimate is limited by its CPU time, whatever the load of the machine", () => {
+    for (const share of [1, 0.9, 0.79, 0.5, 0.3, 0.1, 0.02]) {
+      expect(outcomeOn({ share, neededMs: 310, work: 8e8 }), `share ${share}`).toBe("done");
+      expect(outcomeOn({ share, neededMs: 500, work: 8e8 }), `share ${share}`).toBe("54000");
+    }
+  });
+
+  test("with a higher estimate gets more time only on a machine that starves it", () => {
     expect(outcomeOn({ share: 0.15, neededMs: 300 })).toBe("done");
     expect(outcomeOn({ share: 0.15, neededMs: 500 })).toBe("54000");
     expect(outcomeOn({ share: 0.5, neededMs: 300 })).toBe("54000");

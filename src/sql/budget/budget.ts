@@ -26,12 +26,15 @@ const SLICE_MS = 1;
 /** After a longer step the statement rests for a part of that time, because other requests need several turns each. */
 const LONG_STEP_MS = 40;
 const REST_SHARE = 0.25;
-/** The heap is inspected whenever a session has created this many bytes. */
-const HEAP_CHECK_BYTES = 32 * 1024 * 1024;
+/** The heap is inspected whenever a session has created this many bytes. Thousands of sessions may do so at once. */
+const HEAP_CHECK_BYTES = 2 * 1024 * 1024;
 /**
- * The watchdog counts elapsed time, as election timers do. A call that got less than this share of a CPU meanwhile
- * starts again with more time: such a node is not healthy anyway, and short calls must not fail at random.
+ * The watchdog counts elapsed time, as election timers do. An interrupted call starts again with more time if it got
+ * less than a share of a CPU meanwhile. For a call whose estimate is within about a step, the share is high, so the
+ * load of the host does not make it fail. Any other call would probably fail again and could cost the node its
+ * leadership, so it starts again only on a node that is not healthy anyway.
  */
+const BUSY_SHARE = 0.8;
 const STARVED_SHARE = 0.2;
 const RESTARTS_MAX = 2;
 
@@ -153,16 +156,16 @@ export class Budget {
 
   /**
    * U3. Runs a function without side effects, which may be interrupted and may run again. `bytes`: the size of its
-   * input, for which it probably needs as much memory again.
+   * input, for which it probably needs as much memory again. `work`: its estimate.
    */
-  watched<T>(bytes: number, compute: () => T): T {
+  watched<T>(bytes: number, compute: () => T, work: number = Number.POSITIVE_INFINITY): T {
     if (this.#isWatched) return compute();
     this.checkRoom(this.stepBytes + bytes);
     this.#checkpoint();
     this.#isWatched = true;
     let value: T;
     try {
-      value = this.#interruptibly(compute);
+      value = this.#interruptibly(compute, work);
     } catch (error) {
       throw limitErrorOf(error) ?? error;
     } finally {
@@ -172,12 +175,13 @@ export class Budget {
     return value;
   }
 
-  #interruptibly<T>(compute: () => T): T {
+  #interruptibly<T>(compute: () => T, work: number): T {
     const { steps } = this.#options;
     if (steps === undefined) return compute();
     const { watchdog } = steps;
     const allowedMs = steps.stepMsMax() - this.#stepMs();
     if (allowedMs <= 0) throw this.stepTooLong();
+    const share = work <= 2 * SLICE_WORK * steps.stepMsMax() ? BUSY_SHARE : STARVED_SHARE;
     let slowdown = 1;
     for (let restarts = 0; ; restarts++) {
       const fromMs = watchdog.cpuMs();
@@ -187,7 +191,7 @@ export class Budget {
       for (const cache of fragileCaches) cache.clear();
       if (timeoutMs <= allowedMs * slowdown) throw statementTimeout();
       const usedMs = watchdog.cpuMs() - fromMs;
-      if (usedMs > STARVED_SHARE * allowedMs || restarts === RESTARTS_MAX) throw this.stepTooLong();
+      if (usedMs > share * allowedMs || restarts === RESTARTS_MAX) throw this.stepTooLong();
       slowdown *= Math.min(8, allowedMs / usedMs);
       this.#stepStartMs = (this.#stepStartMs ?? 0) + usedMs;
     }

@@ -7,6 +7,8 @@ export class MemoryPool {
   /** For one statement, together with the open cursors of its session. */
   readonly statementBytesMax: number;
   heldBytes = 0;
+  /** What sessions keep between transactions (`session-memory.ts`). It may also reach `bytesMax`. */
+  sessionBytes = 0;
   /** Statements that have failed, by the limit that they reached. */
   readonly rejections: Record<BudgetLimit, number> = { "statement-memory": 0, "node-memory": 0, "step-time": 0 };
 

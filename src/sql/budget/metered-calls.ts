@@ -125,9 +125,9 @@ export function meteredCall(call: CallFacts, evaluate: Evaluate): Evaluate {
     budget.created(size, work + size * cost.result);
     return value;
   };
-  const long = (environment: SqlEnvironment, args: readonly SqlValue[]): SqlValue => {
+  const long = (environment: SqlEnvironment, args: readonly SqlValue[], work: number): SqlValue => {
     const { budget } = environment;
-    const value = budget.watched(totalSize(args), () => checked(evaluate(environment, ...args)));
+    const value = budget.watched(totalSize(args), () => checked(evaluate(environment, ...args)), work);
     return done(budget, 0, value);
   };
   if (call.resultType.name === "numeric" && transcendental.has(call.name)) {
@@ -135,14 +135,14 @@ export function meteredCall(call: CallFacts, evaluate: Evaluate): Evaluate {
       const work = cost.call + (totalSize(args) + resultDigits(call.name, args)) * cost.byte;
       return work < LONG_WORK
         ? done(environment.budget, work, evaluate(environment, ...args))
-        : long(environment, args);
+        : long(environment, args, work);
     };
   }
   // The usual calls allocate no list of arguments.
   if (call.argumentTypes.length === 1) {
     return (environment, a: SqlValue) => {
       const work = cost.call + sizeOf(a) * cost.byte;
-      return work < LONG_WORK ? done(environment.budget, work, evaluate(environment, a)) : long(environment, [a]);
+      return work < LONG_WORK ? done(environment.budget, work, evaluate(environment, a)) : long(environment, [a], work);
     };
   }
   if (call.argumentTypes.length === 2 && !isRegularExpression(call)) {
@@ -152,13 +152,17 @@ export function meteredCall(call: CallFacts, evaluate: Evaluate): Evaluate {
       const right = sizeOf(b);
       if (isTest && left + right <= SHORT_BYTES) return evaluate(environment, a, b);
       const work = cost.call + (left + right) * cost.byte + left * right * cost.pair;
-      return work < LONG_WORK ? done(environment.budget, work, evaluate(environment, a, b)) : long(environment, [a, b]);
+      return work < LONG_WORK
+        ? done(environment.budget, work, evaluate(environment, a, b))
+        : long(environment, [a, b], work);
     };
   }
   const workOf = estimator(call);
   return (environment, ...args) => {
     const work = workOf(args);
-    return work < LONG_WORK ? done(environment.budget, work, evaluate(environment, ...args)) : long(environment, args);
+    return work < LONG_WORK
+      ? done(environment.budget, work, evaluate(environment, ...args))
+      : long(environment, args, work);
   };
 }
 
@@ -190,7 +194,7 @@ export function meteredCast(from: SqlType, to: SqlType, convert: ResolvedCast["c
     const isShort = size * byteWork < LONG_WORK;
     const converted = isShort
       ? convert(environment, value, typmod, isExplicit)
-      : budget.watched(size, () => convert(environment, value, typmod, isExplicit));
+      : budget.watched(size, () => convert(environment, value, typmod, isExplicit), size * byteWork);
     const made = converted === value ? 0 : sizeOf(converted);
     checkLength(made);
     budget.created(made, isShort ? (size + made) * byteWork : made * BYTE_WORK);
@@ -210,7 +214,7 @@ export function meteredRows(call: CallFacts, rows: ResolvedSetCall["rows"]): Res
     const work = workOf(args);
     if (work < LONG_WORK) budget.spend(work);
     const all = (): Iterable<SqlValue> => rows(environment, ...args);
-    for (const value of work < LONG_WORK ? all() : watchedRows(budget, totalSize(args), all)) {
+    for (const value of work < LONG_WORK ? all() : watchedRows(budget, totalSize(args), all, work)) {
       const size = sizeOf(value);
       checkLength(size);
       budget.created(size, size * result);
@@ -219,24 +223,28 @@ export function meteredRows(call: CallFacts, rows: ResolvedSetCall["rows"]): Res
   };
 }
 
-function* watchedRows(budget: Budget, bytes: number, all: () => Iterable<SqlValue>): Iterable<SqlValue> {
+function* watchedRows(budget: Budget, bytes: number, all: () => Iterable<SqlValue>, work: number): Iterable<SqlValue> {
   let iterator: Iterator<SqlValue> | undefined;
   for (let isFirst = true, isDone = false; !isDone; isFirst = false) {
     let attempts = 0;
-    yield* budget.watched(bytes, () => {
-      // Most functions do their work before the first row. Later an interrupted iterator cannot be resumed.
-      if (isFirst) iterator = all()[Symbol.iterator]();
-      else if (attempts++ > 0) throw budget.stepTooLong();
-      const values: SqlValue[] = [];
-      for (let size = 0; values.length < WATCHED_ROWS && size < BATCH_BYTES / 16; ) {
-        const next = (iterator as Iterator<SqlValue>).next(); // the first round has made it
-        isDone = next.done === true;
-        if (next.done === true) break;
-        values.push(next.value);
-        size += sizeOf(next.value);
-      }
-      return values;
-    });
+    yield* budget.watched(
+      bytes,
+      () => {
+        // Most functions do their work before the first row. Later an interrupted iterator cannot be resumed.
+        if (isFirst) iterator = all()[Symbol.iterator]();
+        else if (attempts++ > 0) throw budget.stepTooLong();
+        const values: SqlValue[] = [];
+        for (let size = 0; values.length < WATCHED_ROWS && size < BATCH_BYTES / 16; ) {
+          const next = (iterator as Iterator<SqlValue>).next(); // the first round has made it
+          isDone = next.done === true;
+          if (next.done === true) break;
+          values.push(next.value);
+          size += sizeOf(next.value);
+        }
+        return values;
+      },
+      work,
+    );
   }
 }
 
@@ -291,7 +299,8 @@ function withFinish({ resultType }: CallFacts, body: AggregateBody): AggregateBo
       const { budget } = environment;
       const bytes = (bytesOf?.(state) ?? 0) + totalSize(direct);
       const compute = (): SqlValue => checked(finish(state, environment, ...direct));
-      const value = bytes * 10 * BYTE_WORK < LONG_WORK ? compute() : budget.watched(0, compute);
+      const work = bytes * 10 * BYTE_WORK;
+      const value = work < LONG_WORK ? compute() : budget.watched(0, compute, work);
       const size = sizeOf(value);
       budget.created(size, size * byteWork);
       return value;

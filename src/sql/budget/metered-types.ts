@@ -30,7 +30,7 @@ export function meteredFormats(type: Formats & Pick<SqlType, "representation" | 
       const value =
         work < LONG_WORK
           ? read(input, typmod, environment)
-          : budget.watched(length, () => checked(read(input, typmod, environment)));
+          : budget.watched(length, () => checked(read(input, typmod, environment)), work);
       const size = sizeOf(value); // 1e100000 is short
       budget.created(size, work < LONG_WORK ? work + size * byteWork : 0);
       return value;
@@ -41,7 +41,8 @@ export function meteredFormats(type: Formats & Pick<SqlType, "representation" | 
     (value: SqlValue, environment: ValueEnvironment): Output => {
       const size = sizeOf(value);
       const work = size * FORMAT_WORK;
-      if (work >= LONG_WORK) return environment.budget.watched(size, () => write(value, environment));
+      // Printing takes about a third of the time of parsing.
+      if (work >= LONG_WORK) return environment.budget.watched(size, () => write(value, environment), work / 3);
       if (size > SHORT_BYTES) environment.budget.spend(work);
       try {
         return write(value, environment);

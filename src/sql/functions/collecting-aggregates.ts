@@ -35,7 +35,8 @@ function collecting<T>(
       const own = state as Collected<T>;
       const size = args.reduce<number>((sum, arg) => sum + sizeOf(arg), 0);
       const compute = (): T | undefined => keep(environment, args);
-      const item = size * FORMAT_WORK < LONG_WORK ? compute() : environment.budget.watched(size, compute);
+      const work = size * FORMAT_WORK;
+      const item = work < LONG_WORK ? compute() : environment.budget.watched(size, compute, work);
       if (item === undefined) return state;
       own.size += typeof item === "string" ? item.length : size;
       checkLength(own.size);

@@ -26,6 +26,9 @@ export interface CopyFormat {
 /** A line may have so many characters. A row of 1 MiB, with each byte escaped, has half of them: more is an open quote. */
 const LINE_MAX = 8 * 1024 * 1024;
 
+/** More than any table has. The rest of a longer line is not split, because the line is an error anyway. */
+const FIELDS_MAX = 2_000;
+
 const escapes: Readonly<Record<string, string>> = { b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" };
 const written: Readonly<Record<string, string>> = {
   "\b": "\\b",
@@ -79,6 +82,8 @@ function csvField(value: string | null, name: string, format: CopyFormat, count:
 export class CopyParser {
   readonly #format: CopyFormat;
   readonly #names: readonly string[];
+  /** The scanned start of the incomplete line. Reading from it would copy all of it again for each new piece. */
+  #head = "";
   #rest = "";
   /** So far there is no line break in it; and whether a quote of CSV is open there. */
   #seen = 0;
@@ -93,6 +98,11 @@ export class CopyParser {
     this.#isHeaderRead = !format.hasHeader;
   }
 
+  /** The length of the incomplete line. */
+  get pendingLength(): number {
+    return this.#head.length + this.#rest.length;
+  }
+
   /** Rows of the lines that are complete. `isLast`: no more text comes. */
   push(text: string, isLast: boolean): (readonly (string | null)[])[] {
     const rows: (readonly (string | null)[])[] = [];
@@ -101,10 +111,12 @@ export class CopyParser {
     let at = 0;
     while (!this.#isEnded) {
       const end = this.#lineEnd();
-      if (end < 0 && (!isLast || at >= this.#rest.length)) break;
+      if (end < 0 && (!isLast || at >= this.pendingLength)) break;
       if (end < 0 && this.#isQuoted) throw new SqlError("22P04", "unterminated CSV quoted field");
       const stop = end < 0 ? this.#rest.length : end;
-      const line = this.#rest.slice(at, this.#rest[stop - 1] === "\r" ? stop - 1 : stop);
+      const whole = this.#head + this.#rest.slice(at, stop);
+      const line = whole.endsWith("\r") ? whole.slice(0, -1) : whole;
+      this.#head = "";
       at = stop + 1;
       this.line++;
       if (line === "\\.") this.#isEnded = true;
@@ -113,9 +125,12 @@ export class CopyParser {
       else rows.push(this.#format.isCsv ? this.#csvFields(line) : this.#textFields(line));
       if (end < 0) break;
     }
-    this.#rest = this.#rest.slice(at);
-    this.#seen = Math.max(0, this.#seen - at);
-    if (this.#rest.length > LINE_MAX)
+    // A backslash at the end stays, because it escapes the first character of the next piece.
+    const cut = Math.max(at, this.#rest.length - Number(isEscaped(this.#rest, this.#rest.length)));
+    this.#head += this.#rest.slice(at, cut);
+    this.#rest = this.#rest.slice(cut);
+    this.#seen = Math.max(0, this.#seen - cut);
+    if (!this.#isEnded && this.pendingLength > LINE_MAX)
       throw new SqlError("54000", `a line of COPY is longer than ${LINE_MAX} characters`);
     return rows;
   }
@@ -161,10 +176,11 @@ export class CopyParser {
 
   #textFields(line: string): readonly (string | null)[] {
     const { delimiter } = this.#format;
-    if (!line.includes("\\")) return line.split(delimiter).map((field) => (field === this.#format.null ? null : field));
+    if (!line.includes("\\"))
+      return line.split(delimiter, FIELDS_MAX).map((field) => (field === this.#format.null ? null : field));
     const fields: string[] = [];
     let from = 0;
-    for (let i = 0; i < line.length; i++) {
+    for (let i = 0; i < line.length && fields.length < FIELDS_MAX; i++) {
       if (line[i] === "\\") {
         if (line[++i] === ".") throw new SqlError("22P04", "end-of-copy marker corrupt");
       } else if (line[i] === delimiter) {
@@ -189,19 +205,25 @@ export class CopyParser {
       value = "";
       wasQuoted = false;
     };
-    for (let i = 0; i < line.length; i++) {
-      const character = line[i] as string; // within the line
-      if (isQuoted) {
-        if (character === escape && (line[i + 1] === quote || (escape !== quote && line[i + 1] === escape)))
-          value += line[++i] ?? "";
-        else if (character === quote) isQuoted = false;
-        else value += character;
-      } else if (character === quote) {
-        isQuoted = true;
+    // Data is appended in runs. A string built character by character takes 32 bytes for each.
+    let from = 0;
+    const skip = (at: number): void => {
+      value += line.slice(from, at);
+      from = at + 1;
+    };
+    for (let i = 0; i < line.length && fields.length < FIELDS_MAX; i++) {
+      const character = line[i];
+      if (isQuoted && character === escape && (line[i + 1] === quote || line[i + 1] === escape)) skip(i++);
+      else if (character === quote) {
+        skip(i);
+        isQuoted = !isQuoted;
         wasQuoted = true;
-      } else if (character === delimiter) push();
-      else value += character;
+      } else if (!isQuoted && character === delimiter) {
+        skip(i);
+        push();
+      }
     }
+    skip(line.length);
     push();
     return fields;
   }

@@ -44,8 +44,17 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
   const parser = new CopyParser(format, names);
   const pieces = new Utf8Pieces();
   const whereOf = (line: number): string => `COPY ${loader.table.name}, line ${line + 1}`;
+  /** The incomplete line, which stays in memory for as long as the client sends no more. */
+  let keptBytes = 0;
+  const keep = (bytes: number): void => {
+    session.budget.release(keptBytes);
+    keptBytes = 0;
+    session.budget.hold(bytes);
+    keptBytes = bytes;
+  };
   const add = async (text: string, isLast: boolean): Promise<void> => {
     const { environment } = session;
+    keep(0);
     const lines = parser.push(text, isLast);
     const first = parser.line - lines.length;
     const rows = lines.map((fields, r): SqlRow => {
@@ -67,6 +76,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
       });
     });
     await loader.add(rows);
+    keep(2 * parser.pendingLength);
   };
   return {
     type: "copy-in",
@@ -82,8 +92,10 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
         await add(pieces.push(undefined), true);
         return `COPY ${await loader.finish()}`;
       }),
-    fail: async (message) =>
-      session.guarded(() => Promise.reject(new SqlError("57014", `COPY from stdin failed: ${message}`))),
+    fail: async (message) => {
+      keep(0);
+      return await session.guarded(() => Promise.reject(new SqlError("57014", `COPY from stdin failed: ${message}`)));
+    },
   };
 }
 
@@ -136,7 +148,7 @@ async function copyOut(
           const bytes = values.reduce((sum, value) => sum + (value?.length ?? 0), 0);
           checkRowLength(bytes);
           const line = (): string => formatLine(values, names, format);
-          lines.push(bytes * FORMAT_WORK < LONG_WORK ? line() : budget.watched(bytes, line));
+          lines.push(bytes * FORMAT_WORK < LONG_WORK ? line() : budget.watched(bytes, line, bytes * FORMAT_WORK));
           budget.created(bytes);
           used++;
           if (budget.isDue) break;

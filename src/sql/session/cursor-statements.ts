@@ -1,10 +1,11 @@
 /** DECLARE, FETCH, MOVE and CLOSE. */
 import type { DeclareCursorStmt, FetchStmt } from "@pgsql/types";
+import { treeBytes } from "../budget/session-memory.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
 import { Cursor, type FetchDirection } from "./cursor.ts";
-import { givenRows, Portal, type StatementRun } from "./portal.ts";
+import { givenRows, Portal, PORTAL_BYTES, type StatementRun } from "./portal.ts";
 import type { GivenParameters, SessionContext } from "./session-context.ts";
 
 // Bits of DeclareCursorStmt.options in parsenodes.h.
@@ -39,13 +40,16 @@ export async function declareCursor(
     budget: session.budget,
     keepsAll: (options & SCROLL) !== 0 || isHeld,
   });
-  // It outlives the transaction whose snapshot it reads, so it gets all its rows now.
-  if (isHeld) {
-    await cursor.fetch("forward", Number.POSITIVE_INFINITY).catch(async (error: unknown) => {
-      await portal.close(); // frees the rows so far
-      throw error;
-    });
-    await cursor.fetch("absolute", 0);
+  try {
+    cursor.hold(10 * PORTAL_BYTES + 2 * whole.text.length + 3 * treeBytes(statement)); // with its plan and operators
+    // It outlives the transaction whose snapshot it reads, so it gets all its rows now.
+    if (isHeld) {
+      await cursor.fetch("forward", Number.POSITIVE_INFINITY);
+      await cursor.fetch("absolute", 0);
+    }
+  } catch (error) {
+    await portal.close(); // frees the rows so far
+    throw error;
   }
   session.cursors.set(name, cursor);
   session.portals.set(name, portal);

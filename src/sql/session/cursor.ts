@@ -34,6 +34,7 @@ export class Cursor {
   /** Rows before the first of `#rows`, which are gone. */
   #gone = 0;
   #bytes = 0;
+  #ownBytes = 0;
   #isComplete = false;
   /** 0: before the first row; n: on row n. */
   #at = 0;
@@ -42,7 +43,13 @@ export class Cursor {
     this.portal = portal;
     this.columns = columns;
     this.#options = options;
-    portal.onClose = () => options.budget.release(this.#bytes);
+    portal.onClose = () => options.budget.release(this.#bytes + this.#ownBytes);
+  }
+
+  /** Charges memory other than rows until the cursor is closed. Fails with 53200. */
+  hold(bytes: number): void {
+    this.#options.budget.hold(bytes);
+    this.#ownBytes += bytes;
   }
 
   /** `count` of Infinity: all. */

@@ -15,6 +15,14 @@ async function setUp() {
 }
 
 describe("NOTIFY", () => {
+  test("a notification that was rolled back can be sent again, and a kept one is sent once", async () => {
+    const { a, b, heard } = await setUp();
+    await b.run("listen n");
+    await a.run(`begin; notify n, 'á'; savepoint s; notify n, 'b'; notify n, 'c'; rollback to s;
+      notify n, 'c'; notify n, 'á'; savepoint t; notify n, 'd'; rollback to t; commit`);
+    expect(await heard(b)).toEqual(["n á", "n c"]);
+  });
+
   test("reaches sessions of other nodes when its transaction has committed, and in the order of commits (N1)", async () => {
     const { a, b, heard } = await setUp();
     await a.run("notify news, 'too early'");

@@ -44,6 +44,10 @@ export type StatementRun =
 /** What the session does around each call for rows: they come after its own call has returned, and may fail too. */
 export type RowGuard = (next: () => Soon<readonly SqlRow[] | undefined>) => Promise<readonly SqlRow[] | undefined>;
 
+/** The approximate memory of a portal, without its statement, parameters and rows. */
+export const PORTAL_BYTES = 1_000;
+const TEXT_FORMATS: readonly number[] = [];
+
 let made = 0;
 /** How many portals this process has made: those of a later time have higher numbers. */
 export const portalsMade = (): number => made;
@@ -53,6 +57,8 @@ export class Portal {
   readonly name: string;
   readonly prepared: Prepared | undefined;
   readonly parameters: readonly SqlValue[];
+  /** The result formats of Bind, kept for the protocol. */
+  formats: readonly number[] = TEXT_FORMATS;
   /** WITH HOLD: outlives its transaction. */
   readonly isHeld: boolean;
   /** Its statement has failed, so it cannot be run again, even after ROLLBACK TO. */
@@ -98,6 +104,7 @@ export class Portal {
 
   /** Nothing of it has to be closed. */
   get isDone(): boolean {
+    if (this.onClose !== undefined) return false;
     return this.#run === undefined || this.#run.type === "done" || (this.#run.type === "rows" && this.#isAtEnd);
   }
 

@@ -1,5 +1,6 @@
 /** PREPARE, EXECUTE and DEALLOCATE. They share their names with the statements of the protocol. */
 import type { DeallocateStmt, ExecuteStmt, Node, PrepareStmt } from "@pgsql/types";
+import { type SessionMemory, treeBytes } from "../budget/session-memory.ts";
 import { quotedName } from "../mirror/schema-text.ts";
 import type { Binding } from "../query/bind/binding.ts";
 import { coerce } from "../query/bind/coercion.ts";
@@ -7,13 +8,14 @@ import { Scope } from "../query/bind/scope.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import { some, startOf } from "../query/bound/expression.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
+import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
 import { faithfulText, textOfNode } from "../syntax/deparse.ts";
 import { as } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import type { Prepared, StatementRun } from "./portal.ts";
+import { type Portal, PORTAL_BYTES, type Prepared, type StatementRun } from "./portal.ts";
 import type { GivenParameters, SessionContext } from "./session-context.ts";
 import type { ResultColumn, StatementDescription } from "./sql-session.ts";
 
@@ -22,6 +24,51 @@ const PREPARED_CHARACTERS_MAX = 4 * 1024 * 1024;
 const PREPARED_MAX = 10_000;
 /** Out of a longer text, such as a script, a statement gets a text of its own: the whole would count against the limit, and keep its plan out of the cache. */
 const SHARED_CHARACTERS_MAX = 1_024;
+
+/** An unnamed statement of up to this many characters and parameters is not charged, so it works with a full pool. */
+const FREE_LENGTH = 2_000;
+
+/** The approximate memory of a prepared statement. */
+function preparedBytes({ name, text, statement, parameterTypes, description }: Prepared): number {
+  const types = parameterTypes.length + description.parameterTypes.length + 8 * (description.columns?.length ?? 0);
+  return 500 + 2 * (name.length + text.length) + 8 * types + (statement === undefined ? 0 : treeBytes(statement));
+}
+
+/** The approximate memory of a portal. A named one keeps its statement even after that has been closed. */
+export const portalBytes = ({ name, formats, parameters }: Portal, prepared: Prepared): number =>
+  PORTAL_BYTES +
+  2 * name.length +
+  8 * formats.length +
+  bytesOf(parameters) +
+  (name === "" ? 0 : preparedBytes(prepared));
+
+const chargeOf = (prepared: Prepared | undefined): number =>
+  prepared === undefined ||
+  (prepared.name === "" && prepared.text.length + prepared.description.parameterTypes.length <= FREE_LENGTH)
+    ? 0
+    : preparedBytes(prepared);
+
+/** The prepared statements of a session by name, charged to its memory. `set` fails with 53200. */
+export class PreparedStatements extends Map<string, Prepared> {
+  readonly #memory: SessionMemory;
+
+  constructor(memory: SessionMemory) {
+    super();
+    this.#memory = memory;
+  }
+
+  override set(name: string, prepared: Prepared): this {
+    this.#memory.add(chargeOf(prepared) - chargeOf(this.get(name)));
+    return super.set(name, prepared);
+  }
+
+  override delete(name: string): boolean {
+    const prepared = this.get(name);
+    if (prepared === undefined) return false;
+    this.#memory.add(-chargeOf(prepared));
+    return super.delete(name);
+  }
+}
 
 /** 42P05 if the name is taken, 53400 if the session has too many. The unnamed one always has a place: it takes that of the one before. */
 export function keepPrepared({ prepared }: SessionContext, statement: Prepared): void {

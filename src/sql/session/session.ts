@@ -9,9 +9,9 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { Budget, limitErrorOf, statementTimeout } from "../budget/budget.ts";
+import { holdTree, SessionMemory } from "../budget/session-memory.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
-import { bytesOf } from "../query/run/runtime.ts";
 import { follow, type Soon } from "../soon.ts";
 import { SqlError, transactionFailed } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -23,7 +23,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { AdvisoryLocks } from "./advisory-locks.ts";
 import type { Cursor } from "./cursor.ts";
 import { endingWith, givenRows, Portal, type Prepared, type RowGuard, type StatementRun } from "./portal.ts";
-import { keepPrepared, refreshParameters } from "./prepared-statements.ts";
+import { keepPrepared, portalBytes, PreparedStatements, refreshParameters } from "./prepared-statements.ts";
 import type { RunOptions, SessionContext, SharedParts } from "./session-context.ts";
 import { reportedSettings, SessionSettings } from "./settings.ts";
 import type {
@@ -38,14 +38,15 @@ import type {
   StatementDescription,
 } from "./sql-session.ts";
 import { StatementRunner } from "./statement-runner.ts";
-import type { TransactionBlock } from "./transaction-block.ts";
+import { internalError } from "./tell.ts";
+import { endsFailure, type TransactionBlock } from "./transaction-block.ts";
 import { columnsOf, describe, runUtility } from "./utility.ts";
 
 /** Statements of one text between two turns for the rest of the node. Reads, and changes that are rolled back, may wait for nothing. */
 const PAUSE_STATEMENTS = 32;
 
-/** About what a portal takes in memory beside its parameters. */
-const PORTAL_BYTES = 1_000;
+/** The unnamed portal is charged only if its parameters are larger. Each of them counts as at least 64 bytes. */
+const FREE_PARAMETER_BYTES = 64 * 1024;
 
 /** Characters that are parsed in a few milliseconds. */
 const LARGE_TEXT = 16 * 1024;
@@ -78,9 +79,10 @@ export class Session implements SqlSession, SessionContext {
   /** currval, by sequence; and which one lastval means. */
   readonly sequenceValues: Map<number, bigint> = new Map();
   lastSequence = 0;
-  readonly prepared: Map<string, Prepared> = new Map();
+  readonly prepared: Map<string, Prepared>;
   readonly portals: Map<string, Portal> = new Map();
   readonly #closed: () => void;
+  readonly #memory: SessionMemory;
   /** Outside of a transaction; inside, the block has them. */
   #settings: SessionSettings;
   #reported = new Map<string, string>();
@@ -115,6 +117,8 @@ export class Session implements SqlSession, SessionContext {
     this.#closed = identity.closed;
     this.#settings = SessionSettings.begin(options.user, parts.timeZones, options.settings);
     this.budget = new Budget(parts);
+    this.#memory = new SessionMemory(parts.pool);
+    this.prepared = new PreparedStatements(this.#memory);
     this.advisoryLocks = new AdvisoryLocks(this);
     this.runner = new StatementRunner(this);
     this.report();
@@ -140,6 +144,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   set settings(settings: SessionSettings) {
+    this.#memory.growSettings(settings.bytes);
     if (this.#block === undefined) this.#settings = settings;
     else this.#block.state = { ...this.#block.state, settings };
     this.report();
@@ -268,6 +273,7 @@ export class Session implements SqlSession, SessionContext {
     this.#start();
     this.#isInQuery = true;
     this.prepared.delete("");
+    let heldBytes = 0;
     try {
       const statements = await this.guarded(() => this.#parse(text));
       const { count } = statements;
@@ -283,6 +289,7 @@ export class Session implements SqlSession, SessionContext {
         const isLast = place === count - 1;
         const run = await this.guarded(() => {
           this.#refuseInFailed(statement);
+          if (text.length >= LARGE_TEXT) heldBytes = holdTree(this.budget, statement, heldBytes);
           const unnamed = this.portals.get("");
           if (unnamed !== undefined) this.#forget(unnamed);
           return this.runner.run(statement, { place, parameters: [], parameterTypes: [], mayCommit: count === 1 });
@@ -302,6 +309,7 @@ export class Session implements SqlSession, SessionContext {
         if (isLast) await this.guarded(() => this.#endImplicit());
       }
     } finally {
+      if (heldBytes > 0) this.budget.release(heldBytes);
       this.#isInQuery = false;
       this.#isInScript = false;
       if (this.#block === undefined) this.#closeUnheld();
@@ -362,8 +370,15 @@ export class Session implements SqlSession, SessionContext {
     throw new SqlError("26000", `${what} does not exist`, { routine: "FetchPreparedStatement" });
   }
 
-  bind(portal: string, statement: string, parameters: readonly SqlValue[]): Promise<void> | undefined {
+  bind(
+    portal: string,
+    statement: string,
+    parameters: readonly SqlValue[],
+    formats?: readonly number[],
+  ): Promise<void> | undefined {
     const before = this.portals.get(portal);
+    // Reading the parameters has counted the long ones.
+    const isCharged = portal !== "" || this.budget.stepBytes + 64 * parameters.length > FREE_PARAMETER_BYTES;
     this.#callNow(() => {
       const prepared = this.preparedStatement(statement);
       const { length } = prepared.description.parameterTypes;
@@ -375,15 +390,19 @@ export class Session implements SqlSession, SessionContext {
       this.#refuseInFailed(prepared.statement);
       if (portal !== "" && this.portals.has(portal)) throw new SqlError("42P03", `cursor "${portal}" already exists`);
       const bound = Portal.bound(portal, prepared, parameters);
-      if (portal !== "") {
-        // A client can keep any number of named portals.
-        const bytes = PORTAL_BYTES + bytesOf(parameters);
+      if (formats !== undefined) bound.formats = formats;
+      if (isCharged) {
+        const bytes = portalBytes(bound, prepared);
         this.budget.hold(bytes);
         bound.onClose = () => this.budget.release(bytes);
       }
       this.portals.set(portal, bound);
     });
     return before === undefined || before.isDone ? undefined : this.#call(() => before.close());
+  }
+
+  formatsOf(portal: string): readonly number[] {
+    return this.portals.get(portal)?.formats ?? [];
   }
 
   describePortal(name: string): readonly ResultColumn[] | undefined {
@@ -475,15 +494,7 @@ export class Session implements SqlSession, SessionContext {
 
   /** 25P02 for everything that does not end a failed transaction. */
   #refuseInFailed(statement: ParsedStatement | undefined): void {
-    if (this.#block?.isFailed !== true || statement === undefined) return;
-    const transaction = "TransactionStmt" in statement.node ? statement.node.TransactionStmt.kind : undefined;
-    if (
-      transaction === "TRANS_STMT_COMMIT" ||
-      transaction === "TRANS_STMT_ROLLBACK" ||
-      transaction === "TRANS_STMT_ROLLBACK_TO"
-    )
-      return;
-    throw transactionFailed();
+    if (this.#block?.isFailed === true && statement !== undefined && !endsFailure(statement)) throw transactionFailed();
   }
 
   utility(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
@@ -584,7 +595,7 @@ export class Session implements SqlSession, SessionContext {
   #errorOf(error: unknown): SqlError {
     this.#failed();
     if (error instanceof AlthingError) return storageError(error);
-    if (!(error instanceof SqlError)) return limitErrorOf(error) ?? this.#bug(error);
+    if (!(error instanceof SqlError)) return limitErrorOf(error) ?? internalError(this, error);
     // A transaction that had not begun yet ends with a cancel.
     if (error.sqlState === "57014" || error.sqlState === "25P02") this.check();
     return error;
@@ -600,18 +611,6 @@ export class Session implements SqlSession, SessionContext {
     this.#waiting?.abort();
     this.#block?.transaction.cancel();
     this.#otherTransaction?.cancel();
-  }
-
-  /**
-   * A fault of ours. The statement's writes have not left this session, so it fails alone: one query must not end the node for all others.
-   */
-  #bug(error: unknown): SqlError {
-    const why = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    this.parts.observer.observe({ type: "sql-statement-broken", level: "error", why });
-    return new SqlError("XX000", `internal error: ${error instanceof Error ? error.message : String(error)}`, {
-      hint: "This is a fault of Althing. The statement has changed nothing.",
-      cause: error,
-    });
   }
 
   fail(): void {
@@ -668,6 +667,7 @@ export class Session implements SqlSession, SessionContext {
     for (const portal of this.portals.values()) await portal.close().catch(() => undefined);
     this.portals.clear();
     this.budget.release();
+    this.#memory.close();
     await this.advisoryLocks.settled();
   }
 }

@@ -409,6 +409,14 @@ export class SessionSettings {
     return this.#with(key, checked, isLocal);
   }
 
+  /** The approximate memory of the values that SET has given. */
+  get bytes(): number {
+    let bytes = 0;
+    for (const values of [this.#state.session, this.#state.local])
+      for (const [name, value] of values) bytes += 50 + 2 * (name.length + value.length);
+    return bytes;
+  }
+
   /** Settings stay in memory for the whole session, and each SET copies them. */
   #checkRoom(key: string, value: string): void {
     const others = [...this.#state.session, ...this.#state.local].filter(([name]) => name !== key);

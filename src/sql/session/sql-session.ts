@@ -99,7 +99,14 @@ export interface SqlSession {
   /** Gives the description the labels and fields that the types of its parameters have now. For a value that the old ones cannot read. */
   refreshParameters(name: string): Promise<void>;
   /** Plans the statement with these parameters; 34000 or 42P03 for the name of a portal. */
-  bind(portal: string, statement: string, parameters: readonly SqlValue[]): Promise<void> | undefined;
+  bind(
+    portal: string,
+    statement: string,
+    parameters: readonly SqlValue[],
+    formats?: readonly number[],
+  ): Promise<void> | undefined;
+  /** The result formats that the portal was bound with. */
+  formatsOf(portal: string): readonly number[];
   /** 34000 if there is none. undefined: it returns no rows. */
   describePortal(name: string): readonly ResultColumn[] | undefined;
   /**

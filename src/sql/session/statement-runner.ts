@@ -371,7 +371,8 @@ export class StatementRunner implements StatementServices {
     if (block.state.deferredChecks.length > 0) await this.constraints.beforeCommit(block);
     const { notifications, channels } = block.state;
     if (channels !== undefined && channels.size > 0) await parts.notifications.listen(this.#session);
-    if (notifications.length > 0) await parts.notifications.write(this.#session, block.transaction, notifications);
+    if (notifications.length > 0)
+      await parts.notifications.write(this.#session, block.transaction, notifications.all());
     const fenced = this.#session.advisoryLocks.fence(block);
     if (fenced !== undefined) await fenced;
     await block.transaction.commit();

@@ -20,6 +20,7 @@ import { builtinTypes } from "../values/type-registry.ts";
 import { SessionNames } from "./catalog-names.ts";
 import { CatalogHeaderRow, CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { referencesTo } from "./child-references.ts";
+import { PendingNotifications } from "./pending-notifications.ts";
 import type { SessionContext, SessionExecution } from "./session-context.ts";
 import { sessionFunctions } from "./session-functions.ts";
 import type { SessionSettings } from "./settings.ts";
@@ -85,7 +86,7 @@ export class StatementSetup {
       state: {
         settings,
         draft: undefined,
-        notifications: [],
+        notifications: PendingNotifications.none,
         channels: undefined,
         deferredChecks: [],
         lockedTables: new Set(),

@@ -20,6 +20,16 @@ export function tell({ listener, settings }: SessionContext, notice: SqlNotice):
   if (least !== "error" && (least !== "warning" || notice.severity === "WARNING")) listener.notice(notice);
 }
 
+/** Logs a bug. The statement's writes have not left its session, so it fails alone and the node keeps running. */
+export function internalError({ parts }: SessionContext, error: unknown): SqlError {
+  const why = error instanceof Error ? (error.stack ?? error.message) : String(error);
+  parts.observer.observe({ type: "sql-statement-broken", level: "error", why });
+  return new SqlError("XX000", `internal error: ${error instanceof Error ? error.message : String(error)}`, {
+    hint: "This is a fault of Althing. The statement has changed nothing.",
+    cause: error,
+  });
+}
+
 /** A column of a result that is no query. */
 export function textColumn(name: string): ResultColumn {
   const type = builtinTypes.byName("text");
@@ -30,6 +40,8 @@ export function textColumn(name: string): ResultColumn {
 /** PostgreSQL's limits: both are a byte less. */
 const PAYLOAD_BYTES = 8_000;
 const CHANNEL_BYTES = 64;
+/** The approximate memory of a notification, without its two copies of the strings. */
+const NOTIFICATION_BYTES = 150;
 
 /** Sent after the commit, each channel and payload once. */
 export function noteNotification(session: SessionContext, channel: string, payload: string): void {
@@ -37,7 +49,8 @@ export function noteNotification(session: SessionContext, channel: string, paylo
   if (utf8(channel).length >= CHANNEL_BYTES) throw new SqlError("22023", "channel name too long");
   if (utf8(payload).length >= PAYLOAD_BYTES) throw new SqlError("22023", "payload string too long");
   const block = session.begin();
-  const { notifications } = block.state;
-  if (notifications.some((other) => other.channel === channel && other.payload === payload)) return;
-  block.state = { ...block.state, notifications: [...notifications, { channel, payload }] };
+  const notifications = block.state.notifications.with({ channel, payload });
+  if (notifications === block.state.notifications) return;
+  block.transaction.hold(NOTIFICATION_BYTES + 4 * (channel.length + payload.length));
+  block.state = { ...block.state, notifications };
 }

@@ -13,6 +13,8 @@ import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { ConstraintCheck } from "../change/change-work.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
+import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import type { PendingNotifications } from "./pending-notifications.ts";
 import { portalsMade } from "./portal.ts";
 import type { SessionSettings } from "./settings.ts";
 
@@ -22,7 +24,7 @@ export interface BlockState {
   /** The catalog with the transaction's own changes; undefined: it has made none. */
   readonly draft: CatalogDraft | undefined;
   /** Sent after the commit, each channel and payload once. */
-  readonly notifications: readonly { readonly channel: string; readonly payload: string }[];
+  readonly notifications: PendingNotifications;
   /** LISTEN and UNLISTEN count from the commit on. undefined: there was none. */
   readonly channels: ReadonlySet<string> | undefined;
   /** Keys and foreign keys that are checked at the commit. */
@@ -42,6 +44,18 @@ interface NamedSavepoint {
   readonly isReadOnly: boolean;
   /** How many portals the process had made. */
   readonly portals: number;
+  /** What was charged for it. */
+  readonly bytes: number;
+}
+
+/** The approximate memory of a savepoint here and on the tablets, and of one channel in a set. */
+const SAVEPOINT_BYTES = 500;
+const CHANNEL_BYTES = 50;
+
+/** X1. Whether a failed transaction accepts the statement. */
+export function endsFailure({ node }: ParsedStatement): boolean {
+  const kind = "TransactionStmt" in node ? node.TransactionStmt.kind : undefined;
+  return kind === "TRANS_STMT_COMMIT" || kind === "TRANS_STMT_ROLLBACK" || kind === "TRANS_STMT_ROLLBACK_TO";
 }
 
 export class TransactionBlock {
@@ -117,8 +131,16 @@ export class TransactionBlock {
   }
 
   async savepoint(name: string): Promise<void> {
+    const { state, isReadOnly } = this;
+    // A savepoint keeps its own copy of what has changed since the previous one.
+    const previous = this.#savepoints.at(-1)?.state ?? this.#first;
+    const bytes =
+      SAVEPOINT_BYTES +
+      (state.settings === previous.settings ? 0 : state.settings.bytes) +
+      (state.channels === previous.channels ? 0 : CHANNEL_BYTES * (state.channels?.size ?? 0));
+    this.transaction.hold(bytes);
     const number = await this.transaction.savepoint();
-    this.#savepoints.push({ name, number, state: this.state, isReadOnly: this.isReadOnly, portals: portalsMade() });
+    this.#savepoints.push({ name, number, state, isReadOnly, portals: portalsMade(), bytes });
   }
 
   async release(name: string): Promise<void> {
@@ -126,7 +148,7 @@ export class TransactionBlock {
     const savepoint = this.#savepoints[at];
     assert(savepoint !== undefined, "a savepoint has a place");
     await this.transaction.release(savepoint.number);
-    this.#savepoints.length = at;
+    for (const { bytes } of this.#savepoints.splice(at)) this.transaction.hold(-bytes);
     this.isReadOnly = savepoint.isReadOnly; // as in PostgreSQL, the mode ends with its subtransaction
   }
 

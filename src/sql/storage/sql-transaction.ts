@@ -172,6 +172,11 @@ export class SqlTransaction {
     });
   }
 
+  /** Charges memory until the transaction ends or returns to an earlier savepoint. Negative: frees it. Fails with 53200. */
+  hold(bytes: number): void {
+    if (!this.#isOver) this.#holdOnly(Math.max(0, this.#heldBytes + bytes));
+  }
+
   /** The number of the savepoint. Higher numbers are later ones. */
   async savepoint(): Promise<number> {
     const number = this.#savepoints.push({ size: this.#size, heldBytes: this.#heldBytes });

@@ -2,7 +2,7 @@
 import { ByteReader } from "../../base/bytes.ts";
 import { checkItemCount } from "../budget/value-size.ts";
 import { SqlError } from "../sql-error.ts";
-import { arrayText, checkDimensions, parseArray } from "./array-text.ts";
+import { arrayText, boundTooLarge, checkDimensions, parseArray } from "./array-text.ts";
 import { defineType, invalidBinary } from "./define-type.ts";
 import type { SqlType } from "./sql-type.ts";
 import { SqlArray, type SqlValue } from "./sql-value.ts";
@@ -157,6 +157,9 @@ function readArray(bytes: Uint8Array, elementOid: number, readItem: (bytes: Uint
   if (lengths.some((length) => length < 0) || count * 4 > reader.remaining) {
     throw invalidBinary("insufficient data left in message");
   }
+  checkItemCount(count);
+  for (const [i, from] of lowerBounds.entries())
+    if (from + (lengths[i] ?? 0) > 2_147_483_647) throw boundTooLarge(from);
   const items: SqlValue[] = [];
   for (let i = 0; i < count; i++) {
     const length = int32();

@@ -9,6 +9,9 @@ import type { JsonNode } from "./sql-value.ts";
 
 /** Each level takes a few frames of the stack. PostgreSQL ends at about the same depth with the same error. */
 const DEPTH_MAX = 3_000;
+/** The budget estimates work from the length of the input, but expanding `1e131071` takes milliseconds. */
+const CHEAP_EXPONENT_MAX = 400;
+const EXPONENTS_MAX = 500_000;
 /** `JSON.parse` cannot be interrupted. */
 const NATIVE_LENGTH_MAX = 8_000_000;
 
@@ -34,8 +37,9 @@ class JsonParser {
   readonly #keepsEscapes: boolean;
   #at = 0;
   #depth = 0;
+  #exponents = 0;
 
-  /** `keepsEscapes`: only the form of `\u` escapes is checked. */
+  /** `keepsEscapes`: only the form of `\u` escapes and of numbers is checked. */
   constructor(text: string, keepsEscapes = false) {
     this.#keepsEscapes = keepsEscapes;
     this.#text = text;
@@ -90,7 +94,16 @@ class JsonParser {
     junk.lastIndex = this.#at;
     if (junk.exec(this.#text)?.[0] !== found) throw this.#expected(expectation); // 1x, 01, 1.
     this.#at += found.length;
-    return parseNumeric(found) ?? null; // it is a number
+    if (this.#keepsEscapes) return null; // the value is not used
+    const value = parseNumeric(found) ?? null; // it is a number
+    const exponent = found.length < 5 ? 0 : Number(/[eE]\+?(\d{3,})$/.exec(found)?.[1] ?? 0);
+    if (exponent > CHEAP_EXPONENT_MAX && (this.#exponents += exponent) > EXPONENTS_MAX) {
+      throw new SqlError("54000", "the numbers of a jsonb value have too many digits", {
+        detail: `Exponents above ${CHEAP_EXPONENT_MAX} can add up to at most ${EXPONENTS_MAX}.`,
+        hint: "Store such numbers as strings, or use the type json.",
+      });
+    }
+    return value;
   }
 
   #enter(): void {

@@ -121,7 +121,7 @@ export function compositeType({ fields, ...definition }: CompositeDefinition, ty
     category: "C",
     textOf: (value: SqlRecord, environment) => recordText(value, environment, types),
     parse: (text, _typmod, environment) => {
-      const parts = fieldTexts(text);
+      const parts = fieldTexts(text, fields.length + 2);
       const isEmpty = fields.length === 0 && parts.length === 1 && parts[0] === undefined; // `()`
       if (parts.length !== fields.length && !isEmpty) {
         throw malformed(text, parts.length < fields.length ? "Too few columns." : "Too many columns.");
@@ -149,8 +149,8 @@ export function compositeType({ fields, ...definition }: CompositeDefinition, ty
 const malformed = (text: string, detail: string): SqlError =>
   new SqlError("22P02", `malformed record literal: "${text}"`, { detail });
 
-/** Undefined for an empty field, which is NULL. */
-function fieldTexts(text: string): readonly (string | undefined)[] {
+/** Undefined for an empty field, which is NULL. It stops after `countMax` fields. */
+function fieldTexts(text: string, countMax: number): readonly (string | undefined)[] {
   const inner = /^[ \t-\r]*\(([^]*)\)[ \t-\r]*$/.exec(text)?.[1];
   if (inner === undefined) {
     throw malformed(text, /^[ \t-\r]*\(/.test(text) ? "Unexpected end of input." : "Missing left parenthesis.");
@@ -158,7 +158,7 @@ function fieldTexts(text: string): readonly (string | undefined)[] {
   const fields: (string | undefined)[] = [];
   // `"a""b"` counts as two quoted parts here: with `""` as a part of one, a forgotten quote would be tried in 2^n ways.
   const pattern = /((?:"(?:[^"\\]|\\[^])*"|\\[^]|[^",)\\])*)(,|$)/y;
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast && fields.length < countMax; ) {
     const match = pattern.exec(inner);
     if (match === null) throw malformed(text, "Unexpected end of input.");
     const raw = match[1] ?? "";

@@ -35,9 +35,22 @@ function longText(bytes: Uint8Array): string {
   }
 }
 
+/** The length of a valid prefix that ends shortly before the first error. Decoding one character at a time is slow. */
+function validPrefix(bytes: Uint8Array): number {
+  for (let at = 0, end = 4_096; ; at = end, end += 4_096) {
+    if (end >= bytes.length) return at;
+    for (let back = 0; back < 3 && (bytes[end] ?? 0) >> 6 === 2; back++) end--; // to the start of a character
+    try {
+      strict.decode(bytes.subarray(at, end));
+    } catch {
+      return at;
+    }
+  }
+}
+
 /** The bytes that do not belong to a character, as PostgreSQL shows them: `0xc3 0x28`. */
 function firstInvalid(bytes: Uint8Array): string {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = validPrefix(bytes); at < bytes.length; ) {
     const first = bytes[at] as number; // at is below the length
     const length = first < 0x80 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : first < 0xf8 ? 4 : 1;
     const part = bytes.subarray(at, at + length);

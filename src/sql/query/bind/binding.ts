@@ -27,12 +27,7 @@ export interface SelectOptions {
 /** Expressions contain queries, and queries expressions. So each part gets the others from here. */
 export interface Binders {
   expression(binding: Binding, scope: Scope, node: Node): Expression;
-  query(
-    binding: Binding,
-    scope: Scope,
-    statement: SelectStmt,
-    options?: SelectOptions,
-  ): BoundQuery;
+  query(binding: Binding, scope: Scope, statement: SelectStmt, options?: SelectOptions): BoundQuery;
 }
 
 export interface BoundQuery {

@@ -165,7 +165,8 @@ function withLiteralsOf(written: Expression, known: Expression): Expression {
  */
 function isPlainExists({ aggregates, windows, sets }: Scope, statement: SelectStmt, top: QueryNode): boolean {
   const { groupClause = [], havingClause, limitOffset, lockingClause } = statement;
-  if (aggregates.length + windows.length + sets.length > 0 || (havingClause ?? limitOffset ?? lockingClause)) return false;
+  if (aggregates.length + windows.length + sets.length > 0 || (havingClause ?? limitOffset ?? lockingClause))
+    return false;
   if (groupClause.some((node) => "GroupingSet" in node)) return false;
   const count = top.type === "limit" && statement.limitCount !== undefined ? top.count : undefined;
   return count === undefined || (count.type === "constant" && Number(count.value ?? 1) > 0);

@@ -1,0 +1,77 @@
+/**
+ * What a session keeps between its transactions: prepared statements and settings. All sessions of a node share one
+ * limit. It is separate from that of statements, so idle sessions cannot take the memory that queries need.
+ */
+import { SqlError } from "../sql-error.ts";
+import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import type { Budget } from "./budget.ts";
+import { MemoryPool } from "./memory-pool.ts";
+
+/** Ordinary settings are not charged, so SET works with a full pool. */
+const FREE_SETTINGS_BYTES = 16 * 1024;
+
+export class SessionMemory {
+  readonly #pool: MemoryPool;
+  #bytes = 0;
+  #settingsBytes = 0;
+  #isClosed = false;
+
+  constructor(pool: MemoryPool = MemoryPool.unlimited()) {
+    this.#pool = pool;
+  }
+
+  /** Negative: frees memory. Fails with 53200, and then charges nothing. */
+  add(bytes: number): void {
+    if (this.#isClosed) return; // a statement may finish after its session
+    const pool = this.#pool;
+    if (bytes > 0 && pool.sessionBytes + bytes > pool.bytesMax) {
+      pool.rejections["node-memory"]++;
+      throw new SqlError("53200", "out of memory", {
+        detail: `The prepared statements and settings on this node together need more than ${pool.bytesMax} bytes.`,
+        hint: "Deallocate prepared statements, close idle connections, or raise limits.sqlMemoryBytesMax.",
+      });
+    }
+    this.#bytes += bytes;
+    pool.sessionBytes += bytes;
+  }
+
+  /** The settings now have this size. Their largest size stays charged, because a rollback may restore them. */
+  growSettings(bytes: number): void {
+    if (bytes <= Math.max(this.#settingsBytes, FREE_SETTINGS_BYTES)) return;
+    this.add(bytes - this.#settingsBytes);
+    this.#settingsBytes = bytes;
+  }
+
+  close(): void {
+    this.add(-this.#bytes);
+    this.#isClosed = true;
+  }
+}
+
+const OBJECT_BYTES = 48;
+/** The further rows of a long VALUES list are kept as JSON, which is about this much longer than their text. */
+const PACKED_GROWTH = 20;
+const treeSizes = new WeakMap<object, number>();
+
+/** The approximate memory of a statement's parse tree, without its text. */
+export function treeBytes({ node, more, text }: ParsedStatement): number {
+  let bytes = treeSizes.get(node);
+  if (bytes !== undefined) return bytes;
+  bytes = more === undefined ? 0 : text.length * PACKED_GROWTH;
+  // Not recursive, because the parser allows more nesting than the stack.
+  for (const open: object[] = [node]; open.length > 0; bytes += OBJECT_BYTES) {
+    for (const value of Object.values(open.pop() ?? {}) as readonly unknown[]) {
+      if (typeof value === "string") bytes += value.length;
+      else if (typeof value === "object" && value !== null) open.push(value);
+    }
+  }
+  treeSizes.set(node, bytes);
+  return bytes;
+}
+
+/** Raises the charge of a running query from `heldBytes` to that of this statement's tree and plan, and returns it. */
+export function holdTree(budget: Budget, statement: ParsedStatement, heldBytes: number): number {
+  const bytes = Math.max(heldBytes, treeBytes(statement) * (statement.more === undefined ? 3 : 1));
+  budget.hold(bytes - heldBytes);
+  return bytes;
+}
