@@ -48,6 +48,7 @@ const slow: readonly string[] = [
   "src/host/statement-parser.test.ts",
   "src/protocols/api/{response-limits,transactions}.test.ts",
   "src/protocols/http2/{conformance,floods,interop}.test.ts",
+  "src/protocols/pg/hostile-sessions.test.ts",
   "src/protocols/protocol-server.test.ts",
   "src/protocols/s3/{enforcement,permission-matrix}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
