@@ -28,17 +28,20 @@ const COLUMNS_MAX = 1_600;
  * between the old pair and the new one.
  */
 function renumbered(name: string, { oid, arrayOid }: Pick<UserType, "oid" | "arrayOid">): string {
-  return `DO ${literal(`DECLARE own oid[]; move record; BEGIN
-    SELECT ARRAY[oid, typarray] INTO own FROM pg_catalog.pg_type WHERE oid = ${literal(name)}::regtype;
-    IF EXISTS (SELECT FROM pg_catalog.pg_type WHERE oid IN (${oid}, ${arrayOid}) AND oid <> ALL (own)) THEN RETURN; END IF;
-    FOR move IN SELECT * FROM unnest(own || '{4100000000,4100000001}', '{4100000000,4100000001,${oid},${arrayOid}}'::oid[]) AS m (a, b) LOOP
-      UPDATE pg_catalog.pg_type SET typelem = move.b WHERE oid IN (own[2], 4100000001) AND typelem = move.a;
-      UPDATE pg_catalog.pg_type SET typarray = move.b WHERE oid IN (4100000000, ${oid}) AND typarray = move.a;
-      UPDATE pg_catalog.pg_class SET reltype = move.b WHERE oid = (SELECT typrelid FROM pg_catalog.pg_type WHERE oid = move.a);
-      UPDATE pg_catalog.pg_type SET oid = move.b WHERE oid = move.a;
-      UPDATE pg_catalog.pg_enum SET enumtypid = move.b WHERE enumtypid = move.a;
-      UPDATE pg_catalog.pg_depend SET objid = move.b WHERE classid = 'pg_catalog.pg_type'::regclass AND objid = move.a;
-      UPDATE pg_catalog.pg_depend SET refobjid = move.b WHERE refclassid = 'pg_catalog.pg_type'::regclass AND refobjid = move.a;
+  return `DO ${literal(`DECLARE a oid[]; b oid[]; wanted oid[] := '{${oid},${arrayOid}}'; BEGIN
+    SELECT ARRAY[oid, typarray] INTO a FROM pg_catalog.pg_type WHERE oid = ${literal(name)}::regtype;
+    IF EXISTS (SELECT FROM pg_catalog.pg_type WHERE oid = ANY (wanted) AND oid <> ALL (a)) THEN RETURN; END IF;
+    WHILE a <> wanted LOOP
+      b := CASE WHEN a && wanted THEN '{4100000000,4100000001}' ELSE wanted END;
+      UPDATE pg_catalog.pg_class SET reltype = b[1] WHERE oid = (SELECT typrelid FROM pg_catalog.pg_type WHERE oid = a[1]);
+      UPDATE pg_catalog.pg_type SET oid = b[1], typarray = b[2] WHERE oid = a[1];
+      UPDATE pg_catalog.pg_type SET oid = b[2], typelem = b[1] WHERE oid = a[2];
+      UPDATE pg_catalog.pg_enum SET enumtypid = b[1] WHERE enumtypid = a[1];
+      UPDATE pg_catalog.pg_depend SET objid = b[array_position(a, objid)]
+        WHERE classid = 'pg_catalog.pg_type'::regclass AND objid = ANY (a);
+      UPDATE pg_catalog.pg_depend SET refobjid = b[array_position(a, refobjid)]
+        WHERE refclassid = 'pg_catalog.pg_type'::regclass AND refobjid = ANY (a);
+      a := b;
     END LOOP;
   END`)}`;
 }
