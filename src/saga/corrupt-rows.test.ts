@@ -99,6 +99,13 @@ describe("in the keyspace", () => {
     }
   });
 
+  it("an emptied list of a worker's runs loses none of them", async () => {
+    const world = await populated("database");
+    const { keys, put } = await rowsOf(world.rig);
+    for (const row of keys.filter((parts) => parts[1] === "owned")) await put(row, utf8(""));
+    await survive(world);
+  });
+
   it.each([
     ["a header", ["run", "bad-free"]],
     ["a header of an owned run", ["run", "bad-holder"]],

@@ -7,7 +7,7 @@
  *     a write begins r1, r2 and r3      owned, worker, r1, seed     ["r1","r2","r3"]
  *     the next one ends r1 and r3       owned, worker, r1, seed     ["r2"]              ended, 1700, r1     ["r1","r3"]
  *
- * A row without a value names one run, by the last part of its key. Claims write such rows, and earlier versions wrote no others.
+ * A row without a value names one run, by the last part of its key. Claims write such rows.
  */
 import type { Reader } from "../../database/database-transaction.ts";
 import type { JournalChange } from "../journal.ts";
@@ -18,11 +18,14 @@ import { readRuns } from "./run-rows.ts";
 /** An id has at most 600 bytes. */
 const LISTED_TOGETHER = 100;
 
+/** The key of a list has one more part, the seed, which is not a run id. */
+const CLAIM_KEY_PARTS = key("owned", "worker", "run").length;
+
 const isList = arrayOf(isId);
 
 /** Undefined: the row is corrupt. */
 export function listedIn([row, text]: Row): readonly string[] | undefined {
-  if (text === "") return isId(lastOf(row)) ? [lastOf(row)] : undefined;
+  if (text === "") return row.length === CLAIM_KEY_PARTS && isId(lastOf(row)) ? [lastOf(row)] : undefined;
   const runs = parseStored<readonly string[]>(text, isList);
   return runs !== undefined && runs.length > 0 && runs.length <= LISTED_TOGETHER ? runs : undefined;
 }
