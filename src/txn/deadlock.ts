@@ -40,7 +40,7 @@ export type DeadlockMessage =
       readonly transaction: TransactionId;
       readonly key: Uint8Array;
       readonly holders: readonly TransactionId[];
-      /** D5. `holders` are only ahead in the queue. */
+      /** D5. `holders` are only ahead in the queue, or the request can do without the lock (K4 of `tablet/row-locks.ts`). */
       readonly isQueued?: boolean;
     }
   /**

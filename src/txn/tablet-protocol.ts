@@ -134,6 +134,8 @@ export type TabletRequest =
       readonly strength: LockStrength;
       readonly waitMs: number;
       readonly epoch?: LockEpoch;
+      /** The lock is needed only if the key has no value. The answer may be the refusal `exists`. */
+      readonly isArbiter?: boolean;
     }
   /**
    * Locks `shared` (`key-share`), and `keys` up to the first one that is not free, without waiting
@@ -286,7 +288,11 @@ export type TabletAnswer =
       readonly rows: readonly (LockGrant | undefined)[];
       readonly isProved: boolean;
     }
-  | { readonly type: "lock-refused"; readonly why: "timeout" | "deadlock"; readonly holders: readonly TransactionId[] }
+  | {
+      readonly type: "lock-refused";
+      readonly why: "timeout" | "deadlock" | "exists";
+      readonly holders: readonly TransactionId[];
+    }
   /** Validated, prepared, staged or committed, at exactly the timestamp of the request. What was written is durable. */
   | { readonly type: "yes" }
   /** Nothing was written. The same request would pass with a timestamp above `after`. */

@@ -99,6 +99,14 @@ const request: fc.Arbitrary<TabletRequest> = fc.oneof(
   }),
   fc.record({ type: type("lock"), transaction: id, key, strength: type("share"), waitMs: fc.nat(), epoch: attempt }),
   fc.record({
+    type: type("lock"),
+    transaction: id,
+    key,
+    strength: type("share"),
+    waitMs: fc.nat(),
+    isArbiter: fc.constant(true),
+  }),
+  fc.record({
     type: type("locked-read"),
     transaction: id,
     guard: fc.record({ key, value }),
@@ -128,7 +136,7 @@ const answer: fc.Arbitrary<TabletAnswer> = fc.oneof(
   fc.record({ type: type("rows"), rows: fc.array(fc.tuple(key, version), { maxLength: 4 }), more: optional(key) }),
   fc.record({ type: type("locked"), seen: at, grant: fc.maxSafeNat(), value: optional(value) }),
   fc.record({ type: type("locked-values"), shared: grant, rows: fc.array(optional(grant)), isProved: fc.boolean() }),
-  fc.record({ type: type("lock-refused"), why: fc.constantFrom("timeout", "deadlock"), holders: ids }),
+  fc.record({ type: type("lock-refused"), why: fc.constantFrom("timeout", "deadlock", "exists"), holders: ids }),
   fc.record({ type: fc.constantFrom("yes", "prepared", "forbidden", "done", "unknown") }),
   fc.record({ type: type("later"), after: at }),
   fc.record({ type: type("no"), refusal }),

@@ -88,7 +88,7 @@ const answerTags = [
 ] as const satisfies readonly TabletAnswer["type"][];
 
 const messageTags = ["blocked", "probe", "victim"] as const satisfies readonly DeadlockMessage["type"][];
-const lockRefusals = ["timeout", "deadlock"] as const;
+const lockRefusals = ["timeout", "deadlock", "exists"] as const;
 
 // Requests
 
@@ -113,7 +113,7 @@ export function encodeRequest(request: TabletRequest): Uint8Array {
       encodeTransactionId(out, request.transaction);
       out.bytes(request.key).u8(rankOf(request.strength));
       out.varint(Math.min(Math.ceil(request.waitMs), Number.MAX_SAFE_INTEGER)); // an infinite wait stays one
-      out.varint(request.epoch ?? 0);
+      out.varint(request.epoch ?? 0).u8(request.isArbiter === true ? 1 : 0);
       break;
     case "locked-read":
       encodeTransactionId(out, request.transaction);
@@ -201,7 +201,8 @@ function takeRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
       const transaction = decodeTransactionId(input);
       const key = input.bytes();
       const strength = takeStrength(input);
-      return { type, transaction, key, strength, waitMs: input.varint(), ...takeEpoch(input) };
+      const request = { type, transaction, key, strength, waitMs: input.varint(), ...takeEpoch(input) };
+      return takeFlag(input) ? { ...request, isArbiter: true } : request;
     }
     case "locked-read": {
       const transaction = decodeTransactionId(input);

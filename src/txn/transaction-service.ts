@@ -111,6 +111,13 @@ export interface PlainTransaction {
    * commit. Absent in clients of a remote gateway.
    */
   cancel?(): void;
+  /** Marks the locks that the transaction has now, for `abandonLocks`. Absent in clients of a remote gateway. */
+  lockPosition?(): number;
+  /**
+   * The caller has discarded everything that it did under the locks since `position`, and starts again. Those that are
+   * stronger than `key-share` count only if it locks their keys again (M10 of `gateway/lock-sequence.ts`).
+   */
+  abandonLocks?(position: number): void;
 }
 
 export interface PlainWrite {
@@ -163,7 +170,11 @@ export type Statement = ByteLimit &
         readonly written?: number;
         readonly isLatest?: boolean;
         readonly lock?: LockStrength;
-        /** If one of the keys has a value, the locks that this read has taken are released. Only in the process of the gateway. */
+        /**
+         * If one of the keys has a value, the locks that this read has taken are released. At READ COMMITTED the result
+         * may be `declined`: then no lock is kept either, and the caller reads again (M11 of `gateway/lock-sequence.ts`).
+         * Only in the process of the gateway.
+         */
         readonly unlocksIfFound?: boolean;
         /** For each lock; default: the transaction's `lockMs`. */
         readonly waitMs?: number;

@@ -220,8 +220,8 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/gateway/statement-run.ts",
-        find: "...this.#state.restoreLocks(early), ...this.#lockRound",
-        replace: "...this.#lockRound",
+        find: "...unlocks, ...(sequence.isDone",
+        replace: "...unlocks.slice(0, 0), ...(sequence.isDone",
       },
     ],
     why: "transactions that lock in the same order deadlock",

@@ -1,14 +1,21 @@
 /**
- * READ COMMITTED on whole nodes: no transaction fails without a fault (M8, M9), and none commits after losing a lock (M2).
+ * READ COMMITTED on whole nodes: no transaction fails without a fault (M8 to M11), and none commits after losing a lock (M2).
  * To run more seeds, or one again: `ALTHING_SQL_SEED=300 ALTHING_SQL_SEEDS=20 npx vitest run test/sim/read-committed.test.ts`.
  */
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, describe, expect, test } from "vitest";
+import { Prng } from "../../src/base/prng.ts";
+import { drawNetwork } from "../../src/sim/faults/swarm.ts";
 import { defaultLink } from "../../src/sim/network/topology.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
-import { type ReadCommittedTally, readCommittedLoad } from "./lib/read-committed-load.ts";
+import {
+  type ReadCommittedTally,
+  readCommittedLoad,
+  type WorkloadName,
+  workloadNames,
+} from "./lib/read-committed-load.ts";
 
 const firstSeed = Number(process.env["ALTHING_SQL_SEED"] ?? 1);
 const count = Number(process.env["ALTHING_SQL_SEEDS"] ?? (isLong ? 40 : 2));
@@ -17,27 +24,32 @@ const TRANSACTIONS_MIN = 20;
 
 beforeAll(loadParser);
 
-async function run(seed: number, hasFaults: boolean): Promise<ReadCommittedTally> {
+async function run(seed: number, hasFaults: boolean, workload: WorkloadName): Promise<ReadCommittedTally> {
   const { tuning, ...shape } = shapeOf(seed);
-  const load = readCommittedLoad(hasFaults);
-  // Some seeds have links that reset connections. After an unanswered prepare, the staged form may have to abort.
-  const network = tuning?.commitForm === "staged" ? { network: { link: defaultLink } } : {};
+  const load = readCommittedLoad(hasFaults, workload);
+  const drawn = drawNetwork(new Prng(seed));
+  // The transactions run one after the other on a few rows. Over the slowest links, 60 of them do not end in time.
+  const link = drawn.link.delayLeastMs > 1 ? { ...drawn.link, delayLeastMs: 1, delayMeanMs: 2 } : drawn.link;
+  // Connection resets can still cause 40P01 or 40001 (ADR 69).
+  const network = tuning?.commitForm === "staged" && !hasFaults ? { link: defaultLink } : { ...drawn, link };
   // With five nodes replicas move after the splits. Under Paxos each change of members loses the tablet's locks.
   const nodes = shape.consensus === "paxos" ? { nodes: 3 } : {};
-  const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations: [], ...network, ...nodes };
-  const options = { ...shape, ...calm, tuning: { ...tuning, controller: {} }, readsNow: seed % 3 === 2 };
+  const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations: [], ...nodes };
+  const options = { ...shape, ...calm, network, tuning: { ...tuning, controller: {} }, readsNow: seed % 3 === 2 };
   await runSimulation(
     keyspaceScenario(seed, { ...options, durationMs: 5_000, commitsMin: 60, loads: [load], clients: 7 }),
   );
   return load.tally;
 }
 
-test.each(seeds)("M8, M9: without faults no transaction gets 40001 or 40P01, seed %i", async (seed) => {
-  expect((await run(seed, false)).transactions).toBeGreaterThan(TRANSACTIONS_MIN);
-});
+describe.each(workloadNames)("%s", (workload) => {
+  test.each(seeds)("M8 to M11: without faults no transaction gets 40001 or 40P01, seed %i", async (seed) => {
+    expect((await run(seed, false, workload)).transactions).toBeGreaterThan(TRANSACTIONS_MIN);
+  });
 
-test("M2: under faults, transactions that have lost a lock fail, and no update is lost", async () => {
-  let lostLocks = 0;
-  for (const seed of seeds) lostLocks += (await run(seed, true)).lostLocks;
-  if (firstSeed === 1) expect(lostLocks).toBeGreaterThan(0);
+  test("M2: under faults, transactions that have lost a lock fail, and no update is lost", async () => {
+    let lostLocks = 0;
+    for (const seed of seeds) lostLocks += (await run(seed, true, workload)).lostLocks;
+    if (firstSeed === 1) expect(lostLocks).toBeGreaterThan(0);
+  });
 });

@@ -398,6 +398,8 @@ export class Keyspace {
         isGivenUp = true;
         begun?.giveUp();
       },
+      lockPosition: () => begun?.lockPosition?.() ?? 0,
+      abandonLocks: (position) => begun?.abandonLocks?.(position),
     };
   }
 

@@ -62,6 +62,16 @@ describe("a lock upgrade", () => {
   });
 });
 
+test.each(["unknown", "unavailable"] as const)("the unlock of ROLLBACK TO is repeated after %s", async (type) => {
+  const { server, link, a, b } = await setUp();
+  let failures = 2;
+  const answer: TabletAnswer = type === "unknown" ? { type } : { type, why: "no connection" };
+  link.onSend = (request) => (request.type === "unlock" && failures-- > 0 ? answer : undefined);
+  await a.run(`begin; insert into reply values (2); savepoint s; ${COUNT}; rollback to s`);
+  await server.cluster.pass(200);
+  expect(await b.run("select n from post where id = 1 for update nowait")).toEqual(["0"]);
+});
+
 describe("M8: no limit of attempts", () => {
   test("a worker gets a job after other workers have taken the first one again and again", async () => {
     const { server, link, a, b } = await setUp();
@@ -159,6 +169,119 @@ test.each(["abc", "acb", "bac", "bca", "cab", "cba"])(
     expect(results.map((result) => result.at(-1))).toEqual(["COMMIT", "COMMIT", "COMMIT"]);
   },
 );
+
+describe("M10: a statement that starts again", () => {
+  const statements = [
+    "update post set n = n where n = 1",
+    "select from post where n = 1 order by id for update",
+    "with p as (select id from post where n = 1 order by id for share) insert into reply select id from p",
+    "delete from post where n = 1",
+  ];
+
+  /** `b` has locked row 3 and found it changed. `c` holds row 1, which did not match at the first attempt. */
+  async function restarted(statement: string) {
+    const { server, a, b, c } = await setUp();
+    await a.run("update post set n = 1 where id = 3; commit; begin; update post set n = 1 where id = 3");
+    const running = b.start(`begin; ${statement}`);
+    await server.cluster.pass(30);
+    await c.run("update post set n = 1 where id = 1");
+    await c.run("begin; select from post where id = 1 for update");
+    await a.run("commit");
+    await server.cluster.pass(30);
+    return { server, a, b, c, running };
+  }
+
+  test.each(statements)("holds no later row while it waits for a new one: %s", async (statement) => {
+    const { server, a, b, c, running } = await restarted(statement);
+    expect(await c.run("select id from post where id = 3 for update nowait; commit")).toEqual(["3", "COMMIT"]);
+    await server.until(running);
+    for (const id of [1, 3])
+      expect((await a.run(`select from post where id = ${id} for update nowait`))[0]).toMatch(/^55P03/);
+    expect(await b.run("commit")).toEqual(["COMMIT"]);
+  });
+
+  test("keeps the lock of an earlier statement, and that of the table", async () => {
+    const { server, a, b, c } = await setUp();
+    await b.run("begin; select from post where id = 3 for share");
+    await a.run("update post set n = 1 where id = 2; commit; begin; update post set n = 1 where id = 2");
+    const running = b.start("update post set n = 2 where n = 1 or id = 3");
+    await server.cluster.pass(30);
+    await c.run("update post set n = 1 where id = 1");
+    await c.run("begin; select from post where id = 1 for update");
+    await a.run("commit");
+    await server.cluster.pass(30);
+    expect((await a.run("select from post where id = 3 for no key update nowait"))[0]).toMatch(/^55P03/);
+    expect(await a.run("select id from post where id = 3 for share nowait")).toEqual(["3"]);
+    await c.run("commit");
+    expect(await server.until(running)).toEqual(["UPDATE 3"]);
+    expect((await a.run("begin; lock table post nowait")).at(-1)).toMatch(/^55P03/);
+    expect(await b.run("commit")).toEqual(["COMMIT"]);
+  });
+
+  test.each([false, true])("needs no second lock request; M2: lock lost: %s", async (isLost) => {
+    const { server, link, a, b } = await setUp();
+    await a.run(`begin; ${COUNT}`);
+    link.readsNow = false;
+    let requests = 0;
+    link.onSend = (request) => void (request.type === "lock" && request.strength === "no-key-update" && requests++);
+    const running = b.start("begin; update post set n = n + 1 where id < 2");
+    await server.cluster.pass(30);
+    const before = requests;
+    await a.run("commit");
+    expect((await server.until(running)).at(-1)).toBe("UPDATE 1");
+    expect([before > 0, requests]).toEqual([true, before]);
+    if (isLost) link.changeLeaders();
+    expect((await b.run("commit"))[0]).toMatch(isLost ? /^40001/ : /^COMMIT/);
+  });
+
+  test.each(["commit", "rollback", "rollback to s"])("releases a row that no longer matches at %s", async (end) => {
+    const { server, a, b } = await setUp();
+    await a.run(`begin; ${COUNT}`);
+    const running = b.start("begin; savepoint s; update post set n = 7 where n = 0 and id < 2");
+    await server.cluster.pass(30);
+    await a.run("commit");
+    expect((await server.until(running)).at(-1)).toBe("UPDATE 0");
+    await b.run(end);
+    expect(await a.run("select n from post where id = 1 for update nowait")).toEqual(["1"]);
+  });
+});
+
+describe("M11, K4: DO NOTHING on a row that another transaction has locked", () => {
+  const ignored = "insert into post values (1, 9), (4, 4) on conflict do nothing";
+  const cases = ["for share", "for no key update", "for update"].flatMap((lock) =>
+    ["ab", "ba"].map((order) => [lock, order] as const),
+  );
+
+  test.each(cases)("%s is no deadlock, in the order of age %s", async (lock, order) => {
+    const { server, a, b } = await setUp();
+    for (const name of order) await (name === "a" ? a : b).run("begin; insert into reply values (null)");
+    await a.run(`select from post where id = 1 ${lock}`);
+    await b.run("update post set n = 5 where id = 2");
+    const both = [b.start(`${ignored}; commit`), a.start("update post set n = n + 1 where id = 2; commit")];
+    expect(await server.until(Promise.all(both))).toEqual([
+      ["INSERT 0 1", "COMMIT"],
+      ["UPDATE 1", "COMMIT"],
+    ]);
+    expect(await a.run("select id, n from post order by id")).toEqual(["1|0\n2|6\n3|0\n4|4"]);
+  });
+
+  test("keys that both transactions insert still deadlock", async () => {
+    const { server, a, b } = await setUp();
+    await a.run("begin; insert into post values (4, 0)");
+    await b.run("begin; insert into post values (5, 0)");
+    const both = [a, b].map((session, i) => session.start(`insert into post values (${5 - i}) on conflict do nothing`));
+    expect(await server.until(Promise.all(both))).toEqual([["INSERT 0 1"], [expect.stringMatching(/^40P01/)]]);
+  });
+
+  test("waits for a DELETE as long as there is no cycle", async () => {
+    const { server, a, b } = await setUp();
+    await a.run("begin; delete from post where id = 1");
+    const inserting = b.start(ignored);
+    await server.cluster.pass(1_000);
+    await a.run("commit");
+    expect(await server.until(inserting)).toEqual(["INSERT 0 2"]);
+  });
+});
 
 describe("DDL beside writers", () => {
   test("L6: ADD FOREIGN KEY holds neither table while it waits for the other, and sends its notices once", async () => {

@@ -333,7 +333,7 @@ export class StatementRunner implements StatementServices {
       return { type: "rows", columns, rows: givenRows([]), tag: "SELECT" };
     }
     if (execution.block.isReadOnly) throw readOnly("SELECT FOR UPDATE");
-    const all = await collected(rows, execution);
+    const all = await lockedRows(rows, execution);
     await this.#finish(execution);
     return { type: "rows", columns, rows: givenRows(all), tag: "SELECT", isComplete: true };
   }
@@ -347,6 +347,7 @@ export class StatementRunner implements StatementServices {
     try {
       count = await plan.run(execution, (rows) => kept.add(rows));
     } catch (error) {
+      if (error instanceof RowChanged) execution.statement.abandon();
       // A row may break only what an older catalog wants, or come from a leader that has been replaced.
       if (error instanceof SqlError && !/^(40|5)/.test(error.sqlState)) await execution.checked.check();
       throw error;
@@ -605,13 +606,23 @@ export class StatementRunner implements StatementServices {
       try {
         if (planned.type === "change") return (await this.#change(planned, execution)).rows;
         assert(planned.type === "query", "an inner statement reads or changes rows");
-        return await collected(planned.plan.run(execution), execution);
+        return await lockedRows(planned.plan.run(execution), execution);
       } catch (error) {
         if (!attempts.allowsAnother(error, this.setup.knownCatalog(block))) throw afterWrites(error);
         if (error instanceof CatalogOutdated) catalog = await this.setup.current(block);
         else if (!(error instanceof RowChanged) || (block.level !== "read-committed" && !isLatest)) throw error;
       }
     }
+  }
+}
+
+/** All rows of a query that may lock them. */
+async function lockedRows(rows: QueryRows, execution: SessionExecution): Promise<readonly SqlRow[]> {
+  try {
+    return await collected(rows, execution);
+  } catch (error) {
+    if (error instanceof RowChanged) execution.statement.abandon();
+    throw error;
   }
 }
 

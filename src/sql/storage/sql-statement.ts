@@ -9,6 +9,7 @@ import { keyName } from "../../txn/key-name.ts";
 import type { Guard, LockStrength } from "../../txn/tablet-protocol.ts";
 import type {
   PlainRead,
+  PlainTransaction,
   PlainWrite,
   ReadAnswer,
   RowLockState,
@@ -43,6 +44,7 @@ interface StatementContext {
   ahead(range: KeyRange, program: Uint8Array, snapshot: Snapshot): ScanAhead | undefined;
   /** Fails with 54000. */
   apply(writes: readonly PlainWrite[]): void;
+  readonly locks: Required<Pick<PlainTransaction, "lockPosition" | "abandonLocks">>;
   /** Of one transaction, so also of one statement. */
   readonly sizeMax: Size;
   readonly keyBytesMax: number;
@@ -102,6 +104,8 @@ export class SqlStatement implements StatementWrites {
   #bytes = 0;
   /** The part of `#bytes` that earlier calls of `finish` have charged. */
   #heldBytes = 0;
+  /** Of the transaction's locks, before this statement locked its first row. */
+  #lockPosition: number | undefined;
 
   constructor(context: StatementContext) {
     this.#context = context;
@@ -214,10 +218,16 @@ export class SqlStatement implements StatementWrites {
     if (snapshot instanceof Promise) return snapshot.then(() => this.lock(keys, strength, wait, shared));
     if (keys.length > this.#context.batchSizes.keys) return this.#lockInParts(keys, strength, wait, shared);
     const { lockMs, isLatest } = this.#context;
+    this.#lockPosition ??= this.#context.locks.lockPosition();
     const [at, waitMs, skipsLocked] = [snapshot.at, wait === "wait" ? lockMs : 0, wait === "skip"];
     const result = this.#context.run({ type: "lock-rows", keys, strength, waitMs, at, skipsLocked, isLatest, shared });
     if (!(result instanceof Promise)) return statesOf(result);
     return result.then(statesOf, wait === "nowait" ? throwNotObtained : undefined);
+  }
+
+  /** The statement has written nothing, and will run again as a new one (M10 of `txn/gateway/lock-sequence.ts`). */
+  abandon(): void {
+    if (this.#lockPosition !== undefined) this.#context.locks.abandonLocks(this.#lockPosition);
   }
 
   async #lockInParts(...[keys, strength, wait, shared]: Parameters<SqlStatement["lock"]>): Promise<LockStates> {
@@ -251,7 +261,10 @@ export class SqlStatement implements StatementWrites {
     if (keys.length === 0) return [];
     const { isLatest, lockMs: waitMs } = this.#context;
     const lock = INSERT_STRENGTH;
-    return valuesOf(await this.#context.run({ type: "read", keys, lock, unlocksIfFound: true, waitMs, isLatest }));
+    for (;;) {
+      const result = await this.#context.run({ type: "read", keys, lock, unlocksIfFound: true, waitMs, isLatest });
+      if (result.type !== "declined") return valuesOf(result);
+    }
   }
 
   /**
@@ -356,6 +369,7 @@ export class SqlStatement implements StatementWrites {
   finish(): Soon<Uint8Array | undefined> {
     const changes = [...this.#changes.values()];
     this.#changes.clear();
+    this.#lockPosition = undefined; // the writes rely on the locks
     if (changes.length > 0) this.#context.hold(this.#bytes - this.#heldBytes + changes.length * WRITE_BYTES);
     this.#heldBytes = this.#bytes;
     if (changes.some(({ locks }) => locks)) return this.#write(changes);

@@ -161,6 +161,7 @@ export class SqlTransaction {
       ahead: (range, program, snapshot) => this.#ahead(range, program, snapshot),
       apply: (writes) => this.#apply(writes),
       hold: (bytes) => this.#holdOnly(this.#heldBytes + bytes),
+      locks: this,
       sizeMax: this.#sizeMax,
       keyBytesMax: this.#service.limits.keyBytesMax,
       isLatest,
@@ -175,6 +176,14 @@ export class SqlTransaction {
   /** Charges memory until the transaction ends or returns to an earlier savepoint. Negative: frees it. Fails with 53200. */
   hold(bytes: number): void {
     if (!this.#isOver) this.#holdOnly(Math.max(0, this.#heldBytes + bytes));
+  }
+
+  lockPosition(): number {
+    return this.#begun?.lockPosition?.() ?? 0;
+  }
+
+  abandonLocks(position: number): void {
+    if (this.#level === "read-committed") this.#begun?.abandonLocks?.(position);
   }
 
   /** The number of the savepoint. Higher numbers are later ones. */

@@ -41,8 +41,8 @@ class Rig {
   nowMs = 0;
   #clock = 100;
 
-  constructor(form: "plain" | "staged", work: CommitWork) {
-    const options = { ...defaultCoordinatorOptions, form, laterMax: 2, retryMs: 10, heartbeatMs: 1_000_000 };
+  constructor(form: "plain" | "staged", work: CommitWork, isPatient = false) {
+    const options = { ...defaultCoordinatorOptions, form, isPatient, laterMax: 2, retryMs: 10, heartbeatMs: 1_000_000 };
     this.coordinator = new Coordinator(work, new PlainRouting(["m", "t"]), options, new RequestIds());
     this.effects = [];
     this.#took(this.coordinator.step({ type: "start", nowMs: 0 }));
@@ -91,6 +91,41 @@ class Rig {
 
 const committed = (attempt: number, at: number): Decision => ({ type: "committed", attempt, at: timestamp(at) });
 const decided = (decision: Decision): TabletAnswer => ({ type: "decided", decision });
+
+describe("a patient commit in the staged form", () => {
+  const UNKNOWN: TabletAnswer = { type: "unknown" };
+  const later: TabletAnswer = { type: "later", after: timestamp(100) };
+
+  it.each([0, 1])("repeats only the unanswered request %i, with the same attempt and timestamp", (lost) => {
+    const rig = new Rig("staged", workOf(["a", "m"]), true).timestamp();
+    const request = rig.sends[lost]?.request;
+    rig.answer(...[0, 1].map((i) => (i === lost ? UNKNOWN : YES)));
+    for (const answer of [{ type: "unavailable", why: "no connection" }, UNKNOWN, YES] as const) {
+      expect(rig.outcomes).toEqual([]);
+      expect(rig.tick(500).sends.map((send) => send.request)).toEqual([request]);
+      rig.answer(answer);
+    }
+    expect(rig.outcomes).toEqual([{ type: "committed", at: timestamp(100) }]);
+  });
+
+  it("C2: sends no prepare of the next attempt until its repeated stage is answered", () => {
+    const rig = new Rig("staged", workOf(["a", "m"]), true).timestamp().answer(YES, UNKNOWN);
+    expect(rig.tick(500).answer(later).timestamp().requests).toEqual(["stage"]);
+    expect(rig.answer(UNKNOWN).tick(500).requests).toEqual(["stage"]);
+    expect(rig.answer(YES).requests).toEqual(["prepare"]);
+    expect(rig.answer(YES).outcomes).toEqual([{ type: "committed", at: timestamp(101) }]);
+  });
+
+  it.each([elsewhere, { type: "unavailable", why: NO_ROOM } as const])("leaves $type to recovery", (answer) => {
+    const rig = new Rig("staged", workOf(["a", "m"]), true).timestamp().answer(YES, UNKNOWN);
+    expect(rig.tick(500).answer(answer).requests).toEqual(["inquire"]);
+  });
+
+  it("C3: reports `unknown` if the repetitions outlast its deadline", () => {
+    const rig = new Rig("staged", workOf(["a", "m"]), true).timestamp().answer(YES, UNKNOWN);
+    expect(rig.tick(defaultCoordinatorOptions.commitMs).outcomes).toEqual([{ type: "unknown" }]);
+  });
+});
 
 describe("Coordinator", () => {
   for (const form of forms) {

@@ -71,6 +71,7 @@ import { processOf, transactionId } from "../transaction-id.ts";
 import type { TransactionOutcome } from "../transaction-service.ts";
 import { count, countAnswer, isYes, needsAnother, type Tally, tallyOf } from "./answer-tally.ts";
 import { type CommitWork, splitWork, type WorkPart } from "./commit-work.ts";
+import { RepeatedPrepares } from "./repeated-prepares.ts";
 
 export interface CoordinatorOptions extends Pace {
   readonly form: "plain" | "staged";
@@ -81,7 +82,7 @@ export interface CoordinatorOptions extends Pace {
   readonly laterMax: number;
   /**
    * For clients that do not retry (M8 of `transaction.ts`). Only `commitMs` limits new timestamps, the commit waits a
-   * few seconds for the intents of other transactions, and in the plain form it repeats a prepare without an answer.
+   * few seconds for the intents of other transactions, and it repeats a prepare without an answer.
    */
   readonly isPatient?: boolean;
   readonly heartbeatMs: number;
@@ -126,8 +127,8 @@ type Phase =
   | { readonly type: "one-phase"; readonly at: Timestamp; readonly key: Uint8Array; readonly id: number }
   | { readonly type: "probing"; readonly at: Timestamp; readonly call: RetriedRequest }
   /** A later attempt writes its record, before its prepares (C2). */
-  | { readonly type: "restaging"; readonly round: Round; readonly tally: Tally }
-  | { readonly type: "preparing"; readonly round: Round; readonly tally: Tally }
+  | ({ readonly type: "restaging" } & PrepareRound)
+  | ({ readonly type: "preparing" } & PrepareRound)
   | {
       readonly type: "deciding";
       readonly wanted: Decision;
@@ -143,6 +144,14 @@ interface Round {
   readonly at: Timestamp;
   readonly written: readonly WorkPart[];
   readonly unwritten: readonly WorkPart[];
+}
+
+interface PrepareRound {
+  readonly round: Round;
+  readonly tally: Tally;
+  readonly sends: readonly SendEffect[];
+  /** Set by the first unanswered request. */
+  repeats?: RepeatedPrepares;
 }
 
 /** Rounds that a patient commit repeats because of intents. Two commits may be waiting for each other's. */
@@ -256,7 +265,7 @@ export class Coordinator {
     if (this.#attempt === 1) return this.#prepare(round, round.written);
     const sends = round.written.filter(({ isAnchor }) => isAnchor).map((part) => this.#stage(part, round.at));
     assert(sends.length === 1, "one tablet holds the anchor", { sends: sends.length });
-    this.#phase = { type: "restaging", round, tally: tallyOf(sends) }; // C2
+    this.#phase = { type: "restaging", round, tally: tallyOf(sends), sends }; // C2
     return [...sends, ...this.#sendHeartbeat(nowMs)];
   }
 
@@ -276,7 +285,7 @@ export class Coordinator {
             work: part.work,
           }),
     );
-    this.#phase = { type: "preparing", round, tally: tallyOf(sends) };
+    this.#phase = { type: "preparing", round, tally: tallyOf(sends), sends };
     return sends;
   }
 
@@ -300,9 +309,9 @@ export class Coordinator {
       case "validating":
         return count(phase.tally, id, answer) ? this.#afterValidation(phase, nowMs) : NOTHING;
       case "restaging":
-        return count(phase.tally, id, answer) ? this.#afterStage(phase, nowMs) : NOTHING;
+        return this.#count(phase, id, answer, nowMs) ? this.#afterStage(phase, nowMs) : NOTHING;
       case "preparing":
-        return count(phase.tally, id, answer) ? this.#afterPrepare(phase, nowMs) : NOTHING;
+        return this.#count(phase, id, answer, nowMs) ? this.#afterPrepare(phase, nowMs) : NOTHING;
       case "one-phase":
         return id === phase.id ? this.#afterOnePhase(phase, answer, nowMs) : NOTHING;
       case "probing":
@@ -321,6 +330,13 @@ export class Coordinator {
       case "ended":
         return NOTHING; // the answer to a heartbeat or an unlock
     }
+  }
+
+  #count(phase: PrepareRound, id: number, answer: TabletAnswer, nowMs: number): boolean {
+    const options = this.#options;
+    if (answer.type === "unknown" && options.isPatient === true && options.form === "staged")
+      phase.repeats ??= new RepeatedPrepares(phase.sends, phase.tally, this.#ids, options);
+    return phase.repeats?.count(id, answer, nowMs) ?? count(phase.tally, id, answer);
   }
 
   #afterValidation(
@@ -532,12 +548,13 @@ export class Coordinator {
         return phase.call.tick(nowMs);
       case "recovering":
         return this.#recovered(phase.recovery.step({ type: "tick", nowMs }));
+      case "restaging":
+      case "preparing":
+        return phase.repeats?.tick(nowMs) ?? NOTHING;
       case "idle":
       case "timing":
       case "one-phase":
       case "validating":
-      case "restaging":
-      case "preparing":
       case "ended":
         return NOTHING;
     }

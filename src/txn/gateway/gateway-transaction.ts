@@ -165,6 +165,14 @@ export class GatewayTransaction implements PlainTransaction {
     else if (this.#call !== undefined && !this.isCommitting) this.end(undefined);
   }
 
+  lockPosition(): number {
+    return this.#machine?.lockPosition ?? 0;
+  }
+
+  abandonLocks(position: number): void {
+    this.#machine?.abandonLocks(position);
+  }
+
   /** Like `giveUp`. With `error`, calls that were not committing yet fail with it. */
   end(error: AlthingError | undefined): void {
     this.#closedBecause ??= error ?? "ended";

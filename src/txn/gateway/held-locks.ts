@@ -33,6 +33,8 @@ interface HeldLock {
   shown: ShownVersion | undefined;
 }
 
+export type SpareLock = Readonly<HeldLock>;
+
 /** A new lock, or an upgrade `from` a weaker one. */
 interface LockChange {
   readonly lock: HeldLock;
@@ -118,7 +120,27 @@ export class HeldLocks {
 
   /** Forgets the locks and the upgrades since `position`, and returns their keys. */
   rollBackTo(position: number): readonly Uint8Array[] {
-    const undone = this.#changes.splice(position);
+    return this.#undo(this.#changes.splice(position));
+  }
+
+  /** The same, except for `key-share` locks: SQL takes the lock of a table only once. Returns the locks as they were. */
+  abandon(position: number): readonly SpareLock[] {
+    const undone: LockChange[] = [];
+    for (const change of this.#changes.splice(position))
+      (change.lock.strength === "key-share" ? this.#changes : undone).push(change);
+    const held = undone.map(({ lock }) => ({ ...lock }));
+    this.#undo(undone);
+    return held;
+  }
+
+  /** Undoes `abandon` for one key, up to `strength`. The commit checks the original grant. */
+  reclaim(spare: SpareLock, strength: LockStrength): void {
+    this.take(spare.key, strength, spare);
+    const lock = this.#byName.get(spare.name);
+    if (lock !== undefined && strength !== "key-share") lock.shown = spare.shown;
+  }
+
+  #undo(undone: readonly LockChange[]): readonly Uint8Array[] {
     for (const { lock, from } of undone.toReversed()) {
       if (from === undefined) this.#byName.delete(lock.name);
       else lock.strength = from;

@@ -5,12 +5,19 @@
  * Source  deadlock prevention by ordering resources: Havender 1968; PostgreSQL's documentation, section 13.3.4.
  *
  * M9. While a statement waits for a lock, it holds none of the locks that come later in its order.
+ * M10. That includes the locks of its earlier attempts. When a statement of SQL starts again, they become spare: the
+ *      gateway forgets them, and the tablets keep them, so that the rows do not change again. The new attempt reclaims
+ *      those that it needs. The others are released before the transaction waits for a lock, and at its end.
+ * M11. ON CONFLICT holds none of a row's unique keys while it waits for another one, and stops at the first key that
+ *      has a value. Its wait for such a key never aborts a transaction (K4 of `tablet/row-locks.ts`).
  *
  * A round trip for each key would be too slow. So a round requests several keys at once, without waiting. If one is
  * busy, the locks after it are released, and the next round waits for that key alone.
  *
  * Without M9: T1 holds a, and will lock b next. T2 locks a and b in one statement, gets b and waits for a. Both lock
  * in the same order, and yet they deadlock.
+ * Without M10: T1 locks the matching row b, finds it changed, and starts again. Now a matches too. T2 has locked a and
+ * waits for b, while T1 waits for a.
  */
 import { RetriedRequest, type SendEffect } from "../retried-request.ts";
 import type { LockGrant, LockStrength } from "../tablet-protocol.ts";
@@ -27,6 +34,13 @@ export interface LockCall extends WantedLock {
   grant: LockGrant | undefined;
 }
 
+export interface LockSequenceOptions {
+  /** The most keys of one round. */
+  readonly windowMax: number | undefined;
+  /** M11 */
+  readonly isArbiter: boolean;
+}
+
 export class LockSequence {
   readonly #state: TransactionState;
   /** What has no usable grant yet, including the present round. */
@@ -37,8 +51,13 @@ export class LockSequence {
   #round: readonly LockCall[] = [];
   #open: LockCall[] = [];
   #isTrial = false;
+  /** The key that the last round found busy. The next round waits for it. */
+  #busy: WantedLock | undefined;
+  readonly #isArbiter: boolean;
 
-  constructor(state: TransactionState, wanted: readonly WantedLock[], windowMax: number = Number.POSITIVE_INFINITY) {
+  constructor(state: TransactionState, wanted: readonly WantedLock[], options: LockSequenceOptions) {
+    const windowMax = (options.isArbiter ? undefined : options.windowMax) ?? Number.POSITIVE_INFINITY;
+    this.#isArbiter = options.isArbiter;
     this.#window = windowMax;
     this.#windowMax = windowMax;
     this.#state = state;
@@ -65,17 +84,22 @@ export class LockSequence {
   }
 
   startRound(longestMs: number): readonly SendEffect[] {
-    const { id: transaction, ids, options, lockEpoch: epoch } = this.#state;
-    const wanted = this.#left.length <= this.#window ? this.#left : this.#left.slice(0, this.#window);
-    this.#isTrial = longestMs > 0 && wanted.length > 1;
+    const state = this.#state;
+    const next = this.#left.length <= this.#window ? this.#left : this.#left.slice(0, this.#window);
+    const wanted = this.#busy === undefined ? next : [this.#busy];
+    this.#isTrial = longestMs > 0 && this.#busy === undefined && (wanted.length > 1 || state.hasSpareLocks);
     const waitMs = this.#isTrial ? 0 : longestMs;
+    const unlocks = waitMs > 0 && state.hasSpareLocks ? state.releaseSpareLocks() : undefined; // M10
+    const { id: transaction, ids, options, lockEpoch: epoch } = state;
     this.#round = wanted.map(({ key, strength }) => {
-      const first = { type: "lock", transaction, key, strength, waitMs } as const;
+      const plain = { type: "lock", transaction, key, strength, waitMs } as const;
+      const first = this.#isArbiter ? { ...plain, isArbiter: true } : plain;
       const request = epoch === 0 ? first : { ...first, epoch };
       return { key, strength, call: new RetriedRequest({ key, request }, ids, options), grant: undefined };
     });
     this.#open = [...this.#round];
-    return this.#round.map(({ call }) => call.send());
+    const sends = this.#round.map(({ call }) => call.send());
+    return unlocks === undefined ? sends : [...unlocks, ...sends];
   }
 
   answered(lock: LockCall, grant: LockGrant | undefined): void {
@@ -89,11 +113,22 @@ export class LockSequence {
     const busy = this.#isTrial ? round.findIndex(({ grant }) => grant === undefined) : -1;
     const settled = busy < 0 ? round : round.slice(0, busy);
     this.#round = [];
+    this.#busy = round[busy];
+    if (this.#isArbiter) return this.#endArbiterRound(round, settled);
     this.#left = this.#left.slice(settled.length);
-    this.#window = busy < 0 ? Math.min(4 * round.length, this.#windowMax) : 1;
-    return {
-      settled,
-      early: round.slice(settled.length).flatMap(({ key, grant }) => (grant === undefined ? [] : [key])),
-    };
+    this.#window = Math.min(4 * round.length, this.#windowMax);
+    return { settled, early: grantedKeys(round.slice(settled.length)) };
+  }
+
+  /** M11. Each round without waiting requests all keys, including the one that the round before has waited for. */
+  #endArbiterRound(round: readonly LockCall[], settled: readonly LockCall[]): ReturnType<LockSequence["endRound"]> {
+    const isFound = settled.some(({ grant }) => grant === undefined || grant.value !== undefined);
+    if (!isFound && settled.length < this.#left.length)
+      return { settled: [], early: this.#isTrial ? grantedKeys(round) : [] };
+    this.#left = [];
+    return { settled, early: grantedKeys(round.slice(settled.length)) };
   }
 }
+
+const grantedKeys = (locks: readonly LockCall[]): readonly Uint8Array[] =>
+  locks.flatMap(({ key, grant }) => (grant === undefined ? [] : [key]));

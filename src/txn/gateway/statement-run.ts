@@ -208,6 +208,7 @@ export class StatementRun {
       case "lock-rows": {
         const { keys, strength, shared } = statement;
         const first = shared === undefined || this.#isCovered(shared, "key-share") ? [] : each([shared], "key-share");
+        if (first.length === 0) this.#state.reclaimLocks(keys, strength);
         const wanted = keys.filter((key) => !this.#isCovered(key, strength));
         return this.#lock([...first, ...each(distinct(wanted), strength)], nowMs);
       }
@@ -265,7 +266,8 @@ export class StatementRun {
   #lock(wanted: readonly WantedLock[], nowMs: number): readonly StatementEffect[] {
     if (wanted.length === 0) return this.#locked();
     const windowMax = this.#statement.bytesMax === undefined ? undefined : LIMITED_LOCKS;
-    return this.#lockRound(new LockSequence(this.#state, wanted, windowMax), nowMs);
+    const isArbiter = this.#unlocksIfFound && this.#state.options.level === "read-committed";
+    return this.#lockRound(new LockSequence(this.#state, wanted, { windowMax, isArbiter }), nowMs);
   }
 
   #lockRound(sequence: LockSequence, nowMs: number): readonly StatementEffect[] {
@@ -521,8 +523,11 @@ export class StatementRun {
     assert(statement.type === "read", "only reads and scans end here");
     const values = statement.keys.map((key) => this.#valueOf(key));
     const end = done({ type: "values", values, ...this.#seen() });
-    if (!this.#unlocksIfFound || values.every((value) => value === undefined)) return end;
-    return [...this.#state.dropLocks(this.#lockPosition), ...end];
+    if (!this.#unlocksIfFound) return end;
+    const isFound = values.some((value) => value !== undefined);
+    if (!isFound && statement.keys.every((key) => this.#state.locks.covers(key, statement.lock ?? "update")))
+      return end;
+    return [...this.#state.dropLocks(this.#lockPosition), ...(isFound ? end : done(DECLINED))];
   }
 
   /** For the next calls of the same statement of SQL. */
@@ -598,7 +603,7 @@ export class StatementRun {
     const unblocked: StatementEffect = { type: "unblocked", key: lock.key };
     if (final.type === "no") return [unblocked, ...fail({ type: "retry", why: final.refusal.type })];
     const mayBeBusy = sequence.isTrial || (this.#statement.type === "lock-rows" && this.#statement.skipsLocked);
-    if (final.type === "lock-refused" && !(final.why === "timeout" && mayBeBusy)) {
+    if (final.type === "lock-refused" && final.why !== "exists" && !(final.why === "timeout" && mayBeBusy)) {
       const { holders } = final;
       const why: AbortReason =
         final.why === "timeout" ? { type: "lock-timeout", holders } : { type: "deadlock", with: holders };
@@ -614,8 +619,8 @@ export class StatementRun {
       else this.#granted(one, one.grant);
     }
     if (this.#isTooLarge) return [unblocked, ...this.#state.restoreLocks(early), ...done(TOO_LARGE)];
-    if (sequence.isDone) return [unblocked, ...this.#locked()];
-    return [unblocked, ...this.#state.restoreLocks(early), ...this.#lockRound(sequence, nowMs)];
+    const unlocks = this.#state.restoreLocks(early);
+    return [unblocked, ...unlocks, ...(sequence.isDone ? this.#locked() : this.#lockRound(sequence, nowMs))];
   }
 
   /** The tablet has not taken the request. It is sent again, unless this transaction is the reason. */

@@ -7,12 +7,21 @@
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
+import { rankOf } from "../lock-strength.ts";
 import { keysByTablet, type Pace, RequestIds, type SendEffect } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
-import type { GrantedLock, LockEpoch, PartialUnlock, TransactionId, Write } from "../tablet-protocol.ts";
+import type {
+  GrantedLock,
+  LockEpoch,
+  LockStrength,
+  PartialUnlock,
+  TabletAnswer,
+  TransactionId,
+  Write,
+} from "../tablet-protocol.ts";
 import type { IsolationLevel, ReadBefore, WriteStatement } from "../transaction-service.ts";
 import type { CommitWork } from "./commit-work.ts";
-import { HeldLocks } from "./held-locks.ts";
+import { HeldLocks, type SpareLock } from "./held-locks.ts";
 import { ReadSet } from "./read-set.ts";
 import type { StatementLimits } from "./statement-check.ts";
 import { WriteBuffer } from "./write-buffer.ts";
@@ -43,6 +52,9 @@ export interface Savepoint {
   readonly locks: number;
 }
 
+const NO_KEYS: readonly Uint8Array[] = [];
+const NO_SENDS: readonly SendEffect[] = [];
+
 /** It can be kept as it is. */
 const isPlain = (write: WriteStatement): write is Write =>
   write.strength !== undefined &&
@@ -64,6 +76,11 @@ export class TransactionState {
    * Keys that were inserted without a lock, and so must still be absent at the commit. `position`: in the write buffer.
    */
   #absent: Map<string, { readonly key: Uint8Array; readonly position: number; readonly isInsert: boolean }> | undefined;
+  /** M10 of `lock-sequence.ts`: tablets hold these locks for the transaction, but it does not rely on them. */
+  #spare: Map<string, SpareLock> | undefined;
+  /** Partial unlocks without an answer, by request id. */
+  #unlocks: Map<number, SendEffect> | undefined;
+  #lostUnlocks: SendEffect[] | undefined;
   /** What statements read at. TIMESTAMP_ZERO: no statement needed a snapshot yet. */
   snapshot: Timestamp = TIMESTAMP_ZERO;
   /** The newest snapshot so far: the next page of a READ COMMITTED scan goes back to that of its first page. */
@@ -139,20 +156,78 @@ export class TransactionState {
   dropLocks(position: number): readonly SendEffect[] {
     const dropped = this.locks.rollBackTo(position);
     for (const key of dropped) this.noteRead(singleKeyRange(key)); // M4: the client may have seen its value
-    return this.restoreLocks(dropped);
+    return this.restoreLocks(dropped.concat(this.#takeSpare()));
+  }
+
+  /** M10. The row locks and upgrades since `position` become spare. */
+  abandonLocks(position: number): void {
+    for (const lock of this.locks.abandon(position)) {
+      const before = this.#spare?.get(lock.name);
+      if (before === undefined || rankOf(before.strength) <= rankOf(lock.strength))
+        (this.#spare ??= new Map()).set(lock.name, lock);
+    }
+  }
+
+  /** M10. Uses spare locks for the keys, up to the first one that needs a request. */
+  reclaimLocks(keys: readonly Uint8Array[], strength: LockStrength): void {
+    for (const key of this.#spare === undefined ? NO_KEYS : keys) {
+      if (this.locks.covers(key, strength)) continue;
+      const spare = this.#spare?.get(keyName(key));
+      if (spare === undefined || rankOf(spare.strength) < rankOf(strength)) return;
+      this.locks.reclaim(spare, strength);
+    }
+  }
+
+  get hasSpareLocks(): boolean {
+    return this.#spare !== undefined;
+  }
+
+  /** No lock request may be in flight. */
+  releaseSpareLocks(): readonly SendEffect[] {
+    return this.restoreLocks(this.#takeSpare());
+  }
+
+  /** Forgets the spare locks, and returns the keys of those that were not requested again. */
+  #takeSpare(): readonly Uint8Array[] {
+    const spare = this.#spare;
+    if (spare === undefined) return NO_KEYS;
+    this.#spare = undefined;
+    return [...spare.values()].flatMap(({ key, strength }) => (this.locks.covers(key, strength) ? [] : [key]));
   }
 
   /** Reduces the tablets' locks of these keys to what `locks` has. The transaction continues. */
   restoreLocks(keys: readonly Uint8Array[]): readonly SendEffect[] {
     if (keys.length === 0) return [];
+    if (this.#spare !== undefined) for (const key of keys) this.#spare.delete(keyName(key));
     const epoch = ++this.lockEpoch;
     const byStrength = Map.groupBy(keys, (key) => this.locks.strengthOf(key));
-    return [...byStrength].flatMap(([keep, same]) => this.#unlock(same, { partial: { epoch, keep } }));
+    const sends = [...byStrength].flatMap(([keep, same]) => this.#unlock(same, { partial: { epoch, keep } }));
+    for (const send of sends) (this.#unlocks ??= new Map()).set(send.id, send);
+    return sends;
+  }
+
+  /**
+   * A partial unlock that is lost leaves a lock until the transaction ends, and that can close a cycle. So it is sent
+   * again at the next tick; its epoch makes that safe (L7 of `tablet/lock-table.ts`). False: `id` is another request.
+   */
+  unlockAnswered(id: number, { type }: TabletAnswer): boolean {
+    const send = this.#unlocks?.get(id);
+    if (send === undefined) return false;
+    this.#unlocks?.delete(id);
+    if (type === "unknown" || type === "unavailable") (this.#lostUnlocks ??= []).push(send);
+    return true;
+  }
+
+  repeatLostUnlocks(): readonly SendEffect[] {
+    const sends = this.#lostUnlocks?.splice(0).map((send) => ({ ...send, id: this.ids.next() })) ?? NO_SENDS;
+    for (const send of sends) this.#unlocks?.set(send.id, send);
+    return sends;
   }
 
   /** At the end of the transaction. `wanted`: keys whose locks may have been granted without an answer so far. */
   releaseLocks(wanted: readonly Uint8Array[]): readonly SendEffect[] {
-    return this.#unlock(wanted.filter((key) => !this.locks.has(key)).concat(this.locks.keys), {});
+    const others = wanted.concat(this.#takeSpare()).filter((key) => !this.locks.has(key));
+    return this.#unlock(others.concat(this.locks.keys), {});
   }
 
   #unlock(keys: readonly Uint8Array[], how: { readonly partial?: PartialUnlock }): readonly SendEffect[] {

@@ -168,6 +168,17 @@ export class Transaction {
     return savepoint;
   }
 
+  get lockPosition(): number {
+    return this.#state.locks.position;
+  }
+
+  /** M10 of `lock-sequence.ts`. */
+  abandonLocks(position: number): void {
+    const saved = this.#state.savepoints.at(-1)?.locks ?? 0;
+    if (this.#phase.type === "open" || this.#phase.type === "running")
+      this.#state.abandonLocks(Math.max(position, saved));
+  }
+
   /** Forgets the savepoint and all later ones. What was done since stays. */
   release(savepoint: Savepoint): void {
     this.#state.savepoints.length = this.#placeOf(savepoint);
@@ -200,6 +211,7 @@ export class Transaction {
         if (phase.type === "committing") return this.#coordinated(phase.coordinator.step(event));
         return phase.type === "running" ? this.#ran(phase.run, phase.run.timestamp(event.at, event.nowMs)) : NOTHING;
       case "answer": {
+        if (this.#state.unlockAnswered(event.id, event.answer)) return NOTHING;
         if (phase.type === "committing") return this.#coordinated(phase.coordinator.step(event));
         const { id, answer, nowMs } = event;
         return phase.type === "running" ? this.#ran(phase.run, phase.run.answer(id, answer, nowMs)) : NOTHING;
@@ -267,7 +279,8 @@ export class Transaction {
     const phase = this.#phase;
     this.#heartbeatAtMs ??= nowMs + this.#options.heartbeatMs;
     const heartbeats = nowMs >= this.#heartbeatAtMs ? this.#sendHeartbeats(nowMs) : NOTHING;
-    return phase.type === "running" ? [...heartbeats, ...this.#ran(phase.run, phase.run.tick(nowMs))] : heartbeats;
+    const sends = phase.type === "ended" ? heartbeats : [...this.#state.repeatLostUnlocks(), ...heartbeats];
+    return phase.type === "running" ? [...sends, ...this.#ran(phase.run, phase.run.tick(nowMs))] : sends;
   }
 
   /** Without heartbeats a tablet takes the gateway for dead and releases the transaction's locks. */
@@ -294,7 +307,8 @@ export class Transaction {
     const { routing, ids } = this.#state;
     const coordinator = new Coordinator(this.#state.commitWork(), routing, this.#options.commit, ids);
     this.#phase = { type: "committing", coordinator };
-    return this.#coordinated(coordinator.step({ type: "start", nowMs }));
+    const started = this.#coordinated(coordinator.step({ type: "start", nowMs }));
+    return this.#state.hasSpareLocks ? [...this.#state.releaseSpareLocks(), ...started] : started;
   }
 
   #coordinated(effects: readonly CoordinatorEffect[]): readonly TransactionEffect[] {

@@ -261,6 +261,11 @@ export class LockTable {
     return [...this.#waiters.values()].filter(({ untilMs }) => untilMs <= nowMs);
   }
 
+  /** The id of the transaction's first waiting request for the key. */
+  waiterOn(transaction: TransactionId, name: string): number | undefined {
+    return this.#locks.get(name)?.waiters.find((waiter) => waiter.transaction === transaction)?.id;
+  }
+
   waitingOf(transaction: TransactionId): readonly LockRequest[] {
     return [...this.#waiters.values()].filter((waiter) => waiter.transaction === transaction);
   }

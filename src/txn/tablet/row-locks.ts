@@ -11,6 +11,8 @@
  * K2. Every request gets one answer, also when the leader stops or the tablet loses the key.
  * K3. A lock is lost with its leader, when its gateway is silent, and when its key moves to another tablet. A
  *     transaction that relied on it cannot commit, except at SERIALIZABLE, which validates all its reads anyway.
+ * K4. A request with `isArbiter` for a key that has a value is a soft edge (D5 of `deadlock.ts`). It waits because the
+ *     holder may delete the key, but the holder may also have only locked it. In a cycle it is refused with `exists`.
  *
  * Example for K3: T1 locks m, and then does nothing but write a. The leader of m's tablet dies, and T2 gets the lock of
  * m from the new leader. If T1 could commit, both would have worked under "their" lock of m. But the commit names the
@@ -61,6 +63,7 @@ type WantedLock = Pick<RowLockRequest, "transaction" | "key" | "strength"> & {
   readonly epoch?: LockEpoch | undefined;
 };
 type Locked = Extract<TabletAnswer, { readonly type: "locked" }>;
+type RefusalReason = Extract<TabletAnswer, { readonly type: "lock-refused" }>["why"];
 
 const NOT_DONE: TabletAnswer = { type: "done" };
 /** How many times within `lockSilenceMs` the leader looks for holders without heartbeats. */
@@ -107,7 +110,16 @@ export class RowLocks {
 
   /** Transactions that have waited since `sinceMs` or longer, and who blocks them. */
   edges(sinceMs: number): readonly WaitEdge[] {
-    return this.#table.edges(sinceMs);
+    return this.#table.edges(sinceMs).map((edge) => {
+      return this.#softRequest(edge.transaction, edge.name) === undefined ? edge : { ...edge, isQueued: true };
+    });
+  }
+
+  /** K4. The id of the transaction's waiting request. */
+  #softRequest(transaction: TransactionId, name: string): number | undefined {
+    const id = this.#table.waiterOn(transaction, name);
+    const request = id === undefined ? undefined : this.#waiting.get(id);
+    return request?.isArbiter === true && this.#port.state.latest(request.key)?.value !== undefined ? id : undefined;
   }
 
   /** The grant, if nobody has to be waited for; undefined: the transaction has no more than before. */
@@ -184,7 +196,10 @@ export class RowLocks {
   }
 
   overtake(transaction: TransactionId, key: Uint8Array): void {
-    this.#granted(this.#table.overtake(transaction, this.#port.latin1(key)));
+    const name = this.#port.latin1(key);
+    this.#granted(this.#table.overtake(transaction, name));
+    const soft = this.#softRequest(transaction, name);
+    if (soft !== undefined) this.#refuse(soft, "exists");
   }
 
   /** The answer is no longer needed. */
@@ -334,14 +349,14 @@ export class RowLocks {
     return { type: "locked", seen: newest?.timestamp ?? TIMESTAMP_ZERO, value, grant };
   }
 
-  #refuse(id: number, why: "timeout" | "deadlock"): void {
+  #refuse(id: number, why: RefusalReason): void {
     const holders = this.#table.blockers(id);
     const granted = this.#table.cancel(id);
     this.#answerRefused(id, why, holders);
     this.#granted(granted);
   }
 
-  #answerRefused(id: number, why: "timeout" | "deadlock", holders: readonly TransactionId[]): void {
+  #answerRefused(id: number, why: RefusalReason, holders: readonly TransactionId[]): void {
     if (this.#waiting.delete(id)) this.#port.answer(id, { type: "lock-refused", why, holders });
   }
 

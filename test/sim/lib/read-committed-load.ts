@@ -1,9 +1,9 @@
 /**
  * Concurrent READ COMMITTED transactions that would neither deadlock nor fail in PostgreSQL: replies to a few posts,
  * whose counters are updated in many ways. Locks that conflict are taken in the order of keys; `key-share` locks and
- * ON CONFLICT DO NOTHING come in any order.
+ * ON CONFLICT DO NOTHING come in any order. A second workload updates and locks sets of rows that keep changing.
  *
- * - Without faults no transaction fails (M8 and M9 of `txn/gateway/`).
+ * - Without faults no transaction fails (M8 to M11 of `txn/gateway/`).
  * - With faults a transaction may lose a lock. Then it must not commit (M2), so each counter equals its rows.
  */
 import { assert } from "../../../src/base/assert.ts";
@@ -74,6 +74,50 @@ const miscounted = `
   where replies <> (select count(*) from reply r where r.post = p.id or r.slug = p.slug)
      or not exists (select from post q where q.replies = p.replies and q.id + 0 = p.id)`;
 
+interface Workload {
+  readonly schema: string;
+  readonly read: string;
+  readonly statementsOf: (client: Client) => readonly string[];
+  /** A query for the rows that show a lost update. */
+  readonly miscounted: string;
+}
+
+const TASKS = 6;
+
+/** Rows begin and cease to match while a statement waits (M10), and DO NOTHING meets rows that are locked (M11). */
+const tasks: Workload = {
+  schema: `
+    create table if not exists task (id int primary key, name text unique, shift int, runs int);
+    create table if not exists run (id serial primary key, task int);
+    insert into task select i, '仕事' || i, i % 2, 0 from generate_series(1, ${TASKS}) i on conflict do nothing`,
+  read: "select from task",
+  statementsOf: ({ random }) => {
+    const [id, other, shift] = [random.between(1, TASKS), random.between(1, TASKS), random.between(0, 1)];
+    const run = `
+      with t as (update task set runs = runs + 1, shift = 1 - shift where shift = ${shift} returning id)
+      insert into run (task) select id from t`;
+    const statements = random.pick([
+      [`update task set shift = 1 - shift where id = ${id}`],
+      [`select from task where shift = ${shift} order by id for update`],
+      [run],
+      ["savepoint s", run, "rollback to s"],
+      [
+        `select from task where id = ${id} for update`,
+        `insert into task values (${other}, '仕事${id}') on conflict do nothing`,
+      ],
+    ]);
+    return ["begin", ...statements, "commit"];
+  },
+  miscounted: "select id, runs from task t where runs <> (select count(*) from run r where r.task = t.id)",
+};
+
+const workloads: Readonly<Record<WorkloadName, Workload>> = {
+  posts: { schema, read: "select from post", statementsOf, miscounted },
+  tasks,
+};
+export type WorkloadName = "posts" | "tasks";
+export const workloadNames: readonly WorkloadName[] = ["posts", "tasks"];
+
 export interface ReadCommittedTally {
   transactions: number;
   /** Those that failed with 40001. */
@@ -81,21 +125,25 @@ export interface ReadCommittedTally {
 }
 
 /** The client with number 1 reads all the time, so that commits meet reads with newer timestamps. */
-export function readCommittedLoad(hasFaults: boolean): Load & { readonly tally: ReadCommittedTally } {
+export function readCommittedLoad(
+  hasFaults: boolean,
+  name: WorkloadName,
+): Load & { readonly tally: ReadCommittedTally } {
+  const workload = workloads[name];
   const tally: ReadCommittedTally = { transactions: 0, lostLocks: 0 };
   let isMade = false;
 
   const check = async (client: Client, times: number): Promise<boolean> => {
     const { value = [], end } = await inSession(client, async (session) => {
-      for (let i = 1; i < times; i++) await rowsOf(session, "select from post");
-      return await rowsOf(session, miscounted);
+      for (let i = 1; i < times; i++) await rowsOf(session, workload.read);
+      return await rowsOf(session, workload.miscounted);
     });
     assert(value.length === 0, "M2: no update is lost, and the index has each row", { value });
     return end === "committed";
   };
 
   const make = async (client: Client): Promise<boolean> => {
-    if ((await inSession(client, (session) => rowsOf(session, schema))).end !== "committed") return false;
+    if ((await inSession(client, (session) => rowsOf(session, workload.schema))).end !== "committed") return false;
     for (let i = 0; i < SPLITS && !hasFaults; i++) {
       // The scenario of this load has whole nodes.
       await (client as SimClient<KeyspaceNode>).call(1, async ({ keyspace: { admin } }) => {
@@ -111,7 +159,7 @@ export function readCommittedLoad(hasFaults: boolean): Load & { readonly tally: 
       if (client.number === 1 && !isMade) isMade = await make(client);
       if (!isMade) return "aborted";
       if (client.number === 1) return (await check(client, 20)) ? "committed" : "aborted";
-      const statements = statementsOf(client);
+      const statements = workload.statementsOf(client);
       let failure: string | undefined;
       const { end } = await inSession(client, async (session) => {
         for (const statement of statements) {

@@ -1,0 +1,49 @@
+/**
+ * Repeats the unanswered requests of one staged round, for a patient commit (M8 of `transaction.ts`). Recovery would
+ * find the outcome too, but it aborts the transaction if a request was lost before it reached its tablet.
+ * Source  idempotent requests: Gray & Reuter 1993, section 10.4.
+ *
+ * The attempt and its timestamp stay the same. For the tablets that is a request that the network has delivered twice
+ * (T6 of `tablet/participant.ts`), so the answer to the repetition counts as the answer to the original.
+ */
+import { type Pace, type RequestIds, RetriedRequest, type SendEffect } from "../retried-request.ts";
+import type { TabletAnswer } from "../tablet-protocol.ts";
+import { NO_ROOM } from "../txn-limits.ts";
+import { count, type Tally } from "./answer-tally.ts";
+
+export class RepeatedPrepares {
+  readonly #sends: readonly SendEffect[];
+  readonly #tally: Tally;
+  readonly #ids: RequestIds;
+  readonly #pace: Pace;
+  /** `first`: the id of the original request, which the tally waits for. */
+  readonly #calls: { readonly first: number; readonly call: RetriedRequest }[] = [];
+
+  constructor(sends: readonly SendEffect[], tally: Tally, ids: RequestIds, pace: Pace) {
+    this.#sends = sends;
+    this.#tally = tally;
+    this.#ids = ids;
+    this.#pace = pace;
+  }
+
+  /** As `count` of `answer-tally.ts`: true for the last answer of the round. */
+  count(id: number, answer: TabletAnswer, nowMs: number): boolean {
+    const repeated = this.#calls.find(({ call }) => call.has(id));
+    if (repeated === undefined) {
+      const send = answer.type === "unknown" ? this.#sends.find((each) => each.id === id) : undefined;
+      if (send === undefined) return count(this.#tally, id, answer);
+      const call = new RetriedRequest(send, this.#ids, this.#pace);
+      call.pause(nowMs);
+      this.#calls.push({ first: id, call });
+      return false;
+    }
+    // A further repetition would get the same answer, and the original may have been prepared: recovery decides.
+    const isFutile = answer.type === "elsewhere" || (answer.type === "unavailable" && answer.why === NO_ROOM);
+    const final = isFutile ? ({ type: "unknown" } as const) : repeated.call.take(id, answer, nowMs);
+    return final !== undefined && count(this.#tally, repeated.first, final);
+  }
+
+  tick(nowMs: number): readonly SendEffect[] {
+    return this.#calls.flatMap(({ call }) => call.tick(nowMs));
+  }
+}
