@@ -30,8 +30,10 @@ async function run(seed: number, hasFaults: boolean, workload: WorkloadName): Pr
   const drawn = drawNetwork(new Prng(seed));
   // The transactions run one after the other on a few rows. Over the slowest links, 60 of them do not end in time.
   const link = drawn.link.delayLeastMs > 1 ? { ...drawn.link, delayLeastMs: 1, delayMeanMs: 2 } : drawn.link;
-  // Connection resets can still cause 40P01 or 40001 (ADR 69).
-  const network = tuning?.commitForm === "staged" && !hasFaults ? { link: defaultLink } : { ...drawn, link };
+  // Followers take a broken connection for a failed leader, and a new leader has no row locks (ADR 69). So resets and
+  // corrupt segments are faults. The plain form's seeds tolerate them, and keep them to exercise repeated requests.
+  const isLossless = tuning?.commitForm === "staged" && !hasFaults;
+  const network = isLossless ? { link: defaultLink, resetChance: 0, corruptChance: 0 } : { ...drawn, link };
   // With five nodes replicas move after the splits. Under Paxos each change of members loses the tablet's locks.
   const nodes = shape.consensus === "paxos" ? { nodes: 3 } : {};
   const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations: [], ...nodes };
