@@ -8,7 +8,7 @@ import { assert } from "../base/assert.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Timestamp } from "../base/timestamp.ts";
 import { isEmptyRange, type KeyRange, prefixRange, successor } from "../keyspace/key-range.ts";
-import { type LockStrength, lockStrengths } from "../txn/tablet-protocol.ts";
+import { type RowLockStrength, rowLockStrengths } from "../txn/tablet-protocol.ts";
 import type { TransactionStep } from "../txn/transaction-service.ts";
 import { checkKnownOptions, checkNoOptions } from "../base/known-options.ts";
 import { encodeSpan, type Key, type KeyForm, KeySequence, type Span, textOfKey } from "./database-key.ts";
@@ -45,7 +45,7 @@ export interface LockOptions {
    * Locks the keys that are read until the transaction ends. `update`: no other transaction can write or lock them.
    * `share`: no other transaction can write them.
    */
-  readonly lock?: LockStrength;
+  readonly lock?: RowLockStrength;
   /** The timeout of each lock; 0: do not wait. Default 5,000. */
   readonly waitMs?: number;
 }
@@ -240,13 +240,13 @@ export class DatabaseTransaction<V> implements Reader<V> {
 }
 
 interface Locking {
-  readonly lock?: LockStrength;
+  readonly lock?: RowLockStrength;
   readonly waitMs?: number;
 }
 
 function lockOf(doing: string, { lock, waitMs }: LockOptions): Locking {
-  if (lock !== undefined && !lockStrengths.includes(lock)) {
-    throw invalid(doing, `lock must be one of ${lockStrengths.join(", ")}, not ${String(lock)}`);
+  if (lock !== undefined && !rowLockStrengths.includes(lock)) {
+    throw invalid(doing, `lock must be one of ${rowLockStrengths.join(", ")}, not ${String(lock)}`);
   }
   if (waitMs === undefined) return lock === undefined ? {} : { lock };
   if (lock === undefined) throw invalid(doing, "waitMs is the timeout of a lock, and no lock is given");

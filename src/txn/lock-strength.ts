@@ -1,29 +1,64 @@
 /**
- * Which row locks conflict.
- * Source  PostgreSQL's documentation, section 13.3.2, table 13.3: FOR KEY SHARE, SHARE, NO KEY UPDATE, UPDATE.
+ * Which locks conflict, and what a transaction holds after it has locked a key twice.
+ * Source  PostgreSQL's documentation, section 13.3: table 13.2 (table locks) and table 13.3 (row locks); Gray, Lorie,
+ *         Putzolu & Traiger 1976 (conversions in a partial order of modes).
+ *
+ * The row strengths are totally ordered. With the table strengths the order is partial: `table-share` and `key-share`
+ * are each compatible with themselves, conflict with each other, and combine to `share-row-exclusive` (ADR 71).
  */
-import { type LockStrength, lockStrengths } from "./tablet-protocol.ts";
+import { assert } from "../base/assert.ts";
+import { type LockStrength, lockStrengths, rowLockStrengths } from "./tablet-protocol.ts";
 
-/** From 0, the weakest, to 3. */
-export type StrengthRank = 0 | 1 | 2 | 3;
+/** The position in `lockStrengths`. It is a byte in logs and messages, and does not order table strengths. */
+export type StrengthRank = number;
 
-const ranks: Readonly<Record<LockStrength, StrengthRank>> = {
-  "key-share": 0,
-  share: 1,
-  "no-key-update": 2,
-  update: 3,
+/** `x`: the strengths of the row and of the column conflict. The columns are in the order of the rows. */
+const conflicts: Readonly<Record<LockStrength, string>> = {
+  "key-share": "...x..xxx",
+  share: "..xx..xxx",
+  "no-key-update": ".xxx..xxx",
+  update: "xxxxxxxxx",
+  "access-share": "...x.....",
+  "row-share": "...x....x",
+  "table-share": "xxxx...xx",
+  "share-row-exclusive": "xxxx..xxx",
+  exclusive: "xxxx.xxxx",
 };
+
+const ranks = Object.fromEntries(lockStrengths.map((name, rank) => [name, rank])) as Record<LockStrength, StrengthRank>;
+
+/** By rank: one bit for each conflicting rank. */
+const masks = lockStrengths.map((name) =>
+  conflicts[name].split("").reduce((mask, cell, rank) => (cell === "x" ? mask | (1 << rank) : mask), 0),
+);
+
+/** Rank -1 is no lock, and conflicts with nothing. */
+const maskOf = (rank: StrengthRank): number => (rank < 0 ? 0 : (masks[rank] as number));
 
 export const rankOf = (strength: LockStrength): StrengthRank => ranks[strength];
 
 export const strengthOfRank = (rank: number): LockStrength | undefined => lockStrengths[rank];
 
-/**
- * Two strengths conflict if their ranks add up to 3 or more (table 13.3). Example: `share` (1) conflicts with
- * `no-key-update` (2), but not with `share`. Ranks are also bytes in logs and messages: never renumber them.
- */
-export const ranksConflict = (a: number, b: number): boolean => a + b >= 3;
+export const isTableStrength = (strength: LockStrength): boolean => ranks[strength] >= rowLockStrengths.length;
 
-export function strengthsConflict(a: LockStrength, b: LockStrength): boolean {
-  return ranksConflict(ranks[a], ranks[b]);
+export const ranksConflict = (a: StrengthRank, b: StrengthRank): boolean => (maskOf(a) & (1 << b)) !== 0;
+
+/** True if `held` conflicts with everything that `wanted` conflicts with. */
+export const rankCovers = (held: StrengthRank, wanted: StrengthRank): boolean => (maskOf(wanted) & ~maskOf(held)) === 0;
+
+/** The rank that conflicts with exactly what `a` or `b` conflicts with. */
+export function combineRanks(a: StrengthRank, b: StrengthRank): StrengthRank {
+  if (b < 0 || a === b) return a;
+  if (a < 0) return b;
+  const rank = masks.indexOf(maskOf(a) | maskOf(b));
+  assert(rank >= 0, "any two lock strengths combine to a third");
+  return rank;
 }
+
+export const strengthsConflict = (a: LockStrength, b: LockStrength): boolean => ranksConflict(ranks[a], ranks[b]);
+
+export const strengthCovers = (held: LockStrength, wanted: LockStrength): boolean =>
+  held === wanted || rankCovers(ranks[held], ranks[wanted]);
+
+export const combineStrengths = (a: LockStrength, b: LockStrength): LockStrength =>
+  lockStrengths[combineRanks(ranks[a], ranks[b])] as LockStrength;

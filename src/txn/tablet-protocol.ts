@@ -19,9 +19,25 @@ export type TransactionId = string & { readonly [brand]: "TransactionId" };
 
 /**
  * PostgreSQL's four row locks, weakest first. A strength conflicts with everything that the weaker ones conflict with.
- * The position is a byte in logs and messages: never renumber them.
  */
-export const lockStrengths = ["key-share", "share", "no-key-update", "update"] as const;
+export const rowLockStrengths = ["key-share", "share", "no-key-update", "update"] as const;
+export type RowLockStrength = (typeof rowLockStrengths)[number];
+
+/**
+ * The row locks, and the modes of LOCK TABLE that no row lock can represent (`lock-strength.ts`). The position is a
+ * byte in logs and messages: never renumber them.
+ */
+export const lockStrengths = [
+  "key-share",
+  "share",
+  "no-key-update",
+  "update",
+  "access-share",
+  "row-share",
+  "table-share",
+  "share-row-exclusive",
+  "exclusive",
+] as const;
 export type LockStrength = (typeof lockStrengths)[number];
 
 export interface Write {

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BytesError } from "../../base/bytes.ts";
 import { timestamp } from "../../base/timestamp.ts";
-import { lockStrengths } from "../../txn/tablet-protocol.ts";
+import { rowLockStrengths } from "../../txn/tablet-protocol.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
 import {
   type CallAnswer,
@@ -19,7 +19,7 @@ const type = <T extends string>(name: T): fc.Arbitrary<T> => fc.constant(name);
 const maybe = <T>(of: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> => fc.option(of, { nil: undefined });
 const bytes = fc.uint8Array({ maxLength: 9 });
 const keys = fc.array(bytes, { maxLength: 4 });
-const strength = fc.constantFrom(...lockStrengths);
+const strength = fc.constantFrom(...rowLockStrengths);
 const waitMs = fc.nat(90_000);
 const locking = fc.oneof(fc.constant({}), fc.record({ lock: strength }), fc.record({ lock: strength, waitMs }));
 const writes = fc.array(fc.record({ key: bytes, value: maybe(bytes) }), { maxLength: 4 });

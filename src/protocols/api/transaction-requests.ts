@@ -4,13 +4,13 @@
  */
 import * as v from "valibot";
 import type { Key } from "../../database/database-key.ts";
-import { type LockStrength, lockStrengths } from "../../txn/tablet-protocol.ts";
+import { type RowLockStrength, rowLockStrengths } from "../../txn/tablet-protocol.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { fields, flag, key, oneOf, type Schema, shortName, value, whole } from "./fields.ts";
 
 /** Locks the keys that a statement reads until the transaction ends. */
 export interface Locking {
-  readonly lock?: LockStrength;
+  readonly lock?: RowLockStrength;
   /** The timeout of the lock; 0: do not wait. */
   readonly waitMs?: number;
 }
@@ -51,7 +51,7 @@ export interface RunRequest {
   readonly statements: readonly ApiStatement[];
 }
 
-const locking = { lock: v.exactOptional(oneOf(lockStrengths)), waitMs: v.exactOptional(whole(0, 600_000)) };
+const locking = { lock: v.exactOptional(oneOf(rowLockStrengths)), waitMs: v.exactOptional(whole(0, 600_000)) };
 const maybeKey = v.exactOptional(key);
 const named = <Type extends string>(type: Type) => fields({ type: v.literal(type), name: shortName });
 

@@ -12,6 +12,7 @@
  */
 import type { RangeVar } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { withdrawChecks } from "../catalog/announced-checks.ts";
 import { CatalogChange } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
@@ -381,14 +382,15 @@ export class StatementRunner implements StatementServices {
     if (draft !== undefined) parts.store.keep(database.oid, draft.catalog.with(draft.committedVersion, []));
   }
 
-  /** LOCK TABLE: those who write rows hold KEY SHARE, so only the modes from SHARE on keep them out. */
+  /** LOCK TABLE. `mode` is the number in the parse tree. */
   async lockTable(
     block: TransactionBlock,
     range: RangeVar | undefined,
     mode: number,
     isNoWait: boolean,
   ): Promise<void> {
-    const SHARE_MODE = 5;
+    const strength = tableLockStrengths[mode - 1];
+    assert(strength !== undefined, "LOCK TABLE has eight modes", { mode });
     await this.setup.withCurrent(block, async (catalog) => {
       const table = this.setup.relation(catalog, range);
       if (table === undefined) throw missingRelation(range);
@@ -396,9 +398,13 @@ export class StatementRunner implements StatementServices {
       const key = storagePrefix(table.rows.storage);
       const statement = block.transaction.statement();
       await statement.get([key]);
-      const strength = mode >= SHARE_MODE ? "update" : "key-share";
-      const [state] = await statement.lock([key], strength, isNoWait ? "nowait" : "wait");
-      if (state === "changed") throw new CatalogOutdated("the table has been changed, and may have another storage");
+      try {
+        const [state] = await statement.lock([key], strength, isNoWait ? "nowait" : "wait");
+        if (state === "changed") throw new CatalogOutdated("the table has been changed, and may have another storage");
+      } catch (error) {
+        if (!isNoWait || !(error instanceof SqlError) || error.sqlState !== "55P03") throw error;
+        throw new SqlError("55P03", `could not obtain lock on relation "${table.name}"`, error.fields);
+      }
     });
   }
 
@@ -615,6 +621,18 @@ export class StatementRunner implements StatementServices {
     }
   }
 }
+
+/** The lock on a table's key for each mode of LOCK TABLE. Writers hold `key-share`, and DDL holds `update` (ADR 71). */
+const tableLockStrengths: readonly LockStrength[] = [
+  "access-share",
+  "row-share",
+  "key-share", // ROW EXCLUSIVE
+  "no-key-update", // SHARE UPDATE EXCLUSIVE
+  "table-share",
+  "share-row-exclusive",
+  "exclusive",
+  "update", // ACCESS EXCLUSIVE
+];
 
 /** All rows of a query that may lock them. */
 async function lockedRows(rows: QueryRows, execution: SessionExecution): Promise<readonly SqlRow[]> {

@@ -87,3 +87,15 @@ describe("HeldLocks", () => {
     );
   });
 });
+
+test("M10: a statement that starts again keeps the upgrade of its table lock, and a rollback undoes it", () => {
+  const [locks, table, row] = [new HeldLocks(), Uint8Array.of(1), Uint8Array.of(2)];
+  locks.take(table, "table-share", { seen: timestamp(10), grant: 1 });
+  const { position } = locks;
+  locks.take(table, "key-share", { seen: timestamp(10), grant: 1 });
+  locks.take(row, "update", { seen: timestamp(10), grant: 2 });
+  expect(locks.abandon(position).map(({ key }) => key)).toEqual([row]);
+  expect(locks.strengthOf(table)).toBe("share-row-exclusive");
+  expect(locks.rollBackTo(position)).toEqual([table]);
+  expect(locks.strengthOf(table)).toBe("table-share");
+});

@@ -17,7 +17,7 @@
 import { compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { keyName } from "../key-name.ts";
-import { rankOf } from "../lock-strength.ts";
+import { combineStrengths, isTableStrength, strengthCovers } from "../lock-strength.ts";
 import type { GrantedLock, LockedKey, LockStrength, Write } from "../tablet-protocol.ts";
 import type { CommitWork } from "./commit-work.ts";
 
@@ -84,13 +84,13 @@ export class HeldLocks {
   /** The first grant of a lock that the transaction has, as the weakest lock. */
   granted(key: Uint8Array): GrantedLock | undefined {
     const lock = this.#byName.get(keyName(key));
-    return lock && { key, strength: "key-share", seen: lock.seen, grant: lock.grant };
+    return lock && { key, strength: "access-share", seen: lock.seen, grant: lock.grant };
   }
 
   /** True if the transaction holds a lock of the key that is at least this strong. */
   covers(key: Uint8Array, strength: LockStrength): boolean {
     const lock = this.#byName.get(keyName(key));
-    return lock !== undefined && rankOf(lock.strength) >= rankOf(strength);
+    return lock !== undefined && strengthCovers(lock.strength, strength);
   }
 
   /** M2. Returns true if the lock was lost since it was first granted, and the key has changed in between. */
@@ -105,9 +105,9 @@ export class HeldLocks {
       return false;
     }
     if (grant === before.grant && seen > before.seen) before.seen = seen;
-    if (rankOf(strength) > rankOf(before.strength)) {
+    if (!strengthCovers(before.strength, strength)) {
       this.#changes.push({ lock: before, from: before.strength });
-      before.strength = strength;
+      before.strength = combineStrengths(before.strength, strength);
     }
     before.shown ??= shown;
     return seen > before.seen;
@@ -123,11 +123,16 @@ export class HeldLocks {
     return this.#undo(this.#changes.splice(position));
   }
 
-  /** The same, except for `key-share` locks: SQL takes the lock of a table only once. Returns the locks as they were. */
+  /**
+   * The same, except for `key-share` locks and the table locks that they have upgraded: SQL takes the lock of a table
+   * only once. Returns the locks as they were.
+   */
   abandon(position: number): readonly SpareLock[] {
     const undone: LockChange[] = [];
     for (const change of this.#changes.splice(position))
-      (change.lock.strength === "key-share" ? this.#changes : undone).push(change);
+      (change.lock.strength === "key-share" || isTableStrength(change.lock.strength) ? this.#changes : undone).push(
+        change,
+      );
     const held = undone.map(({ lock }) => ({ ...lock }));
     this.#undo(undone);
     return held;
@@ -166,7 +171,7 @@ export class HeldLocks {
         const lock = checks.get(name);
         if (lock === undefined) checks.set(name, { key, strength, seen: snapshot });
         // The weaker lock lets other writes pass, but this write must not overwrite them.
-        else if (rankOf(lock.strength) < rankOf(strength)) checks.set(name, { ...lock, strength, seen: snapshot });
+        else if (!strengthCovers(lock.strength, strength)) checks.set(name, { ...lock, strength, seen: snapshot });
       }
     }
     return [...checks.values()].sort((a, b) => compareBytes(a.key, b.key));

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
-import { lockStrengths } from "../tablet-protocol.ts";
+import { rowLockStrengths } from "../tablet-protocol.ts";
 import type { Statement, StepResult } from "../transaction-service.ts";
 import { KEYS_AT_ONCE } from "./lock-check.ts";
 import { KEYS_MAX } from "./locked-read.ts";
@@ -16,7 +16,7 @@ const shared = utf8("b");
 
 const statement: fc.Arbitrary<Statement> = fc.oneof(
   fc.record({ type: fc.constant("read"), keys, written: fc.nat(4) }, { requiredKeys: ["type", "keys"] }),
-  fc.record({ type: fc.constant("read"), keys, lock: fc.constantFrom(...lockStrengths) }),
+  fc.record({ type: fc.constant("read"), keys, lock: fc.constantFrom(...rowLockStrengths) }),
   fc.record({
     type: fc.constant("write"),
     writes: fc.array(

@@ -7,7 +7,7 @@
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
-import { rankOf } from "../lock-strength.ts";
+import { strengthCovers } from "../lock-strength.ts";
 import { keysByTablet, type Pace, RequestIds, type SendEffect } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
 import type {
@@ -163,7 +163,7 @@ export class TransactionState {
   abandonLocks(position: number): void {
     for (const lock of this.locks.abandon(position)) {
       const before = this.#spare?.get(lock.name);
-      if (before === undefined || rankOf(before.strength) <= rankOf(lock.strength))
+      if (before === undefined || strengthCovers(lock.strength, before.strength))
         (this.#spare ??= new Map()).set(lock.name, lock);
     }
   }
@@ -173,7 +173,7 @@ export class TransactionState {
     for (const key of this.#spare === undefined ? NO_KEYS : keys) {
       if (this.locks.covers(key, strength)) continue;
       const spare = this.#spare?.get(keyName(key));
-      if (spare === undefined || rankOf(spare.strength) < rankOf(strength)) return;
+      if (spare === undefined || !strengthCovers(spare.strength, strength)) return;
       this.locks.reclaim(spare, strength);
     }
   }

@@ -5,8 +5,14 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { timestamp } from "../../base/timestamp.ts";
-import { strengthsConflict } from "../lock-strength.ts";
-import { type LockStrength, lockStrengths, type TransactionId } from "../tablet-protocol.ts";
+import { combineStrengths, strengthCovers, strengthsConflict } from "../lock-strength.ts";
+import {
+  type LockStrength,
+  lockStrengths,
+  type RowLockStrength,
+  rowLockStrengths,
+  type TransactionId,
+} from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
 import { type LockRequest, LockTable } from "./lock-table.ts";
 
@@ -38,14 +44,26 @@ class Rig {
 
 describe("strengthsConflict()", () => {
   test("is PostgreSQL's table 13.3", () => {
-    const conflicts: Readonly<Record<LockStrength, readonly LockStrength[]>> = {
+    const conflicts: Readonly<Record<RowLockStrength, readonly LockStrength[]>> = {
       "key-share": ["update"],
       share: ["no-key-update", "update"],
       "no-key-update": ["share", "no-key-update", "update"],
       update: ["key-share", "share", "no-key-update", "update"],
     };
+    for (const a of rowLockStrengths) {
+      expect(rowLockStrengths.filter((b) => strengthsConflict(a, b))).toEqual(conflicts[a]);
+    }
+  });
+
+  test("is symmetric, and two strengths combine to one with exactly the conflicts of both", () => {
     for (const a of lockStrengths) {
-      expect(lockStrengths.filter((b) => strengthsConflict(a, b))).toEqual(conflicts[a]);
+      for (const b of lockStrengths) {
+        expect(strengthsConflict(a, b)).toBe(strengthsConflict(b, a));
+        const both = combineStrengths(a, b);
+        expect(strengthCovers(a, b)).toBe(both === a);
+        for (const c of lockStrengths)
+          expect(strengthsConflict(both, c)).toBe(strengthsConflict(a, c) || strengthsConflict(b, c));
+      }
     }
   });
 });

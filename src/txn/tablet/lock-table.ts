@@ -1,6 +1,6 @@
 /**
  * Row locks of one tablet, in the memory of its leader: who holds what, and who waits for whom.
- * Owns    four lock strengths, first come first served, upgrades, and two kinds of holding. A *hint* is a lock that a
+ * Owns    lock strengths, first come first served, upgrades, and two kinds of holding. A *hint* is a lock that a
  *         statement took; it is lost with the leader. A *pin* stands for a write in flight or an intent.
  * Leaves  whether a lock still counts at the commit to `validation.ts`: prepare checks it, so safety does not depend on
  *         hints.
@@ -26,7 +26,7 @@
  * T2, because T2 waits for T1.
  */
 import { assert } from "../../base/assert.ts";
-import { rankOf, ranksConflict, type StrengthRank } from "../lock-strength.ts";
+import { combineRanks, rankCovers, rankOf, ranksConflict, type StrengthRank } from "../lock-strength.ts";
 import type { LockEpoch, LockStrength, PartialUnlock, TransactionId } from "../tablet-protocol.ts";
 
 export interface LockTableOptions {
@@ -62,7 +62,7 @@ export interface WaitEdge {
 }
 
 /** -1: does not hold it. */
-type MaybeRank = StrengthRank | -1;
+type MaybeRank = StrengthRank;
 
 interface Holder {
   /** Number of the present hint, or of the last one. */
@@ -85,7 +85,7 @@ interface Lock {
   readonly waiters: Waiter[];
 }
 
-const held = ({ hint, pin }: Holder): MaybeRank => (hint > pin ? hint : pin);
+const held = ({ hint, pin }: Holder): MaybeRank => combineRanks(hint, pin);
 
 export class LockTable {
   readonly #entriesMax: number;
@@ -121,7 +121,7 @@ export class LockTable {
     const lock = this.#locks.get(request.name);
     const own = lock?.holders.get(request.transaction);
     const { epoch = 0 } = request;
-    if (own !== undefined && own.hint >= rank) {
+    if (own !== undefined && rankCovers(own.hint, rank)) {
       own.epoch = Math.max(own.epoch, epoch);
       return "granted";
     }
@@ -159,7 +159,7 @@ export class LockTable {
     const rank = rankOf(strength);
     const lock = this.#locks.get(name);
     const own = lock?.holders.get(transaction);
-    if (own !== undefined && own.hint >= rank) {
+    if (own !== undefined && rankCovers(own.hint, rank)) {
       own.epoch = Math.max(own.epoch, epoch);
       return true;
     }
@@ -185,7 +185,7 @@ export class LockTable {
     const own = lock.holders.get(transaction);
     if (own !== undefined && isEarlier(own.epoch)) {
       if (partial?.keep === undefined) this.#dropHint(lock, transaction);
-      else if (own.hint > rankOf(partial.keep)) own.hint = rankOf(partial.keep);
+      else if (rankCovers(own.hint, rankOf(partial.keep))) own.hint = rankOf(partial.keep);
     }
     for (const waiter of lock.waiters.filter((each) => each.transaction === transaction && isEarlier(each.epoch))) {
       this.#removeWaiter(waiter);
@@ -225,7 +225,7 @@ export class LockTable {
       assert(!isOther || !ranksConflict(held(holder), rank), "L1: a pin conflicts with nobody", { transaction, other });
     }
     const own = this.#holder(lock, transaction);
-    if (own.pin < rank) own.pin = rank;
+    own.pin = combineRanks(own.pin, rank);
   }
 
   /** Ends a pin; a hint of the transaction stays. Returns the requests that are granted by it. */
@@ -453,7 +453,7 @@ export class LockTable {
       this.#hints++;
       holder.grant = this.#nextGrant++;
     }
-    if (holder.hint < rank) holder.hint = rank;
+    holder.hint = combineRanks(holder.hint, rank);
     holder.epoch = Math.max(holder.epoch, epoch);
   }
 
