@@ -41,6 +41,7 @@ const slow: readonly string[] = [
   "src/cli/simulation/kv-scenario.test.ts",
   "src/client/jobs/{cluster-jobs,job-journal,run-job}.test.ts",
   "src/coordination/bolt/bolt-file.test.ts",
+  "src/database/remote/response-limits.test.ts",
   "src/embedded/node-thread.test.ts",
   "src/fs/objects/object-faults.test.ts",
   "src/host/lmdb/{lmdb-engine,lmdb-exit,lmdb-full}.test.ts",
