@@ -25,6 +25,7 @@ import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-he
 import type { Database } from "./database/database.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
+import { expectRejection } from "./host/expected-rejections.ts";
 import { NodeClock } from "./host/node-clock.ts";
 import { NodeProcesses } from "./host/node-processes.ts";
 import { NodeRandom } from "./host/node-random.ts";
@@ -132,6 +133,7 @@ export async function openEngine(source: JournalSource, settings: EngineOptions 
   const services = {
     participants: new Participants(new NodeOutbound(http), clock, http.secrets),
     attempts: attemptScope,
+    expectRejection,
   };
   const address = sagas.length === 0 ? undefined : addressOf(source);
   const standby = address === undefined ? undefined : standbyHeartbeat(address, onEvent);

@@ -1,6 +1,7 @@
 /** An engine of the command line: it sees and changes all runs of the cluster, and executes sagas only if it gets some. */
 import { Deferred } from "../../base/deferred.ts";
 import { attemptScope } from "../../host/attempt-scope.ts";
+import { expectRejection } from "../../host/expected-rejections.ts";
 import { NodeOutbound } from "../../host/outbound/node-outbound.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
 import { type JournalAddress, standbyHeartbeat } from "../../client/sagas/standby-heartbeat.ts";
@@ -43,7 +44,7 @@ export async function withSagas(
   };
   const standby = sagas.length === 0 ? undefined : standbyHeartbeat(address, onEvent);
   const engine = new SagaEngine(
-    { journal, standby, clock, random, services: { participants, attempts: attemptScope } },
+    { journal, standby, clock, random, services: { participants, attempts: attemptScope, expectRejection } },
     { sagas, runsMax: RUNS_MAX, keepMs: KEEP_MS, onEvent },
   );
   // Ctrl-C ends the wait for a result. Closing the engine gives its runs free.

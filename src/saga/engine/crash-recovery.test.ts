@@ -165,6 +165,58 @@ it("O6: a long step is not parked for a stream of poisons, and their attempts wa
   await rig.when(() => rig.events.filter(({ type }) => type === "run-parked").length === 12);
 });
 
+it("O6: a step that outlasts the hold is not parked for the crashes of other runs", async () => {
+  const world = await supervised("memory", (crash, rig) => [
+    saga("poison", (ctx) => ctx.step("crash", crash)),
+    saga("long", (ctx) => ctx.step("work", () => sleep(rig.clock, 50_000))),
+  ]);
+  const { rig, client } = world;
+  const run = await rig.until(client.start(named("long"), undefined));
+  world.start();
+  for (let count = 0; count < 8; count++) {
+    await rig.clock.advance(10_000);
+    await rig.until(client.start(named("poison"), undefined));
+  }
+  await rig.until(run.result(), 300_000);
+  await rig.clock.advance(120_000);
+  const parked = (await client.list()).filter(({ status }) => status === "parked");
+  expect(parked.map(({ saga: name }) => name)).toEqual(Array(8).fill("poison"));
+});
+
+type Late = (ctx: SagaContext, crash: Crash) => Promise<unknown>;
+const lateCrashes: readonly (readonly [string, number, Late])[] = [
+  ["after the hold", 40_000, (ctx, crash) => ctx.step("spät", crash)],
+  ["during a later attempt", 5_000, (ctx, crash) => ctx.step("spät", crash, { timeoutMs: 2_000 })],
+  ["after many timeouts", 45_000, (ctx, crash) => ctx.step("spät", crash, { timeoutMs: 50 })],
+  [
+    "in the pause after its timeout",
+    3_000,
+    (ctx, crash) => ctx.step("spät", crash, { timeoutMs: 100, retry: { pauseMs: 20_000 } }),
+  ],
+  [
+    "after the timeout of its compensation",
+    5_000,
+    (ctx, crash) => ctx.step("spät", () => Promise.reject(new Abort("no")), { compensate: crash, timeoutMs: 100 }),
+  ],
+];
+
+it.each(lateCrashes)("O6: a step that crashes %s is parked, and one that only hangs is not", async (_, ms, late) => {
+  const world = await supervised("memory", (crash, rig) => [
+    saga("poison", (ctx) => late(ctx, () => sleep(rig.clock, ms).then(crash))),
+    saga("hanging", (ctx) => ctx.step("hang", () => new Promise(() => undefined), { timeoutMs: 1_000 })),
+  ]);
+  const { rig, client } = world;
+  const hanging = await rig.until(client.start(named("hanging"), undefined, { id: "h" }));
+  await rig.until(client.start(named("poison"), undefined, { id: "p" }));
+  world.start();
+  await rig.when(() => rig.events.some(({ type }) => type === "run-parked") || world.crashes > 12, 1_500_000);
+  expect(world.crashes).toBeLessThanOrEqual(12); // the change to "stuck" restarts the count once
+  await rig.clock.advance(300_000);
+  expect(rig.events.filter(({ type }) => type === "run-parked")).toMatchObject([{ run: "p" }]);
+  const { crashes, isolation } = await hanging.look();
+  expect([crashes, isolation]).toEqual([undefined, undefined]);
+});
+
 it("a run that survives each crash is never parked, however many there are", async () => {
   let crash: Crash | undefined;
   const world = await supervised("memory", (given) => {

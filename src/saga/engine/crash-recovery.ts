@@ -3,13 +3,15 @@
  * Source  Dorfman 1943 (The Detection of Defective Members of Large Populations): group testing. The decision is ADR 67.
  *
  * The journal counts a crash for every run of a worker that another worker had to end. The count is cleared when the
- * run has survived: its replay and the attempts that followed it have ended. Until then the run has a level.
+ * run has survived: its replay and the attempts that followed it have ended. An attempt that times out has
+ * ended only when its code returns, or `LINGER_MS` later. Until then the run has a level.
  *
  *     level 1     one crash: it resumes at once, without an additional write
  *     level 2     at most 256 suspects execute at a time in a worker
  *     level 3     at most 16
- *     level 4     it executes alone, and the attempts of all other runs wait
- *     level 5     it is parked
+ *     level 4     it executes alone, and the attempts of all other runs wait for up to 30 s; a crash parks it
+ *     level 5     that time was too short, and other runs execute beside it; a crash leads to level 6
+ *     level 6     it executes alone without a time limit; a crash parks it
  *
  * O6. From level 2 on, a crash raises the level only if the run was executing: the level is durable (`isolation`) before
  *     its function is called. So a run is parked only after a process has crashed while it executed alone.
@@ -20,23 +22,25 @@ import type { Entry } from "../entry.ts";
 import type { RunState } from "../journal.ts";
 import { beginningOf } from "../run/beginning.ts";
 import { quote } from "../run/divergence.ts";
-import type { LiveRun } from "../run/live-run.ts";
+import { LINGER_MS, type LiveRun, TIMED_OUT } from "../run/live-run.ts";
 import { RunRecord } from "../run/run-record.ts";
 
 const ALONE = 4;
+const OVERLAPPED = 5;
+const EXCLUSIVE = 6;
 /** Suspects that execute at a time, for the levels 2 to `ALONE`. */
 const GROUP_SIZES = [256, 16, 1];
 /** How often a recovered run is checked. At level 1 most runs have ended by then, and need no write. */
 const CHECK_MS = 1_000;
 const SUSPECT_CHECK_MS = 100;
-/** How long the attempts of other runs wait for a suspect that executes alone. */
+/** How long the attempts of other runs wait for a suspect at the level `ALONE`, and it for them. */
 const HOLD_MS = 30_000;
 /** Steps that the note of a parked run names. */
 const NAMED_MAX = 5;
 
 export interface RecoveryHost {
   readonly clock: Clock;
-  /** Whether an attempt of any run is executing. */
+  /** Whether an attempt of any run is executing, including one that has timed out. */
   isAttempting(): boolean;
   /** Stores the level and clears the crash count. Resolves when that is durable, or not needed any more. */
   record(run: LiveRun, isolation: number): Promise<void>;
@@ -45,11 +49,13 @@ export interface RecoveryHost {
 interface Suspect {
   readonly run: LiveRun;
   readonly level: number;
+  /** As `retryDueMs` returns it. */
+  readonly retryMs: number;
 }
 
 export class CrashRecovery {
   readonly #host: RecoveryHost;
-  /** For the levels 2 to `ALONE`. */
+  /** For the levels 2 to `ALONE`. The last one also holds the higher levels. */
   readonly #waiting: readonly Suspect[][] = GROUP_SIZES.map(() => []);
   readonly #executing = new Set<Suspect>();
   #hold: { readonly except: string; readonly ended: Deferred<void> } | undefined;
@@ -66,13 +72,13 @@ export class CrashRecovery {
     const level = isolation > 0 ? isolation + Math.min(crashes, 1) : Math.min(crashes, 2); // O6
     if (level <= 1) {
       run.begin();
-      if (level === 1) void this.#clearAfterSurvival(run, CHECK_MS);
+      if (level === 1) void this.#survival(run, retryDueMs(entries), CHECK_MS).then(() => this.#host.record(run, 0));
       return;
     }
     const { steps, attemptsMax } = inFlight(entries);
-    if (level > ALONE) return run.park(noteOf(steps));
-    const suspect = { run, level: attemptsMax <= level ? ALONE : level };
-    this.#waiting[suspect.level - 2]?.push(suspect);
+    if (crashes > 0 && isolation >= ALONE && isolation !== OVERLAPPED) return run.park(noteOf(steps));
+    const next = level >= EXCLUSIVE ? EXCLUSIVE : Math.min(attemptsMax <= level ? ALONE : level, ALONE);
+    this.#waiting[Math.min(next, ALONE) - 2]?.push({ run, level: next, retryMs: retryDueMs(entries) });
     this.#admit();
   }
 
@@ -91,7 +97,7 @@ export class CrashRecovery {
     for (const [index, waiting] of this.#waiting.entries()) {
       while (waiting.length > 0) {
         const [first] = this.#executing;
-        const isFull = first?.level === ALONE || this.#executing.size >= (GROUP_SIZES[index] ?? 1);
+        const isFull = (first?.level ?? 0) >= ALONE || this.#executing.size >= (GROUP_SIZES[index] ?? 1);
         const suspect = isFull || this.#isClosed ? undefined : waiting.shift();
         if (suspect === undefined) return;
         this.#executing.add(suspect);
@@ -101,46 +107,53 @@ export class CrashRecovery {
   }
 
   async #execute(suspect: Suspect): Promise<void> {
-    const { run, level } = suspect;
-    const release = level === ALONE ? await this.#holdOthers(run.run) : undefined;
-    await this.#host.record(run, level); // O6
+    const { run, level, retryMs } = suspect;
+    const host = this.#host;
+    const release = level >= ALONE ? await this.#holdOthers(suspect) : undefined;
+    const overlap = (): Promise<void> => host.record(run, OVERLAPPED).then(release); // O6: durable before others begin
+    const isOverlapped = level === ALONE && host.isAttempting();
+    await (isOverlapped ? overlap() : host.record(run, level)); // O6
+    const hasLimit = level === ALONE && !isOverlapped && !this.#isClosed;
+    const limit = hasLimit ? host.clock.timer(HOLD_MS, () => void overlap()) : undefined;
     run.begin();
-    await this.#clearAfterSurvival(run, SUSPECT_CHECK_MS);
+    await this.#survival(run, retryMs, SUSPECT_CHECK_MS);
+    limit?.cancel();
+    await host.record(run, 0);
     release?.();
     this.#executing.delete(suspect);
     this.#admit();
   }
 
   /** Resolves when the attempts of other runs have ended, with a function that lets new ones begin. */
-  async #holdOthers(except: string): Promise<() => void> {
+  async #holdOthers({ run, level }: Suspect): Promise<() => void> {
     const { clock } = this.#host;
-    const hold = { except, ended: new Deferred<void>() };
+    const hold = { except: run.run, ended: new Deferred<void>() };
     this.#hold = hold;
-    const endMs = clock.monotonicMs() + HOLD_MS;
-    do await this.#pause(SUSPECT_CHECK_MS);
-    while (this.#host.isAttempting() && clock.monotonicMs() < endMs && !this.#isClosed);
     const release = (): void => {
-      timer.cancel();
       this.#pauses.delete(release);
       if (this.#hold === hold) this.#hold = undefined;
       hold.ended.resolve();
     };
-    const timer = clock.timer(this.#isClosed ? 0 : HOLD_MS, release);
     this.#pauses.add(release);
+    const endMs = level === ALONE ? clock.monotonicMs() + HOLD_MS : Number.POSITIVE_INFINITY;
+    do await this.#pause(SUSPECT_CHECK_MS);
+    while (this.#host.isAttempting() && clock.monotonicMs() < endMs && !this.#isClosed);
     return release;
   }
 
-  async #clearAfterSurvival(run: LiveRun, checkMs: number): Promise<void> {
+  /** Resolves when the run has survived, or has left this worker. */
+  async #survival(run: LiveRun, retryMs: number, checkMs: number): Promise<void> {
+    const { clock } = this.#host;
     const until = async (condition: () => boolean): Promise<void> => {
       while (!run.isDropped && !this.#isClosed && !condition()) await this.#pause(checkMs);
     };
+    const retriedMs = clock.monotonicMs() + Math.min(retryMs - clock.wallMs(), LINGER_MS) + checkMs;
     await this.#pause(checkMs);
-    await until(() => !run.isReplaying);
+    await until(() => !run.isReplaying && clock.monotonicMs() >= retriedMs);
     const { recorded } = run;
     await until(() => run.durable >= recorded); // the steps that the replay announced have begun
-    const attempts = run.attempts();
-    await until(() => attempts.every(({ hasEnded }) => hasEnded));
-    await this.#host.record(run, 0);
+    const attempts = [...run.attempts(), ...run.lingering()];
+    await until(() => attempts.every(({ activeUntilMs }) => activeUntilMs <= clock.monotonicMs()));
   }
 
   /** Ends early when the worker stops, so that no timer keeps the process alive. */
@@ -172,6 +185,19 @@ function inFlight(all: readonly Entry[]): { readonly steps: readonly string[]; r
     attemptsMax = Math.min(attemptsMax, entry.attemptsMax ?? attemptsMax);
   }
   return { steps, attemptsMax };
+}
+
+/**
+ * The wall time at which the steps whose last attempt timed out are retried, or 0. Such an attempt may have crashed the
+ * process during the pause that followed it, so surviving the rest of that pause proves nothing.
+ */
+function retryDueMs(entries: readonly Entry[]): number {
+  const due = new Map<string, number>();
+  for (const entry of entries) {
+    if (entry.type === "retry" && entry.why.startsWith(TIMED_OUT)) due.set(entry.path, entry.dueMs);
+    else if ("path" in entry) due.delete(entry.path);
+  }
+  return [...due.values()].reduce((latest, dueMs) => Math.max(latest, dueMs), 0);
 }
 
 function noteOf(steps: readonly string[]): string {

@@ -137,7 +137,7 @@ export class Worker implements RunHost {
     });
     this.#recovery = new CrashRecovery({
       clock: this.clock,
-      isAttempting: () => this.#isAttempting,
+      isAttempting: () => this.#isAttempting || [...this.#runs.values()].some((run) => run.lingering().length > 0),
       record: (run, isolation) => this.#recordIsolation(run, isolation),
     });
     this.#presence = new Presence(ports, this.#timings, this.id, {

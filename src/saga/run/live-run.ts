@@ -95,8 +95,14 @@ export interface Running {
   readonly isWait: boolean;
   /** Its timeout. Undefined: it has not begun. */
   timer: Timer | undefined;
-  hasEnded: boolean;
+  /** Monotonic time until which its code is assumed to execute. A timeout does not stop that code. */
+  activeUntilMs: number;
 }
+
+/** The beginning of the reason that the journal records for an attempt that timed out. */
+export const TIMED_OUT = "no answer within";
+/** How long an attempt that has timed out and has not returned still counts as active. It may never return. */
+export const LINGER_MS = 60_000;
 
 /** A replay that asks for nothing for this long has met another program: soon if it waits for us, late if it may be busy. */
 const QUIET_MS = 1_000;
@@ -115,6 +121,7 @@ export class LiveRun implements ProgramHost {
   readonly #settlements: Settlements;
   readonly #calls = new Map<string, PendingCall>();
   readonly #attempts = new Map<string, Running>();
+  #timedOut: readonly Running[] | undefined;
   readonly #timers = new Set<Timer>();
   readonly #patches = new Map<string, boolean>();
   #quiet: Timer | undefined;
@@ -184,6 +191,11 @@ export class LiveRun implements ProgramHost {
   /** Attempts of actions and compensations that execute, or are about to. */
   attempts(): readonly Readonly<Running>[] {
     return [...this.#attempts.values()].filter(({ isWait }) => !isWait);
+  }
+
+  /** Attempts that have timed out, and whose code may still be executing. */
+  lingering(): readonly Readonly<Running>[] {
+    return this.#timedOut?.filter(({ activeUntilMs }) => activeUntilMs > this.#host.clock.monotonicMs()) ?? [];
   }
 
   /** Parks the run without an entry, for a cause that the run machine cannot know or handle. */
@@ -274,6 +286,10 @@ export class LiveRun implements ProgramHost {
       this.tell({ type: "call", path, call });
       this.#watchReplay();
     });
+  }
+
+  rejected(error: unknown): void {
+    if (error instanceof Error && failureOfProgram(error).type !== "bug") this.#host.services.expectRejection?.(error);
   }
 
   now(path: string): number {
@@ -465,12 +481,13 @@ export class LiveRun implements ProgramHost {
     const work = this.#calls.get(path)?.work;
     assert(work !== undefined, "the work of a step stays until its last attempt has begun", { path });
     const controller = new LazyAbort();
-    const running: Running = { controller, isWait: isAction && work.isWait, timer: undefined, hasEnded: false };
-    const end = (event: RunEvent): void => {
+    const isWait = isAction && work.isWait;
+    const running: Running = { controller, isWait, timer: undefined, activeUntilMs: Number.POSITIVE_INFINITY };
+    const end = (event: RunEvent, activeUntilMs = Number.NEGATIVE_INFINITY): void => {
+      running.activeUntilMs = activeUntilMs;
       if (this.#attempts.get(path) !== running) return; // it had timed out
       this.#host.attempting("end", 0);
       running.timer?.cancel();
-      running.hasEnded = true;
       this.#attempts.delete(path);
       this.tell(event);
     };
@@ -482,9 +499,11 @@ export class LiveRun implements ProgramHost {
       if (this.#isDropped) return;
       // Only now, so that waiting for the journal does not use up the step's attempts.
       running.timer = this.#host.clock.timer(work.timeoutMs, () => {
-        const message = `no answer within ${work.timeoutMs} ms`;
+        const message = `${TIMED_OUT} ${work.timeoutMs} ms`;
         controller.abort(new AlthingError("TIMEOUT", `Cannot continue the attempt: ${message}`));
-        end({ type: "threw", path, failure: { type: "transient", message } });
+        this.#timedOut = [...this.lingering(), running];
+        const activeUntilMs = this.#host.clock.monotonicMs() + LINGER_MS;
+        end({ type: "threw", path, failure: { type: "transient", message } }, activeUntilMs);
       });
       const attempt = {
         key,

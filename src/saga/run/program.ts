@@ -79,6 +79,8 @@ export interface ProgramHost extends TxHost {
   service(branch: Omit<Branch, "run">, request: ServiceRequest): (attempt: Attempt) => Promise<unknown>;
   /** Resolves when the run has the lock. Fails with `Abort` after `untilMs`. */
   lock(name: string, attempt: Attempt, untilMs: number | undefined): Promise<void>;
+  /** A promise that the program received has just been rejected. */
+  rejected(error: unknown): void;
 }
 
 const ATTEMPT_TIMEOUT_MS = 60_000;
@@ -179,7 +181,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       const scope: unknown = new Scope<I>(this.#host, `${this.#path("forward")}/`, output);
       return scope as ForwardContext<T>; // it has more methods than this type shows
     };
-    return handled(forward());
+    return this.#handled(forward());
   }
 
   http<T>(name: string, url: string, options: HttpOptions<T, I> = {}): Promise<T> {
@@ -202,7 +204,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       const wait = (attempt: Attempt): Promise<void> => this.#host.lock(name, attempt, untilMs);
       await this.#step(`${LOCK}${name}`, wait, { timeoutMs: SLEEP_MS_MAX }, "lock");
     };
-    return handled(lock());
+    return this.#handled(lock());
   }
 
   checkpoint(input: I): Promise<never> {
@@ -210,7 +212,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       this.#checkIsOutermost("make a checkpoint");
       return await this.#host.again(input);
     };
-    return handled(checkpoint());
+    return this.#handled(checkpoint());
   }
 
   patched(id: string): boolean {
@@ -233,7 +235,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       if (typeof ms !== "number" || !(ms >= 0)) throw invalid("sleep", "the time must be a number from 0");
       await this.#host.call(this.#path("sleep"), { type: "sleep", forMs: Math.min(ms, SLEEP_MS_MAX) });
     };
-    return handled(sleep());
+    return this.#handled(sleep());
   }
 
   signal<T>(name: string): Promise<T>;
@@ -270,7 +272,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       const values = await this.#all("all", named, Number.POSITIVE_INFINITY);
       return Object.fromEntries(named.map(([name]) => [name, values.get(name)])) as BranchResults<B>; // one for each branch
     };
-    return handled(all());
+    return this.#handled(all());
   }
 
   map<T, R>(
@@ -288,15 +290,15 @@ export class Scope<I = unknown> implements SagaContext<I> {
       const values = await this.#all("map", branches, concurrency);
       return items.map((_, index) => values.get(String(index)) as R); // `work` returned it
     };
-    return handled(map());
+    return this.#handled(map());
   }
 
   any<B extends Branches<SagaContext<I>>>(branches: B): Promise<First<B>> {
-    return handled(this.#any(branches));
+    return this.#handled(this.#any(branches));
   }
 
   race<B extends Branches<SagaContext<I>>>(branches: B): Promise<First<B>> {
-    return handled(this.#race(branches));
+    return this.#handled(this.#race(branches));
   }
 
   async #any<B extends Branches<SagaContext<I>>>(branches: B): Promise<First<B>> {
@@ -379,7 +381,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
         this.#busy.delete(name);
       }
     };
-    return handled(alone());
+    return this.#handled(alone());
   }
 
   async #all(
@@ -443,6 +445,12 @@ export class Scope<I = unknown> implements SagaContext<I> {
     });
   }
 
+  /** A program may start something and not await it. A failure of it must not end the process: it is in the journal. */
+  #handled<T>(work: Promise<T>): Promise<T> {
+    work.catch((error: unknown) => this.#host.rejected(error));
+    return work;
+  }
+
   #checkIsOutermost(doing: string): void {
     if (this.#prefix !== this.#host.prefix)
       throw invalid(doing, "it belongs to the whole saga, not into a branch or a scope");
@@ -463,19 +471,15 @@ export class Scope<I = unknown> implements SagaContext<I> {
   }
 }
 
-/** A program may start something and not await it. A failure of it must not end the process: it is in the journal. */
-function handled<T>(work: Promise<T>): Promise<T> {
-  work.catch(() => undefined);
-  return work;
-}
-
 /** Begins a step whose options are rewritten on the way. Invalid options reject the promise, as for any other step. */
 function checked<T>(name: string, options: unknown, known: readonly string[], begin: () => Promise<T>): Promise<T> {
   try {
     checkKnownOptions(`do the step ${name}`, options, known);
     return begin();
   } catch (error) {
-    return handled(Promise.reject(error instanceof Error ? error : new Error(String(error))));
+    const rejected = Promise.reject(error instanceof Error ? error : new Error(String(error)));
+    rejected.catch(() => undefined); // the program may not await it
+    return rejected;
   }
 }
 

@@ -8,6 +8,8 @@ export interface RunServices {
   readonly locks?: LockService | undefined;
   /** Remembers which run the code of an attempt belongs to, also after an `await`. */
   readonly attempts?: AttemptScope | undefined;
+  /** Keeps the process alive if this error reaches a promise that the saga function derived and does not await. */
+  readonly expectRejection?: ((error: Error) => void) | undefined;
 }
 
 export interface LockWait {
