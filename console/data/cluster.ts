@@ -8,7 +8,7 @@
  */
 import type { Member, StatusResponse } from "../../src/coordination/messages.ts";
 import type { ClusterEvent } from "../../src/protocols/console/recent-events.ts";
-import type { TrafficRow } from "../../src/protocols/console/traffic.ts";
+import type { TrafficRow } from "../../src/protocols/request-metrics.ts";
 import { API } from "./ask.ts";
 import { Shared } from "./shared.ts";
 import type { Seconds } from "./timeline.ts";

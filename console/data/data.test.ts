@@ -1,6 +1,6 @@
 /** What the console works out from the answers of nodes. Its pages are tried in a browser: `test/e2e/console.test.ts`. */
 import { describe, expect, test } from "vitest";
-import { classOf } from "../../src/protocols/console/traffic.ts";
+import { classOf } from "../../src/protocols/request-metrics.ts";
 import { locksIn } from "./locks.ts";
 import { nameOf, showKey, showName } from "./names.ts";
 import { isStraggler } from "./stragglers.ts";

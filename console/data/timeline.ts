@@ -1,5 +1,5 @@
 /** The seconds of all nodes as curves. The counts are added first, and percentiles come from the sum (F2 of `traffic.ts`). */
-import { FIRST_CLASS_MS, LATENCY_CLASSES, services, type TrafficRow } from "../../src/protocols/console/traffic.ts";
+import { FIRST_CLASS_MS, LATENCY_CLASSES, services, type TrafficRow } from "../../src/protocols/request-metrics.ts";
 
 export type Seconds = Map<number, TrafficRow>;
 

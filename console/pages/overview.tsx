@@ -1,7 +1,7 @@
 /** The first page: what is wrong, what clients notice, and how each node is. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { services } from "../../src/protocols/console/traffic.ts";
+import { services } from "../../src/protocols/request-metrics.ts";
 import { adviceFor } from "../data/advice.ts";
 import type { DevAction } from "../../src/protocols/console/dev-control.ts";
 import { useDeed } from "../data/answer.ts";

@@ -8,7 +8,7 @@ import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import { histogramSamples } from "../host/observers/sampled-metrics.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { TransactionOutcome } from "../txn/transaction-service.ts";
-import { FIRST_CLASS_MS, LATENCY_CLASSES, services, type Traffic } from "./console/traffic.ts";
+import { FIRST_CLASS_MS, LATENCY_CLASSES, services, type Traffic } from "./request-metrics.ts";
 import type { CallCounts, MethodCounts } from "./grpc/call-counts.ts";
 
 /** Of a node, as far as etcd has a name for it. */

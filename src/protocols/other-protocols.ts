@@ -20,7 +20,7 @@ import { consoleRoutes } from "./console/console-routes.ts";
 import { NODE_PATH, NodeReport } from "./console/node-report.ts";
 import { JsonGateway } from "./etcd/json-gateway.ts";
 import type { etcdServices } from "./etcd/services.ts";
-import { ByteBudget } from "./grpc/byte-budget.ts";
+import { ByteBudget } from "../base/byte-budget.ts";
 import { HttpServer } from "./http/http-server.ts";
 import { TrustedProxies } from "./http/trusted-proxies.ts";
 import { PgServer } from "./pg/pg-server.ts";

@@ -11,7 +11,7 @@ import type { SqlServer } from "../sql/session/sql-session.ts";
 import type { ReaderLane } from "../storage/engine/reader-lane.ts";
 import type { KeyspaceSource } from "./api/api.ts";
 import type { NodeReportOptions } from "./console/node-report.ts";
-import type { Traffic } from "./console/traffic.ts";
+import type { Traffic } from "./request-metrics.ts";
 import type { EtcdBackend } from "./etcd/services.ts";
 import type { CallCounts } from "./grpc/call-counts.ts";
 import type { HealthSource, VersionInfo } from "./http/health.ts";

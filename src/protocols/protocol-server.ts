@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import { messageOf } from "../base/errors.ts";
 import { checkReach } from "./address.ts";
 import { etcdServices } from "./etcd/services.ts";
-import { ByteBudget } from "./grpc/byte-budget.ts";
+import { ByteBudget } from "../base/byte-budget.ts";
 import { GrpcServer } from "./grpc/grpc-server.ts";
 import { healthService } from "./grpc/health-service.ts";
 import { Listener } from "./listener.ts";

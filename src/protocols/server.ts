@@ -32,7 +32,7 @@ import { checkReach } from "./address.ts";
 import type { DevControl } from "./console/dev-control.ts";
 import type { NodeReportOptions } from "./console/node-report.ts";
 import { RecentEvents } from "./console/recent-events.ts";
-import { Traffic } from "./console/traffic.ts";
+import { Traffic } from "./request-metrics.ts";
 import { CallCounts } from "./grpc/call-counts.ts";
 import { type EtcdNumbers, etcdMetrics, requestMetrics, sqlMetrics, transactionMetrics } from "./node-metrics.ts";
 import { LazySqlServer } from "./pg/lazy-sql-server.ts";

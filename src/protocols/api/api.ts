@@ -24,7 +24,7 @@ import { NodeRandom } from "../../host/node-random.ts";
 import type { KeyspaceAdmin } from "../../node/tablets/keyspace-admin.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
-import type { ByteBudget } from "../grpc/byte-budget.ts";
+import type { ByteBudget } from "../../base/byte-budget.ts";
 import { type Body, readBody } from "../http/request-body.ts";
 import { respondJson } from "../http/respond.ts";
 import { isForwarded } from "../http/trusted-proxies.ts";

@@ -13,7 +13,7 @@ import type { OpenTransactions } from "../../database/remote/open-transactions.t
 import { TransactionSessions } from "../../database/remote/transaction-sessions.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
-import type { ByteBudget } from "../grpc/byte-budget.ts";
+import type { ByteBudget } from "../../base/byte-budget.ts";
 import { type Body, readBody } from "../http/request-body.ts";
 import { longPolls, respondBytes, respondJson } from "../http/respond.ts";
 import { apiFailure } from "./api-error.ts";

@@ -10,7 +10,7 @@ import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { MapDirectory } from "../../node/tablets/testing/map-directory.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { ByteBudget } from "../grpc/byte-budget.ts";
+import { ByteBudget } from "../../base/byte-budget.ts";
 import { callApi, type JsonAnswer } from "../testing/json-client.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../testing/memory-keyspace.ts";
 import { JsonApi } from "./api.ts";

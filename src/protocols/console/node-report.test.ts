@@ -16,7 +16,7 @@ import { memoryEtcd } from "../testing/memory-etcd.ts";
 import { memoryKeyspace } from "../testing/memory-keyspace.ts";
 import { originOf } from "./node-report.ts";
 import { RecentEvents } from "./recent-events.ts";
-import { Traffic } from "./traffic.ts";
+import { Traffic } from "../request-metrics.ts";
 
 interface Answer {
   readonly status: number;

@@ -15,7 +15,7 @@ import { apiFailure } from "../api/api-error.ts";
 import { respondJson, respondText } from "../http/respond.ts";
 import type { DevControl } from "./dev-control.ts";
 import type { RecentEvents } from "./recent-events.ts";
-import type { Traffic } from "./traffic.ts";
+import type { Traffic } from "../request-metrics.ts";
 
 export const NODE_PATH: string = `${API_PREFIX}node`;
 

@@ -6,7 +6,7 @@ import { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from "../../
 import { BackgroundLane } from "../../ports/background-lane.ts";
 import { silentObserver } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
-import { ByteBudget } from "../grpc/byte-budget.ts";
+import { ByteBudget } from "../../base/byte-budget.ts";
 import type { StreamCall, StreamHandler } from "../grpc/method.ts";
 import { OK } from "../grpc/status.ts";
 import { JsonGateway, type JsonGatewayRoute } from "./json-gateway.ts";

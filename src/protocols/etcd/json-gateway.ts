@@ -18,7 +18,7 @@ import { RangeResponse } from "../../coordination/messages.ts";
 import type { BackgroundLane } from "../../ports/background-lane.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { ReaderJob, ReaderLane, ReadOutcome } from "../../storage/engine/reader-lane.ts";
-import type { ByteBudget } from "../grpc/byte-budget.ts";
+import type { ByteBudget } from "../../base/byte-budget.ts";
 import { handlerFailure } from "../grpc/handler-failure.ts";
 import { FRAME_HEADROOM, type Method, type StreamCall, type StreamHandler, type UnaryCall } from "../grpc/method.ts";
 import { openServerStream } from "../grpc/server-stream.ts";

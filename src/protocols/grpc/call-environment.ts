@@ -3,9 +3,9 @@
  * arriving.
  */
 import type { Observer } from "../../ports/observer.ts";
-import type { Traffic } from "../console/traffic.ts";
+import type { Traffic } from "../request-metrics.ts";
 import type { StatusMapper } from "../status-mapping.ts";
-import type { ByteBudget } from "./byte-budget.ts";
+import type { ByteBudget } from "../../base/byte-budget.ts";
 import type { CallCounts } from "./call-counts.ts";
 import type { GrpcStatus } from "./status.ts";
 

@@ -8,7 +8,7 @@
  *     arrives.
  * D3. After an error there are no more messages.
  */
-import type { ByteBudget } from "./byte-budget.ts";
+import type { ByteBudget } from "../../base/byte-budget.ts";
 
 export type Deframed =
   | { readonly type: "message"; readonly compressed: boolean; readonly bytes: Uint8Array }

@@ -6,7 +6,7 @@ import { AssertionError } from "../../base/assert.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import { frame, GrpcClient } from "../testing/grpc-client.ts";
 import { ErrorCode } from "../http2/frame.ts";
-import { ByteBudget } from "./byte-budget.ts";
+import { ByteBudget } from "../../base/byte-budget.ts";
 import { GrpcServer, type GrpcServerOptions } from "./grpc-server.ts";
 import { FRAME_HEADROOM, type Services, type StreamCall, type UnaryCall } from "./method.ts";
 import { grpcStatus, OK } from "./status.ts";

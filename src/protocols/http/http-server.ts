@@ -22,7 +22,7 @@ import {
 } from "./health.ts";
 import { judgeOrigin, SAME_ORIGIN_ONLY } from "./origin-guard.ts";
 import { longPolls, respondText } from "./respond.ts";
-import type { Service, Traffic } from "../console/traffic.ts";
+import type { Service, Traffic } from "../request-metrics.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 
 export interface HttpServerOptions {

@@ -3,7 +3,7 @@
  * buffered.
  */
 import type { IncomingMessage } from "node:http";
-import type { ByteBudget } from "../grpc/byte-budget.ts";
+import type { ByteBudget } from "../../base/byte-budget.ts";
 
 export type Body =
   | { readonly type: "whole"; readonly bytes: Uint8Array }

@@ -29,7 +29,7 @@ import { storageError } from "../../sql/storage/storage-errors.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
-import type { Traffic } from "../console/traffic.ts";
+import type { Traffic } from "../request-metrics.ts";
 import type { ClientMessage } from "./client-messages.ts";
 import { ClientStream, Fatal, type Patience } from "./client-stream.ts";
 import type { PgLoad } from "./pg-load.ts";

@@ -1,6 +1,6 @@
 /** What all clients of PostgreSQL's protocol on a node share: memory for messages, and time. */
 import type { Random } from "../../ports/random.ts";
-import { ByteBudget } from "../grpc/byte-budget.ts";
+import { ByteBudget } from "../../base/byte-budget.ts";
 
 /** Two messages of the largest size. */
 const RECEIVED_BYTES_MAX = 256 * 1024 * 1024;

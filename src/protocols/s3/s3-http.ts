@@ -8,7 +8,7 @@ import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { AssertionError } from "../../base/assert.ts";
 import { isLoopback } from "../address.ts";
-import type { Traffic } from "../console/traffic.ts";
+import type { Traffic } from "../request-metrics.ts";
 import { isForwarded, TrustedProxies } from "../http/trusted-proxies.ts";
 import { HttpBody, leave } from "./http-body.ts";
 import { hasS3Parameter } from "./request-checks.ts";

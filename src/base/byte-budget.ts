@@ -2,7 +2,7 @@
  * A shared limit on bytes in memory. Budgets nest: what a connection uses also counts in the budget of the whole
  * server. So one connection reaches its own limit before it can use up the memory of all others.
  */
-import { assert } from "../../base/assert.ts";
+import { assert } from "./assert.ts";
 
 export class ByteBudget {
   readonly #bytesMax: number;
