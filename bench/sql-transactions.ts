@@ -11,7 +11,7 @@ import { parseArgs } from "node:util";
 import { defaultLimits, defaultTimings } from "../src/config/limits.ts";
 import { nodeDefaults } from "../src/config/node-config.ts";
 import { type Observer, silentObserver } from "../src/ports/observer.ts";
-import { openServer } from "../src/protocols/server.ts";
+import { openServer } from "../src/server/server.ts";
 import type { SqlServer, SqlSession } from "../src/sql/session/sql-session.ts";
 import type { SqlValue } from "../src/sql/values/sql-value.ts";
 

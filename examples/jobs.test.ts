@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { exportJob } from "../src/client/jobs/export-job.ts";
+import { exportJob } from "../src/jobs/export-job.ts";
 import { type Job, run } from "../src/mapreduce.ts";
 import grep from "./grep.ts";
 import invertedIndex from "./inverted-index.ts";

@@ -18,13 +18,13 @@
 import { fileURLToPath } from "node:url";
 import { AlthingError } from "./base/errors.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
-import type { JobResult, RunJobOptions } from "./client/jobs/run-job.ts";
+import type { JobResult, RunJobOptions } from "./jobs/run-job.ts";
 import { type InlineOptions, type InlineResult, runInline } from "./mapreduce/inline.ts";
 import type { Job } from "./mapreduce/job.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
-export type { JobResult, JobRunEvent, RunJobOptions } from "./client/jobs/run-job.ts";
-export type { S3Access } from "./client/jobs/s3-storage.ts";
+export type { JobResult, JobRunEvent, RunJobOptions } from "./jobs/run-job.ts";
+export type { S3Access } from "./jobs/s3-storage.ts";
 export {
   type Aggregate,
   collect,
@@ -113,7 +113,7 @@ export async function run<R, K, V>(
   if (typeof what === "string" || what instanceof URL) {
     checkKnownOptions("run the job", options, runOptions);
     // Loaded late, because the file of every job imports this module.
-    const { runJobFile } = await import("./client/jobs/run-job.ts");
+    const { runJobFile } = await import("./jobs/run-job.ts");
     return await runJobFile(what instanceof URL ? fileURLToPath(what) : what, options as RunJobOptions);
   }
   if ("inline" in options && options.inline) {

@@ -1,9 +1,9 @@
-/** Runs the server of `protocols/server.ts` with the settings and hooks of the command line. */
+/** Runs the server of `server/server.ts` with the settings and hooks of the command line. */
 
 import { LogObserver } from "../host/observers/log-observer.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
-import { openServer as open, type Server } from "../protocols/server.ts";
+import { openServer as open, type Server } from "../server/server.ts";
 import type { NodeSettings } from "./config/node-config.ts";
 import { invocation } from "./invocation.ts";
 import { setSqlFlags } from "./v8-flags.ts";
@@ -22,7 +22,7 @@ export interface RunningServer {
   readonly log: Observer;
 }
 
-/** Fails as `openServer` of `protocols/server.ts` does. */
+/** Fails as `openServer` of `server/server.ts` does. */
 export async function openServer(settings: NodeSettings, hooks: ServerHooks): Promise<RunningServer> {
   const log = new LogObserver({ level: settings.logLevel, base: { node: settings.node.id } });
   const server = await open({

@@ -11,7 +11,7 @@ import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { silentObserver } from "../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../protocols/protocol-server.ts";
+import { openProtocolServer, type ProtocolServer } from "../server/protocol-server.ts";
 import { memoryEtcd } from "../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../protocols/testing/memory-keyspace.ts";
 import { HttpFiles } from "./http-files.ts";

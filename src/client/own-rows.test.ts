@@ -8,7 +8,7 @@ import { type Client, connect } from "../client.ts";
 import { collected } from "../database/testing/memory-database.ts";
 import { jsonValues } from "../database/value-codec.ts";
 import { openEngine, saga } from "../saga.ts";
-import { KeyspaceStorage } from "./jobs/keyspace-storage.ts";
+import { KeyspaceStorage } from "../jobs/keyspace-storage.ts";
 import type { AccessKey } from "./request-signer.ts";
 
 let node: EmbeddedNode;

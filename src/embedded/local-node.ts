@@ -3,7 +3,7 @@ import { assert } from "../base/assert.ts";
 import { Files } from "../fs/files/files.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import { openServer, type ServerOptions } from "../protocols/server.ts";
+import { openServer, type ServerOptions } from "../server/server.ts";
 import type { NodeServices } from "./services.ts";
 import { SqlSessions } from "./sql-sessions.ts";
 

@@ -1,6 +1,6 @@
 /**
  * The thread of a node: opens the node, and answers the calls of the application's thread.
- * Leaves  the other side to `node-thread.ts`, and the node itself to `protocols/server.ts`.
+ * Leaves  the other side to `node-thread.ts`, and the node itself to `server/server.ts`.
  */
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../base/assert.ts";
@@ -13,7 +13,7 @@ import { NodeClock } from "../host/node-clock.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import type { KeyspaceAdmin } from "../node/tablets/keyspace-admin.ts";
 import { silentObserver } from "../ports/observer.ts";
-import { openServer, type Server, type ServerOptions } from "../protocols/server.ts";
+import { openServer, type Server, type ServerOptions } from "../server/server.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import { type CallHandler, type CallHandlers, CallServer } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";

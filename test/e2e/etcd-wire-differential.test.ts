@@ -7,7 +7,7 @@ import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { defaultLimits } from "../../src/config/limits.ts";
 import { silentObserver } from "../../src/ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../src/protocols/protocol-server.ts";
+import { openProtocolServer, type ProtocolServer } from "../../src/server/protocol-server.ts";
 import { type EtcdProcess, startEtcd } from "../../src/protocols/testing/etcd-process.ts";
 import { frame, GrpcClient, type RawAnswer, type RawCall } from "../../src/protocols/testing/grpc-client.ts";
 import { memoryEtcd } from "../../src/protocols/testing/memory-etcd.ts";

@@ -205,11 +205,11 @@ export const mapreduceMutants: readonly Mutant[] = [
   {
     name: "program-not-checked",
     engine: "unit",
-    invariant: "client D1",
-    test: "src/client/jobs/shipped-program.test.ts",
+    invariant: "jobs D1",
+    test: "src/jobs/shipped-program.test.ts",
     edits: [
       {
-        file: "src/client/jobs/shipped-program.ts",
+        file: "src/jobs/shipped-program.ts",
         find: "if (hashOf(text) !== hash)",
         replace: "if (hash === text)",
       },
@@ -437,10 +437,8 @@ export const mapreduceMutants: readonly Mutant[] = [
     name: "only-one-page-skipped-in-a-frame",
     engine: "unit",
     invariant: "mapreduce F1",
-    test: "src/client/jobs/record-starts.test.ts",
-    edits: [
-      { file: "src/client/jobs/input-pages.ts", find: "left = Math.max(0, left - page.length);", replace: "left = 0;" },
-    ],
+    test: "src/jobs/record-starts.test.ts",
+    edits: [{ file: "src/jobs/input-pages.ts", find: "left = Math.max(0, left - page.length);", replace: "left = 0;" }],
     why: "a split of a compressed file starts too early and repeats records",
   },
   {

@@ -13,7 +13,7 @@ import { createProgram } from "../../src/cli/program.ts";
 import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
-import { requestMetrics, sqlMetrics, transactionMetrics } from "../../src/protocols/node-metrics.ts";
+import { requestMetrics, sqlMetrics, transactionMetrics } from "../../src/server/node-metrics.ts";
 import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
 import {
   misnumberedDecisions,

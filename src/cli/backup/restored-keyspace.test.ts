@@ -16,7 +16,7 @@ import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { TabletMap } from "../../keyspace/tablet-map.ts";
 import { float64 } from "../../keyspace/tuple.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { openServer, type Server } from "../../protocols/server.ts";
+import { openServer, type Server } from "../../server/server.ts";
 import { upperLayerEngines } from "../../sim/testing/engines.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { freePorts } from "../dev/port-check.ts";

@@ -7,7 +7,7 @@ import { nodeDefaults } from "../../config/node-config.ts";
 import { digestOf } from "../../fs/files/upload.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { openServer, type Server } from "../../protocols/server.ts";
+import { openServer, type Server } from "../../server/server.ts";
 import { jsonLines } from "../testing/run-cli.ts";
 import { runHere } from "../testing/run-here.ts";
 import { describeBackup, rowsIn } from "./backup-file.ts";

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { defaultLimits } from "../../config/limits.ts";
 import { diskFull, FileWorld, type PacedContents } from "../../fs/testing/file-world.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../protocols/protocol-server.ts";
+import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
 import { type CliResult, jsonLines } from "../testing/run-cli.ts";

@@ -1,7 +1,7 @@
 /** `althing job`: runs a MapReduce job, and shows how far it is. */
-import { type JobRunEvent, runJobFile } from "../../client/jobs/run-job.ts";
-import type { StreamingCommands } from "../../client/jobs/executor-messages.ts";
-import type { S3Access } from "../../client/jobs/s3-storage.ts";
+import { type JobRunEvent, runJobFile } from "../../jobs/run-job.ts";
+import type { StreamingCommands } from "../../jobs/executor-messages.ts";
+import type { S3Access } from "../../jobs/s3-storage.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
@@ -91,7 +91,7 @@ export interface JobExportOptions extends GlobalOptions {
 }
 
 export async function exportTo({ output }: CommandContext, file: string, options: JobExportOptions): Promise<void> {
-  const { exportJob } = await import("../../client/jobs/export-job.ts");
+  const { exportJob } = await import("../../jobs/export-job.ts");
   await exportJob(file, options.output);
   output.record({ file: options.output });
   output.note(`Try it: node ${options.output} map < INPUT | LC_ALL=C sort | node ${options.output} reduce`);

@@ -1,5 +1,5 @@
 /** `althing job ls`, `show`, `logs` and `cancel`: the jobs that run on the nodes of a cluster. */
-import { withJobBook } from "../../client/jobs/cluster/submitted-job.ts";
+import { withJobBook } from "../../jobs/cluster/submitted-job.ts";
 import { type JobBook, unknownJob } from "../../mapreduce/cluster/job-book.ts";
 import { type JobView, outputOf } from "../../mapreduce/cluster/job-rows.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";

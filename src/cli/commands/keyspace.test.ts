@@ -12,7 +12,7 @@ import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import type { TransactionInfo } from "../../node/tablets/keyspace-admin.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../protocols/protocol-server.ts";
+import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import {
   type MemoryKeyspace,

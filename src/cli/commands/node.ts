@@ -5,11 +5,11 @@
 
 import { rm } from "node:fs/promises";
 import path from "node:path";
-import type { JobHost } from "../../client/jobs/cluster/job-host.ts";
+import type { JobHost } from "../../jobs/cluster/job-host.ts";
 import { notifySystemd, startWatchdog } from "../../host/sd-notify.ts";
 import { RUNS_FOLDER, WORK_FOLDER } from "../../node/jobs/job-folders.ts";
 import type { Observer } from "../../ports/observer.ts";
-import type { Server } from "../../protocols/server.ts";
+import type { Server } from "../../server/server.ts";
 import { readClusterSecret } from "../config/cluster-secret.ts";
 import {
   completeSettings,
@@ -166,7 +166,7 @@ async function openJobs(
     for (const folder of Object.values(folders)) rm(folder, { recursive: true, force: true }).catch(() => undefined);
     return undefined;
   }
-  const { JobHost, urlFromHere } = await import("../../client/jobs/cluster/job-host.ts");
+  const { JobHost, urlFromHere } = await import("../../jobs/cluster/job-host.ts");
   const reserveBytes = JOB_RESERVES * limits.diskReserveBytes;
   return new JobHost({ node: id, slots, url: urlFromHere(address), ...folders, reserveBytes, keyspace, observer });
 }

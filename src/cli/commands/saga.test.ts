@@ -8,7 +8,7 @@ import { type Client, connect } from "../../client.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { silentObserver } from "../../ports/observer.ts";
 import { postgresFolder, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
-import { openProtocolServer, type ProtocolServer } from "../../protocols/protocol-server.ts";
+import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
 import { Abort, openEngine, type SagaEngine, saga } from "../../saga.ts";

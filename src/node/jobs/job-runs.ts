@@ -1,6 +1,6 @@
 /**
  * What the maps of jobs have emitted, between nodes. It stays on the disk of the node that made it, and reduces on other nodes read it over the
- * connections that nodes have. Tasks write these files, and `client/jobs/cluster/` removes them; a node only reads.
+ * connections that nodes have. Tasks write these files, and `jobs/cluster/` removes them; a node only reads.
  * Source  Dean & Ghemawat 2004, section 3.1; the shuffle service of Hadoop, which outlives tasks.
  *
  * U1. Each reader has credit for `AHEAD` pieces, and all readers of a node together for `MEMORY_BYTES_MAX`. So a slow task holds up nobody else. Pieces are

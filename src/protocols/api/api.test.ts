@@ -7,7 +7,7 @@ import { groupId, nodeId } from "../../base/ids.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { type ObservedEvent, silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
+import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
 import { callApi, type JsonAnswer } from "../testing/json-client.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import {

@@ -13,7 +13,7 @@ import { byteValues } from "../../database/value-codec.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
+import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace, storedKey, tabletView } from "../testing/memory-keyspace.ts";
 import { COPY_DIGEST_BYTES, COPY_FAILURE, COPY_MAGIC, COPY_PATH } from "./keyspace-copy.ts";

@@ -6,7 +6,7 @@ import { byteValues } from "../../database/value-codec.ts";
 import { StoredFiles } from "../../fs/files/stored-files.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer } from "../protocol-server.ts";
+import { openProtocolServer } from "../../server/protocol-server.ts";
 import { callApi } from "../testing/json-client.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import { memoryKeyspace } from "../testing/memory-keyspace.ts";

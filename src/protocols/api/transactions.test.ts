@@ -16,7 +16,7 @@ import {
 } from "../../database/remote/call-wire.ts";
 import { noMajorityError } from "../../group/members/majority.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
+import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
 import { callApi, type JsonAnswer } from "../testing/json-client.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../testing/memory-keyspace.ts";

@@ -11,7 +11,7 @@ import { Member, StatusResponse } from "../../coordination/messages.ts";
 import { CALLS_PATH } from "../../database/remote/api-path.ts";
 import { encodeCall, HANDLE_BYTES } from "../../database/remote/call-wire.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
+import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import { memoryKeyspace } from "../testing/memory-keyspace.ts";
 import { originOf } from "./node-report.ts";

@@ -8,7 +8,7 @@ import { NodeClock } from "../../host/node-clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
+import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
 
 export interface LocalProtocolServer {
   readonly address: string;

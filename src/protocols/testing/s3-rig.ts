@@ -14,8 +14,8 @@ import { nodeKernels } from "../../host/node-kernels.ts";
 import { MapDirectory } from "../../node/tablets/testing/map-directory.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
-import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
-import type { ProtocolServerOptions } from "../protocol-server-options.ts";
+import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
+import type { ProtocolServerOptions } from "../../server/protocol-server-options.ts";
 import { memoryEtcd } from "./memory-etcd.ts";
 
 export interface S3RigOptions extends Partial<ProtocolServerOptions> {

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Prng } from "../../../src/base/prng.ts";
 import { openHttpFiles } from "../../../src/client/http-files.ts";
-import { runJobFile, type RunJobOptions } from "../../../src/client/jobs/run-job.ts";
+import { runJobFile, type RunJobOptions } from "../../../src/jobs/run-job.ts";
 import { openRemoteTransactions } from "../../../src/client/remote-database.ts";
 import { type Database, openDatabase } from "../../../src/database/database.ts";
 import { textValues } from "../../../src/database/value-codec.ts";

@@ -20,12 +20,23 @@ export const layers: readonly (readonly string[])[] = [
   ["node"],
   ["sim", "host"],
   ["protocols"],
-  ["client", "embedded"],
+  ["client"],
+  ["jobs"],
+  ["server"],
+  ["embedded"],
   ["cli"],
 ];
 
 /** Folders that touch the world and so compile with Node's types. All others compile with none. */
-export const worldly: ReadonlySet<string> = new Set(["host", "protocols", "client", "embedded", "cli"]);
+export const worldly: ReadonlySet<string> = new Set([
+  "host",
+  "protocols",
+  "client",
+  "jobs",
+  "server",
+  "embedded",
+  "cli",
+]);
 
 /** The line a folder stands on, from 0 at the bottom; undefined for a folder that the table does not name. */
 export function layerOf(folder: string): number | undefined {

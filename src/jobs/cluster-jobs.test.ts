@@ -1,0 +1,120 @@
+/** Jobs over the files and rows of a real node. What functions may do to a task: `run-job.test.ts`. */
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { expect, test, vi } from "vitest";
+import { start } from "../althing.ts";
+import { fromUtf8 } from "../base/bytes.ts";
+import type { StoredFile } from "../mapreduce/job-storage.ts";
+import { KeyspaceStorage } from "./keyspace-storage.ts";
+import { runJobFile } from "./run-job.ts";
+
+test("S1 a job reads files and rows of a cluster, and writes a folder there", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-cluster-job-"));
+  const node = await start({ dir: join(folder, "node") });
+  try {
+    const endpoints = [node.address];
+    await node.files.createBucket("books");
+    await node.files.write("books/in/one.txt", "a b a\n");
+    await node.files.write("books/in/two.txt", "b a");
+    await node.files.write("books/in/_hidden", "c");
+    const chain = fileURLToPath(new URL("./testing/chain-job.ts", import.meta.url));
+    const options = { input: "books/in", endpoints, executors: 1 };
+    expect(await runJobFile(chain, { ...options, output: "books/out" })).toMatchObject({ output: "books/out" });
+    expect(await node.files.text("books/out/part-00000")).toBe("2\t1\n3\t1\n");
+    await expect(runJobFile(chain, { ...options, output: "books/out" })).rejects.toMatchObject({ code: "KEY_EXISTS" });
+    const names: string[] = [];
+    for await (const { path } of node.files.list("books")) names.push(path);
+    expect(names).toEqual(["books/in/_hidden", "books/in/one.txt", "books/in/two.txt", "books/out/part-00000"]);
+
+    await node.db.transaction((tx) => {
+      for (let i = 0; i < 9; i++) tx.put(["visit", i], { user: `u${i % 2}` });
+      tx.put(["other"], 1);
+    });
+    const rows = join(folder, "rows.ts");
+    const job = `import { job, jsonl, sum } from "althing/mapreduce";
+      export default job({ input: jsonl('keyspace:["visit"]'), map: ({ value }, emit) => emit(value.user, 1), reduce: sum() });`;
+    await writeFile(rows, job);
+    const output = join(folder, "counts");
+    await runJobFile(rows, { output, endpoints, executors: 1 });
+    expect(await readFile(join(output, "part-00000"), "utf8")).toBe("u0\t5\nu1\t4\n");
+
+    const asRows = { output: 'keyspace:["count"]', endpoints, executors: 1 };
+    expect(await runJobFile(rows, asRows)).toMatchObject({ output: 'keyspace:["count"]' });
+    expect(
+      await node.db.getMany([
+        ["count", "u0"],
+        ["count", "u1"],
+        ["visit", 0],
+      ]),
+    ).toEqual([5, 4, { user: "u0" }]);
+    await expect(runJobFile(rows, asRows)).rejects.toMatchObject({ code: "KEY_EXISTS" });
+  } finally {
+    await node.close();
+    await rm(folder, { recursive: true, force: true });
+  }
+}, 180_000); // three jobs, each with processes of its own
+
+test("T1 a job reads SQL tables, all in one snapshot, whatever happens to them meanwhile", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-table-job-"));
+  const node = await start({ memory: true });
+  const storage = new KeyspaceStorage([`http://${node.address}`]);
+  try {
+    const { sql } = node;
+    await sql`create schema shop`;
+    await sql`create type shop.kind as enum ('new', 'used')`;
+    await sql`create table shop.orders (id bigint primary key, gone int, price numeric, at timestamptz, kind shop.kind, more json, ids bigint[])`;
+    await sql`create index on shop.orders (price)`;
+    await sql`insert into shop.orders values (1, 0, 1.10, '2026-01-02 03:04+01', 'used', e'{"a":\\n1}', '{1,9007199254740993}'), (9007199254740993, 0, 'NaN', null, null, null, null)`;
+    await sql`alter table shop.orders drop column gone`;
+    await sql`alter table shop.orders add column note text default 'none'`;
+    await sql`create table visits (name text)`;
+    await sql`insert into visits select 'u' || i % 2 from generate_series(1, 2001) i`;
+    await sql`create view seen as select * from visits`;
+
+    const file = join(folder, "visits.ts");
+    const job = `import { job, jsonl, sum } from "althing/mapreduce";
+      export default job({ input: jsonl("table:visits"), map: ({ name }, emit) => emit(name, 1), reduce: sum() });`;
+    await writeFile(file, job);
+    await runJobFile(file, { output: join(folder, "counts"), endpoints: [node.address], executors: 1 });
+    expect(await readFile(join(folder, "counts/part-00000"), "utf8")).toBe("u0\t1000\nu1\t1001\n");
+
+    const twice = join(folder, "twice.ts");
+    const stages = `import { job, jsonl, sum } from "althing/mapreduce";
+      const stage = job({ input: jsonl("table:late"), map: (_, emit) => emit("rows", 1), reduce: sum() });
+      export default [stage, stage];`;
+    await writeFile(twice, stages);
+    await sql`create table late as select 1 as n`;
+    const [early] = await storage.list("table:late");
+    await sql`insert into late values (2)`;
+    // The first stage gets an older snapshot, so that the row is written behind it whatever the timing is.
+    const list = vi.spyOn(KeyspaceStorage.prototype, "list");
+    list.mockImplementationOnce((path) => storage.list(path, early));
+    await runJobFile(twice, { output: join(folder, "twice"), endpoints: [node.address], executors: 1 });
+    list.mockRestore();
+    expect(await readFile(join(folder, "twice/part-00000"), "utf8"), "also in a later stage").toBe("rows\t1\n");
+
+    const rowsOf = async (parts: readonly StoredFile[]): Promise<readonly unknown[]> => {
+      let text = "";
+      for (const part of parts) for await (const page of storage.read(part, 0)) text += fromUtf8(page);
+      return text.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line) as unknown]));
+    };
+    const orders = await storage.list("table:althing.shop.orders");
+    await sql`drop table shop.orders`;
+    await sql`truncate visits`;
+    const ids = [1, "9007199254740993"];
+    expect(await rowsOf(orders)).toEqual([
+      { id: 1, price: "1.10", at: "2026-01-02T02:04:00+00:00", kind: "used", more: { a: 1 }, ids, note: "none" },
+      { id: ids[1], price: "NaN", at: null, kind: null, more: null, ids: null, note: "none" },
+    ]);
+    expect(await rowsOf(await storage.list("table:visits", orders[0]))).toHaveLength(2_001);
+    expect(await rowsOf(await storage.list("table:visits"))).toEqual([]);
+    await expect(storage.list("table:shop.orders")).rejects.toMatchObject({ code: "NOT_FOUND" });
+    await expect(storage.list("table:seen")).rejects.toThrow("it is a view");
+  } finally {
+    storage.close();
+    await node.close();
+    await rm(folder, { recursive: true, force: true });
+  }
+}, 180_000);

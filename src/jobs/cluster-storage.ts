@@ -1,0 +1,100 @@
+/** Files of a cluster, over HTTP. When a node dies, the next one goes on. */
+import { openAsBlob } from "node:fs";
+import { AlthingError, hasCode } from "../base/errors.ts";
+import type { Files } from "../fs/files/files.ts";
+import {
+  type BlockPlace,
+  fixedPart,
+  isHidden,
+  type JobStorage,
+  patternOf,
+  type StoredFile,
+} from "../mapreduce/job-storage.ts";
+
+export class ClusterStorage implements JobStorage {
+  readonly #files: Files;
+
+  constructor(files: Files) {
+    this.#files = files;
+  }
+
+  async list(path: string): Promise<readonly StoredFile[]> {
+    const isPattern = path.includes("*");
+    if (!isPattern && path.includes("/") && !path.endsWith("/")) {
+      try {
+        return [storedFile(await this.#files.stat(path))];
+      } catch (error) {
+        if (!hasCode(error, "NOT_FOUND")) throw error;
+      }
+    }
+    const folder = isPattern ? fixedPart(path) : folderOf(path);
+    if (folder === "") throw new AlthingError("REQUEST_INVALID", `Cannot list ${path}: a pattern begins with a bucket`);
+    const pattern = isPattern ? patternOf(path) : undefined;
+    const found: StoredFile[] = [];
+    for await (const entry of this.#files.list(folder)) {
+      if (entry.type !== "file" || entry.path.endsWith("/") || isHidden(entry.path.slice(folder.length))) continue;
+      if (pattern === undefined || pattern.test(entry.path)) found.push(storedFile(entry));
+    }
+    return found;
+  }
+
+  async *read({ path, version, size }: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
+    if (from >= size) return;
+    try {
+      yield* this.#files.stream(path, { from, ifMatch: version });
+    } catch (error) {
+      if (!hasCode(error, "CHECK_FAILED") && !hasCode(error, "NOT_FOUND")) throw error;
+      throw new AlthingError("JOB_FAILED", `Cannot read ${path}: it has changed since the job began`, { cause: error });
+    }
+  }
+
+  readPart(path: string, from: number, to: number): AsyncIterable<Uint8Array> {
+    return this.#files.stream(path, { from, to });
+  }
+
+  locate({ path }: StoredFile): Promise<readonly BlockPlace[]> {
+    return this.#files.blockLocations(path);
+  }
+
+  async exists(path: string): Promise<boolean> {
+    if (path.includes("/") && !path.endsWith("/") && (await this.#files.exists(path))) return true;
+    for await (const _ of this.#files.list(folderOf(path))) return true;
+    return false;
+  }
+
+  async put(localFile: string, path: string): Promise<void> {
+    await this.#files.write(path, await openAsBlob(localFile));
+  }
+
+  async renameFile(from: string, to: string): Promise<void> {
+    await this.#files.rename(from, to, { replace: true });
+  }
+
+  async renameFolder(from: string, to: string): Promise<void> {
+    await this.#files.rename(folderOf(from), folderOf(to));
+  }
+
+  async removeFolder(path: string): Promise<void> {
+    await this.#files.remove(folderOf(path), { recursive: true });
+  }
+
+  close(): void {
+    this.#files.close();
+  }
+}
+
+const folderOf = (path: string): string => (path.endsWith("/") ? path : `${path}/`);
+
+const storedFile = ({
+  path,
+  size,
+  etag,
+}: {
+  readonly path: string;
+  readonly size: number;
+  readonly etag: string;
+}): StoredFile => ({
+  path,
+  size,
+  version: etag,
+});

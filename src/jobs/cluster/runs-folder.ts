@@ -1,0 +1,40 @@
+/**
+ * The runs on this node's disk, as the node's worker manages them. Tasks write them, and `node/jobs/job-runs.ts` reads them. What cannot be listed or removed
+ * now is tried again when the worker looks the next time.
+ */
+import { readdir, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { type NodeRuns, stageOf } from "../../mapreduce/cluster/node-runs.ts";
+
+export class RunsFolder implements NodeRuns {
+  readonly #folder: string;
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  jobs(): Promise<readonly string[]> {
+    return namesIn(this.#folder);
+  }
+
+  async remove(job: string, attempt: string): Promise<void> {
+    await removeAll(join(this.#folder, job, attempt));
+  }
+
+  async removeStages(job: string, before: number): Promise<void> {
+    const folder = join(this.#folder, job);
+    for (const attempt of await namesIn(folder)) if (stageOf(attempt) < before) await removeAll(join(folder, attempt));
+    if (before === Number.POSITIVE_INFINITY) await removeAll(folder);
+  }
+}
+
+async function namesIn(folder: string): Promise<readonly string[]> {
+  try {
+    return await readdir(folder);
+  } catch {
+    return []; // nobody has written anything yet
+  }
+}
+
+/** A task that is just being killed may still write there. */
+const removeAll = (path: string): Promise<void> => rm(path, { recursive: true, force: true }).catch(() => undefined);

@@ -1,0 +1,39 @@
+import { expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
+import { MemoryCluster } from "../../database/testing/memory-database.ts";
+import { JobBook } from "../../mapreduce/cluster/job-book.ts";
+import type { JobView } from "../../mapreduce/cluster/job-rows.ts";
+import { followJob } from "./submitted-job.ts";
+
+/** The first call does not reach the cluster. */
+class UnsteadyBook extends JobBook {
+  #cancels = 0;
+
+  override cancel(): Promise<void> {
+    if (++this.#cancels > 1) return Promise.resolve();
+    return Promise.reject(new AlthingError("UNREACHABLE", "Cannot reach the node"));
+  }
+
+  override look(id: string): Promise<JobView> {
+    const status = this.#cancels > 1 ? "cancelled" : "running";
+    const place = { type: "cluster", path: "b/out" } as const;
+    const more = { rows: null, staging: "b/.job", programHash: "", params: {}, partitions: null };
+    const rules = { memoryMb: 1, attemptsMax: 1, silenceMs: 1, priority: 1, compress: false };
+    return Promise.resolve({
+      header: { id, name: "long", createdMs: 0, stages: [], inputs: [], output: place, ...more, ...rules },
+      state: { status, owner: "", epoch: 0, reason: null, counters: {}, endedMs: null },
+      summary: undefined,
+    });
+  }
+
+  override lines(): Promise<readonly string[]> {
+    return Promise.resolve([]);
+  }
+}
+
+test("a job is cancelled although the first call fails", async () => {
+  const cluster = new MemoryCluster();
+  const book = new UnsteadyBook(cluster.databaseOf(cluster.newGateway()));
+  const following = followJob(book, "a", { signal: AbortSignal.abort(), onEvent: () => undefined });
+  await expect(following).rejects.toMatchObject({ code: "ABORTED" });
+}, 30_000);

@@ -1,0 +1,250 @@
+/** A job that runs on the nodes of a cluster, as its submitter sees it. */
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { randomBytes } from "node:crypto";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { AlthingError, hasCode } from "../../base/errors.ts";
+import { openDatabase } from "../../database/database.ts";
+import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
+import { NodeClock } from "../../host/node-clock.ts";
+import { NodeRandom } from "../../host/node-random.ts";
+import { JobBook, unknownJob } from "../../mapreduce/cluster/job-book.ts";
+import { type JobHeader, type JobView, outputOf, pack, unpack } from "../../mapreduce/cluster/job-rows.ts";
+import { problemIn } from "../../mapreduce/cluster/row-schemas.ts";
+import type { JobStorage, Place } from "../../mapreduce/job-storage.ts";
+import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
+import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
+import { urlsOf } from "../../client/endpoint-url.ts";
+import { fieldOf } from "../../client/node-answer.ts";
+import { openRemoteTransactions } from "../../client/remote-database.ts";
+import type { JobResult, JobRunEvent, RunJobOptions } from "../run-job.ts";
+import { type JobInputs, lastAsRows } from "../job-places.ts";
+import type { S3Access } from "../s3-storage.ts";
+import { hashOf } from "../shipped-program.ts";
+
+export interface JobToSubmit {
+  readonly stages: readonly StageDescription[];
+  readonly inputs: JobInputs;
+  readonly output: Place;
+  /** Its modules or commands, as text. */
+  readonly program: string;
+  /** Undefined: it reads no `s3://`. */
+  readonly s3: S3Access | undefined;
+}
+
+const LOOK_MS = 250;
+const ANSWER_MS = 5_000;
+/** Workers wait for an hour. */
+const RENEW_MS = 300_000;
+export const PRIORITY_MAX = 100;
+/** For so long nobody may answer before the submitter gives up looking. The job goes on. */
+const PATIENCE_MS = 60_000;
+
+export const programPath = (staging: string): string => `${staging}/program.json`;
+
+export async function withJobBook<T>(endpoints: readonly string[], work: (book: JobBook) => Promise<T>): Promise<T> {
+  const transactions = await openRemoteTransactions(urlsOf(endpoints));
+  const ports = { clock: new NodeClock({ keepsAlive: true }), random: new NodeRandom() };
+  try {
+    return await work(new JobBook(openDatabase(transactions, ports)));
+  } finally {
+    transactions.close();
+  }
+}
+
+/** For a job that runs here and writes to the cluster (K2 of `job-book.ts`). Resolves with how to let the folder go. */
+export async function holdStaging(
+  endpoints: readonly string[],
+  { id, staging }: Pick<JobHeader, "id" | "staging">,
+): Promise<(isRemoved: boolean) => Promise<void>> {
+  const transactions = await openRemoteTransactions(urlsOf(endpoints));
+  const ports = { clock: new NodeClock(), random: new NodeRandom() };
+  const book = new JobBook(openDatabase(transactions, ports));
+  const renew = (): Promise<void> => book.beginUpload({ id, staging, createdMs: Date.now() });
+  await renew();
+  const timer = setInterval(() => void renew().catch(() => undefined), RENEW_MS); // a later one may succeed
+  timer.unref();
+  return async (isRemoved) => {
+    clearInterval(timer);
+    if (isRemoved) await book.forgetUpload(id).catch(() => undefined); // then a worker finds nothing to remove
+    transactions.close();
+  };
+}
+
+/** Whether one of these nodes runs tasks of jobs. */
+export async function areJobsRun(endpoints: readonly string[]): Promise<boolean> {
+  const answers = await Promise.allSettled(
+    urlsOf(endpoints).map(async (url): Promise<boolean> => {
+      const answer = await fetch(`${url}${API_PREFIX}${LIMITS_NAME}`, { signal: AbortSignal.timeout(ANSWER_MS) });
+      return Number(fieldOf(await answer.json(), "jobSlots") ?? 0) > 0; // a node of before has no such field
+    }),
+  );
+  return answers.some((answer) => answer.status === "fulfilled" && answer.value);
+}
+
+/** Puts the program beside the output, and then the job where workers find it. Returns its id. */
+export async function submitJob(
+  book: JobBook,
+  storage: JobStorage,
+  { stages, inputs, output, program, s3 }: JobToSubmit,
+  options: RunJobOptions,
+): Promise<string> {
+  const { params = {}, partitions, splitMb, memoryMb = 512, attempts, taskTimeoutMs } = options;
+  const { priority = 1, compress = false, pointer } = options;
+  if (!(priority >= 1 && priority <= PRIORITY_MAX))
+    throw new AlthingError("REQUEST_INVALID", `Cannot submit the job: its priority must be from 1 to ${PRIORITY_MAX}`);
+  const id = randomBytes(6).toString("hex");
+  const isRows = output.type === "keyspace";
+  const bucket =
+    inputs
+      .flat(2)
+      .find((place) => place?.type === "cluster")
+      ?.path.split("/")[0] ?? "";
+  const staging = isRows ? `${bucket}/.althing-job-${id}` : output.path.replace(/[^/]*$/, `.althing-job-${id}`);
+  const header: JobHeader = {
+    id,
+    name: stages.map(({ name }) => name).join(", "),
+    createdMs: Date.now(),
+    stages: lastAsRows(stages, isRows),
+    inputs,
+    output: isRows ? { type: "cluster", path: `${staging}/rows` } : output,
+    rows: isRows ? output.path : null,
+    ...(pointer === undefined ? {} : { pointer }),
+    staging,
+    programHash: hashOf(program),
+    params,
+    partitions: partitions ?? null,
+    ...(splitMb === undefined ? {} : { splitBytes: splitMb * 2 ** 20 }),
+    memoryMb,
+    attemptsMax: attempts ?? defaultJobRules.attemptsMax,
+    silenceMs: taskTimeoutMs ?? defaultJobRules.silenceMs,
+    priority,
+    compress,
+  };
+  const problem = problemIn("job", unpack(pack(header)));
+  if (problem !== undefined) throw new AlthingError("REQUEST_INVALID", `Cannot submit the job: ${problem}`);
+  const folder = await mkdtemp(join(tmpdir(), "althing-submit-"));
+  try {
+    const file = join(folder, "program.json");
+    await writeFile(file, program);
+    await book.beginUpload(header);
+    const own = { ...header, stages: await uploadSideFiles(storage, header) };
+    await storage.put(file, programPath(staging));
+    await book.submit(own, s3 && pack(s3));
+    return id;
+  } catch (error) {
+    // The first error counts, and what is left now is removed by a worker (K2 of `job-book.ts`).
+    if (!hasCode(error, "OUTCOME_UNKNOWN")) {
+      await storage
+        .removeFolder(staging)
+        .then(() => book.forgetUpload(id))
+        .catch(() => undefined);
+    }
+    throw error;
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+/** Side files of this machine travel with the program. */
+async function uploadSideFiles(
+  storage: JobStorage,
+  { stages, staging }: Pick<JobHeader, "stages" | "staging">,
+): Promise<readonly StageDescription[]> {
+  const sent: StageDescription[] = [];
+  for (const [i, stage] of stages.entries()) {
+    const sideFiles: Record<string, SideFile> = {};
+    for (const [name, side] of Object.entries(stage.sideFiles)) {
+      const path = `${staging}/side/${i}-${name}`;
+      if (side.type === "local") await storage.put(side.file.path, path);
+      const [file] = side.type === "local" ? await storage.list(path) : [side.file];
+      if (file === undefined)
+        throw new AlthingError("NOT_FOUND", `Cannot submit the job: ${path} was removed meanwhile`);
+      sideFiles[name] = { type: side.type === "local" ? "cluster" : side.type, file };
+    }
+    sent.push({ ...stage, sideFiles });
+  }
+  return sent;
+}
+
+/** Waits for the end, and tells what happens. If the signal aborts, the job is cancelled. Fails as `runJobFile` does. */
+export async function followJob(
+  book: JobBook,
+  id: string,
+  { signal, onEvent }: { readonly signal: AbortSignal | undefined; readonly onEvent: (event: JobRunEvent) => void },
+): Promise<JobResult> {
+  const follower = new Follower(book, id, onEvent);
+  let isCancelled = false;
+  for (let heardMs = performance.now(); ; ) {
+    try {
+      if (signal?.aborted === true && !isCancelled) {
+        await book.cancel(id).catch((error: unknown) => {
+          if (!hasCode(error, "CONFLICT")) throw error; // it has just ended
+        });
+        isCancelled = true; // not before: a call that has failed is made again
+      }
+      const result = await follower.look();
+      if (result !== undefined) return result;
+      heardMs = performance.now();
+    } catch (error) {
+      const mayPass = error instanceof AlthingError && error.retry !== "never" && !hasCode(error, "ABORTED");
+      if (!mayPass || performance.now() - heardMs > PATIENCE_MS) throw error;
+    }
+    await pause(LOOK_MS);
+  }
+}
+
+class Follower {
+  readonly #book: JobBook;
+  readonly #id: string;
+  readonly #tell: (event: JobRunEvent) => void;
+  #stage = -1;
+  #progress = "";
+  #lines = 0;
+  #looks = 0;
+
+  constructor(book: JobBook, id: string, tell: (event: JobRunEvent) => void) {
+    this.#book = book;
+    this.#id = id;
+    this.#tell = tell;
+  }
+
+  /** Undefined: it runs. */
+  async look(): Promise<JobResult | undefined> {
+    const view = await this.#book.look(this.#id);
+    if (view === undefined) throw unknownJob(this.#id);
+    const { header, state } = view;
+    this.#show(view);
+    if (state.status !== "running" || this.#looks++ % 4 === 0) {
+      const lines = await this.#book.lines(this.#id);
+      for (const text of lines.slice(this.#lines)) this.#tell({ type: "line", text });
+      this.#lines = lines.length;
+    }
+    switch (state.status) {
+      case "running":
+        return undefined;
+      case "done":
+        return { output: outputOf(header), counters: state.counters, job: this.#id };
+      case "failed":
+        throw new AlthingError("JOB_FAILED", state.reason ?? "Cannot finish the job");
+      case "cancelled":
+        throw new AlthingError("ABORTED", `Cannot finish ${header.name}: it was cancelled; there is no output`);
+    }
+  }
+
+  #show({ header, summary }: JobView): void {
+    if (summary === undefined || summary.map.total === 0) return;
+    const { stage, inputBytes, map, reduce, bytes, records } = summary;
+    if (stage !== this.#stage) {
+      const name = header.stages[stage]?.name ?? header.name;
+      const [maps, reduces] = [map.total, reduce.total];
+      this.#tell({ type: "stage", name, stage, stages: header.stages.length, inputBytes, maps, reduces });
+      this.#stage = stage;
+    }
+    const progress: JobRunEvent = { type: "progress", stage, inputBytes, map, reduce, bytes, records };
+    const text = JSON.stringify(progress);
+    if (text !== this.#progress) this.#tell(progress);
+    this.#progress = text;
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * The process beside a node that runs tasks of jobs. It speaks to the cluster through its node, as any client does, and ends with it.
+ *
+ * V1. When the node has ended, for whatever reason, no process with user code is left after a moment.
+ */
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { openDatabase } from "../../database/database.ts";
+import { NodeClock } from "../../host/node-clock.ts";
+import { NodeRandom } from "../../host/node-random.ts";
+import { JobBook, unknownJob } from "../../mapreduce/cluster/job-book.ts";
+import { type JobHeader, unpack } from "../../mapreduce/cluster/job-rows.ts";
+import type { JobProcesses } from "../../mapreduce/cluster/job-tasks.ts";
+import { jobTimings } from "../../mapreduce/cluster/job-timings.ts";
+import { JobWorker } from "../../mapreduce/cluster/job-worker.ts";
+import { WorkBoard } from "../../mapreduce/cluster/work-board.ts";
+import type { JobStorage, Place } from "../../mapreduce/job-storage.ts";
+import { openRemoteTransactions } from "../../client/remote-database.ts";
+import { ExecutorPool } from "../executor-pool.ts";
+import type { S3Access } from "../s3-storage.ts";
+import { unpackProgram } from "../shipped-program.ts";
+import { Storages } from "../storages.ts";
+import type { WorkerStart } from "./job-host.ts";
+import { RunsFolder } from "./runs-folder.ts";
+import { programPath } from "./submitted-job.ts";
+
+const KEEP_MS = 7 * 86_400_000;
+
+async function work({ node, slots, url, folder, runsFolder, reserveBytes }: WorkerStart): Promise<void> {
+  const access = { urls: [url] };
+  const clock = new NodeClock({ keepsAlive: true });
+  const random = new NodeRandom();
+  const transactions = await openRemoteTransactions(access.urls);
+  const db = openDatabase(transactions, { clock, random });
+  const storages = new Storages(access);
+  const runs = new RunsFolder(runsFolder);
+  const warn = (text: string): void => void process.stderr.write(`${text}\n`); // the node logs each line
+  const book = new JobBook(db, warn);
+  const s3Of = async (job: string): Promise<S3Access | undefined> => {
+    const text = await book.s3Of(job);
+    return text === undefined ? undefined : unpack<S3Access>(text);
+  };
+  const at = async (type: Place["type"], job = ""): Promise<JobStorage> => {
+    if (type !== "s3") return await storages.at(type);
+    const s3 = await s3Of(job);
+    if (s3 === undefined) throw unknownJob(job);
+    return await new Storages({ urls: [], s3 }).at(type); // a master only lists, and the server closes what is idle
+  };
+  const openProcesses = async (job: JobHeader, print: (line: string) => void): Promise<JobProcesses> => {
+    const own = join(folder, job.id);
+    const program = unpackProgram(await storages.text(programPath(job.staging)), job.programHash, join(own, "program"));
+    const keeping = { job: job.id, node, folder: join(runsFolder, job.id), url, reserveBytes };
+    const common = { program, folder: own, keeping, heapMb: job.memoryMb, isNice: true, onLine: print };
+    const pool = new ExecutorPool({ ...common, access: { ...access, s3: await s3Of(job.id) } });
+    return {
+      use: (user) => pool.use(user),
+      send: (executor, order) => pool.send(executor, order),
+      stop: (executor) => pool.stop(executor),
+      resize: (count) => pool.resize(count),
+      close: () => {
+        pool.close();
+        rmSync(own, { recursive: true, force: true, maxRetries: 5 });
+      },
+    };
+  };
+  const worker = new JobWorker(
+    { board: new WorkBoard(db), book, clock, random, storages: { at }, runs, warn, openProcesses },
+    { node, slots, timings: jobTimings, keepMs: KEEP_MS },
+  );
+  process.on("disconnect", () => {
+    worker.close();
+    setTimeout(() => process.exit(), 3_000).unref(); // V1: the node may not answer any more
+  });
+  await worker.run();
+  process.exit();
+}
+
+if (process.send !== undefined) process.once("message", (start: WorkerStart) => void work(start));

@@ -1,0 +1,105 @@
+/** Runs as files in the folder of an attempt. */
+import { closeSync, mkdirSync, openSync, readSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { RunSink, RunStore } from "../mapreduce/engine/run-store.ts";
+import { codeOf } from "./local-storage.ts";
+import type { TaskDisk } from "./task-disk.ts";
+
+/** A reduce reads thousands of runs, but merges few at once. Those that it comes back to are opened again. */
+const OPEN_MAX = 256;
+
+export class DiskRunStore implements RunStore {
+  readonly #folder: string;
+  readonly #disk: TaskDisk;
+  readonly #onRead: () => void;
+  /** Files that are being read. */
+  readonly #open = new Map<string, number>();
+  /** Files that are being written. */
+  readonly #written = new Set<number>();
+  #count = 0;
+  /** Says how far a reduce is. */
+  readBytes = 0;
+
+  /** `onRead` is called for each block: a merge or a group that takes minutes shows by it that it goes on. */
+  constructor(folder: string, disk: TaskDisk, onRead: () => void = () => undefined) {
+    mkdirSync(folder, { recursive: true });
+    this.#folder = folder;
+    this.#disk = disk;
+    this.#onRead = onRead;
+  }
+
+  create(): RunSink {
+    const file = join(this.#folder, `run-${this.#count++}`);
+    const fd = openSync(file, "w");
+    this.#written.add(fd);
+    const close = (): void => {
+      if (this.#written.delete(fd)) closeSync(fd);
+    };
+    return { file, append: (bytes) => this.#disk.write(fd, bytes), close };
+  }
+
+  /** A file that is gone reads as an empty one: the checksums notice, and say whose it was. */
+  read(file: string, offset: number, target: Uint8Array): number {
+    this.#onRead();
+    let fd = this.#open.get(file);
+    if (fd === undefined) {
+      try {
+        fd = openSync(file, "r");
+      } catch (error) {
+        if (codeOf(error) === "ENOENT") return 0;
+        throw error;
+      }
+      this.#open.set(file, fd);
+      const [oldest] = this.#open;
+      if (this.#open.size > OPEN_MAX && oldest !== undefined) {
+        closeSync(oldest[1]);
+        this.#open.delete(oldest[0]);
+      }
+    }
+    let done = 0;
+    while (done < target.length) {
+      const length = readSync(fd, target, done, target.length - done, offset + done);
+      if (length === 0) break;
+      done += length;
+    }
+    this.readBytes += done;
+    return done;
+  }
+
+  remove(file: string): void {
+    const fd = this.#open.get(file);
+    if (fd !== undefined) closeSync(fd);
+    this.#open.delete(file);
+    rmSync(file, { force: true });
+  }
+
+  /** Also what a failed task was writing: an open file takes its place on the disk although it was removed. */
+  close(): void {
+    for (const fd of [...this.#open.values(), ...this.#written]) closeSync(fd);
+    this.#open.clear();
+    this.#written.clear();
+  }
+}
+
+/** A file that is written from its beginning to its end. */
+export class OutputFile {
+  readonly path: string;
+  readonly #fd: number;
+  readonly #disk: TaskDisk;
+  length = 0;
+
+  constructor(path: string, disk: TaskDisk) {
+    this.path = path;
+    this.#fd = openSync(path, "w");
+    this.#disk = disk;
+  }
+
+  append(bytes: Uint8Array): void {
+    this.#disk.write(this.#fd, bytes);
+    this.length += bytes.length;
+  }
+
+  close(): void {
+    closeSync(this.#fd);
+  }
+}

@@ -1,0 +1,127 @@
+/** The executors of a job: starts as many as there is work for, and replaces those that end. */
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import type { Executors, ExecutorUser, StageDescription, TaskOrder } from "../mapreduce/master/task-messages.ts";
+import type { ExecutorReport, LoadOrder, ReadyReport } from "./executor-messages.ts";
+import { ExecutorProcess } from "./executor-process.ts";
+
+export interface PoolOptions extends Pick<LoadOrder, "program" | "folder" | "access" | "keeping"> {
+  /** Whether the modules of the job are wanted: then `packed` has them. */
+  readonly packs?: boolean;
+  readonly heapMb: number;
+  /** The processes give way to everything else on the machine. */
+  readonly isNice?: boolean;
+  readonly onLine: (line: string) => void;
+  /** The job was loaded once, but now no process is left and no new one can load it. Absent: the user of the pool counts those that fail. */
+  readonly onStuck?: (reason: string) => void;
+}
+
+/** If so many end before one is ready, no more are started. */
+const EARLY_ENDS_MAX = 3;
+const WATCH_MS = 1_000;
+const HERE = "here";
+
+export class ExecutorPool implements Executors {
+  readonly #options: PoolOptions;
+  readonly #executors = new Map<string, ExecutorProcess>();
+  readonly #ready = new Set<string>();
+  readonly #watch: NodeJS.Timeout;
+  #user: ExecutorUser | undefined;
+  #size = 0;
+  #count = 0;
+  #earlyEnds = 0;
+  #isClosed = false;
+  #stages: readonly StageDescription[] = [];
+  #fileHash: string | undefined;
+  #packed: ReadyReport["packed"];
+
+  constructor(options: PoolOptions) {
+    this.#options = options;
+    this.#watch = setInterval(() => {
+      for (const executor of this.#executors.values()) void executor.checkMemory();
+    }, WATCH_MS);
+  }
+
+  /** What the job's file describes. Known when the first executor has joined. */
+  get stages(): readonly StageDescription[] {
+    return this.#stages;
+  }
+
+  /** The modules of the job, if the options ask for them. */
+  get packed(): ReadyReport["packed"] {
+    return this.#packed;
+  }
+
+  use(user: ExecutorUser): void {
+    this.#user = user;
+    for (const executor of this.#ready) user.onJoined(executor, HERE);
+  }
+
+  /** Keeps `size` executors running. */
+  resize(size: number): void {
+    this.#size = size;
+    while (this.#executors.size < size && !this.#isClosed) this.#start();
+  }
+
+  send(executor: string, order: TaskOrder): void {
+    this.#executors.get(executor)?.send(order);
+  }
+
+  stop(name: string): void {
+    const executor = this.#executors.get(name);
+    this.#executors.delete(name);
+    this.#ready.delete(name);
+    executor?.kill("it is not needed any more");
+    this.resize(this.#size);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    clearInterval(this.#watch);
+    for (const executor of this.#executors.values()) executor.kill("the job has ended");
+    this.#executors.clear();
+  }
+
+  #start(): void {
+    const name = `executor-${this.#count++}`;
+    const { program, access, keeping, heapMb, isNice = false, onLine } = this.#options;
+    const packs = this.#options.packs === true && this.#packed === undefined;
+    const folder = join(this.#options.folder, name);
+    const executor = new ExecutorProcess(
+      { name, folder, heapMb, isNice },
+      {
+        onLine,
+        onReport: (report) => this.#onReport(name, report),
+        onExit: (reason) => this.#onExit(name, folder, reason),
+      },
+    );
+    this.#executors.set(name, executor);
+    executor.send({ type: "load", program, folder: this.#options.folder, access, keeping, packs });
+  }
+
+  #onReport(name: string, report: ExecutorReport): void {
+    if (!this.#executors.has(name)) return; // it was stopped
+    const isSuccessor = this.#options.onStuck !== undefined && this.#stages.length > 0 && !this.#ready.has(name);
+    if (isSuccessor && (report.type !== "ready" || report.fileHash !== this.#fileHash)) {
+      // Its tasks would have other functions than those before.
+      this.#executors.get(name)?.kill(report.type === "failed" ? report.reason : "its file has changed since it began");
+    } else if (report.type === "ready") {
+      this.#fileHash = report.fileHash;
+      this.#stages = report.stages;
+      this.#packed ??= report.packed;
+      this.#ready.add(name);
+      this.#earlyEnds = 0;
+      this.#user?.onJoined(name, HERE);
+    } else this.#user?.onReport(name, report);
+  }
+
+  #onExit(name: string, folder: string, reason: string): void {
+    void rm(folder, { recursive: true, force: true, maxRetries: 5 }).catch(() => undefined); // the end of the job removes what is left
+    if (!this.#executors.delete(name)) return;
+    const wasReady = this.#ready.delete(name);
+    this.#user?.onLost(name, reason);
+    if (!wasReady) this.#earlyEnds++;
+    if (this.#earlyEnds < EARLY_ENDS_MAX) this.resize(this.#size);
+    else if (this.#executors.size === 0) this.#options.onStuck?.(reason);
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * An executor as the master's process sees it: a child process with the user's functions.
+ *
+ * X1. It gets none of our environment but where programs are and how text is written: there may be passwords in the rest.
+ * X2. `kill` ends it with all processes that it has started.
+ */
+import { type ChildProcess, fork } from "node:child_process";
+import { mkdirSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { setPriority } from "node:os";
+import type { Readable } from "node:stream";
+import { fileURLToPath } from "node:url";
+import { siblingModule } from "../host/sibling-module.ts";
+import { childEnvironment } from "./child-environment.ts";
+import type { ExecutorOrder, ExecutorReport } from "./executor-messages.ts";
+
+export interface ExecutorHandlers {
+  readonly onReport: (report: ExecutorReport) => void;
+  /** What the functions print. */
+  readonly onLine: (line: string) => void;
+  readonly onExit: (reason: string) => void;
+}
+
+export interface ExecutorOptions {
+  readonly name: string;
+  /** Its working folder, which is created. */
+  readonly folder: string;
+  readonly heapMb: number;
+  readonly isNice: boolean;
+}
+
+/** So many lines of an executor are shown. A map that prints each record would drown everything else. */
+const LINES_MAX = 200;
+/** Of a longer line the rest is dropped: a node keeps lines for all jobs in one process. */
+const LINE_CHARACTERS = 10_000;
+/** After the end of a process, for what is still in its pipes. */
+const LAST_LINES_MS = 1_000;
+const PAGE_BYTES = 4096;
+/** A third of the share of others while they need the processor. */
+const NICENESS = 5;
+/** For new objects, in MiB. Node.js begins with one, and would collect garbage each time when a map has read 200 KB. */
+const YOUNG_MB = 16;
+
+export class ExecutorProcess {
+  readonly name: string;
+  readonly #child: ChildProcess;
+  readonly #heapMb: number;
+  #lastLine = "";
+  #lines = 0;
+  /** Why we have killed it. */
+  #reason: string | undefined;
+
+  constructor({ name, folder, heapMb, isNice }: ExecutorOptions, { onReport, onLine, onExit }: ExecutorHandlers) {
+    this.name = name;
+    this.#heapMb = heapMb;
+    mkdirSync(folder, { recursive: true });
+    this.#child = fork(fileURLToPath(siblingModule(import.meta.url, "job-executor")), [], {
+      cwd: folder,
+      env: { ...childEnvironment(), TMPDIR: folder },
+      execArgv: [
+        `--max-old-space-size=${heapMb}`,
+        `--min-semi-space-size=${YOUNG_MB}`,
+        "--disable-warning=ExperimentalWarning",
+        "--disable-warning=MODULE_TYPELESS_PACKAGE_JSON", // it would name a package.json that `unpackProgram` wrote
+      ],
+      serialization: "advanced",
+      stdio: ["ignore", "pipe", "pipe", "ipc"],
+      detached: true, // a process group of its own: X2, and Ctrl-C does not end it before its master
+    });
+    if (isNice) giveWay(this.#child.pid);
+    const lines = (stream: Readable | null): void => {
+      if (stream === null) return;
+      eachLine(stream, (line) => {
+        if (line.includes("heap out of memory")) this.#reason ??= `It needs more than ${heapMb} MiB of memory`;
+        if (line.trim() !== "") this.#lastLine = line.trim();
+        if (++this.#lines <= LINES_MAX) onLine(line);
+        else if (this.#lines === LINES_MAX + 1) onLine("… more lines are not shown");
+      });
+    };
+    lines(this.#child.stdout);
+    lines(this.#child.stderr);
+    this.#child.on("message", (report) => onReport(report as ExecutorReport)); // our own program sends them
+    this.#child.on("error", (error) => {
+      this.#reason ??= error.message;
+    });
+    let hasEnded = false;
+    // `close` comes after the last line, which may say why. A process that could not be started has only `error`.
+    const end = (code: number | null, signal: string | null): void => {
+      if (hasEnded) return;
+      hasEnded = true;
+      onExit(this.#reason ?? this.#describe(code, signal));
+    };
+    this.#child.on("close", end);
+    this.#child.on("exit", () => {
+      this.#killGroup(); // X2: what a function has started and left behind
+      // A program that has left the group may keep the pipes open, and `close` would wait for it.
+      const closePipes = (): void => {
+        for (const stream of [this.#child.stdout, this.#child.stderr]) stream?.destroy();
+      };
+      setTimeout(closePipes, LAST_LINES_MS).unref();
+    });
+    if (this.#child.pid === undefined) queueMicrotask(() => end(null, null));
+  }
+
+  send(order: ExecutorOrder): void {
+    if (this.#child.connected) this.#child.send(order, () => undefined); // if it has ended, `onExit` says so
+  }
+
+  kill(reason: string): void {
+    this.#reason ??= reason;
+    this.#killGroup();
+  }
+
+  /** Buffers are not a part of the heap that Node.js limits. Only Linux tells what a process uses. */
+  async checkMemory(): Promise<void> {
+    const { pid } = this.#child;
+    if (pid === undefined || process.platform !== "linux") return;
+    try {
+      const pages = Number((await readFile(`/proc/${pid}/statm`, "utf8")).split(" ")[1]);
+      const limitMb = 2 * this.#heapMb + 256;
+      if (pages * PAGE_BYTES > limitMb * 2 ** 20)
+        this.kill(`It needs more than ${limitMb} MiB of memory, with its buffers`);
+    } catch {
+      // It has just ended, and `onExit` tells.
+    }
+  }
+
+  #killGroup(): void {
+    const { pid } = this.#child;
+    if (pid === undefined) return;
+    try {
+      process.kill(-pid, "SIGKILL");
+    } catch {
+      this.#child.kill("SIGKILL"); // the group is gone, or this system has none
+    }
+  }
+
+  #describe(code: number | null, signal: string | null): string {
+    const how = signal === null ? `with exit code ${code}` : `by ${signal}`;
+    return `Its process was ended ${how}${this.#lastLine === "" ? "" : `: ${this.#lastLine}`}`;
+  }
+}
+
+function eachLine(stream: Readable, onLine: (line: string) => void): void {
+  let rest = "";
+  stream.setEncoding("utf8").on("data", (text: string) => {
+    const lines = (rest + text).split(/\r?\n/).map((line) => line.slice(0, LINE_CHARACTERS));
+    rest = lines.pop() ?? "";
+    for (const line of lines) onLine(line);
+  });
+  stream.on("end", () => {
+    if (rest !== "") onLine(rest);
+  });
+}
+
+function giveWay(pid: number | undefined): void {
+  try {
+    if (pid !== undefined) setPriority(pid, NICENESS);
+  } catch {
+    // It has just ended, and `onExit` tells.
+  }
+}

@@ -1,0 +1,82 @@
+/** Writes a job and the engine that it needs as one file, which runs wherever Node.js does. */
+import { mkdir, mkdtemp, realpath, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { basename, dirname, extname, join, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import { stripVTControlCharacters } from "node:util";
+import type { Plugin } from "vite";
+import { AlthingError, messageOf } from "../base/errors.ts";
+import { mapreduceModule } from "./mapreduce-module.ts";
+
+/** The first that has rolldown. `package.json` accepts any, or npm would refuse to install Althing beside an older one. */
+const VITE_MIN = 8;
+
+/**
+ * Needs `vite`, an optional peer dependency, which bundles. Fails with CONFIG_INVALID if it is missing or too old, and
+ * with REQUEST_INVALID if the job cannot be bundled or `output` is one of its modules.
+ */
+export async function exportJob(file: string, output: string): Promise<void> {
+  const vite = await import("vite").catch((cause: unknown) => {
+    throw noVite("the package vite is missing, or cannot be loaded", cause);
+  });
+  if (Number.parseInt(vite.version, 10) < VITE_MIN) throw noVite(`vite ${vite.version} is too old`);
+  const folder = await realpath(await mkdtemp(join(tmpdir(), "althing-export-")));
+  try {
+    // Both come from the modules and not from the command's bundle: the engine compares codecs by identity.
+    const own = fileURLToPath(mapreduceModule);
+    const exported = join(dirname(own), "jobs", `exported-job${extname(own)}`);
+    const entry = join(folder, "entry.mjs");
+    const run: keyof typeof import("./exported-job.ts") = "runExported";
+    const lines = [
+      `import { ${run} } from ${JSON.stringify(exported)};`,
+      `import job from ${JSON.stringify(resolve(file))};`,
+      `${run}(job, process.argv.slice(2));`,
+    ];
+    await writeFile(entry, lines.join("\n"));
+    const replaced = await realpath(output).catch(() => undefined);
+    const keepSources: Plugin = {
+      name: "keep-sources",
+      generateBundle() {
+        if (replaced === undefined || ![...this.getModuleIds()].some((id) => resolve(id) === replaced)) return;
+        this.error(`the output ${output} is a module of the job; choose another path`);
+      },
+    };
+    const built = vite.build({
+      root: folder,
+      configFile: false,
+      publicDir: false,
+      logLevel: "silent",
+      plugins: [keepSources],
+      resolve: { alias: { "althing/mapreduce": own } },
+      ssr: { noExternal: true },
+      build: {
+        ssr: entry,
+        target: "node22",
+        write: false, // vite reports an unresolved import only after it has written the bundle
+        minify: false,
+        rolldownOptions: {
+          // `run()` for whole jobs is not needed there, and would bring the cluster's client along.
+          external: [/client[/\\]jobs[/\\]run-job/],
+          output: { entryFileNames: basename(output), codeSplitting: false },
+        },
+      },
+    });
+    const result = await built.catch((cause: unknown) => {
+      const why = stripVTControlCharacters(messageOf(cause));
+      throw new AlthingError("REQUEST_INVALID", `Cannot export ${file}; nothing was written: ${why}`, { cause });
+    });
+    const directory = dirname(resolve(output));
+    for (const part of [result].flat().flatMap((one) => ("output" in one ? one.output : []))) {
+      const path = join(directory, part.fileName);
+      await mkdir(dirname(path), { recursive: true });
+      await writeFile(path, part.type === "chunk" ? part.code : part.source);
+    }
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+function noVite(why: string, cause?: unknown): AlthingError {
+  const next = `install it beside althing with npm install --save-dev vite@${VITE_MIN}`;
+  return new AlthingError("CONFIG_INVALID", `Cannot export the job: ${why}; nothing was written; ${next}`, { cause });
+}

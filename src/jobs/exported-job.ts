@@ -1,0 +1,323 @@
+/**
+ * A job as a program of its own, for Hadoop Streaming, Spark's `pipe`, or a shell:
+ *
+ *     node job.mjs map < input | LC_ALL=C sort | node job.mjs reduce
+ *
+ * `combine` may stand between them. Lines are key, TAB, value. Keys of text and values that are numbers stay as they are. All others are written in hexadecimal
+ * digits, which sort as their bytes do. With `groupBy` the key has two fields, the group and the rest, so that Hadoop can partition by the first and sort by both.
+ */
+import { existsSync, readSync, writeSync } from "node:fs";
+import { runToEnd } from "../base/slices.ts";
+import { crc32 } from "node:zlib";
+import { utf8 } from "../base/bytes.ts";
+import { AlthingError } from "../base/errors.ts";
+import { f64, prefixEnd, str } from "../mapreduce/codecs.ts";
+import { Arena, Cursor } from "../mapreduce/engine/arena.ts";
+import { defaultEngineOptions } from "../mapreduce/engine/map-output.ts";
+import { GroupReader } from "../mapreduce/engine/groups.ts";
+import { MapTask } from "../mapreduce/engine/map-task.ts";
+import { reduceRecords } from "../mapreduce/engine/reduce-task.ts";
+import { MemoryRunStore } from "../mapreduce/engine/run-store.ts";
+import { type ShufflePlan, shufflePlan } from "../mapreduce/engine/shuffle-plan.ts";
+import type { SortedRecords } from "../mapreduce/engine/sorted-records.ts";
+import { type Counters, reasonOf, type TaskIdentity } from "../mapreduce/engine/task.ts";
+import type { AnyJob } from "../mapreduce/job.ts";
+import { patternOf } from "../mapreduce/job-storage.ts";
+
+const PAGE_BYTES = 256 * 1024;
+const commands = ["map", "combine", "reduce", "describe"] as const;
+
+/** `argv`: the command, the number of the stage if the file exports several, and for `map` that of the input if it has several. Sets the exit code. */
+export function runExported(exported: AnyJob | readonly AnyJob[], argv: readonly string[]): void {
+  try {
+    const [command, stage = "0", input] = argv;
+    const jobs = [exported].flat() as readonly AnyJob[];
+    const job = jobs[Number(stage)];
+    if (job === undefined || !commands.some((known) => known === command)) {
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        `Cannot run the job: write one of ${commands.join(", ")}, and a stage below ${jobs.length}`,
+      );
+    }
+    if (command === "map") report(map(job, input));
+    else if (command === "combine") combine(job);
+    else if (command === "reduce") report(reduce(job));
+    else writeAll(1, utf8(`${JSON.stringify(jobs.map(descriptionOf))}\n`));
+  } catch (error) {
+    if (error instanceof Error && "code" in error && error.code === "EPIPE") return; // nobody reads on
+    writeAll(2, utf8(`${error instanceof AlthingError ? error.message : reasonOf(error)}\n`));
+    process.exitCode = 1;
+  }
+}
+
+const stdout = { append: (bytes: Uint8Array) => writeAll(1, bytes) };
+/** What Hadoop and Spark tell a program is in its environment. */
+const identityOf = ({ sideFiles }: AnyJob): TaskIdentity => ({
+  taskKey: process.env["mapreduce_task_id"] ?? "task",
+  attempt: "0",
+  params: definedOf(process.env),
+  // `-files lists/stop.txt#stop` puts a file of that name beside the task.
+  sidePaths: Object.fromEntries(
+    Object.entries(sideFiles).map(([name, path]) => [name, existsSync(name) ? name : path]),
+  ),
+});
+
+/** For a job with `groupBy`. */
+const GROUP_OPTIONS =
+  "-D stream.num.map.output.key.fields=2 -D mapreduce.partition.keypartitioner.options=-k1,1 " +
+  "-partitioner org.apache.hadoop.mapred.lib.KeyFieldBasedPartitioner";
+
+const descriptionOf = ({ name, reduce: last, groupBy }: AnyJob): object => ({
+  name,
+  hasReduce: last !== undefined,
+  hadoopOptions: groupBy === undefined ? "" : GROUP_OPTIONS,
+});
+
+/** The one that the command line names, or the one whose path ends as that of the file which Hadoop reads. */
+function inputOf({ input: inputs }: AnyJob, given: string | undefined, file: string): number {
+  if (given !== undefined) return Number(given); // the task refuses one that is not there
+  if (inputs.length === 1) return 0;
+  const isIn = (path: string): boolean =>
+    [path, `${path}/**`].some((one) =>
+      patternOf(`**/${one.replace(/^\.?\//, "").replace(/\/+/g, "/")}`).test(`/${file}`),
+    );
+  const [only, ...more] = inputs.flatMap(({ paths }, i) => (paths.some(isIn) ? i : []));
+  if (only !== undefined && more.length === 0) return only;
+  const next = `write \`map STAGE INPUT\`, with an input from 0 to ${inputs.length - 1}`;
+  throw new AlthingError("REQUEST_INVALID", `Cannot tell which input of the job ${file} is; ${next}`);
+}
+
+function map(job: AnyJob, given: string | undefined): Counters {
+  const identity = identityOf(job);
+  const path = identity.params["mapreduce_map_input_file"] ?? "stdin";
+  const input = inputOf(job, given, path);
+  if (Number(identity.params["mapreduce_map_input_start"] ?? 0) > 0 && (job.input[input]?.format.headBytes ?? 0) > 0) {
+    const next = "keep files whole with -D mapreduce.input.fileinputformat.split.minsize=SIZE";
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot read ${path} from its middle: its first row has the names; ${next}`,
+    );
+  }
+  const plan = job.reduce === undefined ? undefined : shufflePlan(job);
+  const out = new LineWriter();
+  const destination =
+    plan === undefined
+      ? ({ type: "output", target: stdout } as const)
+      : ({ type: "caller", take: (key: unknown, value: unknown) => out.write(plan, key, value) } as const);
+  const host = { runs: new MemoryRunStore(), crc32: (bytes: Uint8Array, seed?: number) => crc32(bytes, seed) };
+  const bad = { append: (line: Uint8Array) => writeAll(2, line) };
+  const task = new MapTask(job, host, destination, bad, identity, defaultEngineOptions);
+  const reader = task.open({ input, path, start: 0, end: Number.POSITIVE_INFINITY }, new Uint8Array(0));
+  const page = new Uint8Array(PAGE_BYTES);
+  for (let length = readSome(page); length > 0; length = readSome(page)) reader.push(page.subarray(0, length));
+  reader.end();
+  const { counters } = task.finish();
+  out.flush();
+  return counters;
+}
+
+function combine(job: AnyJob): void {
+  const plan = shufflePlan(job);
+  const out = new LineWriter();
+  const records = new LineRecords(plan, undefined); // combining needs no order
+  // Whole keys, as everywhere before the reduce.
+  const groups = new GroupReader(records, { key: plan.key, value: plan.value, groupBy: undefined });
+  for (let group = groups.next(); group !== undefined; group = groups.next()) {
+    const { key } = group;
+    if (plan.combine === undefined) for (const value of group) out.writeState(plan, key, value);
+    else out.writeState(plan, key, plan.combine(group, key));
+  }
+  out.flush();
+}
+
+function reduce(job: AnyJob): Counters {
+  const plan = shufflePlan(job);
+  return runToEnd(reduceRecords(job, plan, new LineRecords(plan, new KeyOrder()), stdout, identityOf(job), {}));
+}
+
+/** As Hadoop Streaming wants it; in a shell the lines are for people. */
+function report(counters: Counters): void {
+  for (const [name, amount] of Object.entries(counters))
+    writeAll(2, utf8(`reporter:counter:althing,${name.replaceAll(",", " ")},${amount}\n`));
+}
+
+const isPlain = (text: string): boolean => !/[\t\n\r]/.test(text);
+
+class LineWriter {
+  readonly #arena = new Arena();
+  #text = "";
+
+  write(plan: ShufflePlan, key: unknown, value: unknown): void {
+    this.writeState(plan, key, plan.start === undefined ? value : plan.start(value));
+  }
+
+  writeState(plan: ShufflePlan, key: unknown, state: unknown): void {
+    if (plan.key === str) {
+      if (!isPlain(key as string))
+        throw new AlthingError(
+          "REQUEST_INVALID",
+          `Cannot print the key ${JSON.stringify(key)}: lines have no place for TABs and line ends`,
+        );
+      this.#text += `${key as string}\t`; // `str` has text
+    } else {
+      const digits = this.#hex((arena) => plan.key.write(arena, key, true));
+      if (plan.groupBy === undefined) this.#text += `${digits}\t`;
+      else {
+        const at = 2 * prefixEnd(plan.key, plan.groupBy, new Cursor(this.#arena.bytes, 0, this.#arena.length));
+        this.#text += `${digits.slice(0, at)}\t${digits.slice(at)}\t`;
+      }
+    }
+    this.#text +=
+      plan.value === f64 ? `${String(state)}\n` : `${this.#hex((arena) => plan.value.write(arena, state, true))}\n`;
+    if (this.#text.length > PAGE_BYTES) this.flush();
+  }
+
+  flush(): void {
+    writeAll(1, utf8(this.#text));
+    this.#text = "";
+  }
+
+  #hex(write: (arena: Arena) => void): string {
+    this.#arena.length = 0;
+    write(this.#arena);
+    return Buffer.from(this.#arena.bytes.buffer, 0, this.#arena.length).toString("hex");
+  }
+}
+
+/**
+ * Checks that the input of a reduce is sorted; otherwise one key would be reduced several times. Hadoop orders lines by
+ * the bytes of the key, and `sort` by those of the whole line. The two differ for keys with bytes below TAB, so either
+ * is accepted if the whole input follows it.
+ */
+class KeyOrder {
+  #last: Buffer | undefined;
+  #isByKey = true;
+  #isByLine = true;
+
+  /** Takes the key of the next group. Throws REQUEST_INVALID if it is out of order. */
+  next(key: string): void {
+    const [last, line] = [this.#last, Buffer.from(`${key}\t`)];
+    this.#last = line;
+    if (last === undefined) return;
+    this.#isByKey &&= last.compare(line, 0, line.length - 1, 0, last.length - 1) <= 0;
+    this.#isByLine &&= last.compare(line) <= 0;
+    if (this.#isByKey || this.#isByLine) return;
+    const keys = `${JSON.stringify(key)} follows ${JSON.stringify(last.toString().slice(0, -1))}`;
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot reduce: the lines are not sorted by key (${keys}). Discard the output, and sort with LC_ALL=C sort`,
+    );
+  }
+}
+
+/** The lines of stdin as records. */
+class LineRecords implements SortedRecords {
+  readonly partition = 0;
+  bytes: Uint8Array = new Uint8Array(0);
+  view: DataView = new DataView(this.bytes.buffer);
+  readonly keyAt = 0;
+  keyEnd = 0;
+  valueEnd = 0;
+  readonly #plan: ShufflePlan;
+  readonly #lines: Iterator<string, undefined>;
+  readonly #arena = new Arena();
+  readonly #order: KeyOrder | undefined;
+  #last: { readonly group: string; readonly key: string } | undefined;
+
+  constructor(plan: ShufflePlan, order: KeyOrder | undefined) {
+    this.#order = order;
+    this.#plan = plan;
+    this.#lines = stdinLines();
+  }
+
+  next(): boolean {
+    const line = this.#lines.next().value;
+    if (line === undefined) return false;
+    const fields = line.split("\t");
+    if (fields.length !== (this.#plan.groupBy === undefined ? 2 : 3)) throw foreignLine(line);
+    const [group = "", second = "", third = ""] = fields;
+    const [key, value] = this.#plan.groupBy === undefined ? [group, second] : [group + second, third];
+    if (group !== this.#last?.group) this.#order?.next(group);
+    else if (key < this.#last.key) {
+      const next = `under Hadoop, add ${GROUP_OPTIONS}`;
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        `Cannot read a group: its lines are not sorted by their second field; ${next}`,
+      );
+    }
+    this.#last = { group, key };
+    const arena = this.#arena;
+    arena.length = 0;
+    if (this.#plan.key === str) str.write(arena, key, true);
+    else putHex(arena, key, line);
+    this.keyEnd = arena.length;
+    if (this.#plan.value === f64) f64.write(arena, numberOf(value, line), true);
+    else putHex(arena, value, line);
+    this.valueEnd = arena.length;
+    this.bytes = arena.bytes;
+    this.view = arena.view;
+    // Fails here, and not in a function of the user, if the lines are of another job.
+    this.#plan.key.read(new Cursor(arena.bytes, 0, this.keyEnd), true);
+    return true;
+  }
+}
+
+function* stdinLines(): Generator<string, undefined, undefined> {
+  const page = new Uint8Array(PAGE_BYTES);
+  const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  let rest = "";
+  for (let length = readSome(page); length > 0; length = readSome(page)) {
+    const lines = (rest + decoder.decode(page.subarray(0, length), { stream: true })).split("\n");
+    rest = lines.pop() ?? "";
+    yield* lines;
+  }
+  if (rest !== "") yield rest;
+  return undefined;
+}
+
+const foreignLine = (line: string): AlthingError =>
+  new AlthingError(
+    "REQUEST_INVALID",
+    `Cannot read the line ${JSON.stringify(line.slice(0, 200))}: it is not output of this job's map or combine`,
+  );
+
+function numberOf(text: string, line: string): number {
+  const number = Number(text);
+  if (text.trim() === "" || (Number.isNaN(number) && text !== "NaN")) throw foreignLine(line);
+  return number;
+}
+
+function putHex(arena: Arena, text: string, line: string): void {
+  const bytes = Buffer.from(text, "hex");
+  if (2 * bytes.length !== text.length) throw foreignLine(line);
+  arena.append(bytes, 0, bytes.length);
+}
+
+/** 0: the input has ended. */
+function readSome(page: Uint8Array): number {
+  return patiently(() => readSync(0, page));
+}
+
+function writeAll(fd: number, bytes: Uint8Array): void {
+  for (let at = 0; at < bytes.length; ) at += patiently(() => writeSync(fd, bytes, at));
+}
+
+/** A pipe that another program has made non-blocking answers "try again". */
+function patiently(action: () => number): number {
+  for (;;) {
+    try {
+      return action();
+    } catch (error) {
+      const code = error instanceof Error && "code" in error ? error.code : undefined;
+      if (code === "EOF") return 0;
+      if (code !== "EAGAIN") throw error;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
+    }
+  }
+}
+
+function definedOf(env: NodeJS.ProcessEnv): Readonly<Record<string, string>> {
+  return Object.fromEntries(
+    Object.entries(env).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])),
+  );
+}

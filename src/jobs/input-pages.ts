@@ -1,0 +1,91 @@
+/** The bytes of an input file, unpacked if it is compressed. */
+import { pipeline, Readable, type Transform } from "node:stream";
+import { createGunzip, createZstdDecompress } from "node:zlib";
+import { AlthingError } from "../base/errors.ts";
+import { hasFrames, isCompressed, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
+import type { FrameStart } from "../mapreduce/master/task-messages.ts";
+import { zstdFrames } from "./zstd-frames.ts";
+
+type Reading = Pick<JobStorage, "read">;
+
+const BEGINNING: FrameStart = { from: 0, unpacked: 0 };
+
+/** A page is valid until the next one. `from` counts unpacked bytes, and `frame` is not behind it. */
+export function pagesOf(
+  storage: Reading,
+  file: StoredFile,
+  from: number,
+  frame: FrameStart = BEGINNING,
+): AsyncIterable<Uint8Array> {
+  if (!isCompressed(file.path)) return storage.read(file, from);
+  return behind(from - frame.unpacked, unpacked(file.path, storage.read(file, frame.from), frame.from));
+}
+
+async function* behind(count: number, pages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+  let left = count;
+  for await (const page of pages) {
+    if (left < page.length) yield page.subarray(left);
+    left = Math.max(0, left - page.length);
+  }
+}
+
+async function* unpacked(
+  path: string,
+  pages: AsyncIterable<Uint8Array>,
+  offset: number,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  try {
+    if (!hasFrames(path)) yield* through(createGunzip(), copiesOf(pages));
+    else for await (const { pieces } of zstdFrames(pages, offset)) yield* through(createZstdDecompress(), pieces);
+  } catch (error) {
+    throw unpackError(path, error);
+  }
+}
+
+/** For each of the ascending places of a file of zstd, the first frame that begins there or behind it. Places behind the last frame are missing. */
+export async function framesAt(
+  storage: Reading,
+  file: StoredFile,
+  places: readonly number[],
+  onPiece: () => void,
+): Promise<readonly FrameStart[]> {
+  const walk = async (unpacks: boolean, wanted: readonly number[]): Promise<readonly FrameStart[]> => {
+    const found: FrameStart[] = [];
+    let before = 0;
+    for await (const { from, size, pieces } of zstdFrames(storage.read(file, 0), 0)) {
+      while (from >= (wanted[found.length] ?? Number.POSITIVE_INFINITY)) found.push({ from, unpacked: before });
+      if (found.length === wanted.length) break;
+      let length = 0;
+      for await (const piece of unpacks && size === undefined ? through(createZstdDecompress(), pieces) : pieces) {
+        length += piece.length;
+        onPiece();
+      }
+      before += size ?? (unpacks ? length : Number.NaN); // the task that unpacks a frame fails if it has another size than it says
+    }
+    return found;
+  };
+  try {
+    // Most files are one frame, or their frames tell their sizes. Then nothing has to be unpacked.
+    const found = await walk(false, places);
+    return found.some((frame) => Number.isNaN(frame.unpacked))
+      ? await walk(true, places.slice(0, found.length))
+      : found;
+  } catch (error) {
+    throw unpackError(file.path, error);
+  }
+}
+
+function unpackError(path: string, error: unknown): AlthingError {
+  if (error instanceof AlthingError) return error;
+  const why = error instanceof Error ? error.message : String(error);
+  return new AlthingError("JOB_FAILED", `Cannot unpack ${path}: ${why}`, { cause: error });
+}
+
+/** An error of the pieces reaches the reader as well. */
+const through = (unpacker: Transform, pieces: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> =>
+  pipeline(Readable.from(pieces), unpacker, () => undefined);
+
+/** The unpacker works on in another thread while the storage fills its page again. */
+async function* copiesOf(pages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+  for await (const page of pages) yield page.slice();
+}

@@ -1,0 +1,132 @@
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { expect, test } from "vitest";
+import type { TaskOrder } from "../mapreduce/master/task-messages.ts";
+import type { ExecutorReport, LoadOrder } from "./executor-messages.ts";
+import { LocalStorage } from "./local-storage.ts";
+
+test("E1 what a function has started ends with the process that started the executor", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-executor-"));
+  const program = join(folder, "starts.mjs");
+  // It keeps the executor's output open, so that is closed when it has ended too.
+  const code = `import { spawn } from "node:child_process";
+    spawn("sleep", ["60"], { stdio: ["ignore", "inherit", "ignore"] }).on("spawn", () => console.log("started"));
+    await new Promise(() => setInterval(() => undefined, 1_000));`;
+  await writeFile(program, code);
+  const file = fileURLToPath(new URL("./job-executor.ts", import.meta.url));
+  const executor = fork(file, [], {
+    detached: true,
+    serialization: "advanced",
+    stdio: ["ignore", "pipe", "ignore", "ipc"],
+  });
+  const { pid = 0 } = executor;
+  try {
+    const output = executor.stdout ?? expect.unreachable("it has a pipe");
+    const closed = once(output, "close");
+    const order: LoadOrder = { type: "load", program, folder, access: { urls: [] }, packs: false };
+    executor.send(order);
+    const [text] = (await once(output, "data")) as readonly unknown[];
+    expect(String(text)).toBe("started\n");
+    executor.disconnect();
+    await closed;
+  } finally {
+    try {
+      process.kill(-pid, "SIGKILL");
+    } catch {
+      // all have ended
+    }
+    await rm(folder, { recursive: true, force: true });
+  }
+}, 40_000);
+
+test("E2 beside a node, an attempt leaves nothing but the runs that the node keeps", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-executor-"));
+  const program = join(folder, "count.mjs");
+  const code = `import { job, lines, sum } from "althing/mapreduce";
+    const map = (line, emit) => { if (line === "bad") throw new Error("no"); emit(line, 1); };
+    export default job({ input: lines(), map, reduce: sum() });`;
+  await writeFile(program, code);
+  const own = join(folder, "executor-0");
+  await mkdir(own);
+  const executor = fork(fileURLToPath(new URL("./job-executor.ts", import.meta.url)), [], {
+    cwd: own,
+    detached: true,
+    serialization: "advanced",
+    stdio: ["ignore", "ignore", "inherit", "ipc"],
+  });
+  const answerTo = async (order: LoadOrder | TaskOrder): Promise<ExecutorReport> => {
+    executor.send(order);
+    for (;;) {
+      const [message] = (await once(executor, "message")) as readonly unknown[];
+      const report = message as ExecutorReport; // our own program sends it
+      if (report.type !== "progress") return report;
+    }
+  };
+  try {
+    const runs = join(folder, "runs");
+    const keeping = { job: "a", node: "1", folder: runs, url: "http://127.0.0.1:1", reserveBytes: 1 };
+    await answerTo({ type: "load", program, folder, access: { urls: [] }, packs: false, keeping });
+    const before = await readdir(folder);
+    const mapOf = async (attempt: string, text: string): Promise<ExecutorReport> => {
+      const path = join(folder, "input.txt");
+      await writeFile(path, text);
+      const [file = expect.unreachable("it was just written")] = await new LocalStorage().list(path);
+      const common = {
+        stage: 0,
+        taskKey: "0/map-00000",
+        params: {},
+        memoryBytes: 1_000,
+        sideFiles: {},
+        compress: false,
+      };
+      const output = { type: "local", path: join(folder, "output") } as const;
+      const splits = [{ input: 0, type: "local", file, start: 0, end: undefined }] as const;
+      const spread = { type: "job", count: 2 } as const;
+      return await answerTo({ type: "map", ...common, attempt, output, runsAt: "node", splits, spread });
+    };
+    expect(await mapOf("map-00000.0.1.0", "a\nb\n")).toMatchObject({ type: "done", output: { kept: ["run-0"] } });
+    await expect.poll(() => readdir(own)).toEqual([]);
+    expect(await mapOf("map-00000.0.1.1", `${"a\n".repeat(99)}bad\n`)).toMatchObject({ type: "failed" });
+    await expect.poll(() => readdir(own)).toEqual([]);
+    expect((await readdir(folder)).sort()).toEqual([...before, "input.txt", "runs"].sort());
+    expect(await readdir(runs)).toEqual(["map-00000.0.1.0"]);
+  } finally {
+    executor.kill("SIGKILL");
+    await rm(folder, { recursive: true, force: true });
+  }
+}, 40_000);
+
+test("executors are killed, and yet the next one finds what they have compiled", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-executor-"));
+  const program = join(folder, "job.ts");
+  await writeFile(
+    program,
+    `import { job, lines } from "althing/mapreduce"; export default job({ input: lines(), map() {} });`,
+  );
+  const cache = join(folder, "cache");
+  const file = fileURLToPath(new URL("./job-executor.ts", import.meta.url));
+  const executor = fork(file, [], {
+    detached: true,
+    serialization: "advanced",
+    stdio: ["ignore", "ignore", "ignore", "ipc"],
+    env: { ...process.env, NODE_COMPILE_CACHE: cache },
+  });
+  try {
+    const exited = once(executor, "exit");
+    const order: LoadOrder = { type: "load", program, folder, access: { urls: [] }, packs: false };
+    executor.send(order);
+    const [answer] = (await once(executor, "message")) as readonly unknown[];
+    expect(answer).toMatchObject({ type: "ready" });
+    executor.kill("SIGKILL");
+    await exited;
+    const compiled = await readdir(cache, { recursive: true });
+    expect(compiled.length).toBeGreaterThan(1); // a folder for this version of Node.js, and the modules in it
+  } finally {
+    executor.kill("SIGKILL");
+    await rm(folder, { recursive: true, force: true });
+  }
+}, 40_000);

@@ -1,0 +1,504 @@
+/**
+ * The process in which the functions of a job run. It does one task at a time, as the master's process tells it, and ends with it.
+ *
+ * E1. It does not outlive the process that started it, even if a function of the user never returns. Programs that functions have started end with it.
+ * E2. Beside a node, an attempt leaves nothing on the disk but the runs that the node keeps, however it ends. Elsewhere its folder has the runs, and the
+ *     master removes it.
+ */
+import { mkdirSync, readFileSync, rmSync } from "node:fs";
+import { flushCompileCache, registerHooks } from "node:module";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { Worker } from "node:worker_threads";
+import { crc32 } from "node:zlib";
+import { AlthingError, hasCode } from "../base/errors.ts";
+import { runToEnd } from "../base/slices.ts";
+import { KeySample } from "../mapreduce/engine/key-sample.ts";
+import { defaultEngineOptions } from "../mapreduce/engine/map-output.ts";
+import { type MapDestination, MapTask, type MapTaskOptions } from "../mapreduce/engine/map-task.ts";
+import {
+  hashPartitioner,
+  type Partitioner,
+  rangePartitioner,
+  userPartitioner,
+} from "../mapreduce/engine/partitioner.ts";
+import { reduceTask } from "../mapreduce/engine/reduce-task.ts";
+import type { EngineHost, Run } from "../mapreduce/engine/run-file.ts";
+import { shufflePlan } from "../mapreduce/engine/shuffle-plan.ts";
+import { type Counters, reasonOf, type TaskIdentity } from "../mapreduce/engine/task.ts";
+import type { AnyJob } from "../mapreduce/job.ts";
+import { jsonl } from "../mapreduce/outputs.ts";
+import { DiskRunStore, OutputFile } from "./disk-run-store.ts";
+import {
+  type LostRuns,
+  NAMED_FILE,
+  partitionsOf,
+  type Split,
+  type Spread,
+  type StageDescription,
+  storedBytes,
+  type TaskOrder,
+} from "../mapreduce/master/task-messages.ts";
+import {
+  type ExecutorOrder,
+  type ExecutorReport,
+  type LoadOrder,
+  type ReadyReport,
+  type StreamingCommands,
+  WORK,
+} from "./executor-messages.ts";
+import { pagesOf } from "./input-pages.ts";
+import { Pulse } from "./pulse.ts";
+import { recordStarts } from "./record-starts.ts";
+import { gatherRuns, keepRuns, type RunKeeping } from "./kept-runs.ts";
+import { mapreduceModule } from "./mapreduce-module.ts";
+import { hashOf, ImportRecorder, useShipped } from "./shipped-program.ts";
+import { SideFolder } from "./side-files.ts";
+import { Storages } from "./storages.ts";
+import { zstdCodec } from "./zstd-codec.ts";
+import { streamingJob, streamMap, streamReduce } from "./streaming.ts";
+import { TaskDisk } from "./task-disk.ts";
+
+type Order<Type extends TaskOrder["type"]> = TaskOrder & { readonly type: Type };
+
+/** For a sample, so much of each split is read. */
+const SAMPLE_BYTES = 256 * 1024;
+const nowhere = { append: () => undefined };
+/** Before a function of the user goes somewhere else. */
+const ownFolder = process.cwd();
+
+class Executor {
+  #stages: readonly AnyJob[] = [];
+  #commands: StreamingCommands | undefined;
+  #folder = "";
+  #storages = new Storages({ urls: [] });
+  #keeping: RunKeeping | undefined;
+  #sides = new SideFolder(this.#storages, "");
+  /** Of the task that runs. */
+  #files: EngineFiles | undefined;
+
+  async do(order: ExecutorOrder): Promise<void> {
+    const attempt = order.type === "map" || order.type === "reduce" ? order.attempt : undefined;
+    try {
+      switch (order.type) {
+        case "load":
+          return await this.#load(order);
+        case "align":
+          return await this.#align(order);
+        case "sample":
+          return await this.#sample(order);
+        case "map":
+          return await this.#map(order);
+        case "reduce":
+          return await this.#reduce(order);
+      }
+    } catch (caught) {
+      const error = this.#files?.disk.failure ?? caught; // the user's function may have made another error of it
+      report({
+        type: "failed",
+        attempt,
+        reason: error instanceof AlthingError ? error.message : reasonOf(error),
+        isFinal: hasCode(error, "JOB_FAILED") || hasCode(error, "REQUEST_INVALID"),
+        lost: lostBy(error),
+      });
+    } finally {
+      this.#cleanUp();
+    }
+  }
+
+  /** E2 */
+  #cleanUp(): void {
+    if (this.#files === undefined) return;
+    const { store, files, folder } = this.#files;
+    this.#files = undefined;
+    store.close();
+    files.close();
+    if (this.#keeping !== undefined) rmSync(folder, { recursive: true, force: true });
+  }
+
+  async #load({ program, folder, access, packs, keeping }: LoadOrder): Promise<void> {
+    this.#folder = folder;
+    this.#keeping = keeping;
+    this.#storages = new Storages(access);
+    this.#sides = new SideFolder(this.#storages, join(folder, "side"));
+    let packed: ReadyReport["packed"];
+    let fileHash: string | undefined;
+    if (typeof program === "string") {
+      const imports = packs ? new ImportRecorder(mapreduceModule) : undefined;
+      this.#stages = await loadStages(program);
+      fileHash = hashOf(readFileSync(program, "utf8"));
+      packed = imports && packedBy(imports, program);
+      flushCompileCache(); // Node.js does it when a process exits, but executors are killed
+    } else if ("unpackedIn" in program) {
+      await import(mapreduceModule);
+      flushCompileCache(); // without the job's modules: each job has its own folder, so nobody would use and remove them
+      this.#stages = await loadStages(useShipped(program, mapreduceModule));
+    } else {
+      this.#commands = program;
+      this.#stages = [streamingJob(program)];
+      flushCompileCache();
+    }
+    for (const stage of this.#stages) if (stage.reduce !== undefined) shufflePlan(stage); // fails now, and not in each task
+    report({ type: "ready", stages: this.#stages.map(descriptionOf), fileHash, packed });
+  }
+
+  async #align({ stage, splits }: Order<"align">): Promise<void> {
+    const progress = { type: "progress", attempt: "align", fraction: 0, records: 0, bytes: 0 } as const;
+    const pulse = new Pulse(() => report(progress));
+    const starts = await recordStarts(this.#jobOf({ stage }), splits, this.#storages, () => pulse.beatNow());
+    report({ type: "aligned", starts });
+  }
+
+  async #sample(order: Order<"sample">): Promise<void> {
+    const job = this.#jobOf(order);
+    const sample = new KeySample(shufflePlan(job));
+    const { attempt } = order;
+    const pulse = new Pulse(() => report({ type: "progress", attempt, fraction: 0, records: 0, bytes: 0 }));
+    const attemptFiles = this.#engine(order, pulse);
+    const { host, options } = attemptFiles;
+    const outputs = { ...options, openOutput: () => nowhere };
+    const task = new MapTask(
+      job,
+      host,
+      sample.destination,
+      nowhere,
+      await this.#identityOf(order, attemptFiles),
+      outputs,
+    );
+    for (const split of order.splits) await this.#read(task, split, job, () => undefined, SAMPLE_BYTES);
+    report({ type: "sampled", bounds: sample.bounds(order.count) });
+  }
+
+  async #map(order: Order<"map">): Promise<void> {
+    const job = this.#jobOf(order);
+    const { attempt, splits, spread } = order;
+    const total = storedBytes(splits);
+    let bytes = 0;
+    let records = (): number => 0;
+    const progress = (): void => {
+      const fraction = total === 0 ? 1 : Math.min(1, bytes / total);
+      report({ type: "progress", attempt, fraction, records: records(), bytes });
+    };
+    const attemptFiles = this.#engine(order, new Pulse(progress));
+    const { host, options, files } = attemptFiles;
+    if (this.#commands !== undefined) {
+      const pages = async function* (
+        storages: Storages,
+        { type, file, frames }: Split,
+        from: number,
+      ): AsyncGenerator<Uint8Array> {
+        for await (const page of pagesOf(await storages.at(type), file, from, frames)) {
+          bytes += page.length;
+          yield page;
+        }
+      };
+      const { runs, counters } = await streamMap({
+        commands: this.#commands,
+        order,
+        host,
+        options,
+        splits,
+        partitionCount: spread?.type === "job" ? spread.count : undefined,
+        target: () => files.open("part"),
+        pages: (split, from) => pages(this.#storages, split, from),
+      });
+      await this.#finish(order, attemptFiles, counters, runs);
+      return;
+    }
+    const destination: MapDestination =
+      spread === undefined
+        ? { type: "output", target: files.open("part") }
+        : { type: "shuffle", plan: shufflePlan(job), partitioner: partitionerOf(job, spread) };
+    const bad = { append: (line: Uint8Array) => files.open("bad").append(line) };
+    const task = new MapTask(job, host, destination, bad, await this.#identityOf(order, attemptFiles), options);
+    records = () => task.recordCount;
+    for (const split of splits) {
+      await this.#read(task, split, job, (length) => {
+        bytes += length;
+        options.pulse?.();
+      });
+    }
+    const { runs, counters } = task.finish();
+    await this.#finish(order, attemptFiles, counters, runs);
+  }
+
+  async #reduce(order: Order<"reduce">): Promise<void> {
+    const job = this.#jobOf(order);
+    const { attempt, partition } = order;
+    let bytes = 0;
+    const progress = (): void => {
+      const fraction = bytes === 0 ? 0 : Math.min(1, attemptFiles.store.readBytes / bytes);
+      report({ type: "progress", attempt, fraction, records: 0, bytes });
+    };
+    const pulse = new Pulse(progress);
+    const attemptFiles = this.#engine(order, pulse);
+    const { host, options, files } = attemptFiles;
+    const runs = order.kept.length === 0 ? order.runs : await this.#gather(order, attemptFiles, () => pulse.beat());
+    const parts = runs.flatMap((run) => run.parts.filter((part) => part.partition === partition));
+    bytes = parts.reduce((sum, { byteCount }) => sum + byteCount, 0);
+    progress(); // so that the master can compare reduces
+    const target = files.open("part");
+    const input = { runs, partition };
+    const identity = await this.#identityOf(order, attemptFiles);
+    const counters =
+      this.#commands === undefined
+        ? runToEnd(reduceTask(job, host, shufflePlan(job), input, target, identity, options))
+        : await streamReduce({ commands: this.#commands, order, host, options, input, target });
+    await this.#finish(order, attemptFiles, counters, []);
+  }
+
+  async #gather(
+    { kept, partition }: Order<"reduce">,
+    { disk, folder }: EngineFiles,
+    pulse: () => void,
+  ): Promise<readonly Run[]> {
+    const { RunFetcher } = await import("./run-fetcher.ts"); // jobs over local files start faster without it
+    const keeping = this.#kept();
+    const fetcher = new RunFetcher(keeping.url, keeping.job, pulse);
+    try {
+      return await gatherRuns(keeping, { fetcher, disk, folder }, kept, partition);
+    } finally {
+      fetcher.close();
+    }
+  }
+
+  async #finish(
+    order: Order<"map"> | Order<"reduce">,
+    { files, folder, disk }: EngineFiles,
+    counters: Counters,
+    runs: readonly Run[],
+  ): Promise<void> {
+    const { attempt, output, runsAt } = order;
+    const names = files.close();
+    if (disk.failure !== undefined) throw disk.failure; // D3 of `task-disk.ts`
+    const storage = await this.#storages.at(output.type);
+    for (const name of names) await storage.put(join(folder, name), `${output.path}/${attempt}/${name}`);
+    const isHere = runsAt === "here";
+    const partitionCount = order.type === "map" && order.spread !== undefined ? partitionsOf(order.spread) : 0;
+    const kept = isHere ? [] : keepRuns(this.#kept(), attempt, runs, partitionCount);
+    report({ type: "done", attempt, output: { runs: isHere ? runs : [], kept, files: names }, counters });
+  }
+
+  #kept(): RunKeeping {
+    if (this.#keeping === undefined)
+      throw new AlthingError("REQUEST_INVALID", "Cannot run the task: this process is beside no node");
+    return this.#keeping;
+  }
+
+  /** Hands the pages of a split to the task. */
+  async #read(
+    task: MapTask,
+    { input, type, file, start, end = Number.POSITIVE_INFINITY, frames }: Split,
+    job: AnyJob,
+    onBytes: (length: number) => void,
+    bytesMax = Number.POSITIVE_INFINITY,
+  ): Promise<void> {
+    const storage = await this.#storages.at(type);
+    const headBytes = start === 0 ? 0 : (job.input[input]?.format.headBytes ?? 0);
+    const head = headBytes === 0 ? new Uint8Array(0) : await firstBytes(pagesOf(storage, file, 0), headBytes);
+    const reader = task.open({ input, path: file.path, start, end }, head);
+    let length = 0;
+    for await (const page of pagesOf(storage, file, reader.from, frames)) {
+      length += page.length;
+      onBytes(page.length);
+      if (!reader.push(length > bytesMax ? page.subarray(0, page.length - (length - bytesMax)) : page)) break;
+      if (length >= bytesMax) return; // the record at the cut is not whole, so the reader does not hear of an end
+    }
+    reader.end();
+  }
+
+  /** The order has its files already. */
+  async #identityOf(
+    { taskKey, attempt, params, sideFiles }: TaskOrder,
+    { disk, folder, options }: EngineFiles,
+  ): Promise<TaskIdentity> {
+    const copy = { disk, folder, pulse: options.pulse };
+    return { taskKey, attempt, params, sidePaths: await this.#sides.pathsOf(sideFiles, copy) };
+  }
+
+  #jobOf({ stage, asRows }: Pick<TaskOrder, "stage" | "asRows">): AnyJob {
+    const job = this.#stages[stage];
+    if (job === undefined)
+      throw new AlthingError("REQUEST_INVALID", `Cannot run stage ${stage}: the job has ${this.#stages.length}`);
+    return asRows === true ? { ...job, output: jsonl() } : job;
+  }
+
+  #engine(order: TaskOrder, pulse: Pulse): EngineFiles {
+    const { attempt, memoryBytes } = order;
+    const codec = zstdCodec(order.type === "map" && order.compress);
+    // E2: whoever started this process removes its own folder when it has ended.
+    const folder = join(this.#keeping === undefined ? join(this.#folder, WORK) : ownFolder, attempt);
+    const disk = new TaskDisk(this.#folder, this.#keeping?.reserveBytes ?? 0);
+    const store = new DiskRunStore(folder, disk, () => pulse.beatNow());
+    const files = new AttemptFiles(folder, disk);
+    const options = {
+      ...defaultEngineOptions,
+      memoryBytes,
+      pulse: () => pulse.beat(),
+      openOutput: (name: string) => files.open(`${NAMED_FILE}${name}`),
+    };
+    const host = { runs: store, crc32: (bytes: Uint8Array, seed?: number) => crc32(bytes, seed), codec };
+    this.#files = { host, options, files, folder, store, disk };
+    return this.#files;
+  }
+}
+
+interface EngineFiles {
+  readonly host: EngineHost;
+  readonly options: MapTaskOptions;
+  readonly files: AttemptFiles;
+  readonly folder: string;
+  readonly store: DiskRunStore;
+  readonly disk: TaskDisk;
+}
+
+/** What an attempt writes for the output, in its own folder. */
+class AttemptFiles {
+  readonly #folder: string;
+  readonly #disk: TaskDisk;
+  readonly #open = new Map<string, OutputFile>();
+
+  constructor(folder: string, disk: TaskDisk) {
+    mkdirSync(folder, { recursive: true });
+    this.#folder = folder;
+    this.#disk = disk;
+  }
+
+  open(name: string): OutputFile {
+    const file = this.#open.get(name) ?? new OutputFile(join(this.#folder, name), this.#disk);
+    this.#open.set(name, file);
+    return file;
+  }
+
+  /** Returns the names of those that were open. */
+  close(): readonly string[] {
+    const names = [...this.#open.keys()];
+    for (const file of this.#open.values()) file.close();
+    this.#open.clear();
+    return names;
+  }
+}
+
+/** Whose output the master has to have made again. */
+function lostBy(error: unknown): LostRuns | undefined {
+  if (!hasCode(error, "DATA_CORRUPT")) return undefined;
+  const { name, node } = error.details;
+  if (typeof node === "string") return { type: "node", node };
+  return typeof name === "string" ? { type: "attempt", attempt: name.split("/")[0] ?? name } : undefined;
+}
+
+/** What cannot be sent can still run here. */
+function packedBy(imports: ImportRecorder, program: string): ReadyReport["packed"] {
+  try {
+    return { text: imports.pack(pathToFileURL(program).href) };
+  } catch (error) {
+    return { refusal: reasonOf(error) };
+  }
+}
+
+async function loadStages(file: string): Promise<readonly AnyJob[]> {
+  let loaded: { readonly default?: unknown };
+  try {
+    loaded = (await import(pathToFileURL(file).href)) as typeof loaded;
+  } catch (error) {
+    throw new AlthingError("REQUEST_INVALID", `Cannot load ${file}: ${reasonOf(error)}`, { cause: error });
+  }
+  const stages = [loaded.default].flat() as readonly (AnyJob | undefined)[];
+  if (stages.length === 0 || stages.some((stage) => stage?.type !== "job")) {
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot run ${file}: its default export is no job. Write: export default job({ … })`,
+    );
+  }
+  const jobs = stages as readonly AnyJob[]; // checked above
+  const names = jobs.flatMap(({ outputs }) => Object.keys(outputs));
+  const twice = names.find((name, i) => names.indexOf(name) < i);
+  if (twice !== undefined) {
+    const why = `two stages have an output "${twice}", and all outputs are folders beside each other`;
+    throw new AlthingError("REQUEST_INVALID", `Cannot run ${file}: ${why}; rename one of them`);
+  }
+  return jobs;
+}
+
+function partitionerOf({ partition, groupBy }: AnyJob, spread: Spread): Partitioner {
+  if (spread.type === "ranges") return rangePartitioner(spread.bounds);
+  return typeof partition === "function"
+    ? userPartitioner(spread.count, partition, groupBy)
+    : hashPartitioner(spread.count);
+}
+
+function descriptionOf(job: AnyJob): StageDescription {
+  const { name, input, reduce, partition, partitions, output, outputs, badRecords, sideFiles } = job;
+  const sides = Object.entries(sideFiles);
+  return {
+    name,
+    inputs: input.map(({ paths, format }) => ({
+      paths,
+      canSplit: format.canSplit,
+      needsStarts: format.startsOf !== undefined,
+    })),
+    hasReduce: reduce !== undefined,
+    isSorted: partition === "sorted",
+    partitions,
+    output: output.path,
+    suffix: output.suffix,
+    outputs: Object.fromEntries(Object.entries(outputs).map(([key, { suffix }]) => [key, suffix])),
+    badRecordsMax: badRecords.max,
+    // The caller finds out where they are.
+    sideFiles: Object.fromEntries(
+      sides.map(([key, path]) => [key, { type: "local", file: { path, size: 0, version: "" } }]),
+    ),
+  };
+}
+
+async function firstBytes(pages: AsyncIterable<Uint8Array>, count: number): Promise<Uint8Array> {
+  const head = new Uint8Array(count);
+  let length = 0;
+  for await (const page of pages) {
+    const piece = page.subarray(0, count - length);
+    head.set(piece, length);
+    length += piece.length;
+    if (length === count) break;
+  }
+  return head.subarray(0, length);
+}
+
+function report(message: ExecutorReport): void {
+  process.send?.(message);
+}
+
+/** A user's file may say `althing/mapreduce` although nobody has installed the package beside it: it gets this program's own. */
+function offerOwnModule(): void {
+  registerHooks({
+    resolve: (specifier, context, next) =>
+      specifier === "althing/mapreduce" ? { url: mapreduceModule, shortCircuit: true } : next(specifier, context),
+  });
+}
+
+/** E1. A thread of its own, because a loop in a user's function keeps this one from hearing anything. */
+function endWithParent(): void {
+  const code = `const parent = ${process.ppid};
+    setInterval(() => {
+      if (process.ppid === parent) return;
+      try { process.kill(-process.pid, "SIGKILL"); } catch {}
+      process.kill(process.pid, "SIGKILL");
+    }, 1000);`;
+  new Worker(code, { eval: true, stdout: false, stderr: false }).unref();
+}
+
+/** With what functions have started. `ExecutorProcess` has made this process the head of a group. */
+function endWithGroup(): void {
+  try {
+    process.kill(-process.pid, "SIGKILL");
+  } catch {
+    process.exit(); // this system has no groups
+  }
+}
+
+if (process.send !== undefined) {
+  offerOwnModule();
+  const executor = new Executor();
+  process.on("message", (order: ExecutorOrder) => void executor.do(order));
+  process.on("disconnect", endWithGroup);
+  endWithParent();
+}

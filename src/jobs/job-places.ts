@@ -1,0 +1,83 @@
+/** Where a job reads and writes: what its file names, or else what the caller does. */
+import { AlthingError } from "../base/errors.ts";
+import { type Place, TABLE } from "../mapreduce/job-storage.ts";
+import type { StageDescription } from "../mapreduce/master/task-messages.ts";
+import { checkPointer } from "../mapreduce/row-output.ts";
+import type { Storages } from "./storages.ts";
+
+async function placesOf(
+  storages: Storages,
+  { inputs }: StageDescription,
+  given: string | readonly string[] | undefined,
+  hasBefore: boolean,
+): Promise<JobInputs[number]> {
+  const open = inputs.filter(({ paths }) => paths.length === 0).length;
+  if (open > 1) throw new AlthingError("REQUEST_INVALID", `Cannot run the job: ${open} of its inputs name no files`);
+  return await Promise.all(
+    inputs.map(async ({ paths }) => {
+      if (paths.length === 0 && hasBefore) return null;
+      const named = paths.length > 0 ? paths : [given ?? []].flat();
+      if (named.length === 0)
+        throw new AlthingError("REQUEST_INVALID", "Cannot run the job: neither it nor the caller names an input");
+      return await Promise.all(named.map((path) => storages.placeOf(path)));
+    }),
+  );
+}
+
+/** For each stage, what each of its inputs reads. Null: the output of the stage before. */
+export type JobInputs = readonly (readonly (readonly Place[] | null)[])[];
+
+export async function inputsOf(
+  storages: Storages,
+  stages: readonly StageDescription[],
+  given: string | readonly string[] | undefined,
+): Promise<JobInputs> {
+  return await Promise.all(stages.map((stage, i) => placesOf(storages, stage, given, i > 0)));
+}
+
+/** If the output are rows, the last stage writes them as lines of JSON. */
+export const lastAsRows = (stages: readonly StageDescription[], isRows: boolean): readonly StageDescription[] =>
+  stages.map((stage, i) => (isRows && i === stages.length - 1 ? { ...stage, asRows: true } : stage));
+
+/** The folder for the result. Fails with REQUEST_INVALID. */
+export async function outputPlace(
+  storages: Storages,
+  stages: readonly StageDescription[],
+  { output: given, pointer }: { readonly output?: string; readonly pointer?: string },
+): Promise<Place> {
+  const path = given ?? stages.at(-1)?.output;
+  if (path === undefined)
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      "Cannot run the job: it has no output folder; name one with --output FOLDER, or `output` in the job or in run()",
+    );
+  const output = await storages.placeOf(path.replace(/(?<=.)\/+$/, ""));
+  if (output.path.startsWith(TABLE))
+    throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: tables are inputs only; write CSV, and COPY it`);
+  if (output.type === "keyspace" && stages.some(({ outputs }) => Object.keys(outputs).length > 0))
+    throw new AlthingError("REQUEST_INVALID", "Cannot write rows: the job has named outputs, which need a folder");
+  if (output.type === "cluster" && !output.path.includes("/")) {
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot write ${path}: name a folder in the bucket, such as ${path}/result`,
+    );
+  }
+  if (pointer !== undefined) {
+    if (output.type !== "keyspace")
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        `Cannot use a pointer: ${path} is a folder, and appears at once anyway`,
+      );
+    checkPointer(pointer, output.path);
+  }
+  return output;
+}
+
+/** Fails with KEY_EXISTS if something is there. */
+export async function checkFree(storages: Storages, output: Place): Promise<void> {
+  if (await (await storages.at(output.type)).exists(output.path))
+    throw new AlthingError(
+      "KEY_EXISTS",
+      `Cannot write ${output.path}: it exists, and a job replaces nothing; remove it, or name another output`,
+    );
+}

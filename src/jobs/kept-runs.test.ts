@@ -1,0 +1,143 @@
+/** Runs on the disk of a node, from a map to a reduce beside it. Other nodes: `test/e2e/jobs-cluster.test.ts`. */
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { crc32 } from "node:zlib";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { utf8 } from "../base/bytes.ts";
+import { type Run, RunCursor, RunWriter } from "../mapreduce/engine/run-file.ts";
+import { DiskRunStore, OutputFile } from "./disk-run-store.ts";
+import { gatherRuns, keepRuns } from "./kept-runs.ts";
+import { RunFetcher } from "./run-fetcher.ts";
+import { TaskDisk } from "./task-disk.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "althing-runs-"));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+const attempt = "map-00000.0.1.0";
+const keeping = { job: "a", node: "1", folder: join(folder, "runs"), url: "http://127.0.0.1:1", reserveBytes: 0 };
+const fetcher = new RunFetcher(keeping.url, "a", () => undefined);
+
+test("D1 a reduce finds its part of what a map has left, or says whose run is gone", async () => {
+  const disk = new TaskDisk(folder, 0);
+  const host = { runs: new DiskRunStore(join(folder, "map"), disk), crc32 };
+  const written = [0, 1].map((run) => {
+    const writer = new RunWriter(host, `${attempt}/run-${run}`);
+    for (const partition of [0, 1]) writer.add(partition, utf8(`k${run}${partition}`), 0, 3, 3);
+    return writer.finish();
+  });
+  const kept = { attempt, node: "1", runs: keepRuns(keeping, attempt, written, 3) };
+  expect(kept.runs).toEqual(["run-0", "run-1"]);
+  const keysOf = async (partition: number): Promise<readonly string[]> => {
+    const runs = await gatherRuns(keeping, { fetcher, disk, folder }, [kept], partition);
+    return runs.map((run) => {
+      const cursor = new RunCursor({ runs: new DiskRunStore(join(folder, "reduce"), disk), crc32 }, run, partition);
+      cursor.next();
+      return String.fromCharCode(...cursor.bytes.subarray(cursor.keyAt, cursor.keyEnd));
+    });
+  };
+  expect(await keysOf(1)).toEqual(["k01", "k11"]);
+  expect(await keysOf(2)).toEqual([]);
+
+  const index = join(keeping.folder, attempt, "index");
+  const bytes = readFileSync(index);
+  bytes[0] = (bytes[0] ?? 0) ^ 1;
+  writeFileSync(index, bytes);
+  await expect(keysOf(0)).rejects.toMatchObject({ code: "DATA_CORRUPT", details: { name: attempt } });
+  expect(await keysOf(1)).toEqual(["k01", "k11"]);
+  rmSync(index);
+  await expect(keysOf(1)).rejects.toMatchObject({ code: "DATA_CORRUPT", details: { name: attempt } });
+});
+
+test("a reduce fetches the parts of many maps in few requests, which may break off, and says whose run is gone", async () => {
+  const there = { ...keeping, node: "2", folder: join(folder, "there") };
+  const disk = new TaskDisk(folder, 0);
+  const host = { runs: new DiskRunStore(join(folder, "maps"), disk), crc32 };
+  const kept = Array.from({ length: 70 }, (_, i) => {
+    const written = [0, 1].map((run) => {
+      const writer = new RunWriter(host, `map-${i}/run-${run}`);
+      for (const partition of [0, 1]) writer.add(partition, Uint8Array.of(i, run, partition), 0, 3, 3);
+      return writer.finish();
+    });
+    const place = i === 5 ? keeping : there;
+    return { attempt: `map-${i}`, node: place.node, runs: keepRuns(place, `map-${i}`, written, 2) };
+  });
+  let requests = 0;
+  const node = createServer(({ url = "" }, response) => {
+    const ranges = url
+      .replace(/.*=/, "")
+      .split(",")
+      .map((range) => range.split("/"));
+    try {
+      const bytes = Buffer.concat(
+        ranges.map(([map = "", file = "", from, to]) =>
+          readFileSync(join(there.folder, map, file)).subarray(Number(from), Number(to)),
+        ),
+      );
+      response.end(++requests === 3 ? bytes.subarray(0, 33) : bytes);
+    } catch {
+      response.writeHead(404).end(JSON.stringify({ error: { code: "NOT_FOUND", message: "It is gone" } }));
+    }
+  }).listen(0, "127.0.0.1");
+  await once(node, "listening");
+  const remote = new RunFetcher(`http://127.0.0.1:${(node.address() as AddressInfo).port}`, "a", () => undefined);
+  onTestFinished(() => {
+    remote.close();
+    node.close();
+    host.runs.close();
+  });
+  const gather = (): Promise<readonly Run[]> => gatherRuns(keeping, { fetcher: remote, disk, folder }, kept, 1);
+  const keys = (await gather()).map((run) => {
+    const cursor = new RunCursor(host, run, 1);
+    cursor.next();
+    return [...cursor.bytes.subarray(cursor.keyAt, cursor.keyEnd)];
+  });
+  expect(keys).toEqual(kept.flatMap((_, i) => [0, 1].map((run) => [i, run, 1])));
+  expect(requests).toBeLessThan(8);
+  rmSync(join(there.folder, "map-3/run-1"));
+  await expect(gather()).rejects.toMatchObject({ code: "DATA_CORRUPT", details: { name: "map-3" } });
+});
+
+test("a store reads more runs than it has open", () => {
+  const store = new DiskRunStore(join(folder, "many"), new TaskDisk(folder, 0));
+  const files = Array.from({ length: 600 }, (_, i) => {
+    const sink = store.create();
+    sink.append(Uint8Array.of(i % 251));
+    sink.close();
+    return sink.file;
+  });
+  const one = new Uint8Array(1);
+  for (let round = 0; round < 2; round++) {
+    for (const [i, file] of files.entries()) expect([store.read(file, 0, one), one[0]]).toEqual([1, i % 251]);
+  }
+  const before = existsSync("/proc/self/fd") ? readdirSync("/proc/self/fd").length : 0;
+  store.close();
+  if (before > 0) expect(before - readdirSync("/proc/self/fd").length).toBeLessThanOrEqual(256);
+});
+
+test("each block that is read shows that a task goes on", () => {
+  let reads = 0;
+  const store = new DiskRunStore(join(folder, "read"), new TaskDisk(folder, 0), () => reads++);
+  const sink = store.create();
+  sink.append(Uint8Array.of(1));
+  store.read(sink.file, 0, new Uint8Array(1));
+  expect(reads).toBe(1);
+  store.close();
+  sink.close(); // what a failed task was writing is closed already
+});
+
+test("D2 D3 a task leaves its reserve on the disk, and has failed from then on", () => {
+  const disk = new TaskDisk(folder, Number.MAX_SAFE_INTEGER);
+  const file = new OutputFile(join(folder, "part"), disk);
+  expect(() => file.append(utf8("a"))).toThrow(expect.objectContaining({ code: "DISK_FULL" }));
+  expect(disk.failure?.message).toMatch(
+    /^Cannot keep what a task has written: .* has \d+ MiB left, and tasks leave \d+/,
+  );
+  const free = new TaskDisk(folder, 1);
+  new OutputFile(join(folder, "part"), free).append(utf8("a"));
+  expect(free.failure).toBeUndefined();
+  expect(readFileSync(join(folder, "part"), "utf8")).toBe("a");
+});

@@ -1,0 +1,157 @@
+/**
+ * What maps leave for reduces on the nodes of a cluster: files in a folder of the node that made them. They outlive the process that wrote them, and go
+ * away with the job. A reduce reads those of its own node where they lie, and fetches its part of the others (`run-fetcher.ts`).
+ *
+ * D1. A run is in the folder as a whole, or the attempt is not done: the index comes last.
+ */
+import { closeSync, mkdirSync, openSync, readSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { crc32 } from "node:zlib";
+import { RUN_RANGES_MAX } from "../database/remote/api-path.ts";
+import { Arena } from "../mapreduce/engine/arena.ts";
+import type { Run, RunPart } from "../mapreduce/engine/run-file.ts";
+import {
+  decodeEntry,
+  encodeIndex,
+  entryRange,
+  INDEX_FILE,
+  type KeptRuns,
+  lostRuns,
+} from "../mapreduce/engine/run-index.ts";
+import { OutputFile } from "./disk-run-store.ts";
+import { codeOf } from "./local-storage.ts";
+import type { RunFetcher, WantedRange } from "./run-fetcher.ts";
+import type { TaskDisk } from "./task-disk.ts";
+
+/** Where the node beside a task keeps the runs of its job. */
+export interface RunKeeping {
+  readonly job: string;
+  readonly node: string;
+  readonly folder: string;
+  /** How to reach that node. */
+  readonly url: string;
+  /** So much of its disk tasks leave free. */
+  readonly reserveBytes: number;
+}
+
+export interface GatherPorts {
+  readonly fetcher: RunFetcher;
+  readonly disk: TaskDisk;
+  /** For what comes from other nodes. */
+  readonly folder: string;
+}
+
+/** Requests of a reduce at the same time. Each has credit of its own at the node. */
+const FETCHES_MAX = 4;
+
+/** Moves the runs to where the node keeps them. Returns their names. */
+export function keepRuns(
+  { folder }: RunKeeping,
+  attempt: string,
+  runs: readonly Run[],
+  partitionCount: number,
+): readonly string[] {
+  const names = runs.map(({ name }) => name.slice(attempt.length + 1));
+  if (names.length === 0) return names;
+  const own = join(folder, attempt);
+  mkdirSync(own, { recursive: true });
+  for (const [i, { file }] of runs.entries()) renameSync(file, join(own, names[i] ?? ""));
+  writeFileSync(join(own, INDEX_FILE), encodeIndex(crc32, attempt, runs, partitionCount)); // D1
+  return names;
+}
+
+/** The runs with records of one partition, in the order of the maps. Fails with DATA_CORRUPT if one is gone. */
+export async function gatherRuns(
+  { node, folder: here }: RunKeeping,
+  { fetcher, disk, folder }: GatherPorts,
+  kept: readonly KeptRuns[],
+  partition: number,
+): Promise<readonly Run[]> {
+  const found = new Map<KeptRuns, readonly Run[]>();
+  const batches: (readonly KeptRuns[])[] = [];
+  for (const [other, maps] of Map.groupBy(kept, (one) => one.node)) {
+    if (other !== node) {
+      for (let at = 0; at < maps.length; at += RUN_RANGES_MAX) batches.push(maps.slice(at, at + RUN_RANGES_MAX));
+      continue;
+    }
+    for (const one of maps) {
+      const parts = decodeEntry(crc32, one, partition, indexHere(here, one, partition));
+      found.set(
+        one,
+        runsOf(one, parts, (part, file) => ({ file: join(here, one.attempt, file), parts: [part] })),
+      );
+    }
+  }
+  const rest = batches.values();
+  const work = async (worker: number): Promise<void> => {
+    let target: OutputFile | undefined;
+    try {
+      for (const batch of rest) {
+        target ??= new OutputFile(join(folder, `fetched-${worker}`), disk);
+        for (const [one, runs] of await fetchRuns(fetcher, batch, partition, target)) found.set(one, runs);
+      }
+    } finally {
+      target?.close();
+    }
+  };
+  await Promise.all(Array.from({ length: FETCHES_MAX }, (_, worker) => work(worker)));
+  return kept.flatMap((one) => found.get(one) ?? []);
+}
+
+/** Of maps of one node: first where the partition lies in all their runs, and then those bytes. */
+async function fetchRuns(
+  fetcher: RunFetcher,
+  maps: readonly KeptRuns[],
+  partition: number,
+  target: OutputFile,
+): Promise<readonly (readonly [KeptRuns, readonly Run[]])[]> {
+  const node = maps[0]?.node ?? "";
+  const entries = new Arena();
+  const indexes = maps.map(({ attempt, runs }) => ({
+    attempt,
+    file: INDEX_FILE,
+    ...entryRange(partition, runs.length),
+  }));
+  await fetcher.copy(node, indexes, { append: (piece) => entries.append(piece, 0, piece.length) });
+  const wanted: WantedRange[] = [];
+  let [at, end] = [0, target.length];
+  const found = maps.map((one) => {
+    const { from, to } = entryRange(partition, one.runs.length);
+    const parts = decodeEntry(crc32, one, partition, entries.bytes.subarray(at, (at += to - from)));
+    const runs = runsOf(one, parts, (part, file) => {
+      const offset = end;
+      end += part.byteCount;
+      wanted.push({ attempt: one.attempt, file, from: part.offset, to: part.offset + part.byteCount });
+      return { file: target.path, parts: [{ ...part, offset }] };
+    });
+    return [one, runs] as const;
+  });
+  await fetcher.copy(node, wanted, target);
+  return found;
+}
+
+function runsOf(
+  { attempt, runs }: KeptRuns,
+  parts: readonly (RunPart | undefined)[],
+  placeOf: (part: RunPart, file: string) => Omit<Run, "name">,
+): readonly Run[] {
+  return runs.flatMap((file, run) => {
+    const part = parts[run];
+    return part === undefined ? [] : { ...placeOf(part, file), name: `${attempt}/${file}` };
+  });
+}
+
+function indexHere(folder: string, { attempt, runs }: KeptRuns, partition: number): Uint8Array {
+  const { from, to } = entryRange(partition, runs.length);
+  const entry = new Uint8Array(to - from);
+  try {
+    const fd = openSync(join(folder, attempt, INDEX_FILE), "r");
+    try {
+      return entry.subarray(0, readSync(fd, entry, 0, entry.length, from));
+    } finally {
+      closeSync(fd);
+    }
+  } catch (error) {
+    throw lostRuns(attempt, `its index cannot be read (${codeOf(error)})`, error);
+  }
+}

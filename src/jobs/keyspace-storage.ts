@@ -1,0 +1,278 @@
+/**
+ * Rows of the transactional keyspace. As input each is a line of JSON, `{"key":…,"value":…}`, or the columns of an SQL table. All come from one snapshot (`database/held-snapshot.ts`), which
+ * tasks read in as many ranges as there are tablets.
+ */
+import * as v from "valibot";
+import { fromBase64, toBase64 } from "../base/base64.ts";
+import { EMPTY_BYTES, utf8 } from "../base/bytes.ts";
+import { AlthingError } from "../base/errors.ts";
+import { certain } from "../database/certain.ts";
+import { type Database, openDatabase } from "../database/database.ts";
+import { decodeKey, encodeSpan } from "../database/database-key.ts";
+import { type HeldSnapshot, type Holding, holdSnapshot, keepHolding, rowsAt } from "../database/held-snapshot.ts";
+import { keyIn, partsIn } from "../database/own-rows.ts";
+import { API_PREFIX } from "../database/remote/api-path.ts";
+import { decodeValue, jsonValues, textValues } from "../database/value-codec.ts";
+import { NodeClock } from "../host/node-clock.ts";
+import { nodeKernels } from "../host/node-kernels.ts";
+import { NodeRandom } from "../host/node-random.ts";
+import { nodeTimeZones } from "../host/node-time-zones.ts";
+import { keyPrefix } from "../mapreduce/row-output.ts";
+import { intersectRanges, isEmptyRange, type KeyRange } from "../keyspace/key-range.ts";
+import { type JobStorage, type StoredFile, TABLE, type Transact } from "../mapreduce/job-storage.ts";
+import { boundary } from "../protocols/api/fields.ts";
+import { sleep } from "../ports/clock.ts";
+import type { Row, TransactionService } from "../txn/transaction-service.ts";
+import { HttpExchange } from "../client/http-exchange.ts";
+import { jsonOf } from "../client/node-answer.ts";
+import { openRemoteTransactions } from "../client/remote-database.ts";
+import { type AccessKey, RequestSigner } from "../client/request-signer.ts";
+
+const PAGE_CHARACTERS = 256 * 1024;
+const SILENCE_MS = 10_000;
+const RETRY_MS = 1_000;
+
+export class KeyspaceStorage implements JobStorage {
+  readonly #urls: readonly string[];
+  readonly #signer: RequestSigner | undefined;
+  readonly #clock = new NodeClock({ keepsAlive: true });
+  #opened: Promise<Opened> | undefined;
+  /** Snapshots that are held here, and how often: all their parts have one hold. */
+  readonly #held = new Map<string, { count: number; readonly holding: Holding }>();
+
+  /** `accessKey`: an administrator's, for tables from another machine. */
+  constructor(urls: readonly string[], accessKey?: AccessKey) {
+    this.#signer = accessKey === undefined ? undefined : new RequestSigner(accessKey);
+    this.#urls = urls;
+  }
+
+  /** The path is the beginning of the keys, as JSON: `["user"]`, or `table:orders`. Each tablet is a file of its own, and all are one snapshot. */
+  async list(path: string, like?: StoredFile): Promise<readonly StoredFile[]> {
+    const { db, service, random } = await this.#database();
+    const tablets = await this.#tablets();
+    const snapshot = like === undefined ? await holdSnapshot(service, db, random) : partIn(like.version).snapshot;
+    const wanted = (await this.#sourceOf(path, snapshot)).range;
+    const files = tablets.flatMap(({ range, bytes }) => {
+      const ours = intersectRanges(wanted, range);
+      if (ours === undefined || isEmptyRange(ours)) return [];
+      return { path, size: bytes, version: versionOf(snapshot, ours) };
+    });
+    return files.length === 0 ? [{ path, size: 0, version: versionOf(snapshot, wanted) }] : files;
+  }
+
+  hold({ version }: StoredFile): Holding {
+    const { snapshot } = partIn(version);
+    const held = this.#held.get(snapshot.id) ?? { count: 0, holding: this.#keep(snapshot) };
+    held.count++;
+    this.#held.set(snapshot.id, held);
+    const isLast = (): boolean => {
+      if (--held.count > 0) return false;
+      this.#held.delete(snapshot.id);
+      return true;
+    };
+    return {
+      end: async () => {
+        if (isLast()) await held.holding.end();
+      },
+      leave: () => {
+        if (isLast()) held.holding.leave();
+      },
+    };
+  }
+
+  /** Tries to reach the cluster until it answers, because a job may go on for hours. */
+  #keep(snapshot: HeldSnapshot): Holding {
+    const ending = new AbortController();
+    const { signal } = ending;
+    const begin = async (): Promise<Holding | undefined> => {
+      while (!signal.aborted) {
+        try {
+          const { db, clock, random } = await this.#database();
+          return keepHolding(db, { clock, random }, snapshot);
+        } catch (error) {
+          if (!(error instanceof AlthingError)) throw error;
+          await sleep(this.#clock, RETRY_MS, signal);
+        }
+      }
+      return undefined;
+    };
+    const begun = begin();
+    return {
+      end: async () => {
+        ending.abort();
+        await (await begun)?.end();
+      },
+      leave: () => {
+        ending.abort();
+        void begun.then((holding) => holding?.leave());
+      },
+    };
+  }
+
+  async *read({ path, version }: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
+    if (from > 0) throw new AlthingError("REQUEST_INVALID", "Cannot read rows from the middle of a range");
+    const { service } = await this.#database();
+    const { range, snapshot } = partIn(version);
+    const { lineOf } = await this.#sourceOf(path, snapshot);
+    let text = "";
+    for await (const rows of pagesIn(service, path, range, snapshot)) {
+      for (const [key, value] of rows) {
+        text += `${lineOf(value, key)}\n`;
+        if (text.length < PAGE_CHARACTERS) continue;
+        yield utf8(text);
+        text = "";
+      }
+    }
+    yield utf8(text);
+  }
+
+  readPart(): AsyncIterable<Uint8Array> {
+    throw noFiles();
+  }
+
+  /** Whether there is a row whose key begins so. */
+  async exists(path: string): Promise<boolean> {
+    const prefix = keyPrefix(path);
+    if (prefix.length === 0)
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        'Cannot write to all rows: name a beginning, as in keyspace:["counts"]',
+      );
+    const { db, service } = await this.#database();
+    keyIn("programs", "write to", prefix, service.limits.keyBytesMax); // before the job has done its work
+    for await (const _ of db.scan({ prefix, limit: 1 })) return true;
+    return false;
+  }
+
+  readonly transact: Transact = async (work) => {
+    const { db } = await this.#database();
+    return await certain(() => db.withValues(textValues, "own").transaction(work));
+  };
+
+  put(): Promise<void> {
+    return Promise.reject(noFiles());
+  }
+
+  renameFile(): Promise<void> {
+    return Promise.reject(noFiles());
+  }
+
+  renameFolder(): Promise<void> {
+    return Promise.reject(noFiles());
+  }
+
+  removeFolder(): Promise<void> {
+    return Promise.reject(noFiles());
+  }
+
+  close(): void {
+    void this.#opened?.then((opened) => opened.close()).catch(() => undefined); // a failure was seen by whoever read
+  }
+
+  async #sourceOf(path: string, { at }: HeldSnapshot): Promise<RowSource> {
+    const { service, random } = await this.#database();
+    if (path.startsWith(TABLE)) {
+      const { tableLines } = await import("../sql/storage/table-lines.ts"); // with all types of SQL
+      const scan = (range: KeyRange) => rowsAt(service, range, at);
+      return await tableLines(
+        { scan, random, kernels: nodeKernels, timeZones: nodeTimeZones },
+        path.slice(TABLE.length),
+      );
+    }
+    const prefix = keyPrefix(path);
+    return {
+      range: encodeSpan("scan", prefix.length === 0 ? {} : { prefix }, service.limits.keyBytesMax),
+      lineOf: (value, key) =>
+        JSON.stringify({ key: decodeKey(key), value: decodeValue("scan", jsonValues, value) }, plain),
+    };
+  }
+
+  /** As any node knows them. Tablets that are split meanwhile are read through the same ranges. */
+  async #tablets(): Promise<readonly { readonly range: KeyRange; readonly bytes: number }[]> {
+    const exchange = new HttpExchange(SILENCE_MS);
+    try {
+      for (const [i, url] of this.#urls.entries()) {
+        try {
+          const response = await exchange.send(url, { method: "GET", path: `${API_PREFIX}tablets` });
+          const answer = jsonOf(await exchange.whole(response)) as { readonly tablets: readonly TabletJson[] }; // the node's own
+          return answer.tablets.map(({ from, to, leader }) => ({
+            range: {
+              from: from === null ? EMPTY_BYTES : v.parse(boundary, from),
+              to: to === null ? undefined : v.parse(boundary, to),
+            },
+            bytes: leader?.sizeBytes ?? 0,
+          }));
+        } catch (error) {
+          if (!(error instanceof AlthingError) || i === this.#urls.length - 1) throw error;
+        }
+      }
+      return [];
+    } finally {
+      exchange.close();
+    }
+  }
+
+  /** A failure is not remembered: the next call tries again. */
+  async #database(): Promise<Opened> {
+    const opened = (this.#opened ??= this.#open());
+    try {
+      return await opened;
+    } catch (error) {
+      if (this.#opened === opened) this.#opened = undefined;
+      throw error;
+    }
+  }
+
+  async #open(): Promise<Opened> {
+    const service = await openRemoteTransactions(this.#urls, this.#signer);
+    const ports = { clock: this.#clock, random: new NodeRandom() };
+    return { ...ports, service, db: openDatabase(service, ports), close: () => service.close() };
+  }
+}
+
+interface RowSource {
+  readonly range: KeyRange;
+  readonly lineOf: (value: Uint8Array, key: Uint8Array) => string;
+}
+
+interface Opened {
+  readonly db: Database;
+  readonly service: TransactionService;
+  readonly clock: NodeClock;
+  readonly random: NodeRandom;
+  close(): void;
+}
+
+interface TabletJson {
+  readonly from: unknown;
+  readonly to: unknown;
+  readonly leader: { readonly sizeBytes: number } | null;
+}
+
+/** Of the keyspace only the rows of programs. */
+async function* pagesIn(
+  service: TransactionService,
+  path: string,
+  range: KeyRange,
+  { at }: HeldSnapshot,
+): AsyncGenerator<readonly Row[], void, undefined> {
+  for (const part of partsIn(path.startsWith(TABLE) ? "own" : "programs", range)) yield* rowsAt(service, part, at);
+}
+
+/** A part of a snapshot travels in the version of its file. */
+const versionOf = (snapshot: HeldSnapshot, { from, to }: KeyRange): string =>
+  JSON.stringify([snapshot, toBase64(from), to === undefined ? null : toBase64(to)]);
+
+function partIn(version: string): { readonly snapshot: HeldSnapshot; readonly range: KeyRange } {
+  const [snapshot, from, to] = JSON.parse(version) as [HeldSnapshot, string, string | null]; // written above
+  return { snapshot, range: { from: fromBase64(from), to: to === null ? undefined : fromBase64(to) } };
+}
+
+/** What JSON has no form for: large integers as text, bytes as base64. */
+function plain(_: string, field: unknown): unknown {
+  if (typeof field === "bigint") return String(field);
+  return field instanceof Uint8Array ? Buffer.from(field).toString("base64") : field;
+}
+
+const noFiles = (): AlthingError =>
+  new AlthingError("REQUEST_INVALID", "Cannot keep files in the keyspace: it has rows");

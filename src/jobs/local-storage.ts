@@ -1,0 +1,147 @@
+/** Files of this machine. Reads are synchronous: a task has nothing else to do, and a page from the cache takes less time than a promise. */
+import { closeSync, createReadStream, fstatSync, openSync, readSync } from "node:fs";
+import { copyFile, mkdir, open, readdir, realpath, rename, rm, stat, unlink } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { AlthingError } from "../base/errors.ts";
+import { fixedPart, isHidden, type JobStorage, patternOf, type StoredFile } from "../mapreduce/job-storage.ts";
+
+const PAGE_BYTES = 1024 * 1024;
+
+export class LocalStorage implements JobStorage {
+  async list(path: string): Promise<readonly StoredFile[]> {
+    if (path.includes("*")) {
+      const folder = fixedPart(path);
+      const pattern = patternOf(path);
+      const names = await below(folder === "" ? "." : folder);
+      return await infos(names.map((name) => folder + name).filter((name) => pattern.test(name)));
+    }
+    const found = await statOf(path);
+    if (found === undefined) return [];
+    if (!found.isDirectory()) return await infos([path]);
+    return await infos((await below(path)).map((name) => join(path, name)));
+  }
+
+  async *read(file: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
+    const fd = opened(file);
+    try {
+      const page = new Uint8Array(PAGE_BYTES);
+      for (let at = from; ; ) {
+        const length = readSync(fd, page, 0, page.length, at);
+        // Behind each read, because most splits end before their file does.
+        if (versionOf(fstatSync(fd)) !== file.version) throw changed(file);
+        if (length === 0) break;
+        at += length;
+        yield page.subarray(0, length);
+      }
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  readPart(path: string, from: number, to: number): AsyncIterable<Uint8Array> {
+    return createReadStream(path, { start: from, end: to - 1 });
+  }
+
+  async exists(path: string): Promise<boolean> {
+    const found = await statOf(path);
+    return found !== undefined && (!found.isDirectory() || (await readdir(path)).length > 0);
+  }
+
+  async put(localFile: string, path: string): Promise<void> {
+    await mkdir(dirname(path), { recursive: true });
+    try {
+      await rename(localFile, path);
+    } catch (error) {
+      if (codeOf(error) !== "EXDEV") throw error;
+      await copyFile(localFile, path); // the task's folder is on another disk
+      await unlink(localFile);
+    }
+    await sync(path);
+  }
+
+  async renameFile(from: string, to: string): Promise<void> {
+    await mkdir(dirname(to), { recursive: true });
+    await rename(from, to);
+  }
+
+  async renameFolder(from: string, to: string): Promise<void> {
+    await mkdir(dirname(to), { recursive: true });
+    await sync(from);
+    try {
+      await rename(from, to); // replaces an empty folder, and no other
+    } catch (error) {
+      const isThere = ["ENOTEMPTY", "EEXIST", "ENOTDIR"].includes(codeOf(error) ?? "");
+      if (isThere) throw new AlthingError("KEY_EXISTS", `Cannot write ${to}: it exists`, { cause: error });
+      throw error;
+    }
+    await sync(dirname(to));
+  }
+
+  async removeFolder(path: string): Promise<void> {
+    await rm(path, { recursive: true, force: true });
+  }
+
+  close(): void {
+    // nothing is open
+  }
+}
+
+/** The visible files below a directory, relative to it. Symbolic links are followed, except those that form a cycle. */
+async function below(directory: string, ancestors: readonly string[] = []): Promise<readonly string[]> {
+  const real = await realpath(directory);
+  if (ancestors.includes(real)) return [];
+  const names: string[] = [];
+  for (const entry of await readdir(directory, { withFileTypes: true })) {
+    if (isHidden(entry.name)) continue;
+    const path = join(directory, entry.name);
+    if (!(entry.isSymbolicLink() ? await stat(path) : entry).isDirectory()) names.push(entry.name);
+    else for (const name of await below(path, [...ancestors, real])) names.push(join(entry.name, name));
+  }
+  return names;
+}
+
+async function infos(paths: readonly string[]): Promise<readonly StoredFile[]> {
+  const files: StoredFile[] = [];
+  for (const path of [...paths].sort()) {
+    const found = await stat(path);
+    if (found.isFile()) files.push({ path, size: found.size, version: versionOf(found) });
+  }
+  return files;
+}
+
+function opened(file: StoredFile): number {
+  try {
+    return openSync(file.path, "r");
+  } catch (error) {
+    if (codeOf(error) === "ENOENT") throw changed(file);
+    throw error;
+  }
+}
+
+const versionOf = (found: { readonly size: number; readonly mtimeMs: number; readonly ino: number }): string =>
+  `${found.ino}-${found.size}-${found.mtimeMs}`;
+
+const changed = ({ path }: StoredFile): AlthingError =>
+  new AlthingError("JOB_FAILED", `Cannot read ${path}: it has changed or vanished since the job began`);
+
+async function statOf(path: string): Promise<Awaited<ReturnType<typeof stat>> | undefined> {
+  try {
+    return await stat(path);
+  } catch (error) {
+    if (codeOf(error) === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
+async function sync(path: string): Promise<void> {
+  const file = await open(path, "r");
+  try {
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+}
+
+export function codeOf(error: unknown): string | undefined {
+  return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : undefined;
+}

@@ -1,0 +1,30 @@
+/** A job outlives the node that its user has named, so it asks that node for the others. */
+import * as v from "valibot";
+import { AlthingError } from "../base/errors.ts";
+import { urlsOf } from "../client/endpoint-url.ts";
+import { HttpExchange } from "../client/http-exchange.ts";
+import { jsonOf } from "../client/node-answer.ts";
+
+const SILENCE_MS = 2_000;
+const memberList = v.object({ members: v.array(v.object({ clientURLs: v.optional(v.array(v.string()), []) })) });
+
+/**
+ * The endpoints, and behind a single one those of the other members. Only if it is itself an address that a member has published: behind a tunnel or a proxy
+ * the addresses of the others may lead to another cluster.
+ */
+export async function withOtherNodes(endpoints: readonly string[]): Promise<readonly string[]> {
+  if (endpoints.length !== 1) return endpoints;
+  const [url = ""] = urlsOf(endpoints);
+  const http = new HttpExchange(SILENCE_MS);
+  try {
+    const request = { method: "POST", path: "/v3/cluster/member/list", body: Buffer.from("{}") };
+    const answer = v.safeParse(memberList, jsonOf(await http.whole(await http.send(url, request))));
+    const all = answer.success ? answer.output.members.flatMap(({ clientURLs }) => clientURLs) : [];
+    return all.includes(url) ? [...new Set([url, ...all])] : endpoints;
+  } catch (error) {
+    if (error instanceof AlthingError) return endpoints; // whoever needs the cluster says what is wrong with it
+    throw error;
+  } finally {
+    http.close();
+  }
+}

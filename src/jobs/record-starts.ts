@@ -1,0 +1,55 @@
+/** Where each split begins, if its reader cannot find that in the middle of a file: at a frame of zstd, or at a row of CSV. Everything before it is read. */
+import { RECORD_BYTES_MAX } from "../mapreduce/formats/format.ts";
+import type { AnyJob } from "../mapreduce/job.ts";
+import { hasFrames, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
+import type { Split, SplitStart } from "../mapreduce/master/task-messages.ts";
+import { framesAt, pagesOf } from "./input-pages.ts";
+import type { Storages } from "./storages.ts";
+
+/** In the order of the splits. `onPage` is called for each page that was read. */
+export async function recordStarts(
+  { input: inputs }: AnyJob,
+  splits: readonly Split[],
+  storages: Pick<Storages, "at">,
+  onPage: () => void,
+): Promise<readonly SplitStart[]> {
+  const starts = new Map<Split, SplitStart>();
+  const files = Map.groupBy(splits, ({ input, type, file }) => `${input} ${type} ${file.path}`);
+  for (const ofFile of files.values()) {
+    const [first] = ofFile;
+    if (first === undefined) continue; // no group is empty
+    const { input, type, file } = first;
+    const storage = await storages.at(type);
+    // In order and once, because a job may read the same file twice.
+    const wanted = [...new Set(ofFile.map(({ start }) => start))].sort((a, b) => a - b);
+    const cuts = hasFrames(file.path)
+      ? await frameCuts(storage, file, wanted, onPage)
+      : wanted.map((start) => ({ start }));
+    const places = cuts.flatMap((cut) => cut?.start ?? []);
+    const finder = places.length === 0 ? undefined : inputs[input]?.format.startsOf?.(places, RECORD_BYTES_MAX);
+    if (finder !== undefined) {
+      for await (const page of pagesOf(storage, file, 0)) {
+        onPage();
+        if (!finder.push(page)) break;
+      }
+    }
+    for (const split of ofFile) {
+      const cut = cuts[wanted.indexOf(split.start)] ?? null;
+      if (cut === null) continue;
+      const start = finder === undefined ? cut.start : finder.found[places.indexOf(cut.start)];
+      if (start !== undefined) starts.set(split, { ...cut, start });
+    }
+  }
+  return splits.map((split) => starts.get(split) ?? null);
+}
+
+/** A split begins one byte into its first frame, because a reader of lines wants the byte before its split (L1 of `line-blocks.ts`). */
+async function frameCuts(
+  storage: JobStorage,
+  file: StoredFile,
+  wanted: readonly number[],
+  onPage: () => void,
+): Promise<readonly SplitStart[]> {
+  const frames = await framesAt(storage, file, wanted, onPage);
+  return frames.map((frame, i) => (frame.from === frames[i + 1]?.from ? null : { start: frame.unpacked + 1, frame }));
+}

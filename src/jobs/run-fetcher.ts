@@ -1,0 +1,83 @@
+/** Reads what maps have left on other nodes, through the node beside this process. */
+import { setTimeout as pause } from "node:timers/promises";
+import { AlthingError, hasCode } from "../base/errors.ts";
+import { NODE_AWAY, RUN_RANGES_MAX, RUNS_PATH } from "../database/remote/api-path.ts";
+import { lostRuns } from "../mapreduce/engine/run-index.ts";
+import type { ByteTarget } from "../mapreduce/engine/task.ts";
+import { HttpExchange } from "../client/http-exchange.ts";
+
+/** The bytes `[from, to)` of a file that an attempt has left. */
+export interface WantedRange {
+  readonly attempt: string;
+  readonly file: string;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** The node waits for another one for a while before it answers. */
+const SILENCE_MS = 60_000;
+const TRIES_MAX = 5;
+const PAUSE_MS = 500;
+
+export class RunFetcher {
+  readonly #url: string;
+  readonly #job: string;
+  readonly #pulse: () => void;
+  readonly #exchange = new HttpExchange(SILENCE_MS);
+
+  /** `url`: of the node beside this process. `pulse` is called with each piece, so that a slow task is not taken for one that hangs. */
+  constructor(url: string, job: string, pulse: () => void) {
+    this.#url = url;
+    this.#job = job;
+    this.#pulse = pulse;
+  }
+
+  close(): void {
+    this.#exchange.close();
+  }
+
+  /** Appends the ranges, one after the other. A broken connection goes on behind the last piece. Fails with DATA_CORRUPT if a run is gone, or its node. */
+  async copy(node: string, ranges: readonly WantedRange[], target: ByteTarget): Promise<void> {
+    let left = behind(ranges, 0);
+    let most = RUN_RANGES_MAX;
+    for (let tries = 1; left[0] !== undefined; ) {
+      const [{ attempt }, asked] = [left[0], left.slice(0, most)];
+      const named = asked.map((range) => `${range.attempt}/${range.file}/${range.from}/${range.to}`);
+      const path = `${RUNS_PATH}${node}/${this.#job}?ranges=${named.join()}`;
+      let length = 0;
+      try {
+        const response = await this.#exchange.send(this.#url, { method: "GET", path });
+        if (response.statusCode !== 200) await this.#exchange.whole(response); // fails with the node's error
+        for await (const piece of this.#exchange.pieces(response)) {
+          target.append(piece);
+          length += piece.length;
+          tries = 1;
+          this.#pulse();
+        }
+        if (behind(asked, length).length > 0) throw new Error("the answer is too short");
+      } catch (error) {
+        if (hasCode(error, "NOT_FOUND")) {
+          if (asked.length === 1) throw lostRuns(attempt, error.message, error);
+          most = 1; // the master must hear whose run it is
+          continue;
+        }
+        if (hasCode(error, "UNREACHABLE") && error.details["reason"] === NODE_AWAY)
+          throw new AlthingError("DATA_CORRUPT", error.message, { details: { node }, cause: error });
+        if (tries++ === TRIES_MAX) throw error;
+        await pause(PAUSE_MS);
+      } finally {
+        left = behind(left, length);
+      }
+    }
+  }
+}
+
+/** What is left of the ranges when so many bytes are there. */
+function behind(ranges: readonly WantedRange[], length: number): readonly WantedRange[] {
+  let rest = length;
+  return ranges.flatMap((range) => {
+    const done = Math.min(rest, range.to - range.from);
+    rest -= done;
+    return range.from + done < range.to ? { ...range, from: range.from + done } : [];
+  });
+}

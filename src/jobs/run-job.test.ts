@@ -1,0 +1,365 @@
+/** Jobs in real processes, with functions that misbehave. The decisions of the master: `src/mapreduce/master/`. */
+import { spawnSync } from "node:child_process";
+import { existsSync, readdirSync } from "node:fs";
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { hostname, tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { gzipSync, zstdCompressSync } from "node:zlib";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { csv } from "../mapreduce/formats/csv.ts";
+import { type AnyJob, job } from "../mapreduce/job.ts";
+import { claimFolder, machine } from "./abandoned-folders.ts";
+import { LocalStorage } from "./local-storage.ts";
+import { recordStarts } from "./record-starts.ts";
+import { type JobRunEvent, type RunJobOptions, runJobFile } from "./run-job.ts";
+import { Storages } from "./storages.ts";
+import { splitCommand } from "./shipped-commands.ts";
+
+const oddJob = fileURLToPath(new URL("./testing/odd-job.ts", import.meta.url));
+const chainJob = fileURLToPath(new URL("./testing/chain-job.ts", import.meta.url));
+
+/** Each job starts processes, which takes long on a busy machine. */
+const SLOW_MS = 180_000;
+
+let folder = "";
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), "althing-run-job-"));
+});
+afterAll(() => rm(folder, { recursive: true, force: true }));
+
+/** Runs the job over a text, and returns the lines of its output in the order of its files. */
+async function outputOf(
+  name: string,
+  text: string,
+  options: RunJobOptions = {},
+  file: string = oddJob,
+): Promise<readonly string[]> {
+  const input = join(folder, `${name}.txt`);
+  await writeFile(input, text);
+  const output = join(folder, name, "result");
+  await runJobFile(file, { input, output, executors: 2, ...options });
+  const parts = (await readdir(output)).sort();
+  const texts = await Promise.all(parts.map((part) => readFile(join(output, part), "utf8")));
+  return texts.join("").trimEnd().split("\n");
+}
+
+const vocabulary = Array.from({ length: 2_000 }, (_, i) => `w${(i * 7919) % 2_000}`);
+
+function textOf(wordCount: number): string {
+  let text = "";
+  for (let i = 0; i < wordCount; i++)
+    text += `${vocabulary[(i * i + (i >> 3)) % vocabulary.length]}${i % 9 === 8 ? "\n" : " "}`;
+  return text;
+}
+
+function countsOf(text: string): readonly string[] {
+  const counts = new Map<string, number>();
+  for (const word of text.match(/\w+/g) ?? []) counts.set(word, (counts.get(word) ?? 0) + 1);
+  return [...counts].sort(([a], [b]) => (a < b ? -1 : 1)).map(([word, count]) => `${word}\t${count}`);
+}
+
+test(
+  "G1 X2 a job over several splits is what a sequential run gives, although a task dies",
+  async () => {
+    const text = `${textOf(600_000)}DIE_ONCE\n`; // 3.6 MB
+    const retries: string[] = [];
+    const onEvent = (event: JobRunEvent): void => {
+      if (event.type === "stage") expect(event).toMatchObject({ name: "odd", reduces: 3, maps: 3 });
+      if (event.type === "retry") retries.push(event.reason);
+    };
+    const mark = join(folder, "died");
+    expect(await outputOf("large", text, { params: { mark }, splitMb: 1, compress: true, onEvent })).toEqual(
+      countsOf(text),
+    );
+    expect(existsSync(mark)).toBe(true);
+    expect(retries).toEqual([expect.stringContaining("SIGKILL")]);
+    expect(await readdir(join(folder, "large")), "nothing is left beside the output").toEqual(["result"]);
+  },
+  SLOW_MS,
+);
+
+test("F1 Q1 a CSV file with quoted line ends is read by several tasks", async () => {
+  const file = join(folder, "csv-job.ts");
+  const program = `import { csv, job, sum } from "althing/mapreduce";
+    export default job({ input: csv(), map: (row, emit) => emit(row["text"] ?? "", Number(row["n"])), reduce: sum() });`;
+  await writeFile(file, program);
+  const rows = Array.from({ length: 60 }, (_, i) => `"a\n${i % 3}, ""b""\n",${i}\n`);
+  let maps = 0;
+  const onEvent = (event: JobRunEvent): void => {
+    if (event.type === "stage") maps = event.maps;
+  };
+  const output = await outputOf("rows", `text,n\n${rows.join("")}`, { splitMb: 1e-4, partitions: 1, onEvent }, file);
+  expect(maps).toBeGreaterThan(5);
+  expect(output.join("\n")).toBe([0, 1, 2].map((i) => `a\n${i}, "b"\n\t${570 + 20 * i}`).join("\n"));
+});
+
+test("Q1 a CSV file that a job reads twice is cut in the same way both times", async () => {
+  const path = join(folder, "twice.csv");
+  await writeFile(path, "1234\n".repeat(10));
+  const [file = expect.unreachable("it was written")] = await new LocalStorage().list(path);
+  const splits = [10, 21, 10, 21].map((start) => ({ input: 0, type: "local", file, start, end: undefined }) as const);
+  const input = csv([path, path], { header: false });
+  const twice = job({ input, map: (row, emit) => emit(row[0] ?? "", 1) }) as unknown as AnyJob;
+  expect(await recordStarts(twice, splits, new Storages({ urls: [] }), () => undefined)).toEqual(
+    [10, 25, 10, 25].map((start) => ({ start })),
+  );
+});
+
+test("stages follow each other, and a compressed file is unpacked", async () => {
+  const packed = join(folder, "packed.txt.gz");
+  await writeFile(packed, gzipSync("a b c\na b\na\n"));
+  const temporary = join(folder, "temporary");
+  await mkdir(temporary);
+  const left: string[][] = [];
+  const onEvent = ({ type }: JobRunEvent): void => {
+    if (type === "stage")
+      left.push(
+        readdirSync(temporary, { recursive: true })
+          .map(String)
+          .filter((name) => /run-\d/.test(name)),
+      );
+  };
+  vi.stubEnv("TMPDIR", temporary);
+  try {
+    const options = { input: packed, onEvent };
+    expect(await outputOf("chain", "", options, chainJob)).toEqual(["1\t1", "2\t1", "3\t1"]);
+  } finally {
+    vi.unstubAllEnvs();
+  }
+  expect(left, "the runs of the first stage are gone when the second one begins").toEqual([[], []]);
+});
+
+test(
+  "whatever a function does, the job ends with the reason, and there is no output",
+  async () => {
+    const broken = join(folder, "broken.gz");
+    await writeFile(broken, gzipSync("some text").subarray(0, 15));
+    const later = join(folder, "later.txt");
+    const syntax = join(folder, "syntax.ts");
+    await writeFile(syntax, "export default job({");
+    const noJob = join(folder, "no-job.ts");
+    await writeFile(noJob, "export default 1;");
+    const edited = join(folder, "edited.ts");
+    await writeFile(edited, `export { default } from ${JSON.stringify(oddJob)};`);
+    const cases: readonly (readonly [name: string, why: RegExp, options?: RunJobOptions, file?: string])[] = [
+      [
+        "THROW",
+        /^Cannot map the record at 5 of .*THROW\.txt: a word that I do not like \(.*odd-job\.ts:\d+:\d+\)\. The record is "THROW"/,
+      ],
+      ["LEAVE", /was ended with exit code 8/, { attempts: 1, params: { late: "1", mark: syntax } }],
+      [
+        "EDIT",
+        /^Cannot start another process for the job: its file has changed/,
+        { executors: 1, params: { late: "1", mark: edited } },
+        edited,
+      ],
+      [
+        "EXIT",
+        /^Cannot finish a task: Its process was ended with exit code 7 \(map-00000, 2 times\)/,
+        { attempts: 2, params: { late: "1" } },
+      ],
+      [
+        "EXIT",
+        /^Cannot finish a task: Its process was ended with exit code 7 \(sampling the keys, 2 times\)/,
+        { attempts: 2 },
+      ],
+      [
+        "LOOP",
+        /^Cannot finish a task: It has not finished a record for 2 s/,
+        { taskTimeoutMs: 2_000, attempts: 1, params: { late: "1" } },
+      ],
+      [
+        "GROW",
+        /^Cannot finish a task: It needs more than 64 MiB of memory/,
+        { memoryMb: 64, attempts: 1, params: { late: "1" } },
+      ],
+      [
+        "CHANGE",
+        /^Cannot read .*CHANGE\.txt: it has changed/,
+        { params: { late: "1", mark: join(folder, "CHANGE.txt") } },
+      ],
+      [
+        "VANISH",
+        /^Cannot read .*later\.txt: it has changed or vanished/,
+        { params: { late: "1", mark: later }, input: [join(folder, "VANISH.txt"), later] },
+      ],
+      ["many", /needs 1 to 10000 partitions, not 20000/, { partitions: 20_000, input: later }, chainJob],
+      ["broken", /^Cannot unpack .*broken\.gz: unexpected end of file/, { input: broken }],
+      ["syntax", /^Cannot load .*syntax\.ts: /, {}, syntax],
+      ["no-job", /its default export is no job/, {}, noJob],
+      ["missing", /^Cannot read .*nowhere: there is no such file on this machine/, { input: join(folder, "nowhere") }],
+    ];
+    for (const [name, why, options, file] of cases) {
+      await writeFile(later, "text");
+      await expect(outputOf(name, `good\n${name}\n`, options, file), name).rejects.toThrow(why);
+      expect(existsSync(join(folder, name)) ? await readdir(join(folder, name)) : [], name).toEqual([]);
+    }
+  },
+  SLOW_MS,
+);
+
+test("of a line without an end that a function prints, only the beginning is kept", async () => {
+  const lengths: number[] = [];
+  const onEvent = (event: JobRunEvent): void => void (event.type === "line" && lengths.push(event.text.length));
+  await outputOf("loud", "SHOUT", { executors: 1, params: { late: "1" }, onEvent });
+  await expect.poll(() => lengths).toEqual([10_000]);
+});
+
+test("programs get and print lines as under Hadoop Streaming", async () => {
+  const input = join(folder, "streamed.txt");
+  await writeFile(input, "b a\nc a\n");
+  const output = join(folder, "streamed");
+  const mapper = `sh -c 'tr " " "\\n" | sed "s/$/\\t$kind/"; echo reporter:counter:my,maps,2 >&2'`;
+  const commands = { mapper, reducer: "uniq -c", folder };
+  const { counters } = await runJobFile(commands, { input, output, params: { kind: "x" } });
+  expect(await readFile(join(output, "part-00000"), "utf8")).toBe("      2 a\tx\n      1 b\tx\n      1 c\tx\n");
+  expect(counters).toMatchObject({ "my: maps": 2, "Records emitted": 4, "Records out": 3 });
+  const adder = `awk -F '\\t' '{ sum[$1] += $2 } END { for (key in sum) print key "\\t" sum[key] }'`;
+  const counting = { mapper: `sh -c 'tr " " "\\n" | sed "s/$/\\t1/"'`, combiner: adder, reducer: "cat", folder };
+  await runJobFile(counting, { input, output: `${output}-3` });
+  expect(await readFile(join(`${output}-3`, "part-00000"), "utf8")).toBe("a\t2\nb\t1\nc\t1\n");
+  const failing = runJobFile(
+    { mapper: "sh -c 'exit 3'", reducer: undefined, folder },
+    { input, output: `${output}-2`, attempts: 1 },
+  );
+  await expect(failing).rejects.toThrow(/^Cannot finish sh -c 'exit 3': it has ended with exit code 3/);
+  const text = runJobFile({ mapper: input, reducer: undefined, folder }, { input, output: `${output}-4` });
+  await expect(text).rejects.toThrow("it is not executable");
+});
+
+test("S1 named outputs are folders of the output, and functions find their side files", async () => {
+  const list = join(folder, "list.txt");
+  await writeFile(list, "2");
+  const file = join(folder, "named.ts");
+  const code = `import { readFileSync } from "node:fs"; import { job, jsonlOutput, lines, sum } from "althing/mapreduce";
+    export default job({ input: lines(), outputs: { odd: jsonlOutput() }, reduce: sum(), sideFiles: { list: ${JSON.stringify(list)} },
+      map(line, emit, context) {
+        if (Number(line) % 2 === 1) context.write("odd", null, Number(line));
+        emit(line === readFileSync(context.sideFile("list"), "utf8") ? "listed" : "all", 1);
+      } });`;
+  await writeFile(file, code);
+  const [input, output] = [join(folder, "numbers.txt"), join(folder, "named")];
+  await writeFile(input, "1\n2\n3\n");
+  await runJobFile(file, { input, output, executors: 1 });
+  expect(await readFile(join(output, "part-00000"), "utf8")).toBe("all\t2\nlisted\t1\n");
+  expect(await readFile(join(output, "odd/part-00000.jsonl"), "utf8")).toBe("1\n3\n");
+  const chained = join(folder, "named-chain.ts");
+  await writeFile(
+    chained,
+    `import first from "./named.ts"; import { job, lines, sum, text } from "althing/mapreduce";
+    const next = (name) => job({ input: lines(), outputs: { [name]: text() }, reduce: sum(),
+      map(line, emit, context) { context.write(name, line); emit("lines", 1); } });
+    export const same = [first, next("odd")];
+    export default [first, next("seen")];`,
+  );
+  await runJobFile(chained, { input, output: `${output}-3`, executors: 1 });
+  const written = ["part-00000", "odd/part-00000.jsonl", "seen/part-00000"].map((name) => join(`${output}-3`, name));
+  expect(await Promise.all(written.map((path) => readFile(path, "utf8")))).toEqual([
+    "lines\t2\n",
+    "1\n3\n",
+    "all\t2\nlisted\t1\n",
+  ]);
+  const same = join(folder, "named-twice.ts");
+  await writeFile(same, `export { same as default } from "./named-chain.ts";`);
+  await expect(runJobFile(same, { input, output: `${output}-4` })).rejects.toThrow('two stages have an output "odd"');
+  await rm(list);
+  await expect(runJobFile(file, { input, output: `${output}-2`, executors: 1 })).rejects.toMatchObject({
+    code: "NOT_FOUND",
+  });
+});
+
+test("A1 a job removes what killed ones have left beside it, and nothing of those that run", async () => {
+  const place = join(folder, "shared");
+  const dead = spawnSync("true").pid;
+  const here = await machine();
+  for (const [name, mark] of Object.entries({
+    ".althing-job-container": `${dead} ${hostname()} pid:[1]`,
+    ".althing-job-dead": `${dead} ${here}`,
+    ".althing-job-live": `${process.pid} ${here}`,
+    ".althing-job-elsewhere": `${dead} another-machine`,
+    "other-job-dead": `${dead} ${here}`,
+  })) {
+    await mkdir(join(place, name), { recursive: true });
+    await writeFile(join(place, name, ".process"), mark);
+  }
+  await claimFolder(join(place, ".althing-job-new"), ".althing-job-");
+  const left = [
+    ".althing-job-container",
+    ".althing-job-elsewhere",
+    ".althing-job-live",
+    ".althing-job-new",
+    "other-job-dead",
+  ];
+  expect((await readdir(place)).sort()).toEqual(left);
+});
+
+test("splitCommand() follows the quotes of a shell, and nothing else", () => {
+  expect(splitCommand(`a  'b "c' "d 'e" f\\ g "h\\"i" "" | $X`)).toEqual([
+    "a",
+    'b "c',
+    "d 'e",
+    "f g",
+    'h"i',
+    "",
+    "|",
+    "$X",
+  ]);
+  expect(() => splitCommand("a 'b")).toThrow(/not closed/);
+});
+
+test("SPARK-28945 SPARK-29037 of two jobs with one output, one is done and one fails", async () => {
+  const output = join(folder, "contested");
+  const input = join(folder, "contested.txt");
+  await writeFile(input, "a\n");
+  const ends = await Promise.allSettled([1, 2].map(() => runJobFile(chainJob, { input, output, executors: 1 })));
+  expect(ends.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
+  expect(String(ends.find(({ status }) => status === "rejected")?.["reason" as never])).toMatch(/exists/);
+  expect(await readdir(output)).toEqual(["part-00000"]);
+});
+
+test("an output that exists is left alone", async () => {
+  const output = join(folder, "there");
+  await writeFile(output, "mine");
+  await expect(runJobFile(oddJob, { input: oddJob, output })).rejects.toMatchObject({ code: "KEY_EXISTS" });
+  expect(await readFile(output, "utf8")).toBe("mine");
+});
+
+test("a cancelled job leaves nothing, and no process", async () => {
+  const stop = new AbortController();
+  const mark = join(folder, "child");
+  const running = outputOf("cancelled", "FORK\nLOOP", { params: { mark }, signal: stop.signal });
+  await expect.poll(() => existsSync(mark)).toBe(true);
+  stop.abort();
+  await expect(running).rejects.toMatchObject({ code: "ABORTED" });
+  const child = Number(await readFile(mark, "utf8"));
+  await expect.poll(() => existsSync(`/proc/${child}/cmdline`) && !isZombie(child)).toBe(false);
+});
+
+function isZombie(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+test(
+  "a file of zstd is split at its frames, for functions and for programs",
+  async () => {
+    const text = `${textOf(9_000)}\n`;
+    const input = join(folder, "frames.zst");
+    await writeFile(input, Buffer.concat((text.match(/.{1,9000}/gs) ?? []).map((part) => zstdCompressSync(part))));
+    const maps: number[] = [];
+    const onEvent = (event: JobRunEvent): void => void (event.type === "stage" && maps.push(event.maps));
+    const options = { input, splitMb: 0.004, executors: 1, onEvent };
+    expect(await outputOf("frames", "", options)).toEqual(countsOf(text));
+    const output = join(folder, "frames-cat");
+    await runJobFile({ mapper: "cat", reducer: undefined, combiner: undefined, folder }, { ...options, output });
+    const parts = await Promise.all((await readdir(output)).sort().map((part) => readFile(join(output, part), "utf8")));
+    expect(parts.join("")).toBe(text);
+    expect(maps.map((count) => count > 1)).toEqual([true, true]);
+  },
+  SLOW_MS,
+);

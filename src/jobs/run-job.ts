@@ -1,0 +1,448 @@
+/**
+ * Runs the job in a file: reads what it is, plans its tasks, runs its stages one after the other, and removes what is left. The functions of the job run in
+ * other processes, so this one loads none of the user's code.
+ *
+ * R1. A run goes on with the tasks of one that was killed only if program, parameters and input are the same. So its output is that of one run.
+ */
+import { randomBytes } from "node:crypto";
+import { mkdtemp, rm, statfs, writeFile } from "node:fs/promises";
+import { availableParallelism, tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { assert } from "../base/assert.ts";
+import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
+import { NodeClock } from "../host/node-clock.ts";
+import type { Counters } from "../mapreduce/engine/task.ts";
+import type { Place } from "../mapreduce/job-storage.ts";
+import type { JobOutcome } from "../mapreduce/master/job-events.ts";
+import { defaultJobRules } from "../mapreduce/master/job-machine.ts";
+import { claimFolder, isKept } from "./abandoned-folders.ts";
+import {
+  askExecutor,
+  InputHold,
+  type PlannedStage,
+  type PlannerOptions,
+  planStage,
+} from "../mapreduce/master/stage-planner.ts";
+import { namedPlaceOf, type StagePlan, type StageProgress, StageRun } from "../mapreduce/master/stage-run.ts";
+import type { StageDescription } from "../mapreduce/master/task-messages.ts";
+import { receiptOf, storeRows, withdrawRows } from "../mapreduce/row-output.ts";
+import type { AccessKey } from "../client/request-signer.ts";
+import { RunsFolder } from "./cluster/runs-folder.ts";
+import { WORK } from "./executor-messages.ts";
+import { ExecutorPool } from "./executor-pool.ts";
+import { JobJournal } from "./job-journal.ts";
+import { checkFree, inputsOf, type JobInputs, lastAsRows, outputPlace } from "./job-places.ts";
+import type { S3Access } from "./s3-storage.ts";
+import { type PackedProgram, packCommands, type StreamingCommands } from "./shipped-commands.ts";
+import { hashOf } from "./shipped-program.ts";
+import { withSideFiles } from "./side-files.ts";
+import { KEYSPACE, Storages } from "./storages.ts";
+
+export interface RunJobOptions {
+  /** Files, folders or patterns such as `logs/*.gz`, for a job whose input names none. */
+  readonly input?: string | readonly string[];
+  /** A folder that does not exist yet, if the job names none. */
+  readonly output?: string;
+  /** For an output of rows: the key of a row, as in `["current"]`. Then there may be any number of them, and this row gets their prefix when all are there. */
+  readonly pointer?: string;
+  /** Nodes of a cluster. Then paths that begin with one of its buckets are there. */
+  readonly endpoints?: readonly string[];
+  /** For the files of a cluster on other machines. */
+  readonly accessKey?: AccessKey;
+  /** For input that begins with `s3://`. If it has a key, the job runs on this machine, so that the key stays here. */
+  readonly s3?: S3Access;
+  /** The nodes may have the key of `s3` until the job ends, so they can run it. */
+  readonly sendKey?: boolean;
+  /** Do not go on with the tasks of a run that was killed: for functions that read what has changed since, and that is neither input nor side file. */
+  readonly fresh?: boolean;
+  /** It is no error if the cluster does not run, as long as no path needs it. */
+  readonly clusterMayBeDown?: boolean;
+  readonly params?: Readonly<Record<string, string>>;
+  /** The number of reduce tasks, and so of output files, if the job does not say it. */
+  readonly partitions?: number;
+  /** So much input for each map, in MiB. Default: 8 to 128, so that each executor gets some. */
+  readonly splitMb?: number;
+  /** So many tasks run at once. Default: one for each processor. */
+  readonly executors?: number;
+  /** For the objects of a task, in MiB. Default 512. */
+  readonly memoryMb?: number;
+  /** So often a task is tried whose process dies. Default 4. */
+  readonly attempts?: number;
+  /** A task that finishes no record for so long is stopped. Default 120,000. */
+  readonly taskTimeoutMs?: number;
+  /**
+   * Where the tasks run. `auto`: on the nodes of the cluster, if they run jobs and all input and output is there; else on this machine. `nodes`: there, or
+   * the call fails.
+   */
+  readonly where?: "auto" | "here" | "nodes";
+  /** On nodes: with 3 the job gets three times as many slots as one with 1, which is the default. */
+  readonly priority?: number;
+  /** Pack what maps emit. It pays if the network between the nodes, or the disk here, has less than some 100 MB/s. Here it is done anyway if the disk may get full. */
+  readonly compress?: boolean;
+  /** Return when the nodes have the job, and do not wait for its end. */
+  readonly detach?: boolean;
+  readonly signal?: AbortSignal;
+  readonly onEvent?: (event: JobRunEvent) => void;
+}
+
+export type JobRunEvent =
+  | {
+      readonly type: "stage";
+      readonly name: string;
+      readonly stage: number;
+      readonly stages: number;
+      readonly inputBytes: number;
+      readonly maps: number;
+      readonly reduces: number;
+    }
+  | ({ readonly type: "progress"; readonly stage: number; readonly inputBytes: number } & StageProgress)
+  /** The nodes of the cluster have the job. It goes on if this process ends. */
+  | { readonly type: "submitted"; readonly job: string }
+  /** A run with the same output was killed, and so many of its tasks are not done again. */
+  | { readonly type: "resumed"; readonly tasks: number }
+  /** A line that a function has printed. */
+  | { readonly type: "line"; readonly text: string }
+  | { readonly type: "retry"; readonly task: string; readonly reason: string }
+  /** A task takes much longer than others, or has much more to do. */
+  | { readonly type: "warning"; readonly text: string };
+
+export interface JobResult {
+  /** The folder with the output. */
+  readonly output: string;
+  /** Of the last stage. */
+  readonly counters: Counters;
+  /** Its id, if it runs on the nodes of a cluster. */
+  readonly job?: string;
+}
+
+/** A job as its file and its caller describe it. */
+interface LoadedJob {
+  readonly stages: readonly StageDescription[];
+  readonly inputs: JobInputs;
+  readonly output: Place;
+  readonly packed: PackedProgram;
+}
+
+const PROGRESS_MS = 200;
+const TEMPORARY = "althing-job-";
+const STAGING = ".althing-job-";
+const EXECUTORS_MAX = 64;
+/** For the output of a map, before it is written to the disk. */
+const MEMORY_BYTES = 64 * 1024 * 1024;
+/** A job that keeps all it reads, as a sort does, writes so many times its input: runs and output. */
+const DISK_FACTOR = 2.1;
+
+/** Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, KEY_EXISTS for the output, or ABORTED. Then there is no output, but for rows that the message names. */
+export async function runJobFile(program: string | StreamingCommands, options: RunJobOptions = {}): Promise<JobResult> {
+  const { endpoints: named = [], memoryMb = 512, splitMb = 1, onEvent = () => undefined } = options;
+  if (!(splitMb > 0))
+    throw new AlthingError("REQUEST_INVALID", `Cannot run the job: \`splitMb\` is ${splitMb}, and must be above 0`);
+  const endpoints = named.length === 1 ? await (await import("./other-nodes.ts")).withOtherNodes(named) : named;
+  const folder = await mkdtemp(join(tmpdir(), TEMPORARY));
+  await claimFolder(folder, TEMPORARY);
+  const access = { urls: endpoints, accessKey: options.accessKey, s3: options.s3 };
+  const storages = new Storages(access, options.clusterMayBeDown);
+  const stuck = new AbortController();
+  const signal = AbortSignal.any([stuck.signal, ...(options.signal === undefined ? [] : [options.signal])]);
+  const pool = new ExecutorPool({
+    program: typeof program === "string" ? resolve(program) : program,
+    folder,
+    access,
+    packs: typeof program === "string",
+    heapMb: memoryMb,
+    onLine: (text) => onEvent({ type: "line", text }),
+    onStuck: (why) => stuck.abort(new AlthingError("JOB_FAILED", `Cannot start another process for the job: ${why}`)),
+  });
+  try {
+    return await new JobRun(pool, storages, folder, { ...options, endpoints, signal }).run(program);
+  } catch (error) {
+    throw stuck.signal.aborted && hasCode(error, "ABORTED") ? stuck.signal.reason : error;
+  } finally {
+    pool.close();
+    storages.close();
+    await rm(folder, { recursive: true, force: true, maxRetries: 5 });
+  }
+}
+
+class JobRun {
+  readonly #pool: ExecutorPool;
+  readonly #storages: Storages;
+  readonly #folder: string;
+  readonly #options: RunJobOptions;
+  readonly #planning: PlannerOptions;
+  readonly #clock = new NodeClock({ keepsAlive: true });
+
+  constructor(pool: ExecutorPool, storages: Storages, folder: string, options: RunJobOptions) {
+    this.#pool = pool;
+    this.#storages = storages;
+    this.#folder = folder;
+    this.#options = options;
+    this.#planning = {
+      executorCount: Math.min(EXECUTORS_MAX, Math.max(1, options.executors ?? availableParallelism())),
+      partitions: options.partitions,
+      splitBytes: options.splitMb === undefined ? undefined : options.splitMb * 2 ** 20,
+      params: options.params ?? {},
+      memoryBytes: MEMORY_BYTES,
+      attemptsMax: options.attempts ?? defaultJobRules.attemptsMax,
+      silenceMs: options.taskTimeoutMs ?? defaultJobRules.silenceMs,
+      signal: options.signal,
+    };
+  }
+
+  async run(program: string | StreamingCommands): Promise<JobResult> {
+    const job = await this.#load(program);
+    const journal = new JobJournal(this.#folder, JSON.stringify(job.output));
+    const fingerprint = this.#fingerprintOf(job);
+    const earlier = await this.#takeOver(job, journal, fingerprint);
+    if (earlier === undefined) {
+      await checkFree(this.#storages, job.output);
+      const submitted = await this.#submit(job);
+      if (submitted !== undefined) return submitted;
+    }
+    const id = earlier ?? randomBytes(6).toString("hex");
+    const { target, staging } = this.#placesOf(job.output, id);
+    const release = await this.#claim(staging, id);
+    const hold = new InputHold(this.#storages);
+    try {
+      if (fingerprint !== undefined) journal.begin({ id, fingerprint }, staging.type === "local" ? [staging.path] : []);
+      const counters = await this.#runStages(job, { target, staging: staging.path }, journal, hold);
+      if (job.output.type !== "keyspace") return { output: job.output.path, counters };
+      await this.#storeRows(target, job.output, id, journal);
+      return { output: `${KEYSPACE}${job.output.path}`, counters };
+    } finally {
+      journal.end();
+      this.#pool.close(); // nobody may write into the folder while it is being removed
+      await hold.end();
+      await release(await this.#remove(staging));
+    }
+  }
+
+  async #load(program: string | StreamingCommands): Promise<LoadedJob> {
+    this.#pool.resize(1);
+    const loaded = await askExecutor({ executors: this.#pool, clock: this.#clock }, undefined, this.#planning);
+    if (loaded.type === "lost") throw new AlthingError("JOB_FAILED", `Cannot load the job: ${loaded.reason}`);
+    const packed = typeof program === "string" ? this.#pool.packed : packCommands(program);
+    assert(packed !== undefined, "the first executor packs the modules of a job");
+    const stages = await withSideFiles(this.#storages, this.#pool.stages);
+    const output = await outputPlace(this.#storages, stages, this.#options);
+    return { stages, output, packed, inputs: await inputsOf(this.#storages, stages, this.#options.input) };
+  }
+
+  /** `target`: where the last stage writes. */
+  #placesOf(output: Place, id: string): { readonly target: Place; readonly staging: Place } {
+    const target: Place =
+      output.type === "keyspace" ? { type: "local", path: join(this.#folder, WORK, "rows") } : output;
+    // Beside the output, so that it can be renamed. Jobs that list the folder leave it out, because its name begins with a dot.
+    return { target, staging: { ...target, path: target.path.replace(/[^/]*$/, `${STAGING}${id}`) } };
+  }
+
+  /** R1. Undefined: nobody could tell whether the next run is the same. Rows never are, because each run reads them in a snapshot of its own. */
+  #fingerprintOf({ stages, inputs, packed }: LoadedJob): string | undefined {
+    if ("refusal" in packed || inputs.flat(2).some((place) => place?.type === "keyspace")) return undefined;
+    const { params, partitions, splitMb, pointer } = this.#options;
+    return hashOf(JSON.stringify([packed.text, stages, inputs, params ?? {}, partitions, splitMb, pointer]));
+  }
+
+  /** Resolves with the id of the run with which this one goes on. If one was killed and is of no use, what it has left is removed. */
+  async #takeOver(job: LoadedJob, journal: JobJournal, fingerprint: string | undefined): Promise<string | undefined> {
+    const head = await journal.takeOver(TEMPORARY);
+    if (head === undefined) return undefined;
+    const { fresh = false, detach = false, where, onEvent } = this.#options;
+    const isWanted = !fresh && !detach && where !== "nodes" && head.fingerprint === fingerprint;
+    const { staging } = this.#placesOf(job.output, head.id);
+    if (isWanted && (await this.#isUnchanged(job, journal)) && (await this.#isThere(staging, head.id))) {
+      const entries = job.stages.flatMap((_, stage) => journal.logOf(stage).entries);
+      const revoked = entries.flatMap((entry) => (entry.type === "revoked" ? entry.attempts : []));
+      onEvent?.({ type: "resumed", tasks: entries.filter(({ type }) => type === "winner").length - revoked.length });
+      return head.id;
+    }
+    await journal.clear();
+    await this.#remove(staging);
+    return undefined;
+  }
+
+  /** R1. Whether the input and the output are as the earlier run has left them, and it had neither failed nor ended. */
+  async #isUnchanged({ stages, inputs, output }: LoadedJob, journal: JobJournal): Promise<boolean> {
+    const outcomes = stages.map((_, stage) => outcomeOf(journal, stage));
+    if (outcomes.some((outcome) => outcome !== undefined && outcome.type !== "done")) return false;
+    const hasRun = outcomes.at(-1) !== undefined;
+    if (hasRun ? output.type !== "keyspace" : await (await this.#storages.at(output.type)).exists(output.path))
+      return false;
+    for (const [stage, ofStage] of inputs.entries()) {
+      const splits = journal.planOf(stage)?.splits.flat();
+      for (const [input, places] of ofStage.entries()) {
+        if (splits === undefined || places === null) continue;
+        const before = splits.filter((split) => split.input === input && split.start === 0).map(({ file }) => file);
+        const now = await Promise.all(places.map(async ({ type, path }) => (await this.#storages.at(type)).list(path)));
+        if (JSON.stringify(now.flat()) !== JSON.stringify(before)) return false;
+      }
+    }
+    return true;
+  }
+
+  /** Whether nobody has removed what an earlier run has written for the output, and nobody will. */
+  async #isThere({ type, path }: Place, id: string): Promise<boolean> {
+    if (type === "local") return await isKept(path);
+    const { withJobBook } = await import("./cluster/submitted-job.ts");
+    const isRenewed = await withJobBook(this.#options.endpoints ?? [], (book) => book.renewUpload(id, Date.now()));
+    return isRenewed && (await (await this.#storages.at(type)).exists(path));
+  }
+
+  /**
+   * If this process is killed, somebody else removes the folder: the next job here, or a worker of the cluster. Resolves with how to let it go, which they
+   * also do if it could not be removed.
+   */
+  async #claim({ type, path }: Place, id: string): Promise<(isRemoved: boolean) => Promise<void>> {
+    if (type === "local") {
+      await claimFolder(path, STAGING);
+      return () => Promise.resolve();
+    }
+    const { holdStaging } = await import("./cluster/submitted-job.ts");
+    const release = await holdStaging(this.#options.endpoints ?? [], { id, staging: path });
+    try {
+      // For `#isThere`: a folder of the cluster exists only with a file in it.
+      const empty = join(this.#folder, "begun");
+      await writeFile(empty, "");
+      await (await this.#storages.at(type)).put(empty, `${path}/begun`);
+      return release;
+    } catch (error) {
+      await release(false);
+      throw error;
+    }
+  }
+
+  /** What is left changes nothing in how the job has ended. */
+  async #remove({ type, path }: Place): Promise<boolean> {
+    try {
+      await (await this.#storages.at(type)).removeFolder(path);
+      return true;
+    } catch (error) {
+      this.#options.onEvent?.({ type: "warning", text: `${path} is left: ${messageOf(error)}` });
+      return false;
+    }
+  }
+
+  /** Undefined: the tasks run here. */
+  async #submit({ stages, inputs, output, packed }: LoadedJob): Promise<JobResult | undefined> {
+    const { where = "auto", detach = false, endpoints = [], signal, onEvent = () => undefined } = this.#options;
+    const local = [output, ...inputs.flat(2)].find((place) => place?.type === "local");
+    const refuse = (why: string): undefined => {
+      if (where === "nodes" || detach)
+        throw new AlthingError("REQUEST_INVALID", `Cannot run the job on the nodes: ${why}`);
+      if (where === "auto" && local === undefined) onEvent({ type: "warning", text: `the job runs here: ${why}` });
+    };
+    if (endpoints.length === 0) return refuse("no cluster is named");
+    if (where === "here") return refuse("it shall run here");
+    if (local !== undefined && local !== null)
+      return refuse(`${local.path} is on this machine, and not in the cluster`);
+    if ("refusal" in packed) return refuse(packed.refusal);
+    const sides = stages.flatMap(({ sideFiles }) => Object.values(sideFiles));
+    const readsS3 = [...inputs.flat(2), ...sides].some((place) => place?.type === "s3");
+    const s3 = readsS3 ? (this.#options.s3 ?? {}) : undefined;
+    if ((s3?.accessKey ?? s3?.sessionToken) !== undefined && this.#options.sendKey !== true)
+      return refuse("it reads from s3://, and the nodes get the key for that only with --send-key");
+    if (output.type === "keyspace" && !inputs.flat(2).some((place) => place?.type === "cluster"))
+      return refuse("neither input nor output is in a bucket, where the nodes could keep files meanwhile");
+    const { areJobsRun, followJob, submitJob, withJobBook } = await import("./cluster/submitted-job.ts");
+    return await withJobBook(endpoints, async (book) => {
+      if (!(await areJobsRun(endpoints))) return refuse("no node runs jobs; start them with --job-slots");
+      const storage = await this.#storages.at("cluster");
+      const job = await submitJob(book, storage, { stages, inputs, output, program: packed.text, s3 }, this.#options);
+      this.#pool.close();
+      onEvent({ type: "submitted", job });
+      if (detach) return { output: output.path, counters: {}, job };
+      return await followJob(book, job, { signal, onEvent });
+    });
+  }
+
+  async #runStages(
+    { stages, inputs, output }: LoadedJob,
+    { target, staging }: { readonly target: Place; readonly staging: string },
+    journal: JobJournal,
+    hold: InputHold,
+  ): Promise<Counters> {
+    const ports = { executors: this.#pool, storages: this.#storages, clock: this.#clock, hold };
+    let before: readonly Place[] = [];
+    let counters: Counters = {};
+    for (const [stage, description] of lastAsRows(stages, output.type === "keyspace").entries()) {
+      const place: Place = stage === stages.length - 1 ? target : { ...target, path: `${staging}/stage-${stage}` };
+      const places = (inputs[stage] ?? []).map((named) => named ?? before);
+      before = [place];
+      const ended = outcomeOf(journal, stage);
+      if (ended?.type === "done") {
+        counters = ended.counters;
+        continue;
+      }
+      let planned = journal.planOf(stage);
+      if (planned === undefined) {
+        planned = await planStage(ports, stage, description, places, this.#planning);
+        journal.putPlan(stage, planned);
+      }
+      const named = namedPlaceOf(stages, stage, staging);
+      const plan = { ...planned, stage, description, output: place, staging: `${staging}/work-${stage}`, named };
+      counters = await this.#stage(plan, journal);
+      // What its maps have emitted would otherwise stay until the last stage has ended.
+      await new RunsFolder(this.#folder).removeStages(WORK, stage + 1);
+    }
+    return counters;
+  }
+
+  async #storeRows(from: Place, { path: prefix }: Place, job: string, journal: JobJournal): Promise<void> {
+    const keyspace = await this.#storages.at("keyspace");
+    const { transact } = keyspace;
+    assert(transact !== undefined, "the keyspace has transactions");
+    const target = { job, prefix, pointer: this.#options.pointer };
+    const forget = (): Promise<void> => transact((tx) => Promise.resolve(tx.delete(receiptOf(job))));
+    if (!(await keyspace.exists(prefix))) await forget(); // somebody may have removed the rows of a run that was killed
+    try {
+      await storeRows(await this.#storages.at(from.type), from.path, target, transact);
+    } catch (cause) {
+      const reason = await withdrawRows(cause, target, transact);
+      if (reason !== undefined) throw new AlthingError("JOB_FAILED", reason, { cause });
+    } finally {
+      journal.end();
+      await forget().catch(() => undefined); // a receipt that is left misleads nobody
+    }
+  }
+
+  async #stage(plan: StagePlan & PlannedStage, journal: JobJournal): Promise<Counters> {
+    const { stage, description, output, splits, inputBytes } = plan;
+    const { onEvent = () => undefined, signal } = this.#options;
+    const { executorCount, params, attemptsMax, silenceMs } = this.#planning;
+    const { bavail, bsize } = await statfs(this.#folder);
+    const run = new StageRun(
+      plan,
+      {
+        params,
+        signal,
+        memoryBytes: MEMORY_BYTES,
+        runsAt: "here",
+        compress: this.#options.compress === true || bavail * bsize < DISK_FACTOR * inputBytes,
+        log: journal.logOf(stage),
+        rules: { ...defaultJobRules, attemptsMax, silenceMs, badRecordsMax: description.badRecordsMax },
+        onRetry: (task, reason) => onEvent({ type: "retry", task, reason }),
+        onWarning: (text) => onEvent({ type: "warning", text }),
+        discard: (attempt) => void new RunsFolder(this.#folder).remove(WORK, attempt),
+      },
+      this.#pool,
+      { storage: await this.#storages.at(output.type), clock: this.#clock },
+    );
+    const { name } = description;
+    const reduces = run.progress.reduce.total;
+    onEvent({ type: "stage", name, stage, stages: this.#pool.stages.length, inputBytes, maps: splits.length, reduces });
+    this.#pool.resize(Math.min(executorCount, Math.max(splits.length, reduces)));
+    const timer = setInterval(() => onEvent({ type: "progress", stage, inputBytes, ...run.progress }), PROGRESS_MS);
+    try {
+      const outcome = await run.run();
+      if (outcome.type === "done") return outcome.counters;
+      if (outcome.type === "failed") throw new AlthingError("JOB_FAILED", outcome.reason);
+      throw new AlthingError("ABORTED", `Cannot finish ${name}: it was cancelled; there is no output`);
+    } finally {
+      clearInterval(timer);
+    }
+  }
+}
+
+/** How the stage has ended in an earlier run. */
+const outcomeOf = (journal: JobJournal, stage: number): JobOutcome | undefined =>
+  journal.logOf(stage).entries.find((entry) => entry.type === "ended")?.outcome;

@@ -1,0 +1,104 @@
+/** Objects of an S3 as the input of jobs: from the S3 of a node, and from a server that fails. */
+import { once } from "node:events";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import type { Files } from "../fs/files/files.ts";
+import { type MemoryKeyspace, memoryKeyspace } from "../protocols/testing/memory-keyspace.ts";
+import { S3Rig } from "../protocols/testing/s3-rig.ts";
+import { openHttpFiles } from "../client/http-files.ts";
+import { runJobFile } from "./run-job.ts";
+import { addressOf, type S3Access, S3Storage } from "./s3-storage.ts";
+
+const ODD = "in/a b+ü&(1)?.txt";
+
+let keyspace: MemoryKeyspace;
+let rig: S3Rig;
+let files: Files;
+let s3: S3Access;
+beforeAll(async () => {
+  keyspace = memoryKeyspace();
+  rig = await S3Rig.open({ keyspace });
+  s3 = { endpoint: rig.endpoint, region: "eu-west-1", accessKey: { id: rig.admin.id, secret: rig.admin.secret } };
+  files = openHttpFiles([rig.endpoint], { accessKey: rig.admin });
+  await files.createBucket("logs");
+  await files.write(`logs/${ODD}`, "one two\n".repeat(40));
+  await files.write("logs/in/more/b.gz", gzipSync("two three\n"));
+  for (const name of ["in/_SUCCESS", "in.txt", "index"]) await files.write(`logs/${name}`, "no\n");
+});
+afterAll(async () => {
+  files.close();
+  await rig.close();
+  await keyspace.close();
+});
+
+async function textOf(pieces: AsyncIterable<Uint8Array>): Promise<string> {
+  let text = "";
+  for await (const piece of pieces) text += Buffer.from(piece).toString();
+  return text;
+}
+
+test("a job reads a folder of an S3 in several splits, and writes nothing there", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-s3-job-"));
+  const file = join(folder, "job.ts");
+  const code = `import { job, lines, sum, words } from "althing/mapreduce";
+    export default job({ input: lines(), map(line, emit) { for (const word of words(line)) emit(word, 1); }, reduce: sum() });`;
+  await writeFile(file, code);
+  const options = { s3, input: "s3://logs/in", executors: 1, splitMb: 1e-4 };
+  await runJobFile(file, { ...options, output: join(folder, "out") });
+  expect(await readFile(join(folder, "out/part-00000"), "utf8")).toBe("one\t40\nthree\t1\ntwo\t41\n");
+  await expect(runJobFile(file, { ...options, output: "s3://logs/out" })).rejects.toThrow(/^Cannot write to s3/);
+  await rm(folder, { recursive: true });
+}, 180_000);
+
+test("S1 a path is an object, a folder or a pattern, and an object that changes is not read", async () => {
+  const storage = new S3Storage(s3);
+  const names = async (path: string): Promise<readonly string[]> =>
+    (await storage.list(`s3://logs/${path}`)).map((file) => file.path.slice("s3://logs/".length));
+  expect(await names(ODD)).toEqual([ODD]);
+  expect(await names("in/")).toEqual([ODD, "in/more/b.gz"]);
+  expect(await names("**.txt")).toEqual(["in.txt", ODD]);
+  expect(await names("ind")).toEqual([]);
+  const [file = expect.unreachable("it was written")] = await storage.list("s3://logs/index");
+  expect(await textOf(storage.read(file, 1))).toBe("o\n");
+  await files.write("logs/index", "on\n");
+  await expect(textOf(storage.read(file, 1))).rejects.toThrow("it has changed or vanished");
+  await files.remove("logs/index");
+  await expect(textOf(storage.read(file, 1))).rejects.toThrow("it has changed or vanished");
+  storage.close();
+  const stranger = new S3Storage({ endpoint: rig.endpoint });
+  await expect(stranger.list("s3://logs")).rejects.toThrow(/403, AccessDenied.*AWS_ACCESS_KEY_ID/);
+  stranger.close();
+});
+
+test("S1 a busy server is asked again, a list goes on over pages, and a download where it broke off", async () => {
+  const object = (key: string): string => `<Contents><Key>${key}</Key><Size>6</Size><ETag>"e"</ETag></Contents>`;
+  const more = "<IsTruncated>true</IsTruncated><NextContinuationToken>a/=</NextContinuationToken>";
+  let calls = 0;
+  const server = createServer(({ url = "", headers: { range } }, response) => {
+    if (calls++ % 2 === 0) response.writeHead(503).end();
+    else if (url.endsWith("token=a%2F%3D")) response.end(`<ListBucketResult>${object("b")}</ListBucketResult>`);
+    else if (range === undefined) response.end(`<ListBucketResult>${object("a")}${more}</ListBucketResult>`);
+    else if (range === "bytes=0-") response.writeHead(206, { connection: "close" }).end("abcd");
+    else response.writeHead(206).end("abcdef".slice(Number(/\d+/.exec(range))));
+  });
+  server.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const storage = new S3Storage({ endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
+  const found = await storage.list("s3://bucket");
+  expect(found.map(({ path }) => path)).toEqual(["s3://bucket/a", "s3://bucket/b"]);
+  expect(await textOf(storage.read(found[0] ?? expect.unreachable("it is listed"), 0))).toBe("abcdef");
+  storage.close();
+  server.close();
+});
+
+test("addressOf() puts the bucket where the server looks for it", () => {
+  expect(addressOf({ region: "eu-west-1" }, "b")).toEqual({ url: "https://b.s3.eu-west-1.amazonaws.com", front: "" });
+  expect(addressOf({}, "a.b")).toEqual({ url: "https://s3.us-east-1.amazonaws.com", front: "/a.b" });
+  expect(addressOf({ endpoint: "http://host:9000/s3/" }, "b")).toEqual({ url: "http://host:9000", front: "/s3/b" });
+  expect(() => addressOf({ endpoint: "host:9000" }, "b")).toThrow("write it as http://");
+});

@@ -1,0 +1,229 @@
+/**
+ * Objects of any S3 as the input of a job: `s3://bucket/folder`. It has no outputs, because S3 cannot make a folder appear at once.
+ * Source  Amazon S3 API Reference: ListObjectsV2, GetObject; "Best practices design patterns" (timeouts and retries).
+ *
+ * S1. All bytes of an object come from the version that was listed. A download that breaks off goes on where it was, with the same condition.
+ */
+import type { IncomingMessage } from "node:http";
+import { setTimeout as pause } from "node:timers/promises";
+import { AlthingError, hasCode } from "../base/errors.ts";
+import { fixedPart, isHidden, type JobStorage, patternOf, type StoredFile } from "../mapreduce/job-storage.ts";
+import { encode } from "../protocols/s3/signature.ts";
+import { childOf, childrenOf, readXml, textOf } from "../protocols/s3/xml-reader.ts";
+import { HttpExchange } from "../client/http-exchange.ts";
+import { type AccessKey, RequestSigner } from "../client/request-signer.ts";
+
+export interface S3Access {
+  /** As in `https://s3.example.com`. Default: Amazon's for the region. */
+  readonly endpoint?: string | undefined;
+  /** Default: us-east-1. */
+  readonly region?: string | undefined;
+  /** Default: requests are not signed, which is enough for public buckets. */
+  readonly accessKey?: AccessKey | undefined;
+  /** Of a temporary key. */
+  readonly sessionToken?: string | undefined;
+}
+
+interface S3Request {
+  /** For messages. */
+  readonly path: string;
+  readonly bucket: string;
+  /** Behind the bucket, percent-encoded. */
+  readonly target: string;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+const SCHEME = "s3://";
+const SILENCE_MS = 30_000;
+/** Between the tries of a request. After the last one the task fails, and is tried again. */
+const PAUSES_MS: readonly number[] = [50, 250, 1_000, 3_000];
+/** A page of a list has 1,000 names of up to 1 KiB, each of them encoded. */
+const ANSWER_BYTES_MAX = 8 * 1024 * 1024;
+
+export class S3Storage implements JobStorage {
+  readonly #access: S3Access;
+  readonly #http: HttpExchange;
+
+  constructor(access: S3Access) {
+    const { accessKey, region } = access;
+    this.#access = access;
+    this.#http = new HttpExchange(SILENCE_MS, accessKey && new RequestSigner(accessKey, region));
+  }
+
+  async list(path: string): Promise<readonly StoredFile[]> {
+    if (path.includes("*")) {
+      const [folder, pattern] = [fixedPart(path), patternOf(path)];
+      return (await this.#below(folder)).filter((file) => pattern.test(file.path));
+    }
+    if (!path.endsWith("/") && partsOf(path).key !== "") {
+      // An object is the first of all whose names begin as its own does.
+      for await (const file of this.#objects(path, 1)) {
+        if (file.path === path) return [file];
+        break;
+      }
+    }
+    return await this.#below(path.endsWith("/") ? path : `${path}/`);
+  }
+
+  /** S1 */
+  async *read({ path, size, version }: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
+    const { bucket, key } = partsOf(path);
+    const target = `/${key.split("/").map(encode).join("/")}`;
+    for (let at = from, breaks = 0; at < size; ) {
+      const before = at;
+      const answer = await this.#get({ path, bucket, target, headers: { range: `bytes=${at}-`, "if-match": version } });
+      const isAsked = answer.statusCode === 206 || at === 0;
+      if (!isAsked || (answer.headers.etag ?? version) !== version) {
+        answer.destroy();
+        throw isAsked
+          ? changed(path)
+          : new AlthingError("JOB_FAILED", `Cannot read ${path}: the server knows no ranges`);
+      }
+      let cause: unknown;
+      try {
+        for await (const piece of this.#http.pieces(answer)) {
+          at += piece.length;
+          yield piece;
+        }
+      } catch (error) {
+        cause = error;
+      }
+      breaks = at === before ? breaks + 1 : 0;
+      if (breaks > PAUSES_MS.length)
+        throw new AlthingError("TIMEOUT", `Cannot read ${path}: the server breaks off at ${at}`, { cause });
+    }
+  }
+
+  readPart(): AsyncIterable<Uint8Array> {
+    throw noOutput();
+  }
+
+  exists(): Promise<boolean> {
+    return Promise.reject(noOutput());
+  }
+
+  put(): Promise<void> {
+    return Promise.reject(noOutput());
+  }
+
+  renameFile(): Promise<void> {
+    return Promise.reject(noOutput());
+  }
+
+  renameFolder(): Promise<void> {
+    return Promise.reject(noOutput());
+  }
+
+  removeFolder(): Promise<void> {
+    return Promise.reject(noOutput());
+  }
+
+  close(): void {
+    this.#http.close();
+  }
+
+  async #below(folder: string): Promise<readonly StoredFile[]> {
+    const found: StoredFile[] = [];
+    for await (const file of this.#objects(folder, 1_000)) {
+      if (!file.path.endsWith("/") && !isHidden(file.path.slice(folder.length))) found.push(file);
+    }
+    return found;
+  }
+
+  /** Those whose paths begin so. */
+  async *#objects(path: string, pageSize: number): AsyncGenerator<StoredFile, void, undefined> {
+    const { bucket, key } = partsOf(path);
+    const first = `/?list-type=2&encoding-type=url&max-keys=${pageSize}&prefix=${encode(key)}`;
+    for (let target: string | undefined = first; target !== undefined; ) {
+      const text = await this.#textOf(await this.#get({ path, bucket, target }));
+      const page = await readXml(text, "ListBucketResult").catch((cause: unknown) => {
+        throw new AlthingError("REQUEST_INVALID", `Cannot list ${path}: the answer is not that of an S3`, { cause });
+      });
+      const isEncoded = textOf(page, "EncodingType") === "url";
+      for (const object of childrenOf(page, "Contents")) {
+        const name = childOf(object, "Key")?.text ?? "";
+        yield {
+          path: `${SCHEME}${bucket}/${isEncoded ? decodeURIComponent(name.replaceAll("+", " ")) : name}`,
+          size: Number(textOf(object, "Size")),
+          version: textOf(object, "ETag") ?? "",
+        };
+      }
+      const next: string | undefined =
+        textOf(page, "IsTruncated") === "true" ? textOf(page, "NextContinuationToken") : undefined;
+      target = next === undefined ? undefined : `${first}&continuation-token=${encode(next)}`;
+    }
+  }
+
+  /** Resolves with an answer that is no error. Fails with JOB_FAILED, or with TIMEOUT if it may pass. */
+  async #get({ path, bucket, target, headers = {} }: S3Request): Promise<IncomingMessage> {
+    const { sessionToken } = this.#access;
+    const { url, front } = addressOf(this.#access, bucket);
+    const all = sessionToken === undefined ? headers : { ...headers, "x-amz-security-token": sessionToken };
+    for (let tries = 0; ; tries++) {
+      let why: string;
+      try {
+        const answer = await this.#http.send(url, { method: "GET", path: `${front}${target}`, headers: all });
+        const { statusCode = 0 } = answer;
+        if (statusCode === 200 || statusCode === 206) return answer;
+        const text = await this.#textOf(answer);
+        const said = ["Code", "Message"].flatMap(
+          (name) => new RegExp(`<${name}>([^<]{0,300}[^<.])`).exec(text)?.[1] ?? [],
+        );
+        why = `${url} answers ${[statusCode, ...said].join(", ")}`;
+        if ("if-match" in headers && [404, 412, 416].includes(statusCode)) throw changed(path);
+        if (statusCode < 500 && statusCode !== 429)
+          throw new AlthingError("JOB_FAILED", `Cannot read ${path}: ${why}. ${NEXT}`);
+      } catch (error) {
+        if (hasCode(error, "JOB_FAILED")) throw error;
+        why = error instanceof Error ? error.message.replace(/^Cannot .*? (?=https?:)/, "") : String(error);
+      }
+      const pauseMs = PAUSES_MS[tries];
+      if (pauseMs === undefined) throw new AlthingError("TIMEOUT", `Cannot read ${path}: ${why}, ${tries + 1} times`);
+      await pause(pauseMs);
+    }
+  }
+
+  async #textOf(answer: IncomingMessage): Promise<string> {
+    const pieces: Uint8Array[] = [];
+    let length = 0;
+    for await (const piece of this.#http.pieces(answer)) {
+      pieces.push(piece);
+      length += piece.length;
+      if (length > ANSWER_BYTES_MAX) break; // what is cut off is no XML
+    }
+    return Buffer.concat(pieces).toString();
+  }
+}
+
+const NEXT = "Check the path, and AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+
+/** Amazon has the bucket in the name of the host, unless it has a dot, which its certificate does not cover. Other servers have it in the path. */
+export function addressOf(
+  { endpoint, region = "us-east-1" }: S3Access,
+  bucket: string,
+): { readonly url: string; readonly front: string } {
+  if (endpoint === undefined && !bucket.includes("."))
+    return { url: `https://${bucket}.s3.${region}.amazonaws.com`, front: "" };
+  const url = URL.parse(endpoint ?? `https://s3.${region}.amazonaws.com`);
+  if (url === null || !/^https?:$/.test(url.protocol))
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot use the S3 at ${endpoint}: write it as http://HOST:PORT or https://HOST`,
+    );
+  return { url: url.origin, front: `${url.pathname.replace(/\/$/, "")}/${bucket}` };
+}
+
+function partsOf(path: string): { readonly bucket: string; readonly key: string } {
+  const [, bucket, key = ""] = /^s3:\/\/([\w.-]+)(?:\/(.*))?$/s.exec(path) ?? [];
+  if (bucket !== undefined) return { bucket, key };
+  throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: it names no bucket; write s3://BUCKET/FOLDER`);
+}
+
+const changed = (path: string): AlthingError =>
+  new AlthingError("JOB_FAILED", `Cannot read ${path}: it has changed or vanished since the job began`);
+
+const noOutput = (): AlthingError =>
+  new AlthingError(
+    "REQUEST_INVALID",
+    "Cannot write to s3://: an output appears at once, which S3 cannot do; name a folder of this machine or of the cluster",
+  );

@@ -1,0 +1,117 @@
+/**
+ * The programs of a streaming job as one text, so that other machines can run them: the commands, and the files of the user's folder that they need. Those
+ * are the files that a command names, and what `--file` adds, as `-files` of Hadoop Streaming does. All other programs must be installed on the nodes.
+ */
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { delimiter, dirname, isAbsolute, join, relative, resolve } from "node:path";
+import { AlthingError } from "../base/errors.ts";
+
+/** Two programs instead of a module. */
+export interface StreamingCommands {
+  readonly mapper: string;
+  /** Undefined: what the mappers print is the output. */
+  readonly reducer: string | undefined;
+  /** Gets the sorted lines of one map, and prints fewer. */
+  readonly combiner?: string | undefined;
+  /** Where the programs run, so that `./map.py` means what it does in the shell. */
+  readonly folder: string;
+  /** Files and folders there that the programs need, and that no command names. */
+  readonly files?: readonly string[] | undefined;
+}
+
+/** A program for other machines, or why it cannot travel. */
+export type PackedProgram = { readonly text: string } | { readonly refusal: string };
+
+export interface ShippedCommands {
+  readonly commands: Pick<StreamingCommands, "mapper" | "reducer" | "combiner">;
+  readonly files: readonly { readonly name: string; readonly mode: number; readonly base64: string }[];
+  /** When the files with absolute paths or in `PATH` were changed. They do not travel, but a job that was killed must not go on with others. */
+  readonly installed: readonly number[];
+}
+
+export const PROGRAM_BYTES_MAX: number = 32 * 1024 * 1024;
+
+/** Fails with NOT_FOUND if a file that the user has added is not there, and with REQUEST_INVALID for an open quote. */
+export function packCommands(streaming: StreamingCommands): PackedProgram {
+  const { mapper, reducer, combiner, folder, files: added = [] } = streaming;
+  // Also in the command of a shell, and behind `--flag=`.
+  const words = [mapper, reducer, combiner].flatMap((command = "") => [
+    ...splitCommand(command),
+    ...command.split(/[\s"'|;&<>()=]+/),
+    ...command.split(/["']/),
+  ]);
+  const named = words.filter((word) => !isAbsolute(word) && isFile(resolve(folder, word)));
+  const paths = [...named.map((word) => resolve(folder, word)), ...added.flatMap((path) => filesOf(folder, path))];
+  const names = [...new Set(paths.map((path) => relative(folder, path)))].sort();
+  const outside = names.find((name) => /^\.\.[/\\]/.test(name));
+  if (outside !== undefined) return { refusal: `it needs ${outside}, which is outside of this folder` };
+  const found = names.map((name) => ({ name, stats: statSync(join(folder, name)) }));
+  if (found.reduce((sum, { stats }) => sum + stats.size, 0) > PROGRAM_BYTES_MAX)
+    return { refusal: `its files have more than ${PROGRAM_BYTES_MAX / 2 ** 20} MiB` };
+  const files = found.map(({ name, stats }) => ({
+    name,
+    mode: stats.mode & 0o777,
+    base64: readFileSync(join(folder, name), "base64"),
+  }));
+  const searched = (process.env["PATH"] ?? "").split(delimiter);
+  const installed = words
+    .flatMap((word) => (isAbsolute(word) ? word : searched.map((place) => resolve(folder, place, word))))
+    .filter(isFile)
+    .map((path) => statSync(path).mtimeMs);
+  const shipped: ShippedCommands = { commands: { mapper, reducer, combiner }, files, installed };
+  return { text: JSON.stringify(shipped) };
+}
+
+/** Writes the files into the folder, in which the programs then run. */
+export function unpackCommands({ commands, files }: ShippedCommands, folder: string): StreamingCommands {
+  mkdirSync(folder, { recursive: true });
+  for (const { name, mode, base64 } of files) {
+    const path = join(folder, name);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, base64, { encoding: "base64", mode: mode | 0o600 });
+  }
+  return { ...commands, folder };
+}
+
+/** Splits at spaces, with quotes and backslashes as in a shell, but without a shell: `|`, `*` and `$` mean themselves. */
+export function splitCommand(command: string): readonly string[] {
+  const words: string[] = [];
+  let word: string | undefined;
+  let quote: string | undefined;
+  for (let i = 0; i < command.length; i++) {
+    const character = command.charAt(i);
+    if (character === "\\" && quote !== "'" && i + 1 < command.length) word = (word ?? "") + command.charAt(++i);
+    else if (quote !== undefined) {
+      if (character === quote) quote = undefined;
+      else word = (word ?? "") + character;
+    } else if (character === '"' || character === "'") {
+      quote = character;
+      word ??= "";
+    } else if (/\s/.test(character)) {
+      if (word !== undefined) words.push(word);
+      word = undefined;
+    } else word = (word ?? "") + character;
+  }
+  if (quote !== undefined) throw new AlthingError("REQUEST_INVALID", `Cannot run ${command}: a quote is not closed`);
+  return word === undefined ? words : [...words, word];
+}
+
+/** The file, or all below the folder. */
+function filesOf(folder: string, added: string): readonly string[] {
+  const path = resolve(folder, added);
+  if (isFile(path)) return [path];
+  try {
+    const below = readdirSync(path, { recursive: true, encoding: "utf8" });
+    return below.map((name) => join(path, name)).filter(isFile);
+  } catch (cause) {
+    throw new AlthingError("NOT_FOUND", `Cannot send ${added} with the job: it is no file and no folder`, { cause });
+  }
+}
+
+function isFile(path: string): boolean {
+  try {
+    return statSync(path).isFile();
+  } catch {
+    return false; // most words are no paths, and some are too long for one
+  }
+}

@@ -1,0 +1,31 @@
+/** Copies of side files that are in the cluster. Whole jobs with such files: `run-job.test.ts` and `test/e2e/jobs-cluster.test.ts`. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import { utf8 } from "../base/bytes.ts";
+import type { JobStorage } from "../mapreduce/job-storage.ts";
+import { SideFolder } from "./side-files.ts";
+import { TaskDisk } from "./task-disk.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "althing-side-"));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+test("D2 a side file leaves the reserve on the disk, and shows that its task goes on", async () => {
+  const read = async function* (): AsyncGenerator<Uint8Array> {
+    yield await Promise.resolve(utf8("ab"));
+    yield utf8("c");
+  };
+  const storage = { read } as unknown as JobStorage; // nothing else is used
+  const shared = join(folder, "shared");
+  const sides = new SideFolder({ at: () => Promise.resolve(storage) }, shared);
+  const files = { list: { type: "cluster", file: { path: "lists/a", size: 3, version: "1" } } } as const;
+  let pulses = 0;
+  const copy = { folder, pulse: () => void pulses++ };
+  const full = new TaskDisk(folder, Number.MAX_SAFE_INTEGER);
+  await expect(sides.pathsOf(files, { ...copy, disk: full })).rejects.toMatchObject({ code: "DISK_FULL" });
+  expect(readdirSync(shared)).toEqual([]);
+  const { list = "" } = await sides.pathsOf(files, { ...copy, disk: new TaskDisk(folder, 1) });
+  expect(readFileSync(list, "utf8")).toBe("abc");
+  expect(pulses).toBe(2);
+});

@@ -1,0 +1,98 @@
+/**
+ * Files that the functions of a job need besides their input, as `sideFiles` of the job names them. A task opens them as files of its machine: those of the
+ * cluster are copied once to each node.
+ *
+ * S1. All tasks see the same bytes. If a file has changed since the job began, it fails.
+ */
+import { existsSync, renameSync } from "node:fs";
+import { mkdir } from "node:fs/promises";
+import { join } from "node:path";
+import { AlthingError } from "../base/errors.ts";
+import type { SideFile, StageDescription } from "../mapreduce/master/task-messages.ts";
+import { OutputFile } from "./disk-run-store.ts";
+import { hashOf } from "./shipped-program.ts";
+import type { Storages } from "./storages.ts";
+import type { TaskDisk } from "./task-disk.ts";
+
+/** The attempt that needs the files first. */
+export interface SideCopy {
+  readonly disk: TaskDisk;
+  /** Its own, which goes away with it. */
+  readonly folder: string;
+  readonly pulse: (() => void) | undefined;
+}
+
+/** The same stages, with side files as they are now. Fails with NOT_FOUND, and with REQUEST_INVALID for a folder. */
+export async function withSideFiles(
+  storages: Storages,
+  stages: readonly StageDescription[],
+): Promise<readonly StageDescription[]> {
+  const found = async (named: SideFile): Promise<SideFile> => {
+    const { type, path } = await storages.placeOf(named.file.path);
+    if (type === "keyspace")
+      throw new AlthingError("REQUEST_INVALID", `Cannot use ${path} as a side file: it has rows`);
+    const files = await (await storages.at(type)).list(path);
+    const [file] = files;
+    if (file === undefined) throw new AlthingError("NOT_FOUND", `Cannot use ${path} as a side file: it is not there`);
+    if (files.length > 1 || file.path !== path)
+      throw new AlthingError("REQUEST_INVALID", `Cannot use ${path} as a side file: it is no file`);
+    return { type, file };
+  };
+  return await Promise.all(
+    stages.map(async (stage) => {
+      const named = await Promise.all(
+        Object.entries(stage.sideFiles).map(async ([name, file]) => [name, await found(file)] as const),
+      );
+      return { ...stage, sideFiles: Object.fromEntries(named) };
+    }),
+  );
+}
+
+/** Finds out where the files are on this machine, and copies those of the cluster into `folder`. */
+export class SideFolder {
+  readonly #storages: Pick<Storages, "at">;
+  readonly #folder: string;
+  readonly #paths = new Map<string, string>();
+
+  constructor(storages: Pick<Storages, "at">, folder: string) {
+    this.#storages = storages;
+    this.#folder = folder;
+  }
+
+  /** Fails with DISK_FULL as all that tasks write. */
+  async pathsOf(files: Readonly<Record<string, SideFile>>, copy: SideCopy): Promise<Readonly<Record<string, string>>> {
+    const paths: Record<string, string> = {};
+    for (const [name, file] of Object.entries(files)) paths[name] = await this.#pathOf(file, copy);
+    return paths;
+  }
+
+  async #pathOf({ type, file }: SideFile, { disk, folder, pulse }: SideCopy): Promise<string> {
+    const id = `${type} ${file.path} ${file.version}`;
+    const known = this.#paths.get(id);
+    if (known !== undefined) return known;
+    const storage = await this.#storages.at(type);
+    let path = file.path;
+    if (type === "local") {
+      const [now] = await storage.list(path);
+      if (now?.version !== file.version)
+        throw new AlthingError("JOB_FAILED", `Cannot read ${path}: it has changed since the job began`); // S1
+    } else {
+      path = join(this.#folder, hashOf(id));
+      if (!existsSync(path)) {
+        await mkdir(this.#folder, { recursive: true });
+        const own = new OutputFile(join(folder, "side"), disk); // other tasks of this node copy it as well, and the last one wins
+        try {
+          for await (const piece of storage.read(file, 0)) {
+            own.append(piece);
+            pulse?.();
+          }
+        } finally {
+          own.close();
+        }
+        renameSync(own.path, path);
+      }
+    }
+    this.#paths.set(id, path);
+    return path;
+  }
+}

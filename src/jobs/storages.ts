@@ -1,0 +1,105 @@
+/**
+ * The storages of a job. A path whose first part is a bucket of the cluster is there; every other path is on this machine. `./`, `../` and `/` at its
+ * beginning always mean this machine, `keyspace:["user"]` means the rows whose keys begin so, `table:orders` those of an SQL table, and `s3://` any S3.
+ *
+ * What talks to a cluster is loaded when it is needed: most tasks read local files, and their processes start twice as fast without it.
+ */
+import { resolve } from "node:path";
+import { AlthingError } from "../base/errors.ts";
+import type { Files } from "../fs/files/files.ts";
+import { urlsOf } from "../client/endpoint-url.ts";
+import type { AccessKey } from "../client/request-signer.ts";
+import { type JobStorage, type Place, TABLE } from "../mapreduce/job-storage.ts";
+import { LocalStorage } from "./local-storage.ts";
+import type { S3Access } from "./s3-storage.ts";
+
+/** How to reach the cluster. Without URLs there is only this machine. */
+export interface ClusterAccess {
+  readonly urls: readonly string[];
+  /** For nodes on other machines. */
+  readonly accessKey?: AccessKey | undefined;
+  /** For paths that begin with `s3://`. */
+  readonly s3?: S3Access | undefined;
+}
+
+export const KEYSPACE = "keyspace:";
+
+export class Storages {
+  readonly #access: ClusterAccess;
+  readonly #local = new LocalStorage();
+  readonly #mayBeDown: boolean;
+  readonly #remote = new Map<Place["type"], Promise<JobStorage>>();
+  #buckets: Promise<ReadonlySet<string>> | undefined;
+
+  /** `mayBeDown`: the user has not named the cluster, so it is no error if it does not run. */
+  constructor(access: ClusterAccess, mayBeDown = false) {
+    this.#access = access;
+    this.#mayBeDown = mayBeDown;
+  }
+
+  /** Paths of this machine become absolute, because executors have working folders of their own. */
+  async placeOf(path: string): Promise<Place> {
+    if (path.startsWith(KEYSPACE)) return { type: "keyspace", path: path.slice(KEYSPACE.length) };
+    if (path.startsWith(TABLE)) return { type: "keyspace", path };
+    if (path.startsWith("s3://")) return { type: "s3", path };
+    const local: Place = { type: "local", path: resolve(path) };
+    if (this.#access.urls.length === 0 || /^(\.{0,2}\/|\.{1,2}$)/.test(path)) return local;
+    this.#buckets ??= this.#names();
+    return (await this.#buckets).has(path.split("/")[0] ?? "") ? { type: "cluster", path } : local;
+  }
+
+  async at(type: Place["type"]): Promise<JobStorage> {
+    if (type === "local") return this.#local;
+    const opened = this.#remote.get(type) ?? this.#open(type);
+    this.#remote.set(type, opened);
+    return await opened;
+  }
+
+  /** A file of the cluster. */
+  async text(path: string): Promise<string> {
+    const files = await this.#files();
+    try {
+      return await files.text(path);
+    } finally {
+      files.close();
+    }
+  }
+
+  close(): void {
+    // What could not be opened has told whoever wanted it.
+    for (const opened of this.#remote.values()) void opened.then((storage) => storage.close()).catch(() => undefined);
+  }
+
+  async #open(type: Exclude<Place["type"], "local">): Promise<JobStorage> {
+    if (type === "s3") {
+      const { S3Storage } = await import("./s3-storage.ts");
+      return new S3Storage(this.#access.s3 ?? {});
+    }
+    if (type === "keyspace") {
+      if (this.#access.urls.length === 0)
+        throw new AlthingError("REQUEST_INVALID", "Cannot use rows or tables: no cluster is named; use --endpoints");
+      const { KeyspaceStorage } = await import("./keyspace-storage.ts");
+      return new KeyspaceStorage(urlsOf(this.#access.urls), this.#access.accessKey);
+    }
+    const { ClusterStorage } = await import("./cluster-storage.ts");
+    return new ClusterStorage(await this.#files());
+  }
+
+  async #files(): Promise<Files> {
+    const { openHttpFiles } = await import("../client/http-files.ts");
+    const { urls, accessKey } = this.#access;
+    return openHttpFiles(urlsOf(urls), accessKey === undefined ? {} : { accessKey });
+  }
+
+  async #names(): Promise<ReadonlySet<string>> {
+    const files = await this.#files();
+    try {
+      return new Set((await files.buckets()).map(({ name }) => name));
+    } catch (error) {
+      if (this.#mayBeDown && error instanceof AlthingError) return new Set();
+      throw error;
+    } finally {
+      files.close();
+    }
+  }
+}

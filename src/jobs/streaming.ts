@@ -1,0 +1,285 @@
+/**
+ * Programs in any language as map and reduce, by the protocol of Hadoop Streaming: lines on stdin and stdout, a TAB behind the key.
+ * Source  "Hadoop Streaming", Apache Hadoop 3 (How Streaming Works; reporter lines; names of variables).
+ *
+ * - A mapper gets the lines of its split. A line that it prints is a key, a TAB and a value; without a TAB it is all key.
+ * - A combiner gets what a mapper has printed, sorted, and prints fewer lines of the same kind, in any order.
+ * - A reducer gets `key TAB value`, sorted by the bytes of the key, and finds out by itself where the next key begins.
+ * - A line `reporter:counter:group,name,amount` on stderr counts, and `reporter:status:text` says that the program is alive.
+ * - An exit code other than 0 is a failure. A program need not read all of its input.
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+import { Deferred } from "../base/deferred.ts";
+import { AlthingError } from "../base/errors.ts";
+import { errnoOf } from "../host/disk-error.ts";
+import { Arena } from "../mapreduce/engine/arena.ts";
+import { type EngineOptions, MapOutput } from "../mapreduce/engine/map-output.ts";
+import { Merge } from "../mapreduce/engine/merge.ts";
+import { hashPartitioner } from "../mapreduce/engine/partitioner.ts";
+import { openMerge, type ReduceInput } from "../mapreduce/engine/reduce-task.ts";
+import { type EngineHost, type Run, RunCursor } from "../mapreduce/engine/run-file.ts";
+import { shufflePlan } from "../mapreduce/engine/shuffle-plan.ts";
+import type { SortedRecords } from "../mapreduce/engine/sorted-records.ts";
+import { type ByteTarget, type Counters, counterNames, TaskCounters } from "../mapreduce/engine/task.ts";
+import { byteLines } from "../mapreduce/formats/byte-lines.ts";
+import { RECORD_BYTES_MAX } from "../mapreduce/formats/format.ts";
+import { LineBlocks } from "../mapreduce/formats/line-blocks.ts";
+import { type AnyJob, job } from "../mapreduce/job.ts";
+import { Slice, slice } from "../mapreduce/slice.ts";
+import { type Split, storedRange, type TaskOrder } from "../mapreduce/master/task-messages.ts";
+import type { StreamingCommands } from "./executor-messages.ts";
+import { splitCommand } from "./shipped-commands.ts";
+
+const TAB = 9;
+const NEWLINE = Uint8Array.of(10);
+const PIECE_BYTES = 64 * 1024;
+/** Why a program cannot be started. */
+const startErrors: ReadonlyMap<string, string> = new Map([
+  ["EACCES", "it is not executable. Next: chmod +x FILE"],
+  ["ENOENT", "there is no such program where the task runs, or the one that its first line names is missing"],
+]);
+
+/** The job around the programs. Its map is never called. */
+export function streamingJob({ reducer }: StreamingCommands): AnyJob {
+  const common = { name: "streaming", input: byteLines(), key: slice, value: slice, map: () => undefined };
+  return (reducer === undefined ? job(common) : job({ ...common, reduce: () => undefined })) as unknown as AnyJob;
+}
+
+interface ProgramOptions {
+  readonly command: string;
+  readonly folder: string;
+  readonly variables: Readonly<Record<string, string>>;
+  readonly counters: TaskCounters;
+  readonly pulse: () => void;
+  readonly onLine: (line: Slice) => void;
+}
+
+class Program {
+  readonly #child: ChildProcess;
+  readonly #ended = new Deferred<void>();
+  #lastLine = "";
+
+  constructor({ command, folder, variables, counters, pulse, onLine }: ProgramOptions) {
+    const [file = "", ...args] = splitCommand(command);
+    const child = spawn(file, args, { cwd: folder, env: { ...process.env, ...variables }, stdio: "pipe" });
+    this.#child = child;
+    const fail = (why: string, cause?: unknown): void => {
+      this.#ended.reject(new Error(`Cannot finish ${command}: ${why}`, { cause }));
+      child.kill("SIGKILL");
+    };
+    const reader = byteLines().format.open(
+      { start: 0, end: Number.POSITIVE_INFINITY },
+      { record: onLine, bad: (reason) => fail(reason) },
+      { path: command, recordBytesMax: RECORD_BYTES_MAX, head: new Uint8Array(0) },
+    );
+    const guard = (action: () => void): void => {
+      try {
+        pulse();
+        action();
+      } catch (error) {
+        fail(error instanceof Error ? error.message : String(error), error);
+      }
+    };
+    child.stdin.on("error", () => undefined); // it has read enough
+    child.stdout.on("data", (bytes: Uint8Array) => guard(() => void reader.push(bytes)));
+    createInterface({ input: child.stderr }).on("line", (line) => {
+      pulse();
+      const [, group, name, amount] = /^reporter:counter:([^,]*),([^,]*),(-?\d+)$/.exec(line) ?? [];
+      if (name !== undefined) guard(() => counters.add(`${group}: ${name}`, Number(amount)));
+      else if (!line.startsWith("reporter:status:")) {
+        this.#lastLine = line;
+        process.stderr.write(`${line}\n`);
+      }
+    });
+    child.on("error", (error) => {
+      // It cannot be started, and another attempt would not change that.
+      const why = startErrors.get(errnoOf(error)) ?? error.message;
+      this.#ended.reject(new AlthingError("REQUEST_INVALID", `Cannot run ${command}: ${why}`, { cause: error }));
+    });
+    child.on("close", (code, signal) => {
+      guard(() => reader.end());
+      const why = signal === null ? `it has ended with exit code ${code}` : `it was ended by ${signal}`;
+      if (code === 0) this.#ended.resolve();
+      else fail(`${why}${this.#lastLine === "" ? "" : `: ${this.#lastLine}`}`);
+    });
+  }
+
+  /** Resolves when the program can take more. The bytes must not change any more. */
+  async write(bytes: Uint8Array): Promise<void> {
+    const { stdin } = this.#child;
+    if (stdin === null || stdin.destroyed || stdin.write(bytes)) return;
+    const drained = new Deferred<void>();
+    stdin.once("drain", drained.resolve).once("close", drained.resolve);
+    await Promise.race([drained.promise, this.#ended.promise]);
+  }
+
+  async end(): Promise<void> {
+    this.#child.stdin?.end();
+    await this.#ended.promise;
+  }
+}
+
+export interface StreamingTask {
+  readonly commands: StreamingCommands;
+  readonly order: TaskOrder;
+  readonly host: EngineHost;
+  readonly options: EngineOptions;
+}
+
+export interface StreamingMap extends StreamingTask {
+  readonly splits: readonly Split[];
+  /** Undefined: the lines go to `target`. */
+  readonly partitionCount: number | undefined;
+  readonly target: () => ByteTarget;
+  readonly pages: (split: Split, from: number) => AsyncIterable<Uint8Array>;
+}
+
+/** One process for each split. */
+export async function streamMap(
+  task: StreamingMap,
+): Promise<{ readonly runs: readonly Run[]; readonly counters: Counters }> {
+  const { commands, order, host, options, partitionCount, splits } = task;
+  const { pulse = () => undefined } = options;
+  const counters = new TaskCounters();
+  const newOutput = (count: number): MapOutput =>
+    new MapOutput(host, shufflePlan(streamingJob(commands)), hashPartitioner(count), order.attempt, options);
+  const shuffle = partitionCount === undefined ? undefined : newOutput(partitionCount);
+  const target = shuffle === undefined ? task.target() : undefined;
+  let emitted = 0;
+  const onLine = (line: Slice): void => {
+    emitted++;
+    if (target === undefined) {
+      if (shuffle !== undefined) addLine(shuffle, line);
+      return;
+    }
+    target.append(line.bytes.subarray(line.from, line.to));
+    target.append(NEWLINE);
+  };
+  for (const split of splits) {
+    const { file, start, end = Number.POSITIVE_INFINITY } = split;
+    const stored = storedRange(split);
+    const program = new Program({
+      command: commands.mapper,
+      folder: commands.folder,
+      variables: {
+        ...variablesOf(order, true),
+        mapreduce_map_input_file: file.path,
+        mapreduce_map_input_start: String(stored.from),
+        mapreduce_map_input_length: String(stored.to - stored.from),
+        map_input_file: file.path,
+      },
+      counters,
+      pulse,
+      onLine,
+    });
+    let pending: Uint8Array[] = [];
+    const blocks = new LineBlocks({ start, end }, RECORD_BYTES_MAX, {
+      lines: (bytes, from, to) => void pending.push(bytes.slice(from, to)),
+      line: (line) => void pending.push(line, NEWLINE),
+      tooLong: (_, length, offset) => {
+        throw new AlthingError("JOB_FAILED", `Cannot read ${file.path}: the line at ${offset} has ${length} bytes`);
+      },
+    });
+    const flush = async (): Promise<void> => {
+      const pieces = pending;
+      pending = [];
+      for (const piece of pieces) await program.write(piece);
+    };
+    for await (const page of task.pages(split, blocks.from)) {
+      const wantsMore = blocks.push(page);
+      await flush();
+      if (!wantsMore) break;
+    }
+    blocks.end();
+    await flush();
+    await program.end();
+  }
+  counters.add(shuffle === undefined ? counterNames.recordsOut : counterNames.recordsEmitted, emitted);
+  const runs = shuffle?.finish() ?? [];
+  if (commands.combiner === undefined || partitionCount === undefined || runs.length === 0)
+    return { runs, counters: counters.all };
+  const combined = newOutput(partitionCount);
+  const combiner = new Program({
+    command: commands.combiner,
+    folder: commands.folder,
+    variables: variablesOf(order, true),
+    counters,
+    pulse,
+    onLine: (line) => addLine(combined, line),
+  });
+  // One program for all partitions: each key is in one of them, so its records still follow each other.
+  await feed(combiner, new Merge(runs.map((run) => new RunCursor(host, run))));
+  await combiner.end();
+  for (const { file } of runs) host.runs.remove(file);
+  return { runs: combined.finish(), counters: counters.all };
+}
+
+/** Key, TAB, value. Without a TAB the whole line is the key. */
+function addLine(output: MapOutput, { bytes, from, to }: Slice): void {
+  let tab = from;
+  while (tab < to && bytes[tab] !== TAB) tab++; // `indexOf` would look through the rest of the page
+  output.add(new Slice(bytes, from, tab), new Slice(bytes, Math.min(tab + 1, to), to));
+}
+
+export async function streamReduce(
+  task: StreamingTask & { readonly input: ReduceInput; readonly target: ByteTarget },
+): Promise<Counters> {
+  const { commands, order, host, options, input, target } = task;
+  const { pulse = () => undefined } = options;
+  const counters = new TaskCounters();
+  let written = 0;
+  const merge = openMerge(host, shufflePlan(streamingJob(commands)), input, order.attempt, options);
+  const { records } = merge;
+  const program = new Program({
+    command: commands.reducer ?? "",
+    folder: commands.folder,
+    variables: variablesOf(order, false),
+    counters,
+    pulse,
+    onLine(line) {
+      written++;
+      target.append(line.bytes.subarray(line.from, line.to));
+      target.append(NEWLINE);
+    },
+  });
+  await feed(program, records);
+  await program.end();
+  merge.close();
+  counters.add(counterNames.recordsOut, written);
+  return counters.all;
+}
+
+/** Sorted records as lines. */
+async function feed(program: Program, records: SortedRecords): Promise<void> {
+  const out = new Arena(2 * PIECE_BYTES);
+  while (records.next()) {
+    const { bytes, keyAt, keyEnd, valueEnd } = records;
+    out.append(bytes, keyAt, keyEnd);
+    out.reserve(valueEnd - keyEnd + 2);
+    out.bytes[out.length++] = TAB;
+    out.append(bytes, keyEnd, valueEnd);
+    out.bytes[out.length++] = 10;
+    if (out.length < PIECE_BYTES) continue;
+    await program.write(out.bytes.slice(0, out.length));
+    out.length = 0;
+  }
+  await program.write(out.bytes.slice(0, out.length));
+}
+
+/** The names of Hadoop, with `_` for each character that a shell would not take; and those of its first version. */
+function variablesOf({ taskKey, attempt, params }: TaskOrder, isMap: boolean): Record<string, string> {
+  const partition = String(Number(/\d+$/.exec(taskKey)?.[0] ?? 0));
+  const own = Object.entries(params).map(([name, value]) => [name.replace(/[^0-9A-Za-z]/g, "_"), value]);
+  return {
+    ...(Object.fromEntries(own) as Record<string, string>),
+    mapreduce_job_name: "streaming",
+    mapreduce_task_id: taskKey,
+    mapreduce_task_attempt_id: attempt,
+    mapreduce_task_ismap: String(isMap),
+    mapreduce_task_partition: partition,
+    mapred_task_id: attempt,
+    mapred_task_is_map: String(isMap),
+    mapred_task_partition: partition,
+  };
+}

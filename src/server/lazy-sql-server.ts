@@ -1,0 +1,51 @@
+/** SQL is loaded with the first client that wants it: most of a node's start would go into modules that it may never need. */
+import type { RelationOutline } from "../sql/session/outline.ts";
+import type { SqlServerOptions } from "../sql/session/sql-server-options.ts";
+import type { SqlServer, SqlSession, SqlSessionOptions } from "../sql/session/sql-session.ts";
+
+interface LazySqlOptions extends SqlServerOptions {
+  readonly beforeLoad?: (() => void) | undefined;
+}
+
+export class LazySqlServer implements SqlServer {
+  readonly #options: LazySqlOptions;
+  #server: Promise<SqlServer> | undefined;
+
+  constructor(options: LazySqlOptions) {
+    this.#options = options;
+  }
+
+  #load(): Promise<SqlServer> {
+    if (this.#server === undefined) this.#options.beforeLoad?.();
+    return (this.#server ??= import("../sql/session/sql-server.ts").then(
+      ({ LocalSqlServer }) => new LocalSqlServer(this.#options),
+    ));
+  }
+
+  async databases(): Promise<readonly string[]> {
+    return await (await this.#load()).databases();
+  }
+
+  async outline(database: string): Promise<readonly RelationOutline[]> {
+    return await (await this.#load()).outline(database);
+  }
+
+  async open(options: SqlSessionOptions): Promise<SqlSession> {
+    return await (await this.#load()).open(options);
+  }
+
+  async close(): Promise<void> {
+    await this.#server?.then(
+      (server) => server.close(),
+      () => undefined,
+    );
+  }
+
+  /** Without a server there is no session either. */
+  cancel(processId: number, key: number): void {
+    this.#server?.then(
+      (server) => server.cancel(processId, key),
+      () => undefined,
+    );
+  }
+}

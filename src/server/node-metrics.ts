@@ -1,0 +1,167 @@
+/**
+ * What a node has counted anyway, as metrics: requests, transactions, and the numbers of etcd under the names that etcd's dashboards and alerts ask for.
+ * Source  etcd 3.4's documentation, "Metrics"; the dashboards of its repository (contrib/mixin).
+ */
+
+import { grpcCode } from "../coordination/grpc-code.ts";
+import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
+import { histogramSamples } from "../host/observers/sampled-metrics.ts";
+import type { MemoryPool } from "../sql/budget/memory-pool.ts";
+import type { TransactionOutcome } from "../txn/transaction-service.ts";
+import { FIRST_CLASS_MS, LATENCY_CLASSES, services, type Traffic } from "../protocols/request-metrics.ts";
+import type { CallCounts, MethodCounts } from "../protocols/grpc/call-counts.ts";
+
+/** Of a node, as far as etcd has a name for it. */
+export interface EtcdNumbers {
+  readonly hasLeader: boolean;
+  readonly isLeader: boolean;
+  readonly leaderChanges: number;
+  readonly committed: number;
+  readonly applied: number;
+  readonly pending: number;
+  readonly keys: number;
+  readonly fileBytes: number;
+  readonly usedBytes: number;
+  /** Of the port, for all protocols. */
+  readonly receivedBytes: number;
+  readonly sentBytes: number;
+  /** The version that is announced to etcd's clients. */
+  readonly version: string;
+}
+
+const one = (name: string, type: "counter" | "gauge", help: string, value: number): SampledMetric => ({
+  name,
+  type,
+  help,
+  samples: [{ value }],
+});
+
+export function etcdMetrics(numbers: EtcdNumbers, calls: CallCounts): readonly SampledMetric[] {
+  const { methods } = calls;
+  return [
+    one("etcd_server_has_leader", "gauge", "1 if this node knows a leader.", Number(numbers.hasLeader)),
+    one("etcd_server_is_leader", "gauge", "1 if this node leads.", Number(numbers.isLeader)),
+    one(
+      "etcd_server_leader_changes_seen_total",
+      "counter",
+      "Leaders that this node has seen begin.",
+      numbers.leaderChanges,
+    ),
+    one("etcd_server_proposals_committed_total", "gauge", "The commit index of the log.", numbers.committed),
+    one("etcd_server_proposals_applied_total", "gauge", "The applied index of the log.", numbers.applied),
+    one("etcd_server_proposals_pending", "gauge", "Writes of this node that wait for their result.", numbers.pending),
+    one("etcd_mvcc_db_total_size_in_bytes", "gauge", "Size of the store's file.", numbers.fileBytes),
+    one(
+      "etcd_mvcc_db_total_size_in_use_in_bytes",
+      "gauge",
+      "Bytes of the store's file that hold data.",
+      numbers.usedBytes,
+    ),
+    one("etcd_debugging_mvcc_keys_total", "gauge", "Keys in the store.", numbers.keys),
+    one(
+      "etcd_network_client_grpc_received_bytes_total",
+      "counter",
+      "Bytes from clients, of all protocols.",
+      numbers.receivedBytes,
+    ),
+    one(
+      "etcd_network_client_grpc_sent_bytes_total",
+      "counter",
+      "Bytes to clients, of all protocols.",
+      numbers.sentBytes,
+    ),
+    {
+      name: "etcd_server_version",
+      type: "gauge",
+      help: "The version of etcd that clients are told.",
+      samples: [{ labels: { server_version: numbers.version }, value: 1 }],
+    },
+    {
+      name: "grpc_server_started_total",
+      type: "counter",
+      help: "gRPC calls that have begun.",
+      samples: methods.map((method) => ({ labels: labelsOf(method), value: method.begun })),
+    },
+    {
+      name: "grpc_server_handled_total",
+      type: "counter",
+      help: "gRPC calls that have ended, by their status.",
+      samples: methods.flatMap((method) =>
+        method.ended.flatMap((value, code) =>
+          value === 0 ? [] : [{ labels: { ...labelsOf(method), grpc_code: codeNames[code] ?? "Unknown" }, value }],
+        ),
+      ),
+    },
+  ];
+}
+
+const types: Readonly<Record<MethodCounts["type"], string>> = {
+  unary: "unary",
+  "server-stream": "server_stream",
+  bidi: "bidi_stream",
+};
+
+function labelsOf({ path, type }: MethodCounts): Readonly<Record<string, string>> {
+  const [, service = "", method = ""] = path.split("/");
+  return { grpc_type: types[type], grpc_service: service, grpc_method: method };
+}
+
+const special: Readonly<Record<string, string>> = { ok: "OK", cancelled: "Canceled" };
+/** As grpc-go writes them: `DeadlineExceeded`. */
+const codeNames: readonly string[] = Object.entries(grpcCode).reduce<string[]>((names, [name, code]) => {
+  names[code] = special[name] ?? `${name.slice(0, 1).toUpperCase()}${name.slice(1)}`;
+  return names;
+}, []);
+
+const bounds: readonly number[] = Array.from({ length: LATENCY_CLASSES - 1 }, (_, i) =>
+  Number(((FIRST_CLASS_MS * 2 ** (i / 2)) / 1_000).toPrecision(3)),
+);
+
+export function requestMetrics(traffic: Traffic): readonly SampledMetric[] {
+  return [
+    {
+      name: "althing_request_seconds",
+      type: "histogram",
+      help: "Requests of clients by service, from their arrival to the answer. Watches and waiting for locks do not count.",
+      samples: services.flatMap((service) => {
+        const { counts, seconds } = traffic.total(service);
+        return histogramSamples({ service }, { bounds, counts, sum: seconds });
+      }),
+    },
+    {
+      name: "althing_request_errors_total",
+      type: "counter",
+      help: "Requests that this node could not serve. Mistakes of clients do not count.",
+      samples: services.map((service) => ({ labels: { service }, value: traffic.total(service).errors })),
+    },
+  ];
+}
+
+export function transactionMetrics(
+  outcomes: Readonly<Record<TransactionOutcome["type"], number>>,
+  open: number,
+): readonly SampledMetric[] {
+  return [
+    {
+      name: "althing_transactions_total",
+      type: "counter",
+      help: "Transactions that this node has ended: committed, to be run again after a conflict (retry), aborted, or unknown.",
+      samples: Object.entries(outcomes).map(([outcome, value]) => ({ labels: { outcome }, value })),
+    },
+    one("althing_transactions_open", "gauge", "Transactions of this node that have not ended.", open),
+  ];
+}
+
+export function sqlMetrics({ heldBytes, sessionBytes, bytesMax, rejections }: MemoryPool): readonly SampledMetric[] {
+  return [
+    one("althing_sql_memory_bytes", "gauge", "Memory that SQL statements and cursors hold on this node.", heldBytes),
+    one("althing_sql_memory_limit_bytes", "gauge", "Memory that they may hold together.", bytesMax),
+    one("althing_sql_session_memory_bytes", "gauge", "Memory of prepared statements and settings.", sessionBytes),
+    {
+      name: "althing_sql_budget_rejections_total",
+      type: "counter",
+      help: "SQL statements that have failed at a limit: statement-memory, node-memory or step-time.",
+      samples: Object.entries(rejections).map(([limit, value]) => ({ labels: { limit }, value })),
+    },
+  ];
+}

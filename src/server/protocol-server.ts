@@ -1,0 +1,115 @@
+/**
+ * Serves all protocols on a node's public port: gRPC with etcd's services, its JSON gateway, the HTTP API, health and
+ * metrics.
+ * Owns    the sockets. The services belong to the node.
+ * Leaves  all but gRPC to `other-protocols.ts`.
+ */
+import type { Socket } from "node:net";
+import { messageOf } from "../base/errors.ts";
+import { checkReach } from "../protocols/address.ts";
+import { etcdServices } from "../protocols/etcd/services.ts";
+import { ByteBudget } from "../base/byte-budget.ts";
+import { GrpcServer } from "../protocols/grpc/grpc-server.ts";
+import { healthService } from "../protocols/grpc/health-service.ts";
+import { Listener } from "../protocols/listener.ts";
+import type { OtherProtocols } from "./other-protocols.ts";
+import type { ProtocolServerOptions } from "./protocol-server-options.ts";
+
+export interface ProtocolServer {
+  /** With the port filled in. */
+  readonly address: string;
+  readonly connections: number;
+  /** From and to clients since the start. */
+  readonly bytes: { readonly received: number; readonly sent: number };
+  /**
+   * Accepts no more connections, waits up to `graceMs` (default 1 s) for running calls, ends the streams, and closes
+   * all connections.
+   */
+  close(options?: { readonly graceMs?: number }): Promise<void>;
+}
+
+/** A message is larger than the request in it. etcd allows the same. */
+const MESSAGE_OVERHEAD_BYTES = 512 * 1024;
+
+/** Opens the port. Fails with ADDRESS_UNSAFE, ADDRESS_IN_USE, CONFIG_INVALID. */
+export async function openProtocolServer(options: ProtocolServerOptions): Promise<ProtocolServer> {
+  const { address, limits, observer, health, timings = {} } = options;
+  checkReach(address, { insecure: options.insecure === true });
+
+  const { services, routes } = etcdServices(options.coordination);
+  const isServing = (): boolean => health.livez().length === 0 && health.readyz().length === 0;
+  const mapping = options.mapStatus === undefined ? {} : { mapStatus: options.mapStatus };
+  const counting = options.traffic === undefined ? {} : { traffic: options.traffic };
+  const messageBytesMax = limits.requestBytesMax + MESSAGE_OVERHEAD_BYTES;
+  const unread = new ByteBudget(limits.unreadBytesMax);
+  const grpc = new GrpcServer({
+    services: {
+      ...services,
+      "grpc.health.v1.Health": healthService(isServing, new Set(Object.keys(services))),
+    },
+    observer,
+    messageBytesMax,
+    streamsPerConnectionMax: limits.streamsPerConnectionMax,
+    unfinishedBytesMax: limits.pendingBytesMax,
+    unread,
+    ...mapping,
+    ...counting,
+    ...(options.calls === undefined ? {} : { calls: options.calls }),
+    ...(options.hasLeader === undefined ? {} : { hasLeader: options.hasLeader }),
+    ...timings,
+  });
+  let others: OtherProtocols | undefined;
+  let closing: Promise<void> | undefined;
+  const load = async (): Promise<OtherProtocols | undefined> => {
+    const { openOtherProtocols } = await import("./other-protocols.ts");
+    if (closing === undefined) others ??= openOtherProtocols(options, { routes, messageBytesMax, unread });
+    return others;
+  };
+  const give = (protocol: "http1" | "postgresql", socket: Socket): void => {
+    if (others !== undefined) return others[protocol](socket);
+    load().then(
+      (loaded) =>
+        loaded === undefined || closing !== undefined || socket.destroyed ? socket.destroy() : loaded[protocol](socket),
+      (error: unknown) => {
+        observer.observe({ type: "client-accept-failed", level: "warn", message: messageOf(error) });
+        socket.destroy();
+      },
+    );
+  };
+
+  let listener: Listener;
+  try {
+    if (options.loadsOnDemand !== true) await load();
+    listener = await Listener.open({
+      address,
+      connectionsMax: limits.connectionsMax,
+      observer,
+      ...(timings.detectionMs === undefined ? {} : { detectionMs: timings.detectionMs }),
+      http1: (socket) => give("http1", socket),
+      http2: (socket) => grpc.take(socket),
+      ...(options.sql === undefined ? {} : { postgresql: (socket) => give("postgresql", socket) }),
+      closeIfIdle: (socket) => grpc.closeIfIdle(socket) || others?.closeIfIdle(socket) === true,
+    });
+  } catch (error) {
+    await others?.close();
+    await grpc.close(0);
+    throw error;
+  }
+
+  const close = async (graceMs: number): Promise<void> => {
+    listener.stopAccepting();
+    await others?.close();
+    await Promise.all([grpc.close(graceMs), listener.drain(graceMs)]);
+    await listener.close();
+  };
+  return {
+    address: listener.address,
+    get connections() {
+      return listener.connections;
+    },
+    get bytes() {
+      return listener.bytes;
+    },
+    close: ({ graceMs = 1_000 } = {}) => (closing ??= close(graceMs)),
+  };
+}

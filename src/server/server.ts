@@ -1,0 +1,304 @@
+/**
+ * A complete node on Node.js: its ports to the system, the node itself, the protocol server, and metrics. The command
+ * line and embedded nodes use the same. Everything that was opened is closed in reverse order, also when opening fails
+ * half-way.
+ */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { Scope } from "../base/scope.ts";
+import type { NodeConfig } from "../config/node-config.ts";
+import { ETCD_VERSION } from "../coordination/coordination.ts";
+import { AlarmType } from "../coordination/messages.ts";
+import { StoredFiles } from "../fs/files/stored-files.ts";
+import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
+import { prepareWriterThread } from "../host/lmdb/lmdb-writer.ts";
+import { nodeKernels } from "../host/node-kernels.ts";
+import { openMemoryPorts, openNodePorts } from "../host/node-ports.ts";
+import { nodeTimeZones } from "../host/node-time-zones.ts";
+import { fanOut } from "../host/observers/fan-out.ts";
+import { MetricsObserver } from "../host/observers/metrics-observer.ts";
+import { ChildSchemaMirror } from "../host/schema-mirror.ts";
+import { siblingModule } from "../host/sibling-module.ts";
+import { ChildStatementParser } from "../host/statement-parser.ts";
+import { rangesOverlap } from "../keyspace/key-range.ts";
+import { AlthingNode } from "../node/node.ts";
+import type { Observer } from "../ports/observer.ts";
+import { TABLET_ENGINE_FOLDER } from "../node/tablets/tablet-engine.ts";
+import type { Ports } from "../ports/ports.ts";
+import type { SqlServer } from "../sql/session/sql-session.ts";
+import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
+import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
+import { checkReach } from "../protocols/address.ts";
+import type { DevControl } from "../protocols/console/dev-control.ts";
+import type { NodeReportOptions } from "../protocols/console/node-report.ts";
+import { RecentEvents } from "../protocols/console/recent-events.ts";
+import { Traffic } from "../protocols/request-metrics.ts";
+import { CallCounts } from "../protocols/grpc/call-counts.ts";
+import { type EtcdNumbers, etcdMetrics, requestMetrics, sqlMetrics, transactionMetrics } from "./node-metrics.ts";
+import { LazySqlServer } from "./lazy-sql-server.ts";
+import { SessionCancels } from "../protocols/pg/session-cancels.ts";
+import { sqlBudget } from "./sql-budget.ts";
+import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
+import { explainedStatus, type KnownTroubles, removedNodeStatus } from "../protocols/status-mapping.ts";
+
+export interface ServerOptions {
+  readonly node: NodeConfig;
+  /** The data folder. It is created if it is missing. Undefined: everything is in memory, and ends with the server. */
+  readonly dir: string | undefined;
+  /** `host:port` of the public port; port 0 picks a free one. */
+  readonly listen: string;
+  /** Allows addresses beyond loopback without encryption and credentials. */
+  readonly insecure: boolean;
+  /** As in `ProtocolServerOptions`. */
+  readonly domains?: readonly string[] | undefined;
+  readonly trustedProxies?: readonly string[] | undefined;
+  /** Tasks of jobs that run beside this node at once. The owner of the server starts them. Default: none. */
+  readonly jobSlots?: number;
+  readonly observer: Observer;
+  /** This package's version. */
+  readonly version: string;
+  /**
+   * Export memory, CPU and event-loop metrics of the process. Off for embedded nodes, whose process belongs to the
+   * application.
+   */
+  readonly processMetrics: boolean;
+  /** As in `ProtocolServerOptions`. Default: only without a data folder. */
+  readonly loadsOnDemand?: boolean;
+  /** The first transaction will come at once. In a new folder it needs a thread that writes, which then starts beside the node. */
+  readonly expectsRows?: boolean;
+  /** Called before SQL is loaded for its first client. */
+  readonly beforeSql?: () => void;
+  /** The words before a command of the command line, for the console's advice. Default `althing`. */
+  readonly invocation?: string;
+  /** For the console of `althing dev`. */
+  readonly dev?: DevControl;
+}
+
+export class Server {
+  readonly node: AlthingNode;
+  /** The file API for programs. Undefined on an acceptor. */
+  readonly files: StoredFiles | undefined;
+  /** Undefined on an acceptor. */
+  readonly sql: SqlServer | undefined;
+  readonly #server: ProtocolServer;
+  readonly #scope: Scope;
+
+  constructor({ node, files, sql }: Pick<Server, "node" | "files" | "sql">, server: ProtocolServer, scope: Scope) {
+    this.node = node;
+    this.files = files;
+    this.sql = sql;
+    this.#server = server;
+    this.#scope = scope;
+  }
+
+  /** `host:port` of the public port. */
+  get address(): string {
+    return this.#server.address;
+  }
+
+  get peerAddress(): string {
+    return this.node.peerAddress;
+  }
+
+  /** Resolves with the reason when the node cannot go on; the owner then closes the server. */
+  get failed(): Promise<unknown> {
+    return this.node.failed;
+  }
+
+  async close(): Promise<void> {
+    await this.#scope.close();
+  }
+}
+
+/** Fails as `AlthingNode.open` and `openProtocolServer` do. */
+export async function openServer(options: ServerOptions): Promise<Server> {
+  // Both addresses are checked before anything is opened, because the peer port has no authentication either.
+  for (const address of [options.listen, options.node.peerListen]) checkReach(address, options);
+  await using scope = new Scope();
+  const metrics = new MetricsObserver({ processMetrics: options.processMetrics });
+  const events = new RecentEvents(options.node.id);
+  const observer = fanOut(options.observer, metrics, events);
+  const { ports: opened, engines } = await openStorage(options.dir, observer);
+  const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_FOLDER));
+  if (isNew && options.expectsRows === true) prepareWriterThread();
+  const ports = options.dev === undefined ? opened : { ...opened, network: options.dev.around(opened.network) };
+  const node = scope.own(await AlthingNode.open(ports, engines, options.node));
+  const stopSampling = metrics.onCollect(() => sample(metrics, node));
+  scope.defer(() => {
+    stopSampling();
+  });
+  const files = node.files === undefined ? undefined : new StoredFiles(node.files.objects, nodeKernels);
+  const traffic = new Traffic();
+  const calls = new CallCounts();
+  scope.defer(tellOfCluster(node, events));
+  const { keyspace } = node;
+  const parser = scope.own(new ChildStatementParser());
+  let cancels: SessionCancels | undefined;
+  const budget = sqlBudget(options.node, () => node.group.members.length);
+  const sql =
+    keyspace === undefined
+      ? undefined
+      : new LazySqlServer({
+          beforeLoad: options.beforeSql,
+          cancelElsewhere: (processId, key) => cancels?.send(processId, key),
+          transactions: keyspace.service,
+          clock: ports.clock,
+          random: ports.random,
+          disk: ports.disk,
+          kernels: ports.kernels,
+          timeZones: nodeTimeZones,
+          node: Number(node.group.nodeId),
+          firstDatabase: { name: "althing", owner: "althing" },
+          observer,
+          mirror: new ChildSchemaMirror(),
+          userNames: () => node.users?.list({ limit: Number.POSITIVE_INFINITY }).map(({ name }) => name) ?? [],
+          placement: (range) =>
+            keyspace.descriptors
+              .filter((tablet) => rangesOverlap(tablet.range, range))
+              .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
+          parser,
+          ...budget,
+          pause: () => node.store.lane.pause("a query of SQL"),
+        });
+  if (sql !== undefined && keyspace !== undefined) {
+    scope.defer(() => sql.close());
+    cancels = new SessionCancels({
+      self: node.group.nodeId,
+      calls: keyspace.calls,
+      nodes: () => node.group.members.map(({ id }) => id),
+      cancel: (processId, key) => sql.cancel(processId, key),
+    });
+  }
+  const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
+  const server = scope.own(
+    await openProtocolServer({
+      address: options.listen,
+      insecure: options.insecure,
+      domains: options.domains,
+      trustedProxies: options.trustedProxies,
+      coordination: node.coordination,
+      ...(node.keyspace === undefined ? {} : { keyspace: node.keyspace }),
+      ...(node.users === undefined ? {} : { users: node.users }),
+      ...(node.files === undefined ? {} : { objects: node.files.objects, blobs: node.files }),
+      ...(node.jobRuns === undefined ? {} : { runs: node.jobRuns }),
+      ...(node.config.acceptor === true ? {} : { store: node.store }),
+      report: reportOf(options, node, { traffic, events }),
+      traffic,
+      calls,
+      ...(sql === undefined ? {} : { sql }),
+      loadsOnDemand: options.loadsOnDemand === true || options.dir === undefined,
+      limits: options.node.limits,
+      timings: { unreadMs: options.node.timings.unreadMs },
+      jobSlots: options.jobSlots,
+      observer,
+      lane: node.store.lane,
+      ...(node.store.readers === undefined ? {} : { readers: node.store.readers }),
+      metrics: () => metrics.collect(),
+      health: { livez: () => [], readyz: () => node.unreadiness() },
+      hasLeader: () => node.group.leader !== undefined && !isRemoved(),
+      mapStatus: explainedStatus(removedNodeStatus(isRemoved), () => troublesOf(node)),
+      version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: options.version },
+    }),
+  );
+  metrics.addSource(() => etcdMetrics(etcdNumbers(node, events, server.bytes), calls));
+  metrics.addSource(() => requestMetrics(traffic));
+  if (keyspace !== undefined) {
+    metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
+    metrics.addSource(() => sqlMetrics(budget.pool));
+  }
+  return new Server({ node, files, sql }, server, scope.move());
+}
+
+async function openStorage(
+  dir: string | undefined,
+  observer: Observer,
+): Promise<{ readonly ports: Ports; readonly engines: EngineOpener }> {
+  if (dir === undefined) {
+    const ports = openMemoryPorts({ observer });
+    return { ports, engines: memoryEngineOpener(ports) };
+  }
+  const ports = await openNodePorts({ folder: dir, observer });
+  const readerModule = (folder: string): URL =>
+    folder === TABLET_ENGINE_FOLDER
+      ? siblingModule(import.meta.url, "tablet-reader-thread")
+      : siblingModule(import.meta.url, "reader-thread");
+  const open = (folder: string): Promise<Engine> =>
+    lmdbOpener(dir, { readerModule: readerModule(folder) }).open(folder);
+  return { ports, engines: { ...lmdbOpener(dir), open } };
+}
+
+function etcdNumbers(
+  { group, store, config }: AlthingNode,
+  { leaderChanges }: RecentEvents,
+  { received: receivedBytes, sent: sentBytes }: ProtocolServer["bytes"],
+): EtcdNumbers {
+  const { role, commit, applied, pendingCommands } = group.status();
+  const holdsState = config.acceptor !== true;
+  const { fileBytes, usedBytes } = holdsState ? store.size() : { fileBytes: 0, usedBytes: 0 };
+  return {
+    hasLeader: group.leader !== undefined,
+    isLeader: role === "leader",
+    leaderChanges,
+    committed: commit,
+    applied,
+    pending: pendingCommands,
+    keys: holdsState ? store.keyCount : 0,
+    ...{ fileBytes, usedBytes, receivedBytes, sentBytes },
+    version: ETCD_VERSION,
+  };
+}
+
+function troublesOf({ group, store }: AlthingNode): KnownTroubles {
+  const { missing, diskFull, nodeId } = group.status();
+  const full = new Set(diskFull ? [Number(nodeId)] : []);
+  const alarms = store.isWhole ? store.alarms : [];
+  for (const { alarm, memberId } of alarms) if (alarm === AlarmType.NOSPACE) full.add(Number(memberId));
+  return { missing, full: [...full].sort((a, b) => a - b) };
+}
+
+function reportOf(
+  { node: { id, name, cluster }, version, invocation = "althing", dev }: ServerOptions,
+  { coordination, store, keyspace }: AlthingNode,
+  parts: Pick<NodeReportOptions, "traffic" | "events">,
+): NodeReportOptions {
+  return {
+    ...{ id, name, cluster, version, invocation, dev, ...parts },
+    status: () => coordination.maintenance.status(),
+    members: async () => (await coordination.cluster.list({ linearizable: false })).members,
+    keys: () => store.keyCount,
+    rowBytes: () => keyspace?.size().usedBytes ?? 0,
+  };
+}
+
+/** Events that no Observer hears of. Returns the function that stops it. */
+function tellOfCluster({ group, coordination, keyspace }: AlthingNode, events: RecentEvents): () => void {
+  let { leader } = group;
+  const stopLeader = group.onChange(() => {
+    if (group.leader === leader) return;
+    if (group.leader === undefined) events.tell("leader-lost", leader ?? 0);
+    else events.tell("leader-won", group.leader, group.term);
+    leader = group.leader;
+  });
+  let tablets = keyspace?.tabletCount ?? 0;
+  const stopTablets = coordination.directory.onChange(() => {
+    const now = keyspace?.tabletCount ?? 0;
+    if (tablets > 0 && now !== tablets) events.tell(now > tablets ? "tablet-split" : "tablet-merged", 0);
+    tablets = now;
+  });
+  return () => {
+    stopLeader();
+    stopTablets();
+  };
+}
+
+function sample(metrics: MetricsObserver, node: AlthingNode): void {
+  const { group } = node.status();
+  const labels = { group: 1 };
+  metrics.set("groupLeader", group.role === "leader" ? 1 : 0, labels);
+  metrics.set("groupTerm", group.term, labels);
+  metrics.set("groupCommitIndex", group.commit, labels);
+  metrics.set("groupAppliedIndex", group.applied, labels);
+  metrics.set("groupPendingCommands", group.pendingCommands, labels);
+  metrics.set("groupSessions", group.sessions, labels);
+  metrics.set("walHasRoom", group.diskFull ? 0 : 1);
+}
