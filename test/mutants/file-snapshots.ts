@@ -64,7 +64,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     test: model,
     edits: [
       {
-        file: "src/fs/tree-snapshots.ts",
+        file: "src/fs/namespace/tree-snapshots.ts",
         find: "if (sinceOf(value) < this.#number) yield row;",
         replace: "yield row;",
       },
@@ -91,7 +91,11 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     invariant: "fs T6",
     test: snapshots,
     edits: [
-      { file: "src/fs/name-tree.ts", find: "        this.#keep(rows, placeOf.get(id), key, row);\n", replace: "" },
+      {
+        file: "src/fs/namespace/name-tree.ts",
+        find: "        this.#keep(rows, placeOf.get(id), key, row);\n",
+        replace: "",
+      },
     ],
     why: "when a folder is emptied, the snapshots do not find their files in it any more",
   },
@@ -102,7 +106,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     test: snapshots,
     edits: [
       {
-        file: "src/fs/tree-snapshots.ts",
+        file: "src/fs/namespace/tree-snapshots.ts",
         find: "number > since && roots.some((root) => folders.includes(root))",
         replace: "number > since",
       },

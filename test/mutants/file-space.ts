@@ -7,7 +7,9 @@ export const fileSpaceMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "fs T1",
     test: "src/fs/objects/object-boundaries.test.ts",
-    edits: [{ file: "src/fs/tree-list.ts", find: 'next = key(name, "");', replace: "next = key(name, LAST);" }],
+    edits: [
+      { file: "src/fs/namespace/tree-list.ts", find: 'next = key(name, "");', replace: "next = key(name, LAST);" },
+    ],
     why: "after an object with many versions, a listing omits the long names that begin with its name",
   },
   {

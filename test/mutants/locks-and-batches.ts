@@ -3,7 +3,7 @@ import type { Mutant } from "./mutant.ts";
 
 const validation = "src/txn/tablet/validation.test.ts";
 const fastPaths = "src/txn/gateway/statement-now.test.ts";
-const boundaries = "src/sql/change/batch-boundaries.test.ts";
+const boundaries = "src/sql/dml/batch-boundaries.test.ts";
 const readCommitted = "src/sql/session/read-committed.test.ts";
 const isolation = "src/sql/session/isolation.test.ts";
 
@@ -83,7 +83,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     test: boundaries,
     edits: [
       {
-        file: "src/sql/change/references.ts",
+        file: "src/sql/dml/references.ts",
         find: "children.slice(at, at + size)",
         replace: "children.slice(at, at + size - 1)",
       },
@@ -111,7 +111,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     test: boundaries,
     edits: [
       {
-        file: "src/sql/change/bulk-writer.ts",
+        file: "src/sql/dml/bulk-writer.ts",
         find: "compareBytes(from.key, last) > 0",
         replace: "compareBytes(from.key, last) >= 0",
       },
@@ -125,7 +125,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     test: boundaries,
     edits: [
       {
-        file: "src/sql/change/stored-rows.ts",
+        file: "src/sql/dml/stored-rows.ts",
         find: "page.slice(at, at + this.#sizes.storedRows)",
         replace: "page.slice(at, at + this.#sizes.storedRows - 1)",
       },
@@ -138,7 +138,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     invariant: "sql U1",
     test: boundaries,
     edits: [
-      { file: "src/sql/change/deferrable-keys.ts", find: "entries.length >= limit", replace: "entries.length > limit" },
+      { file: "src/sql/dml/deferrable-keys.ts", find: "entries.length >= limit", replace: "entries.length > limit" },
     ],
     why: "a duplicate of a deferrable key beyond the limit of a scan is missed",
   },
@@ -163,7 +163,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     test: readCommitted,
     edits: [
       {
-        file: "src/sql/session/sequence-values.ts",
+        file: "src/sql/services/sequence-values.ts",
         find: "while (this.#taking.has(storage)) await this.#taking.get(storage)?.catch(() => undefined);",
         replace: "",
       },
@@ -177,7 +177,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     test: readCommitted,
     edits: [
       {
-        file: "src/sql/session/create-index-online.ts",
+        file: "src/sql/schema-change/create-index-online.ts",
         find: 'await writes.getLocked(locked, "share");',
         replace: '[...(await writes.getLocked(locked.slice(0, 1), "share")), ...(await reads.get(locked.slice(1)))];',
       },

@@ -12,7 +12,7 @@ export const objectMutants: readonly Mutant[] = [
     test: model,
     edits: [
       {
-        file: "src/fs/name-tree.ts",
+        file: "src/fs/namespace/name-tree.ts",
         find: "if (isHiddenFile(file)) await this.#markHiding(rows, place.folders);",
         replace: "await Promise.resolve();",
       },

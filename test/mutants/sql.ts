@@ -2,10 +2,10 @@
 import type { Mutant } from "./mutant.ts";
 
 const concurrency = "src/sql/session/concurrency.test.ts";
-const advisory = "src/sql/session/advisory-locks.test.ts";
-const alterOnline = "src/sql/session/alter-table-online.test.ts";
-const besideWriters = "src/sql/session/change-beside-writers.test.ts";
-const notifications = "src/sql/session/notifications.test.ts";
+const advisory = "src/sql/services/advisory-locks.test.ts";
+const alterOnline = "src/sql/schema-change/alter-table-online.test.ts";
+const besideWriters = "src/sql/schema-change/change-beside-writers.test.ts";
+const notifications = "src/sql/services/notifications.test.ts";
 const connection = "src/protocols/pg/pg-connection.test.ts";
 const deleted = "src/txn/tablet/deleted-ranges.test.ts";
 const programs = "src/sql/query/programs/row-program.test.ts";
@@ -124,7 +124,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: concurrency,
     edits: [
       {
-        file: "src/sql/change/lock-targets.ts",
+        file: "src/sql/dml/lock-targets.ts",
         find: 'isOutdated ||= states.includes("changed")',
         replace: 'isOutdated ||= states.includes("busy")',
       },
@@ -138,7 +138,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: concurrency,
     edits: [
       {
-        file: "src/sql/change/references.ts",
+        file: "src/sql/dml/references.ts",
         find: "lockParents(wanted, context.writes)",
         replace: "context.writes.get(keys)",
       },
@@ -152,7 +152,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: "src/sql/session/isolation.test.ts",
     edits: [
       {
-        file: "src/sql/change/references.ts",
+        file: "src/sql/dml/references.ts",
         find: "return await refuseChildren(check, context, where, types, true);",
         replace: "return await refuseChildren(check, context, where, types, false);",
       },
@@ -180,7 +180,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: "src/sql/session/isolation.test.ts",
     edits: [
       {
-        file: "src/sql/change/deferrable-keys.ts",
+        file: "src/sql/dml/deferrable-keys.ts",
         find: 'states[i] !== "busy"',
         replace: "states[i] !== undefined",
       },
@@ -194,7 +194,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: concurrency,
     edits: [
       {
-        file: "src/sql/change/table-writer.ts",
+        file: "src/sql/dml/table-writer.ts",
         find: "this.#removeEntries(old.values(), execution)",
         replace: "this.#removeEntries([...old.values()].slice(1), execution)",
       },
@@ -266,7 +266,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: concurrency,
     edits: [
       {
-        file: "src/sql/session/sequence-values.ts",
+        file: "src/sql/services/sequence-values.ts",
         find: "return { last: String(first + increment * (count - 1n)), isCalled: true };",
         replace: "return { last: String(first), isCalled: true };",
       },
@@ -280,7 +280,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: notifications,
     edits: [
       {
-        file: "src/sql/session/notifications.ts",
+        file: "src/sql/services/notifications.ts",
         find: 'const [bytes] = await statement.getLocked([headKey], "update");',
         replace: "const [bytes] = await statement.get([headKey]);",
       },
@@ -294,12 +294,12 @@ export const sqlMutants: readonly Mutant[] = [
     test: notifications,
     edits: [
       {
-        file: "src/sql/session/notifications.ts",
+        file: "src/sql/services/notifications.ts",
         find: "position: head.last, reading",
         replace: "position: 0, reading",
       },
       {
-        file: "src/sql/session/notifications.ts",
+        file: "src/sql/services/notifications.ts",
         find: "this.#before.set(session, head.last);",
         replace: "this.#before.set(session, 0);",
       },
@@ -357,7 +357,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: advisory,
     edits: [
       {
-        file: "src/sql/session/advisory-claims.ts",
+        file: "src/sql/services/advisory-claims.ts",
         find: "  if (blockers.length > 0) return blockers;\n",
         replace: "",
       },
@@ -371,7 +371,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: advisory,
     edits: [
       {
-        file: "src/sql/session/advisory-locks.ts",
+        file: "src/sql/services/advisory-locks.ts",
         find: "if (transaction.hasWritten) return this.#verify(transaction, true);",
         replace: "if (transaction.hasWritten) return undefined;",
       },
@@ -385,7 +385,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: alterOnline,
     edits: [
       {
-        file: "src/sql/change/table-writer.ts",
+        file: "src/sql/dml/table-writer.ts",
         find: " || announced?.notNull.includes(column.number) === true",
         replace: "",
       },
@@ -425,9 +425,7 @@ export const sqlMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "sql G1",
     test: besideWriters,
-    edits: [
-      { file: "src/sql/change/table-writer.ts", find: "if (isMoved) this.#log(newKey, execution);", replace: "" },
-    ],
+    edits: [{ file: "src/sql/dml/table-writer.ts", find: "if (isMoved) this.#log(newKey, execution);", replace: "" }],
     why: "a row whose key changes during a rewrite is lost",
   },
   {
@@ -435,7 +433,9 @@ export const sqlMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "sql G2",
     test: besideWriters,
-    edits: [{ file: "src/sql/change/change-log.ts", find: "(one) => one.writer.hasEnded", replace: "() => true" }],
+    edits: [
+      { file: "src/sql/schema-change/change-log.ts", find: "(one) => one.writer.hasEnded", replace: "() => true" },
+    ],
     why: "a rewrite misses the change of a writer that commits after a later one",
   },
   {
@@ -445,7 +445,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: besideWriters,
     edits: [
       {
-        file: "src/sql/change/catch-up.ts",
+        file: "src/sql/schema-change/catch-up.ts",
         find: "for (const step of [remove, add]) await",
         replace: "for (const step of [(keys: readonly Uint8Array[]) => remove(keys).then(() => add(keys))]) await",
       },
@@ -459,7 +459,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: besideWriters,
     edits: [
       {
-        file: "src/sql/session/change-beside-writers.ts",
+        file: "src/sql/schema-change/change-beside-writers.ts",
         find: 'if (hasState(error, "23505")) await proveLocks(session);',
         replace: "",
       },

@@ -9,7 +9,7 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Random } from "../../ports/random.ts";
-import { comparePaths } from "../name-order.ts";
+import { comparePaths } from "../namespace/name-order.ts";
 import { type FileData, partsOf } from "./file-data.ts";
 import type {
   BlockLocation,

@@ -14,8 +14,8 @@
 import { AlthingError } from "../../base/errors.ts";
 import { concatBytes, EMPTY_BYTES, equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type Content, type Extent, INLINE_BYTES_MAX } from "../contents/content-store.ts";
-import { decodeFile, encodeFile } from "../tree-rows.ts";
-import type { TransactionRows } from "../transaction-rows.ts";
+import { decodeFile, encodeFile } from "../namespace/tree-rows.ts";
+import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { checkObjectKey } from "./bucket-names.ts";
 import type { Work } from "./change-queue.ts";
 import { numberedTokenKey, tokenKey } from "./object-keys.ts";

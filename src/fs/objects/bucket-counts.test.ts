@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { sleep } from "../../ports/clock.ts";
-import { storedRows, TransactionRows } from "../transaction-rows.ts";
+import { storedRows, TransactionRows } from "../namespace/transaction-rows.ts";
 import { type Amount, type Counted, countChange, countedIn } from "./bucket-counts.ts";
 import { Refusal } from "./object-store.ts";
 

@@ -17,7 +17,7 @@
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
-import type { RowReader, TransactionRows } from "../transaction-rows.ts";
+import type { RowReader, TransactionRows } from "../namespace/transaction-rows.ts";
 import { countKey, countsOf } from "./object-keys.ts";
 import { type QuotaLimits, Refusal } from "./object-store.ts";
 

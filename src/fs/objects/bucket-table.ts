@@ -7,8 +7,8 @@
 import { equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { RowReader, TransactionRows } from "../transaction-rows.ts";
-import type { TreeSnapshot } from "../tree-snapshots.ts";
+import type { RowReader, TransactionRows } from "../namespace/transaction-rows.ts";
+import type { TreeSnapshot } from "../namespace/tree-snapshots.ts";
 import { allBuckets, bucketKey } from "./object-keys.ts";
 import { type BucketInfo, type BucketSettings, Refusal, type SnapshotInfo } from "./object-store.ts";
 

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { Database } from "../../database/database.ts";
 import { sleep } from "../../ports/clock.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
-import type { NameTree } from "../name-tree.ts";
+import type { NameTree } from "../namespace/name-tree.ts";
 import { ChangeQueue } from "./change-queue.ts";
 
 const COMMIT_MS = 16;

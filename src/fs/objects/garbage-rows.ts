@@ -1,7 +1,7 @@
 /** The entries that tell `garbage.ts` what to remove. */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
-import type { TransactionRows } from "../transaction-rows.ts";
+import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { garbageKey } from "./object-keys.ts";
 
 export type GarbageRow =

@@ -12,7 +12,7 @@ import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { reportTaskFailure } from "../../ports/task-failure.ts";
-import type { TransactionRows } from "../transaction-rows.ts";
+import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { type Amount, countChange } from "./bucket-counts.ts";
 import { type BucketRow, decodeBucket, trashOf } from "./bucket-table.ts";
 import { type ChangeQueue, isAboutContents, type Work } from "./change-queue.ts";

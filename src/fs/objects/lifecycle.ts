@@ -17,7 +17,7 @@ import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
 import { reportTaskFailure } from "../../ports/task-failure.ts";
-import { listTree, type TreeListing, type TreeListOptions } from "../tree-list.ts";
+import { listTree, type TreeListing, type TreeListOptions } from "../namespace/tree-list.ts";
 import type { BucketTable } from "./bucket-table.ts";
 import { isAboutContents } from "./change-queue.ts";
 import type { Garbage } from "./garbage.ts";

@@ -14,7 +14,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import type { TransactionRows } from "../transaction-rows.ts";
+import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { type Amount, NOTHING } from "./bucket-counts.ts";
 import { lineageKey } from "./object-keys.ts";
 import type { ObjectRow } from "./object-row.ts";

@@ -1,6 +1,6 @@
 /** Reads what changes need besides the rows of their objects, in few calls for all changes of a transaction. */
-import type { NameTree } from "../name-tree.ts";
-import type { TransactionRows } from "../transaction-rows.ts";
+import type { NameTree } from "../namespace/name-tree.ts";
+import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { type BucketRow, decodeBucket, trashOf } from "./bucket-table.ts";
 import type { Needs } from "./change-queue.ts";
 import type { FolderQuotas } from "./folder-quotas.ts";

@@ -27,8 +27,8 @@
  * them. And a folder can be renamed with everything in it, because the keys below it have its id and not its name.
  */
 import type { Tuple } from "../../keyspace/tuple.ts";
-import { LAST } from "../name-tree.ts";
-import type { RowSpan } from "../transaction-rows.ts";
+import { LAST } from "../namespace/name-tree.ts";
+import type { RowSpan } from "../namespace/transaction-rows.ts";
 
 const SPACE = "fs";
 

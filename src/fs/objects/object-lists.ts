@@ -2,10 +2,10 @@
  * Pages of objects and of versions.
  * Source  "ListObjectsV2" and "ListObjectVersions" of the Amazon S3 API reference.
  */
-import { comparePaths, pathAfter } from "../name-order.ts";
-import type { NameTree } from "../name-tree.ts";
-import type { RowReader } from "../transaction-rows.ts";
-import { listTree, type TreeListOptions } from "../tree-list.ts";
+import { comparePaths, pathAfter } from "../namespace/name-order.ts";
+import type { NameTree } from "../namespace/name-tree.ts";
+import type { RowReader } from "../namespace/transaction-rows.ts";
+import { listTree, type TreeListOptions } from "../namespace/tree-list.ts";
 import type { BucketRow } from "./bucket-table.ts";
 import { behindVersion } from "./object-keys.ts";
 import { decodeObject, decodeObjectValue, infoOf } from "./object-row.ts";

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { comparePaths } from "../name-order.ts";
+import { comparePaths } from "../namespace/name-order.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import { PlainObjects, type PlainPage, type PlainVersion } from "../testing/plain-objects.ts";
 import type { ObjectStoreTuning } from "./database-object-store.ts";

@@ -4,7 +4,7 @@
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES, fromUtf8, varintSize } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
-import { beginFile, decodeFile, sinceOf } from "../tree-rows.ts";
+import { beginFile, decodeFile, sinceOf } from "../namespace/tree-rows.ts";
 import type { Checksum, ObjectAttributes, ObjectInfo } from "./object-store.ts";
 import { byteCountOf, type ExtentNumbers, extentOf, numbersOf, type StoredContent } from "./stored-content.ts";
 

@@ -14,9 +14,9 @@
  * O3. Before the newest version is replaced or removed, the snapshots that have it get a row of their own (`snapshots.ts`).
  */
 import { assert } from "../../base/assert.ts";
-import type { NameTree, Place } from "../name-tree.ts";
-import type { RowReader } from "../transaction-rows.ts";
-import { keepRow, SnapshotRows, snapshotsWith } from "../tree-snapshots.ts";
+import type { NameTree, Place } from "../namespace/name-tree.ts";
+import type { RowReader } from "../namespace/transaction-rows.ts";
+import { keepRow, SnapshotRows, snapshotsWith } from "../namespace/tree-snapshots.ts";
 import { type Amount, type Counted, countChange, difference } from "./bucket-counts.ts";
 import { type BucketRow, bucketIn } from "./bucket-table.ts";
 import type { Work } from "./change-queue.ts";

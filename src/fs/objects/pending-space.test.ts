@@ -4,7 +4,7 @@ import { utf8 } from "../../base/bytes.ts";
 import type { Database } from "../../database/database.ts";
 import { sleep } from "../../ports/clock.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
-import { storedRows } from "../transaction-rows.ts";
+import { storedRows } from "../namespace/transaction-rows.ts";
 import { pendingSpaceKey } from "./object-keys.ts";
 import { type ObjectStore, Refusal, type UploadName } from "./object-store.ts";
 import { EXPIRY_MS, REPORT_MS } from "./pending-space.ts";

@@ -19,7 +19,7 @@ import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { reportTaskFailure } from "../../ports/task-failure.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
-import type { RowReader } from "../transaction-rows.ts";
+import type { RowReader } from "../namespace/transaction-rows.ts";
 import { countedIn } from "./bucket-counts.ts";
 import { decodeBucket } from "./bucket-table.ts";
 import { bucketKey, pendingSpaceKey } from "./object-keys.ts";

@@ -20,7 +20,7 @@
  */
 import type { Database } from "../../database/database.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
-import { nameOf, TransactionRows } from "../transaction-rows.ts";
+import { nameOf, TransactionRows } from "../namespace/transaction-rows.ts";
 import { isAboutContents, type Needs } from "./change-queue.ts";
 import { Gathering } from "./gathering.ts";
 import { type ObjectName, Refusal } from "./object-store.ts";

@@ -10,7 +10,7 @@ import type { Database } from "../../database/database.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Extent } from "../contents/content-store.ts";
-import { storedRows } from "../transaction-rows.ts";
+import { storedRows } from "../namespace/transaction-rows.ts";
 import { NAMING } from "./object-keys.ts";
 import { RowReferences } from "./row-references.ts";
 

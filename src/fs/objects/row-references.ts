@@ -3,8 +3,8 @@
  */
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Extent } from "../contents/content-store.ts";
-import { isFolderRow } from "../tree-rows.ts";
-import { decodeKept } from "../tree-snapshots.ts";
+import { isFolderRow } from "../namespace/tree-rows.ts";
+import { decodeKept } from "../namespace/tree-snapshots.ts";
 import { KEPT, LAYOUTS, NAMES, UPLOADS, VERSION } from "./object-keys.ts";
 import { decodeObject } from "./object-row.ts";
 import { decodePart } from "./part-rows.ts";

@@ -16,7 +16,7 @@ import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import { blobCount, bytesIn, FIRST_RUN } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
-import type { TransactionRows } from "../transaction-rows.ts";
+import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import type { Work } from "./change-queue.ts";
 import { sharedKey } from "./object-keys.ts";
 

@@ -1,8 +1,8 @@
 /** Makes, lists and removes snapshots (`snapshots.ts`). `garbage.ts` removes what they have kept. */
 import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { NameTree } from "../name-tree.ts";
-import type { TransactionRows } from "../transaction-rows.ts";
+import type { NameTree } from "../namespace/name-tree.ts";
+import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { bucketIn } from "./bucket-table.ts";
 import { addGarbage } from "./garbage-rows.ts";
 import type { SnapshotInfo, SnapshotStore } from "./object-store.ts";

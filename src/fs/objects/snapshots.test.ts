@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import { sleep } from "../../ports/clock.ts";
-import { comparePaths } from "../name-order.ts";
+import { comparePaths } from "../namespace/name-order.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import { DAY_MS } from "./lifecycle-rules.ts";
 import type { BucketSettings } from "./object-store.ts";

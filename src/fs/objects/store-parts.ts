@@ -3,7 +3,7 @@ import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { ContentStore } from "../contents/content-store.ts";
-import type { NameTree } from "../name-tree.ts";
+import type { NameTree } from "../namespace/name-tree.ts";
 import type { ChangeQueue } from "./change-queue.ts";
 import type { FolderQuotas } from "./folder-quotas.ts";
 import type { ObjectVersions } from "./object-versions.ts";

@@ -10,7 +10,7 @@
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
-import type { TransactionRows } from "../transaction-rows.ts";
+import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import type { Work } from "./change-queue.ts";
 import { addGarbage } from "./garbage-rows.ts";
 import { layoutKey } from "./object-keys.ts";

@@ -12,8 +12,8 @@
  */
 import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { NameTree } from "../name-tree.ts";
-import { listTree } from "../tree-list.ts";
+import type { NameTree } from "../namespace/name-tree.ts";
+import { listTree } from "../namespace/tree-list.ts";
 import { type Amount, countChange, difference, NOTHING } from "./bucket-counts.ts";
 import { type BucketRow, bucketIn, firstSettings, trashOf } from "./bucket-table.ts";
 import type { ChangeQueue, Work } from "./change-queue.ts";

@@ -8,7 +8,7 @@ import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Content } from "../contents/content-store.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import { type Checksum, type ChecksumAlgorithm, Refusal, type UploadName } from "./object-store.ts";
-import { storedRows } from "../transaction-rows.ts";
+import { storedRows } from "../namespace/transaction-rows.ts";
 import { checksumOfParts, etagOfParts, startSum } from "./part-checksums.ts";
 import { cutExtents } from "./stored-content.ts";
 

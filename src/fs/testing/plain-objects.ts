@@ -2,7 +2,7 @@
  * What S3 says about objects and versions, over flat lists in memory: the twin beside which tests run the object store. It takes every decision from
  * the whole list, so it has none of the store's shortcuts.
  */
-import { comparePaths } from "../name-order.ts";
+import { comparePaths } from "../namespace/name-order.ts";
 
 export interface PlainVersion {
   /** As the store told it. */

@@ -5,7 +5,7 @@ import type { Tuple } from "../../keyspace/tuple.ts";
 import { blobCount } from "../contents/content-blobs.ts";
 import { allGarbage, FILES, sharedKey } from "../objects/object-keys.ts";
 import { RowReferences } from "../objects/row-references.ts";
-import { storedRows } from "../transaction-rows.ts";
+import { storedRows } from "../namespace/transaction-rows.ts";
 
 export interface ReferenceCounts {
   /** The blobs that rows name, as `session/counter`. */

@@ -4,9 +4,10 @@
  */
 import { BYTE_WORK } from "../../sql/budget/budget.ts";
 import { checkRowLength } from "../../sql/budget/value-size.ts";
-import type { ResultColumn, SqlNotice, SqlNotification, SqlRow } from "../../sql/session/sql-session.ts";
+import type { SqlNotification } from "../../sql/session/sql-session.ts";
 import type { SqlError } from "../../sql/sql-error.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
+import type { ResultColumn, SqlNotice, SqlRow } from "../../sql/values/sql-row.ts";
 
 const FIRST_BYTES = 2_048;
 /** A row may be larger, but no second one is made. */

@@ -4,7 +4,7 @@
  */
 import type { Constraint as ConstraintNode } from "@pgsql/types";
 import type { Column, Constraint, ForeignKey, Index, IndexPart, ReferenceAction, Table } from "../catalog/relation.ts";
-import { referencesOf } from "../change/change-work.ts";
+import { referencesOf } from "../dml/change-work.ts";
 import { findCast } from "../functions/casts.ts";
 import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";

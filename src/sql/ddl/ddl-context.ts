@@ -6,9 +6,9 @@ import { Binding } from "../query/bind/binding.ts";
 import { binders } from "../query/bind/binders.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import type { Execution, PlanContext } from "../query/query-plan.ts";
-import type { SqlNotice } from "../session/sql-session.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { positionOf } from "../syntax/parse-statement.ts";
+import type { SqlNotice } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 
 /** What DDL needs to have done to stored rows. The statement holds the lock of the table (L5 of `catalog-change.ts`), unless it checks what writers keep already. */

@@ -7,7 +7,7 @@
  */
 import type { AlterTableCmd, Node } from "@pgsql/types";
 import type { Column, StorageParameters, Table } from "../catalog/relation.ts";
-import { referencesOf } from "../change/change-work.ts";
+import { referencesOf } from "../dml/change-work.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { optionText } from "../syntax/option-value.ts";

@@ -4,7 +4,7 @@
  */
 import { withoutLog } from "../catalog/announced-checks.ts";
 import type { Column, Constraint, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
-import { referencesOf } from "../change/change-work.ts";
+import { referencesOf } from "../dml/change-work.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported } from "../sql-error.ts";
 import { keyOfRows, withRows } from "./create-table.ts";

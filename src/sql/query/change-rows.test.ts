@@ -1,10 +1,10 @@
 import { beforeAll, describe, expect, it } from "vitest";
 import type { InsertStmt } from "@pgsql/types";
 import type { Table } from "../catalog/relation.ts";
-import type { SqlRow } from "../session/sql-session.ts";
 import type { StatementWrites } from "../storage/statement-reads.ts";
 import { as } from "../syntax/node-tag.ts";
 import { loadParser, parseStatements } from "../syntax/parse-statement.ts";
+import type { SqlRow } from "../values/sql-row.ts";
 import { testEnvironment } from "../values/testing/test-environment.ts";
 import { ChangeBinding } from "./change-rows.ts";
 import { explain } from "./explain.ts";

@@ -2,8 +2,8 @@
  * EXPLAIN: the operators of a plan, as PostgreSQL shows them. With ANALYZE the query runs, and each line says what came out.
  * Source  chapter 14.1 of PostgreSQL's documentation, for the shape; the costs are our own.
  */
-import type { SqlRow } from "../session/sql-session.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlRow } from "../values/sql-row.ts";
 import { showDetail } from "./plan/show-expression.ts";
 import type { Execution, Measure } from "./query-plan.ts";
 import { type Cursor, type Operator, start } from "./run/operator.ts";

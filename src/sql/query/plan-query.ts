@@ -4,8 +4,8 @@
  *     parse tree → `bind/` (names and types) → `plan/` (conditions moved down, joins ordered, algorithms chosen) → `run/` (operators)
  */
 import type { SelectStmt } from "@pgsql/types";
-import type { ResultColumn } from "../session/sql-session.ts";
 import { SqlError } from "../sql-error.ts";
+import type { ResultColumn } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { binders } from "./bind/binders.ts";
 import { Binding, type BoundQuery } from "./bind/binding.ts";

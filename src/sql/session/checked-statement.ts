@@ -12,7 +12,7 @@ import type { Guard, LockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import { decodeHeader, headerKey } from "../catalog/catalog-store.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
-import type { RowsByKey } from "../change/planned-change.ts";
+import type { RowsByKey } from "../dml/planned-change.ts";
 import { follow, type Soon } from "../soon.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { LockedReadWish, SqlStatement } from "../storage/sql-statement.ts";

@@ -1,7 +1,7 @@
 /** Which foreign keys lead to a table. */
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Table } from "../catalog/relation.ts";
-import type { Reference } from "../change/change-work.ts";
+import type { Reference } from "../dml/change-work.ts";
 
 export interface ChildReference {
   readonly child: Table;

@@ -6,9 +6,9 @@
 import type { RangeVar } from "@pgsql/types";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Constraint } from "../catalog/relation.ts";
-import type { ConstraintCheck } from "../change/change-work.ts";
-import { checkKeys, type KeyContext, openChecks } from "../change/deferrable-keys.ts";
-import { canWait, checkReferences } from "../change/references.ts";
+import type { ConstraintCheck } from "../dml/change-work.ts";
+import { checkKeys, type KeyContext, openChecks } from "../dml/deferrable-keys.ts";
+import { canWait, checkReferences } from "../dml/references.ts";
 import { SqlError } from "../sql-error.ts";
 import { CatalogOutdated, type CheckedStatement } from "./checked-statement.ts";
 import { afterWrites, type StatementSetup } from "./statement-setup.ts";

@@ -6,8 +6,8 @@
 import type { Budget } from "../budget/budget.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
+import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { Portal } from "./portal.ts";
-import type { ResultColumn, SqlRow } from "./sql-session.ts";
 
 /** Of all rows that a cursor has returned. */
 const KEPT_ROWS_MAX = 1_000_000;

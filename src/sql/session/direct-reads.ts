@@ -10,9 +10,9 @@ import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { QueryPlan } from "../query/query-plan.ts";
 import type { StatementReads, StoredValues } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CatalogHeaderRow } from "./checked-statement.ts";
-import type { SqlRow } from "./sql-session.ts";
 
 /** Thrown again and again, so it has no trace of its own. */
 const notHere = new Error("The rows have to be asked for");

@@ -3,7 +3,7 @@ import type { Budget } from "../budget/budget.ts";
 import type { Execution, QueryRows } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
-import type { SqlRow } from "./sql-session.ts";
+import type { SqlRow } from "../values/sql-row.ts";
 
 /** Rows of a statement that writes: the client gets them after its end. Fails with 53200. */
 export class KeptRows {

@@ -1,5 +1,5 @@
 /** The notifications of a transaction, each channel and payload once, in the order of their first NOTIFY. */
-import type { Notification } from "./notifications.ts";
+import type { Notification } from "../services/notifications.ts";
 
 const keyOf = ({ channel, payload }: Notification): string => `${channel}\0${payload}`;
 

@@ -1,13 +1,13 @@
 /** A statement of any kind, planned: what a session prepares, describes and runs. */
 import type { IntoClause, Node, SelectStmt } from "@pgsql/types";
-import { changesInWith, isChange, planChange, type StatementChange } from "../change/plan-change.ts";
+import { changesInWith, isChange, planChange, type StatementChange } from "../dml/plan-change.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext, QueryPlan } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import type { ResultColumn } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { Plans } from "./plan-cache.ts";
-import type { ResultColumn } from "./sql-session.ts";
 
 export type PlannedStatement =
   | { readonly type: "query"; readonly plan: QueryPlan }

@@ -13,11 +13,12 @@ import { SqlError } from "../sql-error.ts";
 import { faithfulText, textOfNode } from "../syntax/deparse.ts";
 import { as } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import type { ResultColumn } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { type Portal, PORTAL_BYTES, type Prepared, type StatementRun } from "./portal.ts";
 import type { GivenParameters, SessionContext } from "./session-context.ts";
-import type { ResultColumn, StatementDescription } from "./sql-session.ts";
+import type { StatementDescription } from "./sql-session.ts";
 
 /** Of all prepared statements of a session together. Their trees take some fifty times as much. */
 const PREPARED_CHARACTERS_MAX = 4 * 1024 * 1024;

@@ -11,7 +11,7 @@ import { SqlError } from "../sql-error.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
-import type { Sequences } from "./sequence-values.ts";
+import type { Sequences } from "../services/sequence-values.ts";
 import { serverVersion } from "./settings.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { noteNotification, warn } from "./tell.ts";

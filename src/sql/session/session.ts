@@ -19,8 +19,9 @@ import { storageError } from "../storage/storage-errors.ts";
 import { openStatements, type ParsedText, parsedText } from "../syntax/packed-statements.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { AdvisoryLocks } from "./advisory-locks.ts";
+import { AdvisoryLocks } from "../services/advisory-locks.ts";
 import type { Cursor } from "./cursor.ts";
 import { endingWith, givenRows, Portal, type Prepared, type RowGuard, type StatementRun } from "./portal.ts";
 import { keepPrepared, portalBytes, PreparedStatements, refreshParameters } from "./prepared-statements.ts";
@@ -29,10 +30,8 @@ import { reportedSettings, SessionSettings } from "./settings.ts";
 import type {
   DirectAnswer,
   ParameterReader,
-  ResultColumn,
   SqlListener,
   SqlResult,
-  SqlRow,
   SqlSession,
   SqlSessionOptions,
   StatementDescription,
@@ -40,7 +39,7 @@ import type {
 import { StatementRunner } from "./statement-runner.ts";
 import { internalError } from "./tell.ts";
 import { endsFailure, type TransactionBlock } from "./transaction-block.ts";
-import { columnsOf, describe, runUtility } from "./utility.ts";
+import { columnsOf, describe, runUtility } from "../utility/utility.ts";
 
 /** Statements of one text between two turns for the rest of the node. Reads, and changes that are rolled back, may wait for nothing. */
 const PAUSE_STATEMENTS = 32;

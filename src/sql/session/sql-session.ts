@@ -12,6 +12,7 @@
  */
 import type { SqlError } from "../sql-error.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { ResultColumn, SqlNotice, SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { RelationOutline } from "./outline.ts";
@@ -47,14 +48,6 @@ export interface SqlListener {
   setting(name: string, value: string): void;
   /** The session has ended itself, because it has lost an advisory lock. Later calls fail with this error too. */
   terminated?(error: SqlError): void;
-}
-
-export interface SqlNotice {
-  readonly severity: "DEBUG" | "LOG" | "INFO" | "NOTICE" | "WARNING";
-  readonly sqlState: string;
-  readonly message: string;
-  readonly detail?: string;
-  readonly hint?: string;
 }
 
 export interface SqlNotification {
@@ -148,16 +141,6 @@ export interface StatementDescription {
   readonly isGuess?: true;
 }
 
-export interface ResultColumn {
-  readonly name: string;
-  readonly type: SqlType;
-  /** −1: none. */
-  readonly typmod: number;
-  /** Of the table and its column where the values come from unchanged; 0 otherwise. */
-  readonly tableOid: number;
-  readonly columnNumber: number;
-}
-
 export type SqlResult =
   | RowsResult
   /** `tag` is that of CommandComplete: `INSERT 0 5`, `CREATE TABLE`. */
@@ -175,9 +158,6 @@ export interface RowsResult {
   /** After the end: `SELECT 5`, or `suspended` if `rowsMax` ended it. */
   readonly end: { readonly type: "done"; readonly tag: string } | { readonly type: "suspended" } | undefined;
 }
-
-/** One value a column. Not changed after it was returned. */
-export type SqlRow = readonly SqlValue[];
 
 export interface CopyOutResult {
   readonly type: "copy-out";

@@ -4,13 +4,13 @@ import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState, TransactionService } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
-import type { ChangeSession } from "../change/change-execution.ts";
+import type { ChangeSession } from "../dml/change-execution.ts";
 import { follow, type Soon } from "../soon.ts";
 import { type BatchSizes, defaultBatchSizes } from "../storage/batch-sizes.ts";
+import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { SessionContext, SharedParts } from "./session-context.ts";
-import type { SqlRow } from "./sql-session.ts";
 import type { TransactionBlock } from "./transaction-block.ts";
 
 /** A pause takes a whole turn, and the node grants one a turn. So it comes only after about a millisecond of work. */

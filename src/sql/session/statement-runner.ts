@@ -18,9 +18,9 @@ import { CatalogChange } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
 import type { Table, TableStatistics } from "../catalog/relation.ts";
-import { changesInWith, planChange } from "../change/plan-change.ts";
-import { StoredRows } from "../change/stored-rows.ts";
-import { TableLoader } from "../change/table-loader.ts";
+import { changesInWith, planChange } from "../dml/plan-change.ts";
+import { StoredRows } from "../dml/stored-rows.ts";
+import { TableLoader } from "../dml/table-loader.ts";
 import { DdlContext, nameOfRange } from "../ddl/ddl-context.ts";
 import { isDdl, keepingMeanings, nameOfDdl, runDdl } from "../ddl/run-ddl.ts";
 import { binders } from "../query/bind/binders.ts";
@@ -33,16 +33,17 @@ import { follow, type Soon } from "../soon.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import type { SqlNotice, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { alterTableOnline, type Definition, mayBeOnline } from "./alter-table-online.ts";
-import { statisticsOf } from "./analyze.ts";
-import { CatalogAnswers } from "./catalog-answers.ts";
-import { changeBesideWriters } from "./change-beside-writers.ts";
+import { alterTableOnline, type Definition, mayBeOnline } from "../schema-change/alter-table-online.ts";
+import { statisticsOf } from "../utility/analyze.ts";
+import { CatalogAnswers } from "../mirror/catalog-answers.ts";
+import { changeBesideWriters } from "../schema-change/change-beside-writers.ts";
 import { CatalogOutdated } from "./checked-statement.ts";
 import { ConstraintChecks } from "./constraint-checks.ts";
-import { createIndexOnline } from "./create-index-online.ts";
+import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { DirectReads } from "./direct-reads.ts";
-import { explained, placesOf } from "./explain-statement.ts";
+import { explained, placesOf } from "../utility/explain-statement.ts";
 import { collected, KeptRows } from "./kept-rows.ts";
 import { DescribedPlan, PlanCache } from "./plan-cache.ts";
 import {
@@ -61,8 +62,8 @@ import type {
   SessionExecution,
   StatementServices,
 } from "./session-context.ts";
-import { NewSequences } from "./sequence-values.ts";
-import type { DirectAnswer, ParameterReader, SqlNotice, SqlRow, StatementDescription } from "./sql-session.ts";
+import { NewSequences } from "../services/sequence-values.ts";
+import type { DirectAnswer, ParameterReader, StatementDescription } from "./sql-session.ts";
 import { Attempts, afterWrites, StatementSetup } from "./statement-setup.ts";
 import { tell } from "./tell.ts";
 import type { TransactionBlock } from "./transaction-block.ts";

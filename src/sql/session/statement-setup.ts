@@ -8,7 +8,7 @@ import { statementTimeout } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
-import { ChangeWork } from "../change/change-work.ts";
+import { ChangeWork } from "../dml/change-work.ts";
 import { type PlanContext, RowChanged } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";

@@ -1,9 +1,9 @@
 /** What statements tell clients beside their results. */
 import { utf8 } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
+import type { ResultColumn, SqlNotice } from "../values/sql-row.ts";
 import { builtinTypes } from "../values/type-registry.ts";
 import type { SessionContext } from "./session-context.ts";
-import type { ResultColumn, SqlNotice } from "./sql-session.ts";
 
 export function warn(
   session: SessionContext,

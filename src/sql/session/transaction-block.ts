@@ -10,7 +10,7 @@ import { assert } from "../../base/assert.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { CatalogDraft } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { ConstraintCheck } from "../change/change-work.ts";
+import type { ConstraintCheck } from "../dml/change-work.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";

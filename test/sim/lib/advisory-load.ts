@@ -2,7 +2,7 @@
  * Sessions that take turns by an advisory lock. Each holder writes a few rows, without a conflict of their own: only the lock keeps
  * others out. A row has the number of its turn, and how many rows its holder saw when it got the lock.
  *
- * What must hold (C1 and C2 of `sql/session/advisory-claims.ts`), if two holders never commit side by side:
+ * What must hold (C1 and C2 of `sql/services/advisory-claims.ts`), if two holders never commit side by side:
  * - Each holder has seen all rows of those before it. So the numbers of rows that the holders saw are 0, then the rows of the first, and so on.
  * - Who has the shared lock sees the same rows all the time, or does not commit.
  */

@@ -9,7 +9,7 @@ import { AlthingError } from "../../../src/base/errors.ts";
 import { containsKey } from "../../../src/keyspace/key-range.ts";
 import { CatalogStore, storagesOf } from "../../../src/sql/catalog/catalog-store.ts";
 import type { Table } from "../../../src/sql/catalog/relation.ts";
-import { tableRange } from "../../../src/sql/change/stored-rows.ts";
+import { tableRange } from "../../../src/sql/dml/stored-rows.ts";
 import type { SqlSession } from "../../../src/sql/session/sql-session.ts";
 import { SqlError } from "../../../src/sql/sql-error.ts";
 import { entryKey, storagePrefix } from "../../../src/sql/storage/row-keys.ts";

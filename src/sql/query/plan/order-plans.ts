@@ -2,7 +2,7 @@
  * ORDER BY and LIMIT. A page of a large table should cost what its rows cost: so as little as possible is read, sorted and computed for rows that the
  * LIMIT leaves out.
  */
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { isVolatile, keyOf, variableOf, variablesIn } from "../bound/expression.ts";

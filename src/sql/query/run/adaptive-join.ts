@@ -7,7 +7,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { KeyRange } from "../../../keyspace/key-range.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import { type Batch, batchesOf, type Cursor, fromGenerator, type Operator } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 

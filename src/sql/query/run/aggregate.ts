@@ -4,7 +4,7 @@
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { isVariableSize } from "../../budget/metered-calls.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { AggregateCall, Variable } from "../bound/bound-tree.ts";

@@ -1,6 +1,6 @@
 /** What a compiled expression is. */
-import type { SqlRow } from "../../session/sql-session.ts";
 import type { Soon } from "../../soon.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Runtime } from "./runtime.ts";
 

@@ -5,7 +5,7 @@
  * Source  DeWitt et al. 1984, "Implementation Techniques for Main Memory Database Systems", section 3.4 (the GRACE join)
  */
 import { isVariableSize } from "../../budget/metered-calls.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";

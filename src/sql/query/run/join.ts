@@ -1,6 +1,6 @@
 /** Joins without an equality: all pairs are compared, or the right side runs again for each left row on which it depends. */
 import { BATCH_BYTES } from "../../budget/budget.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { JoinKind, Variable } from "../bound/bound-tree.ts";
 import type { ComputeSoon } from "./compute.ts";

@@ -2,7 +2,7 @@
  * The arguments of one aggregate with ORDER BY or DISTINCT, for all groups of a table, until their groups are complete. If they do not fit into memory they
  * go to a file with the numbers of their groups, and that is sorted once.
  */
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { AggregateCall } from "../bound/bound-tree.ts";
 import type { Batch } from "./operator.ts";

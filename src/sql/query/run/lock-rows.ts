@@ -4,7 +4,7 @@
  */
 import type { RowLockState } from "../../../txn/transaction-service.ts";
 import { SqlError } from "../../sql-error.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { RowLock } from "../bound/bound-tree.ts";
 import { rowChanged } from "../query-plan.ts";
 import { type Batch, batchesOf, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";

@@ -3,7 +3,7 @@
  * one key are kept, and the order of the left side stays.
  * Source  Blasgen & Eswaran 1977, "Storage and Access in Relational Data Bases", method 1
  */
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";
 import type { HashKeys } from "./hash-join.ts";

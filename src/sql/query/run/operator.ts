@@ -9,9 +9,9 @@
  *     streams collects rows.
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
 import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { Expression, SortKey, Variable } from "../bound/bound-tree.ts";
 import type { Execution, QueryRows } from "../query-plan.ts";
 import { bytesOf, Runtime } from "./runtime.ts";

@@ -6,8 +6,8 @@
 import { ByteReader, ByteWriter, concatBytes } from "../../../base/bytes.ts";
 import { BYTE_WORK } from "../../budget/budget.ts";
 import { checkRowLength } from "../../budget/value-size.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
 import { hashOf } from "../../values/comparison.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { type StoredReader, storedReader, writeStored } from "../../values/stored-value.ts";

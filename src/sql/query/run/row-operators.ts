@@ -2,9 +2,9 @@
 
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { sizeOf } from "../../budget/value-size.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
 import type { Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";
 import type { Compute, ComputeSoon } from "./compute.ts";

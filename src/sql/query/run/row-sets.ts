@@ -6,7 +6,7 @@
  * Source  Graefe 1993, "Query Evaluation Techniques for Large Databases", sections 4.3 and 5.3 (hybrid hashing)
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";

@@ -3,8 +3,8 @@
  * Source  PostgreSQL 15, src/backend/utils/sort/tuplestore.c, for the idea.
  */
 import { ByteWriter } from "../../../base/bytes.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
 import type { Soon } from "../../soon.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import { type Batch, batchRows } from "./operator.ts";
 import type { RowFormat } from "./row-file.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";

@@ -2,11 +2,11 @@
 import type { KeyRange } from "../../../keyspace/key-range.ts";
 import { BYTE_WORK } from "../../budget/budget.ts";
 import type { Table } from "../../catalog/relation.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
 import { follow, type Soon } from "../../soon.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
 import { rowOfEntry } from "../../storage/table-entries.ts";
 import { RowReader, type StoredColumn } from "../../values/row-codec.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";

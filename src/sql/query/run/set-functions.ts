@@ -1,5 +1,5 @@
 /** Functions that return sets: in FROM, and in the select list. */
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlRecord, SqlValue } from "../../values/sql-value.ts";
 import type { SetFunction, Variable } from "../bound/bound-tree.ts";
 import type { ComputeSoon } from "./compute.ts";

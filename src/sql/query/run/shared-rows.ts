@@ -1,5 +1,5 @@
 /** WITH: rows that several places read, and queries that read what they have found themselves. */
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { Cte, Variable, WithChange } from "../bound/bound-tree.ts";
 import type { Execution } from "../query-plan.ts";
 import { KeySet } from "./key-set.ts";

@@ -5,7 +5,7 @@
  */
 import { Heap } from "../../../base/heap.ts";
 import { BATCH_BYTES } from "../../budget/budget.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";

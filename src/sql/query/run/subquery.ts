@@ -5,8 +5,8 @@
 import { checkItemCount, checkLength, ITEM_BYTES, sizeOf } from "../../budget/value-size.ts";
 import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
 import { exactKeyOf } from "../../values/exact-key.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
 import { conjunctsOf, isVolatile, variableOf, variablesIn } from "../bound/expression.ts";

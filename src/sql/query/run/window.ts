@@ -8,7 +8,7 @@
 import type { RangeLimit } from "../../functions/range-limits.ts";
 import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
-import type { SqlRow } from "../../session/sql-session.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable, WindowCall, WindowFrame } from "../bound/bound-tree.ts";

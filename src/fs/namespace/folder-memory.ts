@@ -1,0 +1,63 @@
+/**
+ * The folders that a node has met, by the folder around them and their name. Each request passes all folders of its path several times, so their keys
+ * are made once, and their rows are decoded again only when they have changed. Nothing in here says what a folder is now: that needs its row.
+ */
+import { equalBytes } from "../../base/bytes.ts";
+import type { Tuple } from "../../keyspace/tuple.ts";
+import { type NamedKey, nameOf } from "./transaction-rows.ts";
+import { decodeFolder, type Folder } from "./tree-rows.ts";
+
+/** The key of a folder, which need not exist. */
+export class FolderKey implements NamedKey {
+  readonly key: Tuple;
+  readonly name: string;
+  #last: { readonly row: Uint8Array; readonly folder: Folder } | undefined;
+
+  constructor(key: Tuple) {
+    this.key = key;
+    this.name = nameOf(key);
+  }
+
+  /** The id that the folder had when it was last read. */
+  get guess(): string | undefined {
+    return this.#last?.folder.id;
+  }
+
+  decode(row: Uint8Array): Folder {
+    // A copy, because the row is a part of a whole answer.
+    if (this.#last === undefined || !equalBytes(this.#last.row, row))
+      this.#last = { row: new Uint8Array(row), folder: decodeFolder(this.key, row) };
+    return this.#last.folder;
+  }
+}
+
+type Keys = Map<string, Map<string, FolderKey>>;
+
+export class FolderMemory {
+  readonly #keyOf: (around: string, name: string) => Tuple;
+  readonly #countMax: number;
+  /** When the newer ones are too many, the older ones are forgotten. One that is used becomes a newer one. */
+  #newer: Keys = new Map();
+  #older: Keys = new Map();
+  #count = 0;
+
+  constructor(keyOf: (around: string, name: string) => Tuple, countMax: number) {
+    this.#keyOf = keyOf;
+    this.#countMax = countMax;
+  }
+
+  /** `around`: the id of the folder around it. */
+  get(around: string, name: string): FolderKey {
+    const known = this.#newer.get(around)?.get(name);
+    if (known !== undefined) return known;
+    const own = name.split("").join(""); // a part of a text would keep the whole request in memory
+    const key = this.#older.get(around)?.get(name) ?? new FolderKey(this.#keyOf(around, own));
+    if (++this.#count > this.#countMax / 2) {
+      this.#older = this.#newer;
+      this.#newer = new Map();
+      this.#count = 1;
+    }
+    this.#newer.set(around, (this.#newer.get(around) ?? new Map<string, FolderKey>()).set(own, key));
+    return key;
+  }
+}

@@ -1,0 +1,370 @@
+/**
+ * Names of files in folders, as rows of the database. One tree serves S3, which has no folders but lists paths in the order of their bytes,
+ * and programs that want folders.
+ *
+ * The name of a folder ends in `/`, and its entries have the folder's id in their key. So a walk through the tree meets the paths in
+ * the order of their bytes:
+ *
+ *     tree                      paths in order
+ *     foo                       foo
+ *     foo+1                     foo+1
+ *     foo/  → bar               foo/bar      "+" comes before "/", and "/" before "0"
+ *     foo0                      foo0
+ *
+ * Further rows of a file, such as its older versions, follow the file's own: `[…, folder, "foo", 1, …]`.
+ *
+ * T1. The tree lists exactly what a flat list of all paths would, in the same order, with any prefix, start and delimiter.
+ * T2. A folder is there as long as it has an entry. S3's folders come and go with their files. A folder that was made on purpose has an
+ *     entry with an empty name, which is S3's object `folder/`.
+ * T3. Renaming a folder moves one key, whatever is in it. A folder never gets into itself, also if two renames meet.
+ * T4. `foo` and `foo/` are two names, as in S3.
+ * T5. A folder that contains a hidden file at any depth is marked. Only in such folders a listing has to look whether they have something to show.
+ *
+ * T6. Each row says after which snapshot it was written, and a folder's row that is older than a snapshot is kept for it (`tree-snapshots.ts`).
+ *
+ * All this rests on transactions that are serializable.
+ */
+import { assert } from "../../base/assert.ts";
+import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
+import type { Tuple, TupleElement } from "../../keyspace/tuple.ts";
+import { type FolderKey, FolderMemory } from "./folder-memory.ts";
+import { splitFolder, splitPath, type TreePath } from "./name-path.ts";
+import { type NamedKey, named, type RowReader, type TransactionRows } from "./transaction-rows.ts";
+import { decodeFolder, encodeFolder, type Folder, isFolderRow, isHiddenFile, sinceOf } from "./tree-rows.ts";
+import { keepRow, snapshotsWith, type TreeSnapshots } from "./tree-snapshots.ts";
+
+/** As an element of a key: behind all further rows of a name, and behind all names of a folder. Bytes sort after texts and numbers. */
+export const LAST: TupleElement = EMPTY_BYTES;
+/** Marks the row of a folder that continues a long name. It comes after all further rows of the file with the same name. */
+const CONTINUED = "";
+/** Folders whose ids, or one of whose entries, are remembered. */
+const REMEMBERED_MAX = 20_000;
+
+/** The rows of a path that are being read: those behind the first `depth` folders. */
+interface Search {
+  /** Among the paths of `load`. */
+  readonly index: number;
+  readonly path: TreePath;
+  /** The key of the file if all guesses are right. */
+  readonly file: NamedKey | undefined;
+  readonly depth: number;
+  /** The next folders, with the ids that they were taken to have. */
+  readonly guesses: readonly { readonly key: FolderKey; readonly id: string | undefined }[];
+}
+
+/** Where a file is, or would be. */
+export interface Place {
+  /** From the first folder below the root to the one with the file. */
+  readonly folders: readonly Folder[];
+  readonly key: Tuple;
+}
+
+/** A place in a tree with snapshots, of which something may have to be kept. */
+export interface KeptPlace extends Place {
+  readonly snapshots?: TreeSnapshots | undefined;
+}
+
+export interface MovedFolder {
+  /** Where it was. */
+  readonly old: KeptPlace;
+  readonly id: string;
+  /** The snapshots whose folder it has left. They need its id as a further root. */
+  readonly left: readonly number[];
+}
+
+export class NameTree {
+  readonly #space: Tuple;
+  readonly #newId: () => string;
+  /** Their ids are guesses, with which `load` reads all rows of a path at once. */
+  readonly #folders = new FolderMemory((around, name) => this.#folderKey(around, name), REMEMBERED_MAX);
+  /** An entry of each folder: another guess, which tells cheaply that the folder is not empty. */
+  readonly #entries = new Memory<Tuple>();
+
+  /** `space`: the beginning of all keys. It may have many trees: each root has an id. `newId` makes ids that are never made again. */
+  constructor(space: Tuple, newId: () => string) {
+    this.#space = space;
+    this.#newId = newId;
+  }
+
+  /** Where the file is, if all its folders exist. */
+  async find(reader: RowReader, root: string, path: string): Promise<Place | undefined> {
+    const { folders, name } = splitPath(path);
+    const found = await this.#resolve(reader, root, folders);
+    return found.length < folders.length ? undefined : { folders: found, key: this.#key(idOf(root, found), name) };
+  }
+
+  /** The same, and makes the folders that are missing. `since`: the tree's newest snapshot. */
+  async make(rows: TransactionRows, root: string, path: string, since = 0): Promise<Place> {
+    const { folders, name } = splitPath(path);
+    return await this.#make(rows, root, { folders, name, since }, (id) => this.#key(id, name));
+  }
+
+  /** Reads what `find` and `make` will need for many paths, and the rows `others`, in few calls. Returns the row of each file that exists. */
+  async load(
+    rows: TransactionRows,
+    paths: readonly { readonly root: string; readonly path: string }[],
+    others: readonly Tuple[] = [],
+  ): Promise<readonly (Uint8Array | undefined)[]> {
+    const files: (Uint8Array | undefined)[] = paths.map(() => undefined);
+    let keys = others.map(named);
+    let open = paths.map(({ root, path }, index) => this.#guess({ index, path: splitPath(path) }, root, 0, keys));
+    while (keys.length > 0) {
+      await rows.loadNamed(keys);
+      keys = [];
+      const next: Search[] = [];
+      for (const search of open) {
+        const further = this.#follow(rows, search, keys);
+        if (further === search) files[search.index] = search.file && rows.known(search.file.name)?.value;
+        else if (further !== undefined) next.push(further);
+      }
+      open = next;
+    }
+    return files;
+  }
+
+  /** Adds the keys on the way to the file, as far as the ids of the folders are remembered. It begins behind `from` folders, the last of which is `first`. */
+  #guess({ index, path }: Pick<Search, "index" | "path">, first: string, from: number, keys: NamedKey[]): Search {
+    const guesses: Search["guesses"][number][] = [];
+    let id: string | undefined = first;
+    for (let depth = from; depth < path.folders.length && id !== undefined; depth++) {
+      const key = this.#folders.get(id, path.folders[depth] ?? "");
+      keys.push(key);
+      id = key.guess;
+      guesses.push({ key, id });
+    }
+    const file = id === undefined ? undefined : named(this.#key(id, path.name));
+    if (file !== undefined) keys.push(file);
+    return { index, path, file, depth: from, guesses };
+  }
+
+  /** Stores a file at the place that `make` has found. `file` is what `encodeFile` returned. */
+  async put(rows: TransactionRows, place: Place, file: Uint8Array): Promise<void> {
+    rows.put(place.key, file);
+    const folder = place.key[this.#space.length] as string; // as all keys of the tree have it
+    if (this.#entries.get(folder) === undefined) this.#entries.set(folder, place.key);
+    if (isHiddenFile(file)) await this.#markHiding(rows, place.folders);
+  }
+
+  /** T5. From the inside out. If a folder is marked already, those around it are too. */
+  async #markHiding(rows: TransactionRows, folders: readonly Folder[]): Promise<void> {
+    for (const { key } of folders.toReversed()) {
+      const now = await rows.get(key);
+      assert(now !== undefined, "a folder that was just found exists", { key });
+      const folder = decodeFolder(key, now);
+      if (folder.mayHide) return;
+      rows.put(key, encodeFolder({ ...folder, mayHide: true }));
+    }
+  }
+
+  /** T2. Removes those of the folders that have no entry any more. Called once at the end of a transaction that removed files. */
+  async prune(rows: TransactionRows, places: readonly KeptPlace[]): Promise<void> {
+    const levels: Map<string, Folder>[] = [];
+    const placeOf = new Map<string, KeptPlace>();
+    for (const place of places) {
+      place.folders.forEach((folder, depth) => {
+        levels[depth] ??= new Map();
+        levels[depth].set(folder.id, folder);
+        placeOf.set(folder.id, place);
+      });
+    }
+    const kept = new Set<string>(); // a folder with an entry keeps all folders around it
+    const guesses = levels.flatMap((level) => [...level.keys()].map((id) => this.#entries.get(id) ?? []));
+    await rows.load(guesses.filter((guess) => guess.length > 0));
+    for (const level of levels.toReversed()) {
+      const empty = await Promise.all(
+        [...level.values()].map(async (folder) => {
+          const row = await rows.get(folder.key);
+          if (row === undefined || decodeFolder(folder.key, row).id !== folder.id) return [];
+          if (!kept.has(folder.id) && (await this.isEmpty(rows, folder.id))) return [{ ...folder, row }];
+          kept.add(folder.key[this.#space.length] as string); // the id of the folder around it
+          return [];
+        }),
+      );
+      for (const { key, id, row } of empty.flat()) {
+        this.#keep(rows, placeOf.get(id), key, row);
+        rows.delete(key);
+      }
+    }
+  }
+
+  /** T6. The row of a folder is removed, which is one of those of the place, or the place itself. */
+  #keep(rows: TransactionRows, place: KeptPlace | undefined, key: Tuple, value: Uint8Array): void {
+    if (place?.snapshots === undefined) return;
+    const around = place.folders.findIndex((folder) => folder.key === key);
+    const ids = this.idsAround(place, around < 0 ? undefined : around);
+    const snapshots = snapshotsWith(place.snapshots, ids, sinceOf(value));
+    if (snapshots.length > 0) keepRow(rows, place.snapshots, { key, own: this.#space.length }, { snapshots, value });
+  }
+
+  /** The ids of the folders around a place, or around the folder number `depth` on the way to it, with that of the root. */
+  idsAround({ folders, key }: Place, depth: number = folders.length): readonly string[] {
+    const root = (folders[0]?.key ?? key)[this.#space.length] as string; // as all keys of the tree have it
+    return [root, ...folders.slice(0, depth).map(({ id }) => id)];
+  }
+
+  /**
+   * Files are often deleted in order, and deleted rows stay in the store for a while: a search must not pass them again and again. So it looks just
+   * before the entry that is remembered, which finds the next one if files go from the last to the first. Otherwise it takes the last entry, which
+   * stays for long if they go from the first to the last.
+   */
+  async isEmpty(rows: TransactionRows, id: string): Promise<boolean> {
+    const [from, to] = [
+      [...this.#space, id],
+      [...this.#space, id, LAST],
+    ];
+    const guess = this.#entries.get(id);
+    if (guess !== undefined && (await rows.get(guess)) !== undefined) return false;
+    const spans = [
+      { from, to: guess ?? to, reverse: true },
+      ...(guess === undefined ? [] : [{ from: guess, to, reverse: true }]),
+    ];
+    for (const span of spans) {
+      for await (const [key] of rows.scan({ ...span, limit: 1 })) {
+        this.#entries.set(id, key);
+        return false;
+      }
+    }
+    this.#entries.delete(id);
+    return true;
+  }
+
+  /**
+   * Gives a folder another path. Both end in `/`. Returns the place that may have to be pruned. Fails with NOT_FOUND; KEY_EXISTS: a folder has
+   * the new path; REQUEST_INVALID: the new path is inside the folder.
+   */
+  async renameFolder(
+    rows: TransactionRows,
+    root: string,
+    {
+      from,
+      to,
+      snapshots,
+    }: { readonly from: string; readonly to: string; readonly snapshots?: TreeSnapshots | undefined },
+  ): Promise<MovedFolder> {
+    const refuse = (why: string): AlthingError =>
+      new AlthingError("REQUEST_INVALID", `Cannot rename ${from} to ${to}: ${why}`);
+    if (!from.endsWith("/") || !to.endsWith("/")) throw refuse("the paths of folders end in /");
+    if (to !== from && to.startsWith(from)) throw refuse("a folder cannot be moved into itself");
+    const source = splitFolder(from);
+    const around = await this.#resolve(rows, root, source.folders);
+    const key = this.#folderKey(idOf(root, around), source.name);
+    const row = around.length < source.folders.length ? undefined : await rows.get(key);
+    if (row === undefined) throw new AlthingError("NOT_FOUND", `Cannot rename ${from}: it does not exist`);
+    const old: KeptPlace = { folders: around, key, snapshots };
+    const folder = decodeFolder(key, row);
+    if (from === to) return { old, id: folder.id, left: [] };
+    const since = snapshots?.last ?? 0;
+    const target = splitFolder(to);
+    const place = await this.#make(rows, root, { ...target, since }, (id) => this.#folderKey(id, target.name));
+    if ((await rows.get(place.key)) !== undefined) {
+      throw new AlthingError("KEY_EXISTS", `Cannot rename ${from} to ${to}: there is a folder with this name`);
+    }
+    rows.put(place.key, encodeFolder({ ...folder, since }));
+    this.#keep(rows, old, key, row);
+    rows.delete(key);
+    if (folder.mayHide) await this.#markHiding(rows, place.folders);
+    const numbersAt = (at: Place): readonly number[] =>
+      snapshots === undefined ? [] : snapshotsWith(snapshots, this.idsAround(at), 0);
+    const still = numbersAt(place);
+    return { old, id: folder.id, left: numbersAt(old).filter((number) => !still.includes(number)) };
+  }
+
+  /** For the walk of `tree-list.ts`. */
+  get space(): Tuple {
+    return this.#space;
+  }
+
+  /** For the walk. A name of a folder that does not end in `/` continues a long name. */
+  async folderIn(reader: RowReader, id: string, name: string): Promise<Folder | undefined> {
+    const folder = this.#folders.get(id, name);
+    const row = await reader.get(folder.key);
+    return row === undefined ? undefined : folder.decode(row);
+  }
+
+  /** Also for the walk: what a row of the tree is. */
+  folderOfRow(key: Tuple, value: Uint8Array): Folder | undefined {
+    return isFolderRow(value) ? decodeFolder(key, value) : undefined;
+  }
+
+  /** The folders from the root on, as far as they exist. */
+  async #resolve(reader: RowReader, root: string, names: readonly string[]): Promise<readonly Folder[]> {
+    const found: Folder[] = [];
+    for (const one of names) {
+      const folder = this.#folders.get(idOf(root, found), one);
+      const known = reader.known?.(folder.name); // as nearly always, and then without a promise
+      const row = known === undefined ? await reader.get(folder.key) : known.value;
+      if (row === undefined) break;
+      found.push(folder.decode(row));
+    }
+    return found;
+  }
+
+  async #make(
+    rows: TransactionRows,
+    root: string,
+    path: TreePath & { readonly since: number },
+    keyIn: (id: string) => Tuple,
+  ): Promise<Place> {
+    const folders = [...(await this.#resolve(rows, root, path.folders))];
+    const isNew = folders.length < path.folders.length;
+    for (const name of path.folders.slice(folders.length)) {
+      const key = this.#folderKey(idOf(root, folders), name);
+      const folder = { id: this.#newId(), mayHide: false, since: path.since };
+      rows.noteAbsent(key);
+      rows.put(key, encodeFolder(folder));
+      folders.push({ ...folder, key });
+    }
+    const key = keyIn(idOf(root, folders));
+    if (isNew) rows.noteAbsent(key);
+    return { folders, key };
+  }
+
+  /**
+   * Where the search goes on: at the first folder whose id was remembered wrongly, or not at all. It adds to `keys` what has to be
+   * read then. The same search: all its guesses were right. Undefined: a folder is missing.
+   */
+  #follow(rows: TransactionRows, search: Search, keys: NamedKey[]): Search | undefined {
+    let { depth } = search;
+    for (const { key, id: guessed } of search.guesses) {
+      const row = rows.known(key.name)?.value;
+      if (row === undefined) return undefined;
+      const { id } = key.decode(row);
+      depth++;
+      if (id !== guessed) return this.#guess(search, id, depth, keys);
+    }
+    return search;
+  }
+
+  #key(folder: string, name: string): Tuple {
+    return [...this.#space, folder, name];
+  }
+
+  #folderKey(folder: string, name: string): Tuple {
+    return name.endsWith("/") ? this.#key(folder, name) : [...this.#space, folder, name, CONTINUED];
+  }
+}
+
+const idOf = (root: string, folders: readonly Folder[]): string => folders.at(-1)?.id ?? root;
+
+/** A bounded map that forgets its oldest entries. */
+class Memory<V> {
+  readonly #values = new Map<string, V>();
+
+  get(name: string): V | undefined {
+    return this.#values.get(name);
+  }
+
+  set(name: string, value: V): void {
+    if (this.#values.get(name) === value) return;
+    this.#values.delete(name);
+    this.#values.set(name, value);
+    if (this.#values.size <= REMEMBERED_MAX) return;
+    const [oldest] = this.#values.keys();
+    if (oldest !== undefined) this.#values.delete(oldest);
+  }
+
+  delete(name: string): void {
+    this.#values.delete(name);
+  }
+}

@@ -1,0 +1,309 @@
+/**
+ * Lists the paths of a tree in the order of their bytes (T1 of `name-tree.ts`). The cost depends on what is returned, not on what the tree has:
+ * a folder that is told as one group is not entered, and many further rows of one file are skipped.
+ */
+import type { Tuple, TupleElement } from "../../keyspace/tuple.ts";
+import { comparePaths, pathAfter } from "./name-order.ts";
+import { splitPath } from "./name-path.ts";
+import { LAST, type NameTree } from "./name-tree.ts";
+import { allRows, type RowReader, type ScannedRow as Row } from "./transaction-rows.ts";
+import { decodeFile, type Folder, type TreeFile } from "./tree-rows.ts";
+
+/** Listings of everything have the further rows whose keys go on with this number. Others only belong to their file. */
+const LISTED = 1;
+const PAGE_ROWS = 32;
+/** Of a folder that is read ahead. */
+const AHEAD_ROWS = 128;
+/** Pages grow up to this size while nobody knows how many rows are needed. */
+const GROWN_ROWS_MAX = 512;
+/** A whole page of S3, and the row behind it. About three milliseconds of decoding, which nothing interrupts. */
+const PAGE_ROWS_MAX = 1_024;
+const FOLDERS_AHEAD_MAX = 16;
+/** A scan that meets so many further rows of one file begins again behind them. */
+const FURTHER_ROWS_MAX = 8;
+
+export interface TreeListOptions {
+  /** Only paths that begin with it. */
+  readonly prefix?: string;
+  /** Only paths from this one on; `next` of an earlier listing goes on there. */
+  readonly from?: string;
+  /** Paths with this text behind the prefix are told as one group, up to the end of the text. */
+  readonly delimiter?: string;
+  /** Files and groups at most. */
+  readonly limit: number;
+  /** Also hidden files, and the further rows of files. `behind`: only those of the file `from` that come after `[…key of the file, ...behind]`. */
+  readonly everything?: { readonly behind?: readonly TupleElement[] };
+  /** Rows that are read at once, at the beginning. */
+  readonly pageRows?: number;
+}
+
+export interface TreeListEntry extends TreeFile {
+  readonly path: string;
+  /** What the key of a further row has behind the name. Empty for the file itself. */
+  readonly further: Tuple;
+}
+
+export interface TreeListing {
+  readonly files: readonly TreeListEntry[];
+  /** The beginnings of groups: `photos/` for all that is in this folder. */
+  readonly groups: readonly string[];
+  /** The path where the next listing must begin. Undefined: this was all. */
+  readonly next: string | undefined;
+}
+
+type Item = TreeListEntry | { readonly path: string; readonly isFolder: true };
+
+/** Items that follow one another. The walk hands on whole runs, because each step of an asynchronous generator costs more than an item. */
+type Run = readonly Item[];
+
+/** The runs of a folder, and in their places the steps of the folders in it. */
+type Steps = AsyncGenerator<Run | Steps, void, undefined>;
+
+interface Walk {
+  readonly tree: NameTree;
+  readonly reader: RowReader;
+  readonly isEverything: boolean;
+  /** Rows of the first page of each folder, unless more are needed. Later pages are larger. */
+  readonly pageRows: number;
+  /** Rows that are still needed if each becomes an entry. Zero: not known. */
+  readonly neededRows: () => number;
+  /** In this folder, names from this one on do not begin with the prefix. */
+  readonly end?: { readonly id: string; readonly name: string | undefined };
+  /** Folders that are read ahead. */
+  ahead: number;
+}
+
+/** Where a walk begins in a folder. */
+interface Start {
+  /** The names of the folders on the way to the first path, and its own name. */
+  readonly names: readonly string[];
+  readonly behind: readonly TupleElement[];
+}
+
+const NOTHING: Tuple = [];
+const BEGINNING: Start = { names: [""], behind: [] };
+
+export async function listTree(
+  tree: NameTree,
+  reader: RowReader,
+  root: string,
+  options: TreeListOptions,
+): Promise<TreeListing> {
+  const { prefix = "", from = "", delimiter = "", limit, everything } = options;
+  const files: TreeListEntry[] = [];
+  const groups: string[] = [];
+  const listing = (next?: string): TreeListing => ({ files, groups, next });
+  const { folders, name: begun } = splitPath(prefix);
+  let id = root;
+  for (const name of folders) {
+    const folder = await tree.folderIn(reader, id, name);
+    if (folder === undefined) return listing();
+    ({ id } = folder);
+  }
+  const path = folders.join("");
+  const isByFolder = delimiter === "/";
+  // Without a delimiter nearly every row becomes an entry, so the limit says how many are needed. One more says where the next listing begins.
+  const isDense = delimiter === "" && options.pageRows === undefined;
+  const neededRows = (): number => (isDense ? Math.min(limit + 1 - files.length, PAGE_ROWS_MAX) : 0);
+  const { pageRows = PAGE_ROWS } = options;
+  const end = { id, name: pathAfter(begun) };
+  const walk: Walk = { tree, reader, isEverything: everything !== undefined, pageRows, neededRows, end, ahead: 1 };
+  let behind = comparePaths(prefix, from) <= 0 ? (everything?.behind ?? []) : [];
+  let start: string | undefined = comparePaths(prefix, from) < 0 ? from : prefix;
+  while (start?.startsWith(prefix) === true) {
+    const lower: string = start;
+    start = undefined;
+    walking: for await (const run of walkFrom(walk, { id, path }, { lower, behind }, isByFolder)) {
+      for (const item of run) {
+        const at = item.path;
+        if (!at.startsWith(prefix)) return listing();
+        if (files.length + groups.length >= limit) return listing(at);
+        const cut = delimiter === "" ? -1 : at.indexOf(delimiter, prefix.length);
+        if (cut < 0) {
+          if (!("isFolder" in item)) files.push(item);
+          continue;
+        }
+        const group = at.slice(0, cut + delimiter.length);
+        groups.push(group);
+        if ("isFolder" in item && group === at) continue; // the walk does not enter it
+        start = pathAfter(group);
+        behind = [];
+        break walking;
+      }
+    }
+  }
+  return listing();
+}
+
+/** All files below a prefix, with everything that hidden ones and further rows are. For sums. */
+export async function* walkTree(
+  tree: NameTree,
+  reader: RowReader,
+  root: string,
+  prefix: string,
+): AsyncGenerator<TreeListEntry, void, undefined> {
+  const walk: Walk = { tree, reader, isEverything: true, pageRows: PAGE_ROWS, neededRows: () => 0, ahead: 1 };
+  for await (const run of walkFrom(walk, { id: root, path: "" }, { lower: prefix, behind: [] }, false)) {
+    for (const item of run) {
+      if (!item.path.startsWith(prefix)) return;
+      if (!("isFolder" in item)) yield item;
+    }
+  }
+}
+
+interface At {
+  readonly id: string;
+  /** The folder's own path. */
+  readonly path: string;
+  readonly fetched?: Fetched;
+}
+
+/** The first rows of a folder. */
+interface Fetched {
+  readonly page: Promise<readonly Row[]>;
+  /** As many were asked for. */
+  readonly size: number;
+}
+
+/** What is in a folder from the path `lower` on. */
+function walkFrom(
+  walk: Walk,
+  folder: At,
+  { lower, behind }: { readonly lower: string; readonly behind: readonly TupleElement[] },
+  shallow: boolean,
+): AsyncIterable<Run> {
+  if (lower.startsWith(folder.path)) {
+    const { folders, name } = splitPath(lower.slice(folder.path.length));
+    return runsOf([inside(walk, folder, { names: [...folders, name], behind }, shallow)]);
+  }
+  return runsOf(comparePaths(lower, folder.path) < 0 ? [inside(walk, folder, BEGINNING, shallow)] : []);
+}
+
+/** `open` has the folders that the walk is in. With `yield*` they would be on the call stack, which a key of 1,024 slashes overflows. */
+async function* runsOf(open: Steps[]): AsyncGenerator<Run, void, undefined> {
+  for (let inner = open.at(-1); inner !== undefined; inner = open.at(-1)) {
+    const step = await inner.next();
+    if (step.done === true) open.pop();
+    else if ("next" in step.value) open.push(step.value);
+    else yield step.value;
+  }
+}
+
+/**
+ * The entries of a folder and of those below it. `shallow`: folders come as one item, if they have anything to show.
+ */
+async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shallow: boolean): Steps {
+  const { tree, isEverything } = walk;
+  const key = (...rest: readonly TupleElement[]): Tuple => [...tree.space, id, ...rest];
+  const [first = "", ...deeper] = from.names;
+  let start = key(first, ...from.behind);
+  if (deeper.length > 0) {
+    const folder = await tree.folderIn(walk.reader, id, first);
+    const rest = { names: deeper, behind: from.behind };
+    if (folder !== undefined) yield entered(walk, { id: folder.id, path: path + first }, rest, shallow);
+    start = key(first, LAST);
+  }
+  const own = tree.space.length + 2; // the elements of a file's key
+  const isEntered = ({ mayHide }: Folder, name: string): boolean =>
+    !shallow || !name.endsWith("/") || (mayHide && !isEverything);
+  let size = fetched?.size ?? Math.max(walk.pageRows, walk.neededRows());
+  let skipped = 0;
+  let hasJumped = false;
+  for (let page = fetched?.page ?? pageOf(walk, start, size); ; page = pageOf(walk, start, size)) {
+    const rows = await page;
+    const ahead = new FoldersAhead(walk, rows, isEntered);
+    let next: Tuple | undefined;
+    let run: Item[] = [];
+    for (const { 0: at, 1: value } of rows) {
+      const name = at[own - 1] as string; // the name of every entry is text
+      const folder = tree.folderOfRow(at, value);
+      if (folder !== undefined) {
+        if (isEntered(folder, name)) {
+          if (run.length > 0) yield run;
+          run = [];
+          yield entered(walk, ahead.take(folder, path + name), BEGINNING, shallow);
+        } else run.push({ path: path + name, isFolder: true });
+      } else if (at.length > own) {
+        if (isEverything && at[own] === LISTED) {
+          run.push({ path: path + name, further: at.slice(own), ...decodeFile(value) });
+          skipped = 0;
+        } else if (++skipped > FURTHER_ROWS_MAX) {
+          next = key(name, ""); // where a long name goes on
+          skipped = 0;
+          break;
+        }
+      } else {
+        skipped = 0;
+        const { isHidden, value: content } = decodeFile(value);
+        if (isEverything || !isHidden) run.push({ path: path + name, further: NOTHING, isHidden, value: content });
+      }
+    }
+    if (run.length > 0) yield run;
+    const last = rows.at(-1);
+    if (next === undefined && (last === undefined || rows.length < size)) return;
+    start = next ?? [...(last?.[0] ?? []), null]; // behind the last row: null is the smallest element
+    // The rest of the page was read in vain if rows are skipped, and later files may have as many: pages grow slowly from there on.
+    hasJumped ||= next !== undefined;
+    const needed = hasJumped ? 0 : walk.neededRows();
+    size = next === undefined ? Math.max(Math.min(4 * size, GROWN_ROWS_MAX), needed) : walk.pageRows;
+  }
+}
+
+/** Rows of one folder. */
+async function pageOf({ tree, reader, end }: Walk, from: Tuple, limit: number): Promise<readonly Row[]> {
+  const folder = from.slice(0, tree.space.length + 1);
+  const to = [...folder, (end?.id === folder.at(-1) ? end?.name : undefined) ?? LAST];
+  return await allRows(reader, { from, to, limit, pageRows: limit });
+}
+
+/**
+ * Reads the first rows of the next folders while the walk is still in the ones before: a tree of many small folders would otherwise cost a
+ * round trip each. The first folder is read alone, then two at once, then four, because most listings end soon.
+ */
+class FoldersAhead {
+  readonly #walk: Walk;
+  readonly #rows: readonly Row[];
+  readonly #isEntered: (folder: Folder, name: string) => boolean;
+  readonly #fetched = new Map<string, Fetched>();
+  #next = 0;
+
+  constructor(walk: Walk, rows: readonly Row[], isEntered: (folder: Folder, name: string) => boolean) {
+    this.#walk = walk;
+    this.#rows = rows;
+    this.#isEntered = isEntered;
+  }
+
+  take({ id }: Folder, path: string): At {
+    const walk = this.#walk;
+    const { tree } = walk;
+    if (!this.#fetched.has(id)) {
+      for (; this.#next < this.#rows.length && this.#fetched.size < walk.ahead; this.#next++) {
+        const [key, value] = this.#rows[this.#next] as Row; // in range by the loop's condition
+        const folder = tree.folderOfRow(key, value);
+        if (folder === undefined || !this.#isEntered(folder, key[tree.space.length + 1] as string)) continue;
+        // The walk enters this one now, and may never come to the others.
+        const needed = folder.id === id ? walk.neededRows() : Math.min(walk.neededRows(), AHEAD_ROWS);
+        const size = Math.max(walk.pageRows, needed);
+        const page = pageOf(walk, [...tree.space, folder.id], size);
+        page.catch(() => undefined); // whoever takes the page gets the error
+        this.#fetched.set(folder.id, { page, size });
+      }
+      walk.ahead = Math.min(2 * walk.ahead, FOLDERS_AHEAD_MAX);
+    }
+    const fetched = this.#fetched.get(id);
+    this.#fetched.delete(id);
+    return { id, path, ...(fetched !== undefined && { fetched }) };
+  }
+}
+
+/** A folder below: as one item, or with all that is in it. */
+function entered(walk: Walk, folder: At, from: Start, shallow: boolean): Steps {
+  return shallow && folder.path.endsWith("/") ? asGroup(walk, folder, from) : inside(walk, folder, from, shallow);
+}
+
+async function* asGroup(walk: Walk, folder: At, from: Start): Steps {
+  for await (const _ of runsOf([inside(walk, folder, from, false)])) {
+    yield [{ path: folder.path, isFolder: true }]; // it has something to show
+    return;
+  }
+}

@@ -1,0 +1,81 @@
+/** The rows of a tree of names as bytes: files, with a value that the tree does not know, and folders. `name-tree.ts` says what they mean. */
+import { assert } from "../../base/assert.ts";
+import { ByteReader, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { Slab } from "../../base/slab.ts";
+import type { Tuple } from "../../keyspace/tuple.ts";
+
+const FILE = 1;
+const FOLDER = 2;
+/** A file that listings do not show: its newest version says that it is deleted. */
+const HIDDEN_FILE = 3;
+/** T5 of `name-tree.ts`. */
+const FOLDER_THAT_HIDES = 4;
+/** T6. Added to one of these numbers: that of a snapshot follows. Rows of trees without snapshots do not need it. */
+const SINCE = 16;
+/** For the type and the snapshot. */
+const ROOM_BYTES = 5;
+/** They are forgotten soon after their commit. */
+const newRows = new Slab(32 * 1024);
+
+export interface Folder {
+  readonly id: string;
+  /** The folder's own row. */
+  readonly key: Tuple;
+  readonly mayHide: boolean;
+  /** T6. */
+  readonly since: number;
+}
+
+export interface TreeFile {
+  readonly isHidden: boolean;
+  readonly value: Uint8Array;
+  /** T6. */
+  readonly since?: number;
+}
+
+function beginRow(type: number, since: number, valueBytes: number): ByteWriter {
+  const out = new ByteWriter(newRows.take(valueBytes + ROOM_BYTES));
+  return since === 0 ? out.u8(type) : out.u8(type + SINCE).u32(since);
+}
+
+/** The row of a file up to its value, which the caller writes behind it. */
+export const beginFile = (isHidden: boolean, since: number, valueBytes: number): ByteWriter =>
+  beginRow(isHidden ? HIDDEN_FILE : FILE, since, valueBytes);
+
+function typeOf(bytes: Uint8Array): number {
+  const type = bytes[0] ?? 0;
+  return type > SINCE ? type - SINCE : type;
+}
+
+const valueIn = (bytes: Uint8Array): Uint8Array => bytes.subarray((bytes[0] ?? 0) > SINCE ? 5 : 1);
+
+/** T6. Of any row of the tree. */
+export const sinceOf = (bytes: Uint8Array): number => ((bytes[0] ?? 0) > SINCE ? new ByteReader(bytes, 1).u32() : 0);
+
+export const encodeFile = ({ isHidden, value, since = 0 }: TreeFile): Uint8Array =>
+  beginFile(isHidden, since, value.length).raw(value).finish();
+
+export function decodeFile(bytes: Uint8Array): TreeFile {
+  const type = typeOf(bytes);
+  assert(type === FILE || type === HIDDEN_FILE, "the row is a file's", { type });
+  return { isHidden: type === HIDDEN_FILE, value: valueIn(bytes) };
+}
+
+export const isHiddenFile = (bytes: Uint8Array): boolean => typeOf(bytes) === HIDDEN_FILE;
+
+/** Whether a row of the tree is a folder's, and not a file's. */
+export function isFolderRow(bytes: Uint8Array): boolean {
+  const type = typeOf(bytes);
+  return type === FOLDER || type === FOLDER_THAT_HIDES;
+}
+
+export const encodeFolder = ({ id, mayHide, since }: Omit<Folder, "key">): Uint8Array =>
+  beginRow(mayHide ? FOLDER_THAT_HIDES : FOLDER, since, id.length)
+    .raw(utf8(id))
+    .finish();
+
+export function decodeFolder(key: Tuple, bytes: Uint8Array): Folder {
+  const type = typeOf(bytes);
+  assert(type === FOLDER || type === FOLDER_THAT_HIDES, "the row is a folder's", { key, type });
+  return { id: fromUtf8(valueIn(bytes)), key, mayHide: type === FOLDER_THAT_HIDES, since: sinceOf(bytes) };
+}

@@ -1,0 +1,177 @@
+/**
+ * Snapshots of folders in a tree of names: which rows belong to a snapshot, and how they are read later.
+ * Source  copy-on-write with birth times, as in ZFS (Ahrens, "Is it magic?", 2005): what is replaced is kept if it was born before the newest snapshot.
+ *
+ * The snapshots of a tree have numbers. Each row says after which snapshot it was written. Whoever replaces or removes a row that is older than a snapshot
+ * of a folder around it keeps a copy in a key space of its own, with the numbers of the snapshots that have it:
+ *
+ *     put a = 1         a = 1, since 0
+ *     snapshot 1        one row changes, whatever the folder has
+ *     put a = 2         a = 2, since 1          kept: a = 1 for snapshot 1
+ *     put a = 3         a = 3, since 1          a = 2 is not kept: no snapshot has seen it
+ *     snapshot 2
+ *     delete a                                  kept: a = 3 for snapshot 2
+ *     snapshot 1 has 1, snapshot 2 has 3
+ *
+ * S1. A snapshot shows what was in its folder when it was made, whatever happens later, and nothing else.
+ * S2. A row is kept for the snapshots that have it. When these are gone, it can go. If a folder was moved into that of an older snapshot, what is replaced in
+ *     it is kept for this one too, although it does not show it.
+ *
+ * A folder may leave the folder of a snapshot by a rename. Its rows still belong to the snapshot, which therefore remembers its id as a further root.
+ */
+import { assert } from "../../base/assert.ts";
+import { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import type { Tuple } from "../../keyspace/tuple.ts";
+import { comparePaths } from "./name-order.ts";
+import type { RowReader, RowSpan, TransactionRows } from "./transaction-rows.ts";
+import { sinceOf } from "./tree-rows.ts";
+
+export interface TreeSnapshot {
+  readonly number: number;
+  /** The ids of folders whose rows it has: first its own one, then those that were moved out of it. */
+  readonly roots: readonly string[];
+}
+
+/** Of one tree. */
+export interface TreeSnapshots {
+  /** The beginning of the keys of rows that are kept. */
+  readonly space: Tuple;
+  /** The newest number that was given, also if that snapshot is gone. */
+  readonly last: number;
+  readonly all: readonly TreeSnapshot[];
+}
+
+/** A row that was replaced or removed. */
+export interface KeptRow {
+  readonly snapshots: readonly number[];
+  readonly value: Uint8Array;
+}
+
+/** Behind all numbers of snapshots. */
+const NUMBER_MAX = 2 ** 32;
+
+export function encodeKept({ snapshots, value }: KeptRow): Uint8Array {
+  const writer = new ByteWriter(value.length + 4 * snapshots.length + 4).varint(snapshots.length);
+  for (const number of snapshots) writer.u32(number);
+  return writer.raw(value).finish();
+}
+
+export function decodeKept(bytes: Uint8Array): KeptRow {
+  const reader = new ByteReader(bytes);
+  const snapshots = Array.from({ length: reader.varint() }, () => reader.u32());
+  return { snapshots, value: reader.raw(reader.remaining) };
+}
+
+/** S2. The snapshots that have a row. `folders`: the ids of those around it, from the root on. */
+export function snapshotsWith({ all }: TreeSnapshots, folders: readonly string[], since: number): readonly number[] {
+  return all
+    .filter(({ number, roots }) => number > since && roots.some((root) => folders.includes(root)))
+    .map(({ number }) => number);
+}
+
+/** `key` is that of the row in a tree whose keys begin with `own` elements that others have too. */
+export function keepRow(
+  rows: TransactionRows,
+  { space, last }: TreeSnapshots,
+  { key, own }: { readonly key: Tuple; readonly own: number },
+  kept: KeptRow,
+): void {
+  const at = [...space, ...key.slice(own), last];
+  rows.noteAbsent(at); // the next row of this name is not older than `last`
+  rows.put(at, encodeKept(kept));
+}
+
+/** The tree as a snapshot has it, for everything that reads a tree. */
+export class SnapshotRows implements RowReader {
+  readonly #reader: RowReader;
+  readonly #tree: Tuple;
+  readonly #space: Tuple;
+  readonly #number: number;
+
+  /** `tree`: the beginning of the keys of the tree's rows; `space` as in `TreeSnapshots`. */
+  constructor(reader: RowReader, tree: Tuple, { space, number }: { readonly space: Tuple; readonly number: number }) {
+    this.#reader = reader;
+    this.#tree = tree;
+    this.#space = space;
+    this.#number = number;
+  }
+
+  async get(key: Tuple): Promise<Uint8Array | undefined> {
+    return (await this.#find(key))?.value;
+  }
+
+  /** Changes a row of the snapshot in its place. Only for what nobody sees, such as who shares its blobs. */
+  async replace(rows: TransactionRows, key: Tuple, value: Uint8Array): Promise<void> {
+    const found = await this.#find(key);
+    assert(found !== undefined, "the snapshot has the row", { key });
+    const { at, snapshots } = found;
+    rows.put(at, snapshots === undefined ? value : encodeKept({ snapshots, value }));
+  }
+
+  async #find(
+    key: Tuple,
+  ): Promise<{ readonly at: Tuple; readonly value: Uint8Array; readonly snapshots?: readonly number[] } | undefined> {
+    const name = [...this.#space, ...key.slice(this.#tree.length)];
+    const span = { from: [...name, this.#number], to: [...name, NUMBER_MAX], limit: 1 };
+    for await (const [at, stored] of this.#reader.scan(span)) {
+      const kept = decodeKept(stored);
+      // The first row that was replaced after the snapshot: either the snapshot has it, or it was written later.
+      return kept.snapshots.includes(this.#number) ? { at, ...kept } : undefined;
+    }
+    const value = await this.#reader.get(key);
+    return value !== undefined && sinceOf(value) < this.#number ? { at: key, value } : undefined;
+  }
+
+  /** Only forwards, and within one folder. Further rows of files are left out. */
+  async *scan({ from, to, limit = Number.POSITIVE_INFINITY, ...span }: RowSpan): AsyncGenerator<Row, void, undefined> {
+    const [present, kept] = [this.#present({ ...span, from, to }), this.#kept({ ...span, from, to })];
+    try {
+      let [a, b] = [await nextOf(present), await nextOf(kept)];
+      for (let count = 0; count < limit && (a !== undefined || b !== undefined); count++) {
+        if (b === undefined || (a !== undefined && compareNames(a[0], b[0]) < 0)) {
+          if (a !== undefined) yield a;
+          a = await nextOf(present);
+        } else {
+          yield b;
+          b = await nextOf(kept);
+        }
+      }
+    } finally {
+      await Promise.all([present.return(), kept.return()]);
+    }
+  }
+
+  async *#present(span: RowSpan): AsyncGenerator<Row, void, undefined> {
+    const own = this.#tree.length + 2; // folder and name
+    for await (const row of this.#reader.scan(span)) {
+      const [key, value] = row;
+      if (key.length > own && key[own] !== "") continue;
+      if (sinceOf(value) < this.#number) yield row;
+    }
+  }
+
+  async *#kept({ from, to, ...span }: RowSpan): AsyncGenerator<Row, void, undefined> {
+    const inSpace = (key: Tuple): Tuple => [...this.#space, ...key.slice(this.#tree.length)];
+    // `null` behind a key begins after its row, and so after all that was kept of it: texts come after numbers.
+    const begin = from.at(-1) === null ? [...from.slice(0, -1), ""] : from;
+    for await (const [at, stored] of this.#reader.scan({ ...span, from: inSpace(begin), to: inSpace(to) })) {
+      const { snapshots, value } = decodeKept(stored);
+      if (snapshots.includes(this.#number)) yield [[...this.#tree, ...at.slice(this.#space.length, -1)], value];
+    }
+  }
+}
+
+type Row = readonly [key: Tuple, value: Uint8Array];
+
+async function nextOf(rows: AsyncGenerator<Row, void, undefined>): Promise<Row | undefined> {
+  const next = await rows.next();
+  return next.done === true ? undefined : next.value;
+}
+
+/** Both are rows of one folder: `[…, name]`, or `[…, name, ""]` where a long name goes on. */
+function compareNames(a: Tuple, b: Tuple): number {
+  const length = Math.min(a.length, b.length);
+  const at = a.findIndex((part, i) => i >= length || part !== b[i]);
+  if (at < 0 || at >= length) return a.length - b.length;
+  return comparePaths(a[at] as string, b[at] as string); // names of one folder are texts
+}

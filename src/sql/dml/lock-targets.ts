@@ -1,0 +1,78 @@
+/** The rows of UPDATE and DELETE, locked before anything happens to them. */
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { BATCH_BYTES } from "../budget/budget.ts";
+import { rowChanged, type TargetRows } from "../query/query-plan.ts";
+import type { Soon } from "../soon.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import { type ChangeExecution, changing } from "./change-execution.ts";
+import type { ChangeRun } from "./planned-change.ts";
+
+/**
+ * `change` gives the row as RETURNING sees it.
+ * The run fails with RowChanged if a row has changed since the statement has read it: the session runs it again.
+ * It locks the remaining rows first, so that none of them can cause a further attempt.
+ * A row that another part of the statement has changed is left out: `WITH u AS (UPDATE t …) UPDATE t …` changes each row once.
+ */
+export function changeLocked(
+  targets: TargetRows,
+  strength: LockStrength | ((row: SqlRow) => LockStrength),
+  change: (row: SqlRow, execution: ChangeExecution) => Soon<SqlRow>,
+): ChangeRun {
+  const { table, returning } = targets;
+  return async (plain, give) => {
+    const execution = changing(plain);
+    const { session, writes } = execution;
+    const { budget } = execution.environment;
+    const source = targets.run(execution);
+    let count = 0;
+    let isOutdated = false;
+    try {
+      for (;;) {
+        const next = source.next();
+        const rows = next instanceof Promise ? await next : next;
+        if (rows === undefined && isOutdated) throw rowChanged;
+        if (rows === undefined) return count;
+        for (const run of runsOf(rows, strength)) {
+          const locked = session.lockRows(table, run.keys, run.strength);
+          const states = locked instanceof Promise ? await locked : locked;
+          isOutdated ||= states.includes("changed");
+        }
+        const results: SqlRow[] = [];
+        let fullAt = budget.createdBytes + BATCH_BYTES;
+        for (const row of isOutdated ? [] : rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
+          const changed = change(row, execution);
+          const after = changed instanceof Promise ? await changed : changed;
+          count++;
+          if (returning === undefined) continue;
+          results.push(await returning.evaluate(after, execution));
+          if (budget.createdBytes < fullAt) continue;
+          await give(results.splice(0));
+          fullAt = budget.createdBytes + BATCH_BYTES;
+        }
+        if (results.length > 0) await give(results);
+        execution.check?.();
+        const pause = session.spend(rows.length);
+        if (pause !== undefined) await pause;
+      }
+    } finally {
+      const closed = source.close();
+      if (closed !== undefined) await closed;
+    }
+  };
+}
+
+/** The keys of the rows, in their order, divided where the strength changes. */
+function runsOf(
+  rows: readonly SqlRow[],
+  strengthOf: LockStrength | ((row: SqlRow) => LockStrength),
+): readonly { readonly strength: LockStrength; readonly keys: readonly Uint8Array[] }[] {
+  const runs: { readonly strength: LockStrength; readonly keys: Uint8Array[] }[] = [];
+  for (const row of rows) {
+    const key = row[0] as Uint8Array; // the first column of target rows
+    const strength = typeof strengthOf === "string" ? strengthOf : strengthOf(row);
+    const last = runs.at(-1);
+    if (last?.strength === strength) last.keys.push(key);
+    else runs.push({ strength, keys: [key] });
+  }
+  return runs;
+}

@@ -1,0 +1,180 @@
+/**
+ * ON CONFLICT. A key that does not exist is locked, so that no other transaction can insert it meanwhile. If it exists,
+ * DO NOTHING keeps no lock, and DO UPDATE locks only the row: UPDATE and DELETE lock a row before its index entries, so
+ * waiting for the row while holding an entry could deadlock.
+ * Source  PostgreSQL 15, infer_arbiter_indexes() in src/backend/optimizer/util/plancat.c, and its documentation of INSERT.
+ */
+import type { InferClause, OnConflictClause, RangeVar } from "@pgsql/types";
+import { equalBytes } from "../../base/bytes.ts";
+import { keyName } from "../../txn/key-name.ts";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import type { Index, Table } from "../catalog/relation.ts";
+import type { ChangeBinding } from "../query/change-rows.ts";
+import type { PlanContext } from "../query/query-plan.ts";
+import { SqlError } from "../sql-error.ts";
+import { rowOfEntry } from "../storage/table-entries.ts";
+import type { RowReader } from "../values/row-codec.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { ChangeExecution } from "./change-execution.ts";
+import { tableFields } from "./change-work.ts";
+import { assignedKeys, assignments } from "./plan-update.ts";
+import { type Entry, isKey, type TableWriter } from "./table-writer.ts";
+
+/** Writes the rows, and returns those that were inserted or updated, as they are now. An updated one has its `xmax` behind its columns. */
+export type ConflictRun = (rows: readonly SqlRow[], execution: ChangeExecution) => Promise<readonly SqlRow[]>;
+
+export function planConflict(
+  clause: OnConflictClause,
+  relation: RangeVar,
+  change: ChangeBinding,
+  writer: TableWriter,
+  context: PlanContext,
+): ConflictRun {
+  const { table } = writer;
+  const arbiters = arbitersOf(clause, table, (infer, indexes) => change.inferred(infer, relation, table, indexes));
+  if (clause.action !== "ONCONFLICT_UPDATE") {
+    return async (rows, execution) => {
+      const written: SqlRow[] = [];
+      for (const row of rows) {
+        const entries = await arbiterEntries(row, arbiters, writer, execution);
+        if (entries === "own" || (await findConflict(entries, table, execution)) !== undefined) continue;
+        await writer.insert(row, execution);
+        written.push(row);
+      }
+      return written;
+    };
+  }
+  const update = change.conflict(clause, relation, table);
+  const assign = assignments(writer, update.assigned, context);
+  const strength = assignedKeys(writer, update.assigned).length > 0 ? "update" : "no-key-update";
+  const target: ConflictTarget = { writer, reader: writer.reader(), strength };
+  return async (rows, execution) => {
+    const written: SqlRow[] = [];
+    for (const row of rows) {
+      const found = await lockExisting(await arbiterEntries(row, arbiters, writer, execution), target, execution);
+      if (found === undefined) {
+        execution.work.touched.add(keyName(await writer.insert(row, execution)));
+        written.push(row);
+        continue;
+      }
+      const { key, before } = found;
+      const values = await update.evaluate([...before, ...row], execution);
+      if (values === undefined) continue; // WHERE says no
+      const after = await assign(before, values, execution);
+      await writer.update(key, before, after, execution);
+      execution.work.touched.add(keyName(key));
+      written.push([...after, transactionId(execution)]);
+    }
+    return written;
+  };
+}
+
+/** The low 31 bits of `txid_current()`, because programs write `xmax::text::int > 0`. Never 0. */
+const transactionId = ({ environment }: ChangeExecution): number =>
+  Math.max(1, Number(BigInt.asUintN(31, environment.transactionTimestamp)));
+
+/** The entries that the row would have in the arbiter indexes. `own`: this statement has just inserted one of them. */
+async function arbiterEntries(
+  row: SqlRow,
+  arbiters: readonly Index[],
+  writer: TableWriter,
+  execution: ChangeExecution,
+): Promise<readonly Entry[] | "own"> {
+  const deferrable = arbiters.find(({ isDeferrable }) => isDeferrable === true);
+  if (deferrable !== undefined) {
+    const message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+    throw new SqlError("55000", message, {
+      ...tableFields(writer.table, execution.environment.types),
+      constraint: deferrable.name,
+    });
+  }
+  const entries = await writer.everything(row, execution);
+  const wanted = entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid));
+  return wanted.some(({ key }) => execution.work.hasInserted(key)) ? "own" : wanted;
+}
+
+/** The first of the entries that exists, and the key of its row. undefined: none does, and all are locked. */
+async function findConflict(
+  entries: readonly Entry[],
+  { rows }: Table,
+  { writes }: ChangeExecution,
+): Promise<{ readonly entry: Uint8Array; readonly key: Uint8Array } | undefined> {
+  const keys = entries.map(({ key }) => key).filter((key) => !writes.hasRemoved(key));
+  const found = await writes.reserve(keys);
+  for (const { key: entry, index } of entries) {
+    const value = found[keys.indexOf(entry)];
+    if (value !== undefined) return { entry, key: index.storage === rows.storage ? entry : rowOfEntry(rows, value) };
+  }
+  return undefined;
+}
+
+interface ConflictTarget {
+  readonly writer: TableWriter;
+  readonly reader: RowReader;
+  readonly strength: LockStrength;
+}
+
+/** Locks the row that has one of the entries. undefined: there is none, and the entries are locked instead. */
+async function lockExisting(
+  entries: readonly Entry[] | "own",
+  { writer, reader, strength }: ConflictTarget,
+  execution: ChangeExecution,
+): Promise<{ readonly key: Uint8Array; readonly before: SqlRow } | undefined> {
+  if (entries === "own") throw affectedTwice();
+  const { table } = writer;
+  const { writes, work } = execution;
+  const [first] = entries;
+  // The entry of the primary key is the row, so one lock is enough whether it exists or not.
+  const isRow = entries.length === 1 && first?.index.storage === table.rows.storage && !writes.hasRemoved(first.key);
+  for (let last: Uint8Array | undefined; ; ) {
+    const conflict = isRow ? { entry: first.key, key: first.key } : await findConflict(entries, table, execution);
+    if (conflict === undefined) return undefined;
+    const { entry, key } = conflict;
+    if (work.touched.has(keyName(key)) || writes.hasReplaced(key)) throw affectedTwice();
+    // A row changes its entries only under its lock, which this transaction must have lost.
+    if (last !== undefined && equalBytes(last, key))
+      throw new SqlError("40001", "could not serialize access due to concurrent update");
+    const [stored] = await writes.getLocked([key], strength);
+    const before = stored && reader.open(stored).values();
+    if (isRow) return before && { key, before };
+    const now = before === undefined ? [] : await writer.entriesOf(before, key, execution);
+    const hasEntry = equalBytes(entry, key) || now.some((one) => equalBytes(one.key, entry));
+    if (before !== undefined && hasEntry) return { key, before };
+    last = key;
+  }
+}
+
+const affectedTwice = (): SqlError =>
+  new SqlError("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time", {
+    hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
+  });
+
+function arbitersOf(
+  { infer, action }: OnConflictClause,
+  table: Table,
+  inferred: (infer: InferClause, indexes: readonly Index[]) => readonly Index[],
+): readonly Index[] {
+  const unique = table.indexes.filter((index) => isKey(index) && index.state !== "delete-only");
+  if (infer === undefined) {
+    if (action !== "ONCONFLICT_UPDATE") return unique;
+    throw new SqlError("42601", "ON CONFLICT DO UPDATE requires inference specification or constraint name", {
+      hint: "For example, ON CONFLICT (column_name).",
+    });
+  }
+  if (infer.conname !== undefined) {
+    const constraint = table.constraints.find(({ name }) => name === infer.conname);
+    const index = unique.find(
+      ({ oid }) => constraint !== undefined && "index" in constraint && constraint.index === oid,
+    );
+    if (index !== undefined) return [index];
+    if (constraint !== undefined)
+      throw new SqlError("42809", "constraint in ON CONFLICT clause has no associated index");
+    throw new SqlError("42704", `constraint "${infer.conname}" for table "${table.name}" does not exist`);
+  }
+  const found = inferred(
+    infer,
+    unique.filter(({ state }) => state === "public"),
+  );
+  if (found.length > 0) return found;
+  throw new SqlError("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification");
+}

@@ -1,0 +1,232 @@
+/**
+ * INSERT, with ON CONFLICT.
+ * Source  PostgreSQL 15, transformInsertStmt() and ExecOnConflictUpdate(), for the rules and the messages.
+ */
+import type { InsertStmt } from "@pgsql/types";
+import { BATCH_BYTES } from "../budget/budget.ts";
+import type { Column, Table } from "../catalog/relation.ts";
+import type { ChangeBinding } from "../query/change-rows.ts";
+import { DEFAULT_VALUE, type PlanContext, type QueryRows } from "../query/query-plan.ts";
+import { bytesOf } from "../query/run/runtime.ts";
+import { follow, type Soon } from "../soon.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as } from "../syntax/node-tag.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import { type ChangeExecution, changing } from "./change-execution.ts";
+import { ColumnDefaults } from "./column-defaults.ts";
+import { referencesOf } from "./change-work.ts";
+import { planConflict } from "./on-conflict.ts";
+import type { PlannedChange } from "./planned-change.ts";
+import { PrivateLoad } from "./private-load.ts";
+import { TableWriter } from "./table-writer.ts";
+
+export function planInsert(statement: InsertStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
+  const relation = statement.relation ?? {};
+  const table = change.table(relation);
+  const isListed = (statement.cols ?? []).length > 0;
+  const columns = isListed ? listedColumns(statement, change, table) : table.columns;
+  const source = statement.selectStmt === undefined ? undefined : change.insert(statement, columns, isListed);
+  const writer = new TableWriter(context, table);
+  const complete = rowCompletion(writer, columns, statement.override, context);
+  const conflict =
+    statement.onConflictClause && planConflict(statement.onConflictClause, relation, change, writer, context);
+  const returning =
+    statement.returningClause === undefined
+      ? undefined
+      : change.returning(statement.returningClause.exprs ?? [], relation);
+  // What foreign keys have to check would fill the memory. A statement that locks rows may have to run again, which a
+  // load cannot (R1 of `session/statement-runner.ts`).
+  const mayLoad = referencesOf(table).length === 0 && !change.binding.locksRows;
+  const allDefaults = columns.map(() => DEFAULT_VALUE);
+  return {
+    columns: returning?.columns,
+    shown: { title: `Insert on ${table.name}`, source: source?.shown },
+    run: async (plain, give) => {
+      const execution = changing(plain);
+      const sink = conflict === undefined ? new RowSink(writer, execution, mayLoad) : undefined;
+      if (sink === undefined) await execution.session.lockForWrites(table);
+      const given: QueryRows = source?.run(execution) ?? onlyOnce([allDefaults]);
+      const { budget } = execution.environment;
+      let count = 0;
+      /** Rows that were left out of a batch, because its defaults and generated columns are large. */
+      let rest: readonly SqlRow[] | undefined;
+      try {
+        for (;;) {
+          const next: Soon<readonly SqlRow[] | undefined> = rest ?? given.next();
+          const batch: readonly SqlRow[] | undefined = next instanceof Promise ? await next : next;
+          if (batch === undefined) {
+            const finished = sink?.finish();
+            if (finished !== undefined) await finished;
+            return count;
+          }
+          const rows: SqlRow[] = [];
+          let fullAt = budget.createdBytes + BATCH_BYTES;
+          for (const values of batch) {
+            const row = complete(values, execution);
+            rows.push(row instanceof Promise ? await row : row);
+            if (budget.createdBytes >= fullAt) break;
+          }
+          rest = rows.length < batch.length ? batch.slice(rows.length) : undefined;
+          const written = conflict === undefined ? rows : await conflict(rows, execution);
+          const added = sink?.add(rows);
+          if (added !== undefined) await added;
+          count += written.length;
+          if (returning !== undefined && written.length > 0) {
+            const results: SqlRow[] = [];
+            for (const row of written) {
+              const withXmax = row.length > table.columns.length ? row : [...row, 0];
+              results.push(await returning.evaluate(withXmax, execution));
+              if (budget.createdBytes < fullAt) continue;
+              await give(results.splice(0));
+              fullAt = budget.createdBytes + BATCH_BYTES;
+            }
+            if (results.length > 0) await give(results);
+          }
+          execution.check?.();
+          const pause = execution.session.spend(rows.length);
+          if (pause !== undefined) await pause;
+        }
+      } finally {
+        const closed = given.close();
+        if (closed !== undefined) await closed;
+      }
+    },
+  };
+}
+
+/** Where new rows go: into the statement's writes, or, if they are many and nobody else can see their table, into its storages at once. */
+class RowSink {
+  readonly #writer: TableWriter;
+  readonly #execution: ChangeExecution;
+  readonly #load: PrivateLoad | undefined;
+  /** The first rows, while there may be few. */
+  #waiting: SqlRow[] = [];
+  #waitingBytes = 0;
+
+  constructor(writer: TableWriter, execution: ChangeExecution, mayLoad: boolean) {
+    this.#writer = writer;
+    this.#execution = execution;
+    const service = mayLoad ? execution.session.loadsInto(writer.table) : undefined;
+    this.#load = service && new PrivateLoad(writer, execution, service);
+  }
+
+  add(rows: readonly SqlRow[]): Soon<void> {
+    return this.#load === undefined ? this.#insert(rows) : this.#addTo(this.#load, rows);
+  }
+
+  async #addTo(load: PrivateLoad, rows: readonly SqlRow[]): Promise<void> {
+    if (!load.hasBegun) {
+      for (const row of rows) {
+        this.#waiting.push(row);
+        this.#waitingBytes += bytesOf(row);
+      }
+      const isFew = this.#waiting.length < this.#execution.session.batchSizes.loadRows;
+      if (isFew && this.#waitingBytes < BATCH_BYTES) return;
+      await load.begin();
+      rows = this.#waiting;
+      this.#waiting = [];
+    }
+    for (const row of rows) {
+      const added = load.add(row);
+      if (added !== undefined) await added;
+    }
+  }
+
+  #insert(rows: readonly SqlRow[]): Soon<void> {
+    return follow(this.#execution.session.lockForWrites(this.#writer.table), () => this.#insertFrom(rows, 0));
+  }
+
+  #insertFrom(rows: readonly SqlRow[], from: number): Soon<void> {
+    for (let i = from; i < rows.length; i++) {
+      const inserted = this.#writer.insert(rows[i] as SqlRow, this.#execution); // by the bound
+      if (inserted instanceof Promise) return inserted.then(() => this.#insertFrom(rows, i + 1));
+    }
+  }
+
+  finish(): Soon<void> {
+    return this.#load?.hasBegun === true ? this.#load.finish() : this.#insert(this.#waiting);
+  }
+}
+
+function onlyOnce(rows: readonly SqlRow[]): QueryRows {
+  let left: readonly SqlRow[] | undefined = rows;
+  return {
+    next: () => {
+      const now = left;
+      left = undefined;
+      return now;
+    },
+    close: () => undefined,
+  };
+}
+
+function listedColumns({ cols = [] }: InsertStmt, change: ChangeBinding, table: Table): readonly Column[] {
+  const columns: Column[] = [];
+  for (const node of cols) {
+    const { name = "", location, indirection } = as(node, "ResTarget") ?? {};
+    if (indirection !== undefined) throw notSupported("INSERT into a field or an item of a column");
+    const column = table.columns.find((candidate) => candidate.name === name);
+    if (column === undefined) {
+      throw change.binding.error("42703", `column "${name}" of relation "${table.name}" does not exist`, location);
+    }
+    if (columns.includes(column)) {
+      throw change.binding.error("42701", `column "${name}" specified more than once`, location);
+    }
+    columns.push(column);
+  }
+  return columns;
+}
+
+/** From a row of the listed columns to a whole one. A promise only if a default or a check needs one: a load has a million rows. */
+export type RowCompletion = (given: SqlRow, execution: ChangeExecution) => SqlRow | Promise<SqlRow>;
+
+/** Defaults, generated columns, checks. Also for COPY. */
+export function rowCompletion(
+  writer: TableWriter,
+  columns: readonly Column[],
+  override: InsertStmt["override"],
+  context: PlanContext,
+): RowCompletion {
+  const { table } = writer;
+  const defaults = new ColumnDefaults(context, table);
+  const places = columns.map((column) => table.columns.indexOf(column));
+  const others = table.columns.flatMap((column, place) => (columns.includes(column) ? [] : place));
+  const isUserIgnored = override === "OVERRIDING_USER_VALUE";
+  return (given, execution) => {
+    const row = new Array<SqlValue>(table.columns.length).fill(null);
+    let computing: Promise<void>[] | undefined;
+    const setDefault = (place: number): void => {
+      const value = defaults.value(place, execution);
+      if (!(value instanceof Promise)) row[place] = value;
+      else {
+        computing ??= [];
+        computing.push(value.then((computed) => void (row[place] = computed)));
+      }
+    };
+    for (let i = 0; i < places.length; i++) {
+      const place = places[i] as number; // by the bound
+      const value = given[i] ?? null;
+      const column = table.columns[place] as Column; // they come from this table
+      if (value === DEFAULT_VALUE || (isUserIgnored && column.identity !== undefined)) {
+        setDefault(place);
+        continue;
+      }
+      if (column.generated !== undefined) throw fixedColumn(column, "is a generated column");
+      if (column.identity === "always" && override !== "OVERRIDING_SYSTEM_VALUE") {
+        throw fixedColumn(column, "is an identity column defined as GENERATED ALWAYS");
+      }
+      row[place] = value;
+    }
+    for (const place of others) setDefault(place);
+    if (computing !== undefined) return Promise.all(computing).then(() => writer.complete(row, execution));
+    return writer.complete(row, execution);
+  };
+}
+
+function fixedColumn({ name, identity }: Column, why: string): SqlError {
+  return new SqlError("428C9", `cannot insert a non-DEFAULT value into column "${name}"`, {
+    detail: `Column "${name}" ${why}.`,
+    hint: identity === undefined ? undefined : "Use OVERRIDING SYSTEM VALUE to override.",
+  });
+}

@@ -1,0 +1,96 @@
+/** UPDATE. */
+import type { UpdateStmt } from "@pgsql/types";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import type { ChangeBinding } from "../query/change-rows.ts";
+import type { Assigned, PlanContext } from "../query/query-plan.ts";
+import { follow, type Soon } from "../soon.ts";
+import { SqlError } from "../sql-error.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import type { ChangeExecution } from "./change-execution.ts";
+import { ColumnDefaults } from "./column-defaults.ts";
+import { changeLocked } from "./lock-targets.ts";
+import type { PlannedChange } from "./planned-change.ts";
+import { isSame } from "./same-value.ts";
+import { TableWriter } from "./table-writer.ts";
+
+export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
+  const targets = change.update(statement);
+  const { table, returning, assigned, assignedAt } = targets;
+  const writer = new TableWriter(context, table);
+  const assign = assignments(writer, assigned, context);
+  const width = table.columns.length;
+  // As in PostgreSQL the values decide, because many applications assign every column.
+  const keys = assignedKeys(writer, assigned);
+  const strengthOf = (row: SqlRow): LockStrength =>
+    keys.some(
+      ({ position, at }) =>
+        !isSame(writer.columnTypes[position], row[2 + position] ?? null, row[assignedAt + at] ?? null),
+    )
+      ? "update"
+      : "no-key-update";
+  const strength =
+    keys.length === 0
+      ? "no-key-update"
+      : keys.some(({ at }) => assigned[at]?.isDefault === true)
+        ? "update"
+        : strengthOf;
+  return {
+    columns: returning?.columns,
+    shown: { title: `Update on ${table.name}`, source: targets.shown },
+    byKey: targets.isByKey && typeof strength === "string" ? { table, strength } : undefined,
+    run: changeLocked(targets, strength, (row, execution) => {
+      const before = row.slice(2, 2 + width);
+      return follow(assign(before, row.slice(assignedAt), execution), (after) =>
+        follow(writer.update(row[0] as Uint8Array, before, after, execution), () =>
+          returning === undefined ? row : [row[0] ?? null, row[1] ?? null, ...after, ...row.slice(2 + width)],
+        ),
+      );
+    }),
+  };
+}
+
+/** The assigned columns that a foreign key could refer to: their `position` in the row, and their index `at` in SET. */
+export function assignedKeys(
+  { table, referablePositions }: TableWriter,
+  assigned: readonly Assigned[],
+): readonly { readonly position: number; readonly at: number }[] {
+  return assigned
+    .map(({ column }, at) => ({ position: table.columns.findIndex(({ number }) => number === column), at }))
+    .filter(({ position }) => referablePositions.includes(position));
+}
+
+/** The row after SET, complete and checked. */
+export function assignments(
+  writer: TableWriter,
+  assigned: readonly Assigned[],
+  context: PlanContext,
+): (before: SqlRow, values: SqlRow, execution: ChangeExecution) => Soon<SqlRow> {
+  const { table } = writer;
+  const places = assigned.map(({ column }) => table.columns.findIndex(({ number }) => number === column));
+  for (const [i, place] of places.entries()) {
+    const column = table.columns[place];
+    if (assigned[i]?.isDefault === true || column === undefined) continue;
+    if (column.generated !== undefined) {
+      throw new SqlError("428C9", `column "${column.name}" can only be updated to DEFAULT`, {
+        detail: `Column "${column.name}" is a generated column.`,
+      });
+    }
+    if (column.identity === "always") {
+      throw new SqlError("428C9", `column "${column.name}" can only be updated to DEFAULT`, {
+        detail: `Column "${column.name}" is an identity column defined as GENERATED ALWAYS.`,
+      });
+    }
+  }
+  const defaults = new ColumnDefaults(context, table);
+  const byDefault = places.filter((_, i) => assigned[i]?.isDefault === true);
+  const setDefaults = async (after: SqlValue[], execution: ChangeExecution): Promise<void> => {
+    for (const place of byDefault) after[place] = await defaults.value(place, execution);
+  };
+  return (before, values, execution) => {
+    const after: SqlValue[] = [...before];
+    for (let i = 0; i < places.length; i++) after[places[i] as number] = values[i] ?? null; // by the bound
+    if (byDefault.length === 0) return writer.complete(after, execution);
+    return setDefaults(after, execution).then(() => writer.complete(after, execution));
+  };
+}

@@ -1,0 +1,28 @@
+/** What planning INSERT, UPDATE or DELETE gives. Types only. */
+import type { Table } from "../catalog/relation.ts";
+import type { ChangePlan } from "../query/query-plan.ts";
+import type { ResultColumn } from "../values/sql-row.ts";
+
+export type ChangeRun = ChangePlan["run"];
+
+export interface PlannedChange {
+  /** undefined: there is no RETURNING. */
+  readonly columns: readonly ResultColumn[] | undefined;
+  readonly run: ChangeRun;
+  readonly shown: ShownChange;
+  readonly byKey?: RowsByKey | undefined;
+}
+
+/** The statement begins by reading rows by their keys, and locks each one that it finds. */
+export interface RowsByKey {
+  readonly table: Table;
+  readonly strength: "update" | "no-key-update";
+}
+
+/** For EXPLAIN. */
+export interface ShownChange {
+  /** `Update on users` */
+  readonly title: string;
+  /** The operator whose rows are written. undefined: one row of defaults. */
+  readonly source: unknown;
+}

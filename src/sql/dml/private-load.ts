@@ -1,0 +1,72 @@
+/**
+ * Many rows for a table that this transaction has made or emptied. Nobody else can see its storages before the commit, so the rows are written at once, in
+ * parts and without limit: for COPY, INSERT … SELECT and CREATE TABLE … AS.
+ */
+import type { TransactionService } from "../../txn/transaction-service.ts";
+import { storagesOf } from "../catalog/catalog-store.ts";
+import { claimStorages } from "../catalog/dropped-storages.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import { BulkWriter } from "./bulk-writer.ts";
+import type { ChangeExecution } from "./change-execution.ts";
+import type { Entry, TableWriter } from "./table-writer.ts";
+
+export class PrivateLoad {
+  readonly #writer: TableWriter;
+  readonly #execution: ChangeExecution;
+  readonly #service: TransactionService;
+  readonly #bulk: BulkWriter<Entry>;
+  #hasBegun = false;
+
+  constructor(writer: TableWriter, execution: ChangeExecution, service: TransactionService) {
+    this.#writer = writer;
+    this.#execution = execution;
+    this.#service = service;
+    this.#bulk = new BulkWriter(service, { partEntries: execution.session.batchSizes.bulkEntries });
+  }
+
+  /** Something is written that a later attempt of the statement would write again. */
+  get hasBegun(): boolean {
+    return this.#hasBegun;
+  }
+
+  /** Before the first row. */
+  async begin(): Promise<void> {
+    if (this.#hasBegun) return;
+    await claimStorages(this.#service, this.#execution.writes, [...storagesOf(this.#writer.table)]);
+    this.#hasBegun = true;
+  }
+
+  /** The row must be complete. A promise only now and then. Fails with 23505, perhaps for a row that came some calls ago. */
+  add(row: SqlRow): Promise<void> | undefined {
+    const execution = this.#execution;
+    execution.work.noteInserted(this.#writer.table, row, this.#writer);
+    const entries = this.#writer.everything(row, execution);
+    return entries instanceof Promise ? entries.then((all) => this.#add(all, 0)) : this.#add(entries, 0);
+  }
+
+  /** A promise while a part is full. */
+  #add(entries: readonly Entry[], from: number): Promise<void> | undefined {
+    for (let i = from; i < entries.length; i++) {
+      const full = this.#bulk.add(entries[i] as Entry); // by the bound
+      if (full === undefined) continue;
+      return full.then((duplicate) => {
+        this.#refuse(duplicate);
+        this.#execution.check?.();
+        return this.#add(entries, i + 1);
+      });
+    }
+    return undefined;
+  }
+
+  #refuse(duplicate: Entry | undefined): void {
+    if (duplicate === undefined) return;
+    throw this.#execution.work.duplicate({ ...duplicate, table: this.#writer.table, writer: this.#writer });
+  }
+
+  async finish(): Promise<void> {
+    this.#refuse(await this.#bulk.finish());
+    const { table } = this.#writer;
+    if (!this.#hasBegun) return;
+    for (const index of table.indexes) this.#execution.work.noteDeferrable(table, index, { values: undefined });
+  }
+}

@@ -1,0 +1,302 @@
+/** What DDL has done with rows that exist: filling a new index, checking, copying into another shape. */
+import { equalBytes } from "../../base/bytes.ts";
+import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
+import type { TransactionService } from "../../txn/transaction-service.ts";
+import { encodeCatalogValue, garbageKey, storagesOf } from "../catalog/catalog-store.ts";
+import { claimStorages } from "../catalog/dropped-storages.ts";
+import type { Index, Table } from "../catalog/relation.ts";
+import type { RowChanges, RowChecks } from "../ddl/ddl-context.ts";
+import type { PlanContext, TableExpression } from "../query/query-plan.ts";
+import { planStoredExpression } from "../query/table-expressions.ts";
+import { SqlError } from "../sql-error.ts";
+import type { BatchSizes } from "../storage/batch-sizes.ts";
+import { storagePrefix } from "../storage/row-keys.ts";
+import type { StatementReads, StoredRow, StoredValues } from "../storage/statement-reads.ts";
+import { valuesOfEntry } from "../storage/table-entries.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import { BulkWriter, removeInParts } from "./bulk-writer.ts";
+import type { Follower } from "../schema-change/catch-up.ts";
+import type { ChangeExecution } from "./change-execution.ts";
+import { columnValues, couldNotCreate, isReferring, type Reference, tableFields } from "./change-work.ts";
+import { checkChildren } from "./references.ts";
+import { keepsKeys, TableCopy } from "../schema-change/table-copy.ts";
+import { type Entry, TableWriter } from "./table-writer.ts";
+
+/** All rows of a table. The prefix alone is the key that protects its shape (L5 of `catalog/catalog-change.ts`). */
+export function tableRange(storage: number): KeyRange {
+  const prefix = storagePrefix(storage);
+  return { from: successor(prefix), to: prefixRange(prefix).to };
+}
+
+interface EntrySink {
+  /** An entry whose key exists already. A promise only now and then. */
+  add(entry: Entry): Promise<Entry | undefined> | Entry | undefined;
+  finish(): Promise<Entry | undefined>;
+}
+
+export interface StoredRowsOptions {
+  /** With the catalog as it is now. */
+  readonly context: () => PlanContext;
+  readonly execution: ChangeExecution;
+  /** A snapshot that is newer than the lock of the table, so that it has the rows of all who held it before. */
+  readonly newReads: (table: Table) => StatementReads;
+  readonly service: TransactionService;
+  /** Entries that others commit at once are visible to the transaction's next statements: READ COMMITTED. */
+  readonly isBulk: boolean;
+  /** Writers go on. `newReads` has one snapshot then, and what is made of it follows their changes. */
+  readonly following?: Following;
+}
+
+export interface Following {
+  follow(follower: Follower): void;
+  /** A new snapshot. */
+  latest(): StatementReads;
+  /** Checks the deferrable keys that were noted so far. */
+  checkDeferrable(): Promise<void>;
+  /** A number that no table will name. */
+  scratchStorage(): Promise<number>;
+  /** Before these storages get their first entries. */
+  willFill(storages: readonly number[]): void;
+}
+
+const keysOf = (rows: readonly StoredRow[]): readonly Uint8Array[] => rows.map(([key]) => key);
+
+export class StoredRows implements RowChanges {
+  readonly #options: StoredRowsOptions;
+
+  constructor(options: StoredRowsOptions) {
+    this.#options = options;
+  }
+
+  get #sizes(): BatchSizes {
+    return this.#options.execution.session.batchSizes;
+  }
+
+  get seesCopies(): boolean {
+    return this.#options.isBulk;
+  }
+
+  async hasMoreRows(table: Table, count: number): Promise<boolean> {
+    let left = count;
+    for await (const page of this.#pages(table, undefined, count + 1)) left -= page.length;
+    return left < 0;
+  }
+
+  async *#pages(
+    table: Table,
+    reads: StatementReads = this.#options.newReads(table),
+    limit?: number,
+  ): AsyncGenerator<readonly (readonly [Uint8Array, Uint8Array])[]> {
+    const { execution } = this.#options;
+    for await (const page of reads.scan(tableRange(table.rows.storage), limit === undefined ? {} : { limit })) {
+      for (let at = 0; at < page.length; at += this.#sizes.storedRows) {
+        yield page.slice(at, at + this.#sizes.storedRows);
+        await execution.pause?.();
+        execution.check?.();
+      }
+    }
+  }
+
+  async fillIndex(table: Table, index: Index): Promise<void> {
+    const { execution } = this.#options;
+    const writer = new TableWriter(this.#options.context(), {
+      ...table,
+      indexes: [...table.indexes.filter(({ oid }) => oid !== index.oid), index],
+    });
+    const reader = writer.reader();
+    const sink = await this.#sink([index.storage], writer);
+    const refuse = this.#refuser(writer);
+    for await (const page of this.#pages(table)) {
+      for (const [key, stored] of page) {
+        const values = reader.open(stored).values();
+        const entry = await writer.entryFor(index, values, key, execution);
+        if (entry === undefined) continue; // the condition of the index leaves it out
+        const added = sink.add(entry);
+        refuse(added instanceof Promise ? await added : added);
+      }
+    }
+    refuse(await sink.finish());
+    execution.work.noteDeferrable(table, index, { values: undefined, isNew: true });
+    this.#followWithIndex(index, writer);
+  }
+
+  /** An entry follows from its row alone. So the row at the snapshot before tells which one has to go. */
+  #followWithIndex(index: Index, writer: TableWriter): void {
+    const { execution, service, following } = this.#options;
+    const reader = writer.reader();
+    const entriesOf = async (keys: readonly Uint8Array[], values: StoredValues): Promise<readonly Entry[]> => {
+      const entries: Entry[] = [];
+      for (const [i, key] of keys.entries()) {
+        const stored = values[i];
+        const entry = stored && (await writer.entryFor(index, reader.open(stored).values(), key, execution));
+        if (entry !== undefined) entries.push(entry);
+      }
+      return entries;
+    };
+    following?.follow({
+      remove: async (keys, { before }) => {
+        const entries = await entriesOf(keys, await before.get(keys));
+        await removeInParts(
+          service,
+          entries.map(({ key }) => key),
+          this.#sizes.bulkEntries,
+        );
+      },
+      add: async (rows) => {
+        const entries = await entriesOf(
+          keysOf(rows),
+          rows.map(([, value]) => value),
+        );
+        const found = await following.latest().get(entries.map(({ key }) => key));
+        const missing = entries.filter(({ value }, i) => found[i] === undefined || !equalBytes(found[i], value));
+        await this.#addLater(missing, writer);
+      },
+    });
+  }
+
+  async checkRows(table: Table, checks: RowChecks): Promise<void> {
+    const reads = this.#options.newReads(table);
+    const check = this.#checksOf(table, checks, checks.isAtOneMoment === true ? reads : undefined);
+    const reader = new TableWriter(this.#options.context(), table).reader();
+    const add = (page: readonly StoredRow[]): Promise<void> =>
+      check(page.map(([, stored]) => reader.open(stored).values()));
+    for await (const page of this.#pages(table, reads)) await add(page);
+    this.#options.following?.follow({ remove: () => Promise.resolve(), add });
+  }
+
+  /** For the first row that does not fit: 23502, 23514 or 23503. */
+  #checksOf(
+    table: Table,
+    { notNull, constraints }: RowChecks,
+    parents?: StatementReads,
+  ): (rows: readonly SqlRow[]) => Promise<void> {
+    const { execution } = this.#options;
+    const context = this.#options.context();
+    const places = notNull.map((number) => table.columns.findIndex((column) => column.number === number));
+    const expressions = constraints.flatMap(
+      (constraint): { readonly name: string; readonly expression: TableExpression }[] =>
+        constraint.type !== "check"
+          ? []
+          : [
+              {
+                name: constraint.name,
+                expression: planStoredExpression(context, table, constraint.expression, {
+                  clause: "check constraints",
+                }),
+              },
+            ],
+    );
+    const references = constraints.filter((constraint): constraint is Reference => constraint.type === "foreign-key");
+    return async (rows) => {
+      for (const row of rows) {
+        for (const place of places) {
+          if ((row[place] ?? null) !== null) continue;
+          const column = table.columns[place]?.name ?? "";
+          const message = `column "${column}" of relation "${table.name}" contains null values`;
+          throw new SqlError("23502", message, { ...tableFields(table, execution.environment.types), column });
+        }
+        for (const { name, expression } of expressions) {
+          if ((await expression.evaluate(row, execution)) !== false) continue;
+          const message = `check constraint "${name}" of relation "${table.name}" is violated by some row`;
+          throw new SqlError("23514", message, {
+            ...tableFields(table, execution.environment.types),
+            constraint: name,
+          });
+        }
+      }
+      const checks = references.flatMap((reference) =>
+        rows.flatMap((row) => {
+          const values = columnValues(table, reference.columns, row);
+          return isReferring(table, reference, values, execution.environment.types)
+            ? { type: "child" as const, table, reference, values }
+            : [];
+        }),
+      );
+      if (checks.length === 0) return;
+      const { writes, session } = execution;
+      await checkChildren(checks, { ...context, session, writes }, { parents });
+    };
+  }
+
+  async copyRows(from: Table, to: Table, values: ReadonlyMap<number, string>, checks: RowChecks): Promise<void> {
+    const { execution, following, service } = this.#options;
+    const shape = { from, to, values };
+    const map = keepsKeys(shape) ? undefined : await following?.scratchStorage();
+    const copy = new TableCopy(this.#options.context(), shape, execution, map);
+    const check = this.#checksOf(to, checks);
+    const entriesOf = async (...[page, earlier]: Parameters<TableCopy["convert"]>): Promise<readonly Entry[]> => {
+      const rows = await copy.convert(page, earlier);
+      await check(rows);
+      return await copy.entries(page, rows);
+    };
+    const sink = await this.#sink([...storagesOf(to), ...(map === undefined ? [] : [map])], copy.writer);
+    if (map !== undefined) execution.writes.update(garbageKey(map), encodeCatalogValue({})); // also after a commit
+    const refuse = this.#refuser(copy.writer);
+    for await (const page of this.#pages(from)) {
+      for (const entry of await entriesOf(page)) {
+        const added = sink.add(entry);
+        refuse(added instanceof Promise ? await added : added);
+        if (added instanceof Promise) execution.check?.();
+      }
+    }
+    refuse(await sink.finish());
+    for (const index of to.indexes) execution.work.noteDeferrable(to, index, { values: undefined, isNew: true });
+    following?.follow({
+      remove: async (keys, { now }) =>
+        await removeInParts(service, await copy.writtenFor(keys, now), this.#sizes.bulkEntries),
+      add: async (rows, { now }) => {
+        const done = await copy.copiesOf(keysOf(rows), following.latest());
+        const page = rows.filter((_, i) => done[i] === undefined);
+        await this.#addLater(await entriesOf(page, await copy.copiesOf(keysOf(page), now)), copy.writer);
+      },
+    });
+  }
+
+  /** Entries of rows that writers have changed. */
+  async #addLater(entries: readonly Entry[], writer: TableWriter): Promise<void> {
+    const { execution, service, following } = this.#options;
+    const sink = new BulkWriter<Entry>(service, { partEntries: this.#sizes.bulkEntries });
+    const refuse = this.#refuser(writer);
+    for (const entry of entries) {
+      const added = sink.add(entry);
+      refuse(added instanceof Promise ? await added : added);
+      const { index, key, value, values } = entry;
+      if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
+        execution.work.noteDeferrable(writer.table, index, { values: valuesOfEntry(key, value), isNew: true });
+    }
+    refuse(await sink.finish());
+    await following?.checkDeferrable();
+  }
+
+  /** New storages are written at once and in parts; a transaction with a fixed snapshot would not see that, so it writes them itself. */
+  async #sink(storages: readonly number[], writer: TableWriter): Promise<EntrySink> {
+    const { execution, service, isBulk, following } = this.#options;
+    if (isBulk) {
+      await claimStorages(service, execution.writes, storages);
+      following?.willFill(storages);
+      const { bulkEntries, onlineBulkEntries } = this.#sizes;
+      return new BulkWriter<Entry>(service, { partEntries: following === undefined ? bulkEntries : onlineBulkEntries });
+    }
+    return {
+      add: (entry) => {
+        const { key, value, isUnique, index, values } = entry;
+        if (isUnique) execution.work.noteUnique(key, writer.table, index, values, writer);
+        return execution.writes.insert(key, value) ? undefined : entry;
+      },
+      finish: () => Promise.resolve(undefined),
+    };
+  }
+
+  /** Fails for an entry whose key exists already. */
+  #refuser(writer: TableWriter): (duplicate: Entry | undefined) => void {
+    return (duplicate) => {
+      if (duplicate === undefined) return;
+      throw duplicateInIndex(duplicate, writer, this.#options.execution);
+    };
+  }
+}
+
+/** 23505 for an index that cannot be made. */
+export function duplicateInIndex(entry: Entry, writer: TableWriter, { work }: ChangeExecution): SqlError {
+  return couldNotCreate(entry.index, work.duplicate({ ...entry, table: writer.table, writer }));
+}

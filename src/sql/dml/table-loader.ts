@@ -1,0 +1,97 @@
+/**
+ * Rows of COPY into one table. Into a table that this transaction has made or emptied, they are written in parts and without limit, because nobody else
+ * can see its storage before the commit.
+ */
+import type { TransactionService } from "../../txn/transaction-service.ts";
+import type { Column, Table } from "../catalog/relation.ts";
+import type { PlanContext } from "../query/query-plan.ts";
+import { SqlError } from "../sql-error.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import type { ChangeExecution } from "./change-execution.ts";
+import { referencesOf } from "./change-work.ts";
+import { type RowCompletion, rowCompletion } from "./plan-insert.ts";
+import { PrivateLoad } from "./private-load.ts";
+import { TableWriter } from "./table-writer.ts";
+
+/** A few milliseconds of work: then other work of the node comes. */
+const ROWS_AT_ONCE = 512;
+
+export interface TableLoaderOptions {
+  readonly table: Table;
+  /** Those that the statement names, in its order; none: all. */
+  readonly names: readonly string[];
+  readonly context: PlanContext;
+  readonly execution: ChangeExecution;
+  readonly service: TransactionService;
+  readonly isPrivate: boolean;
+  /** Writes what the statement has so far, and keeps foreign keys. */
+  readonly finish: () => Promise<void>;
+}
+
+export class TableLoader {
+  readonly table: Table;
+  readonly columns: readonly Column[];
+  readonly types: readonly SqlType[];
+  readonly #writer: TableWriter;
+  readonly #complete: RowCompletion;
+  readonly #execution: ChangeExecution;
+  readonly #load: PrivateLoad | undefined;
+  readonly #end: () => Promise<void>;
+  #count = 0;
+
+  constructor({ table, names, context, execution, service, isPrivate, finish }: TableLoaderOptions) {
+    this.table = table;
+    this.columns =
+      names.length === 0
+        ? table.columns.filter((column) => column.generated === undefined)
+        : names.map((name) => columnOf(table, name));
+    this.#writer = new TableWriter(context, table);
+    this.types = this.columns.flatMap((column) => context.catalog.types.byOid(column.type) ?? []);
+    // COPY may write identity columns, as if OVERRIDING SYSTEM VALUE stood there.
+    this.#complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context);
+    this.#execution = execution;
+    this.#load = isPrivate ? new PrivateLoad(this.#writer, execution, service) : undefined;
+    this.#end = finish;
+  }
+
+  async add(rows: readonly SqlRow[]): Promise<void> {
+    const execution = this.#execution;
+    if (rows.length > 0) await this.#load?.begin();
+    for (const given of rows) {
+      const completed = this.#complete(given, execution);
+      const row = completed instanceof Promise ? await completed : completed;
+      const written = this.#load === undefined ? this.#writer.insert(row, execution) : this.#load.add(row);
+      if (written instanceof Promise) await written;
+      if (++this.#count % ROWS_AT_ONCE === 0) {
+        execution.check?.();
+        await execution.pause?.();
+      }
+    }
+    // There may be more rows than the memory of the node can remember. Parents in the table itself may still come.
+    const isDue = execution.work.checkCount > execution.session.batchSizes.loadChecks;
+    if (this.#load !== undefined && isDue && !this.#hasOwnParents) await this.#end();
+    execution.check?.();
+  }
+
+  get #hasOwnParents(): boolean {
+    return referencesOf(this.table).some(({ parent }) => parent === this.table.oid);
+  }
+
+  /** The number of rows. */
+  async finish(): Promise<number> {
+    await this.#load?.finish();
+    await this.#end();
+    return this.#count;
+  }
+}
+
+function columnOf(table: Table, name: string): Column {
+  const column = table.columns.find((candidate) => candidate.name === name);
+  if (column === undefined) throw new SqlError("42703", `column "${name}" of relation "${table.name}" does not exist`);
+  if (column.generated !== undefined)
+    throw new SqlError("42P10", `column "${name}" is a generated column`, {
+      detail: "Generated columns cannot be used in COPY.",
+    });
+  return column;
+}

@@ -1,0 +1,420 @@
+/**
+ * Writes rows of one table: the row, and its entries in all indexes.
+ * Owns    what a row has to fulfil by itself: NOT NULL, CHECK, generated columns; the keys of its entries.
+ * Leaves  uniqueness to the transaction, which refuses an entry that exists; deferrable keys to `deferrable-keys.ts`; references to `references.ts`.
+ *
+ * W1. After a statement each row has exactly one entry in each index, unless a condition of the index leaves it out.
+ * W2. While a unique index is being filled, two rows may want one entry, and one of them has none. Only the row that has it changes or removes it. So the
+ *     one that fills the index meets the entry, and refuses to go on.
+ * W3. A row without an entry gets one when its primary key changes. The one that fills the index may have passed its new place already.
+ */
+import { equalBytes } from "../../base/bytes.ts";
+import type { Column, Index, Table } from "../catalog/relation.ts";
+import type { PlanContext, TableExpression } from "../query/query-plan.ts";
+import { planStoredExpression } from "../query/table-expressions.ts";
+import type { Soon } from "../soon.ts";
+import { SqlError } from "../sql-error.ts";
+import { type EntryOfIndex, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../storage/table-entries.ts";
+import { decodeConstant, encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlType, SqlTypes } from "../values/sql-type.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import type { ChangeExecution } from "./change-execution.ts";
+import { tableFields } from "./change-work.ts";
+import { isSame } from "./same-value.ts";
+
+interface IndexPartWriter {
+  readonly position: number;
+  readonly expression: TableExpression | undefined;
+}
+
+interface IndexWriter {
+  readonly index: Index;
+  readonly parts: readonly IndexPartWriter[];
+  readonly where: TableExpression | undefined;
+  /** Columns of INCLUDE, by their place in the row. */
+  readonly included: readonly number[];
+  readonly includedColumns: readonly StoredColumn[];
+}
+
+export interface Entry extends EntryOfIndex {
+  readonly index: Index;
+  readonly values: readonly SqlValue[];
+}
+
+export class TableWriter {
+  readonly table: Table;
+  readonly columnTypes: readonly SqlType[];
+  readonly storedColumns: readonly StoredColumn[];
+  /** Positions of the columns that a foreign key could refer to. Changing one takes the row lock `update`. */
+  readonly referablePositions: readonly number[];
+  readonly #types: SqlTypes;
+  readonly #keyPositions: readonly number[];
+  readonly #primary: Index;
+  readonly #indexes: readonly IndexWriter[];
+  /** Entries of some index need more than columns. */
+  readonly #hasExpressions: boolean;
+  readonly #checks: readonly { readonly name: string; readonly expression: TableExpression }[];
+  readonly #generated: readonly { readonly position: number; readonly expression: TableExpression }[];
+
+  constructor(context: PlanContext, table: Table) {
+    this.table = table;
+    this.#types = context.catalog.types;
+    this.columnTypes = table.columns.map((column) => typeOf(this.#types, column.type));
+    this.storedColumns = table.columns.map((column, i) => {
+      const type = this.columnTypes[i] as SqlType; // one for each column
+      const missing = column.missing === undefined ? null : decodeConstant(column.missing, type, this.#types);
+      return { id: column.number, type, missing };
+    });
+    const places = new Map(table.columns.map(({ number }, i) => [number, i]));
+    const placeOf = (number: number): number => places.get(number) ?? -1;
+    this.#keyPositions = table.rows.key.map((part) => placeOf(part.column ?? 0));
+    this.referablePositions = table.indexes
+      .filter(
+        (index) => isKey(index) && index.where === undefined && index.key.every((part) => part.column !== undefined),
+      )
+      .flatMap(({ key }) => key.map((part) => placeOf(part.column ?? 0)));
+    this.#primary = rowsAsIndex(table);
+    this.#indexes = table.indexes
+      .filter((index) => index.storage !== table.rows.storage)
+      .map((index) => ({
+        index,
+        parts: index.key.map((part) => ({
+          position: part.column === undefined ? -1 : placeOf(part.column),
+          expression:
+            part.expression && planStoredExpression(context, table, part.expression, { clause: "index expressions" }),
+        })),
+        where: index.where && planStoredExpression(context, table, index.where, { clause: "index predicates" }),
+        included: index.included.map(placeOf),
+        includedColumns: index.included
+          .toSorted((a, b) => a - b)
+          .map((number) => this.storedColumns[placeOf(number)] as StoredColumn),
+      }));
+    this.#hasExpressions = this.#indexes.some(
+      ({ parts, where }) => where !== undefined || parts.some(({ expression }) => expression !== undefined),
+    );
+    this.#checks = table.constraints.flatMap((constraint) =>
+      constraint.type !== "check"
+        ? []
+        : {
+            name: constraint.name,
+            expression: planStoredExpression(context, table, constraint.expression, { clause: "check constraints" }),
+          },
+    );
+    this.#generated = table.columns.flatMap((column, position) =>
+      column.generated === undefined
+        ? []
+        : {
+            position,
+            expression: planStoredExpression(context, table, column.generated, {
+              clause: "column generation expressions",
+              column: { name: column.name, type: this.columnTypes[position] as SqlType, typmod: column.typmod },
+            }),
+          },
+    );
+  }
+
+  /** For rows that the caller opens one after the other. */
+  reader(): RowReader {
+    return new RowReader(this.storedColumns, this.#types);
+  }
+
+  /** Computes generated columns in place, and checks the row. Fails with 23502 or 23514. A promise only if an expression needs one. */
+  complete(values: SqlValue[], execution: ChangeExecution): Soon<SqlRow> {
+    if (this.#generated.length + this.#checks.length > 0) return this.#evaluate(values, execution);
+    this.#checkNulls(values, execution);
+    return values;
+  }
+
+  async #evaluate(values: SqlValue[], execution: ChangeExecution): Promise<SqlRow> {
+    for (const { position, expression } of this.#generated) {
+      const value = expression.evaluate(values, execution);
+      values[position] = value instanceof Promise ? await value : value;
+    }
+    this.#checkNulls(values, execution);
+    for (const { name, expression } of this.#checks) {
+      const found = expression.evaluate(values, execution);
+      if ((found instanceof Promise ? await found : found) === false) {
+        throw new SqlError("23514", `new row for relation "${this.table.name}" violates check constraint "${name}"`, {
+          detail: `Failing row contains ${this.#textOf(values, execution)}.`,
+          ...this.#names,
+          constraint: name,
+        });
+      }
+    }
+    return values;
+  }
+
+  #checkNulls(values: SqlRow, execution: ChangeExecution): void {
+    const { columns, announced } = this.table;
+    for (let i = 0; i < columns.length; i++) {
+      const column = columns[i] as Column; // by the bound
+      const isNotNull = column.isNotNull || announced?.notNull.includes(column.number) === true;
+      if (isNotNull && (values[i] ?? null) === null) throw this.#nullError(column, values, execution);
+    }
+  }
+
+  get #names(): ReturnType<typeof tableFields> {
+    return tableFields(this.table, this.#types);
+  }
+
+  #nullError(column: Column, values: SqlRow, execution: ChangeExecution): SqlError {
+    const message = `null value in column "${column.name}" of relation "${this.table.name}" violates not-null constraint`;
+    return new SqlError("23502", message, {
+      detail: `Failing row contains ${this.#textOf(values, execution)}.`,
+      ...this.#names,
+      column: column.name,
+    });
+  }
+
+  /** `(1, null, abc)`: each value is cut after 64 bytes. */
+  #textOf(values: SqlRow, { environment }: ChangeExecution): string {
+    const texts = this.columnTypes.map((type, i) => {
+      const value = values[i] ?? null;
+      const text = value === null ? "null" : type.textOf(value, environment);
+      return text.length > 64 ? `${text.slice(0, 64)}...` : text;
+    });
+    return `(${texts.join(", ")})`;
+  }
+
+  /** The key of a new row. */
+  keyOf(values: SqlRow, execution: ChangeExecution): Uint8Array {
+    const { rows } = this.table;
+    if (rows.key.length === 0) return numberedRowKey(rows, execution.session.rowNumber());
+    return rowKey(rows, this.#keyValues(values), this.#types);
+  }
+
+  #keyValues(values: SqlRow): readonly SqlValue[] {
+    return this.#keyPositions.map((at) => values[at] ?? null);
+  }
+
+  /** The row must be complete. Returns its key. A promise only if an expression of an index needs one. */
+  insert(values: SqlRow, execution: ChangeExecution): Uint8Array | Promise<Uint8Array> {
+    const { writes, work } = execution;
+    const key = this.keyOf(values, execution);
+    const bytes = encodeRow(values, this.storedColumns, this.#types);
+    if (this.table.rows.key.length === 0) writes.add(key, bytes);
+    else {
+      this.#noteUnique(key, this.#primary, values, execution);
+      if (!writes.insert(key, bytes)) throw work.duplicateOf(key);
+    }
+    this.#log(key, execution);
+    const insertAll = (entries: readonly Entry[]): Uint8Array => {
+      for (const entry of entries) if (entry.index.state !== "delete-only") this.#insertEntry(entry, execution);
+      work.noteInserted(this.table, values, this);
+      return key;
+    };
+    const entries = this.#entries(values, key, execution);
+    return entries instanceof Promise ? entries.then(insertAll) : insertAll(entries);
+  }
+
+  /** `before` are the values of the stored row, which the statement has locked. A promise only if the table has other indexes. */
+  update(key: Uint8Array, before: SqlRow, after: SqlRow, execution: ChangeExecution): Soon<void> {
+    const { writes, work } = execution;
+    const newKey = this.table.rows.key.length === 0 ? key : this.keyOf(after, execution);
+    const bytes = encodeRow(after, this.storedColumns, this.#types);
+    const isMoved = !equalBytes(key, newKey);
+    if (isMoved) {
+      this.#noteUnique(newKey, this.#primary, after, execution);
+      writes.remove(key, true);
+      if (!writes.insert(newKey, bytes)) throw work.duplicateOf(newKey);
+    } else {
+      // The row's lock is too weak if a generated column has changed a key.
+      const changesKeys = this.#changesKeys(before, after);
+      if (!writes.update(key, bytes, changesKeys ? "update" : "no-key-update", changesKeys))
+        throw work.duplicateOf(key);
+    }
+    this.#log(key, execution);
+    if (isMoved) this.#log(newKey, execution);
+    if (this.#indexes.length === 0) return work.noteUpdated(this.table, before, after, this);
+    return this.#updateEntries({ key, newKey }, before, after, execution);
+  }
+
+  async #updateEntries(
+    { key, newKey }: { readonly key: Uint8Array; readonly newKey: Uint8Array },
+    before: SqlRow,
+    after: SqlRow,
+    execution: ChangeExecution,
+  ): Promise<void> {
+    const { writes, work } = execution;
+    const old = new Map((await this.#entries(before, key, execution)).map((entry) => [entry.index.oid, entry]));
+    for (const entry of await this.#entries(after, newKey, execution)) {
+      const previous = old.get(entry.index.oid);
+      old.delete(entry.index.oid);
+      if (previous !== undefined && equalBytes(previous.key, entry.key)) {
+        if (equalBytes(previous.value, entry.value)) continue;
+        if (await this.#owns(previous, execution)) {
+          // Foreign keys and upserts lock the entries of keys without holding the lock of their row.
+          if (!writes.update(entry.key, entry.value, "no-key-update", isKey(entry.index)))
+            throw work.duplicateOf(entry.key);
+        } else if (!equalBytes(key, newKey)) this.#insertEntry(entry, execution); // W3
+        continue;
+      }
+      if (previous !== undefined) {
+        const removed = this.#removeEntry(previous, execution);
+        if (removed !== undefined) await removed;
+      }
+      if (entry.index.state !== "delete-only") this.#insertEntry(entry, execution);
+    }
+    await this.#removeEntries(old.values(), execution); // the condition of the index leaves the row out now
+    work.noteUpdated(this.table, before, after, this);
+  }
+
+  async remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution): Promise<void> {
+    execution.writes.remove(key);
+    this.#log(key, execution);
+    await this.#removeEntries(await this.#entries(values, key, execution), execution);
+    execution.work.noteRemoved(this.table, values, this);
+  }
+
+  /** G1 of `change-log.ts`. */
+  #log(key: Uint8Array, execution: ChangeExecution): void {
+    const { changeLog } = this.table;
+    if (changeLog !== undefined) execution.writes.add(execution.session.logKey(changeLog), key);
+  }
+
+  /** The entries that a stored row has in the other indexes. */
+  entriesOf(values: SqlRow, key: Uint8Array, execution: ChangeExecution): Soon<readonly Entry[]> {
+    return this.#entries(values, key, execution);
+  }
+
+  /** Entries of a new index alone, for rows that exist. */
+  async entryFor(
+    index: Index,
+    values: SqlRow,
+    key: Uint8Array,
+    execution: ChangeExecution,
+  ): Promise<Entry | undefined> {
+    return (await this.#entries(values, key, execution)).find((entry) => entry.index.oid === index.oid);
+  }
+
+  /** All entries and the row itself, for a copy of the table. `stored`: the row as bytes, if the caller has them. */
+  everything(
+    values: SqlRow,
+    execution: ChangeExecution,
+    stored?: Uint8Array,
+  ): readonly Entry[] | Promise<readonly Entry[]> {
+    const key = this.keyOf(values, execution);
+    const value = stored ?? encodeRow(values, this.storedColumns, this.#types);
+    // Hidden numbers of rows never collide, so nobody has to look whether they exist.
+    const isUnique = this.table.rows.key.length > 0;
+    const row = { key, value, isUnique, index: this.#primary, values: this.#keyValues(values) };
+    const entries = this.#entries(values, key, execution);
+    return entries instanceof Promise ? entries.then((others) => [row, ...others]) : [row, ...entries];
+  }
+
+  #insertEntry(entry: Entry, execution: ChangeExecution): void {
+    const { index, key, value, values } = entry;
+    if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
+      execution.work.noteDeferrable(this.table, index, { values: valuesOfEntry(key, value) });
+    if (!entry.isUnique) return execution.writes.add(entry.key, entry.value); // its key has that of the row
+    execution.work.noteUnique(entry.key, this.table, entry.index, entry.values, this);
+    if (!execution.writes.insert(entry.key, entry.value)) throw execution.work.duplicateOf(entry.key);
+  }
+
+  async #removeEntries(entries: Iterable<Entry>, execution: ChangeExecution): Promise<void> {
+    for (const entry of entries) {
+      const removed = this.#removeEntry(entry, execution);
+      if (removed !== undefined) await removed;
+    }
+  }
+
+  /** A promise only while the index is being filled. */
+  #removeEntry(entry: Entry, execution: ChangeExecution): Promise<void> | undefined {
+    const remove = (): void => execution.writes.remove(entry.key, entry.isUnique || entry.index.isDeferrable === true);
+    if (mayBeShared(entry)) return this.#owns(entry, execution).then((isOwn) => (isOwn ? remove() : undefined));
+    remove();
+    return undefined;
+  }
+
+  /** W2 */
+  async #owns(entry: Entry, { writes }: ChangeExecution): Promise<boolean> {
+    if (!mayBeShared(entry)) return true;
+    const [stored] = await writes.getLocked([entry.key], "update");
+    return stored !== undefined && equalBytes(stored, entry.value);
+  }
+
+  #noteUnique(key: Uint8Array, index: Index, values: SqlRow, execution: ChangeExecution): void {
+    execution.work.noteUnique(key, this.table, index, this.#keyValues(values), this);
+  }
+
+  #changesKeys(before: SqlRow, after: SqlRow): boolean {
+    return this.referablePositions.some((at) => !isSame(this.columnTypes[at], before[at] ?? null, after[at] ?? null));
+  }
+
+  #entries(values: SqlRow, key: Uint8Array, execution: ChangeExecution): readonly Entry[] | Promise<readonly Entry[]> {
+    if (this.#indexes.length === 0) return NO_ENTRIES;
+    if (this.#hasExpressions) return this.#evaluateEntries(values, key, execution);
+    return this.#indexes.map((writer) => {
+      return this.#entry(
+        writer,
+        writer.parts.map(({ position }) => values[position] ?? null),
+        values,
+        key,
+      );
+    });
+  }
+
+  async #evaluateEntries(values: SqlRow, key: Uint8Array, execution: ChangeExecution): Promise<readonly Entry[]> {
+    const entries: Entry[] = [];
+    for (const writer of this.#indexes) {
+      const { parts, where } = writer;
+      if (where !== undefined && (await where.evaluate(values, execution)) !== true) continue;
+      const columns: SqlValue[] = [];
+      for (const { position, expression } of parts) {
+        const value = expression === undefined ? (values[position] ?? null) : expression.evaluate(values, execution);
+        columns.push(value instanceof Promise ? await value : value);
+      }
+      entries.push(this.#entry(writer, columns, values, key));
+    }
+    return entries;
+  }
+
+  #entry(
+    { index, included, includedColumns }: IndexWriter,
+    columns: readonly SqlValue[],
+    values: SqlRow,
+    key: Uint8Array,
+  ): Entry {
+    const more =
+      included.length === 0
+        ? undefined
+        : encodeRow(
+            includedColumns.map((column) => values[this.storedColumns.indexOf(column)] ?? null),
+            includedColumns,
+            this.#types,
+          );
+    return { ...indexEntry(index, columns, key, this.#types, more), index, values: columns };
+  }
+}
+
+/** No two committed rows have the same values in it. */
+export const isKey = ({ isUnique, isDeferrable }: Index): boolean => isUnique || isDeferrable === true;
+
+const NO_ENTRIES: readonly Entry[] = [];
+
+/** W2: another row may have this entry. */
+const mayBeShared = ({ index, isUnique }: Entry): boolean => isUnique && index.state !== "public";
+
+/** The index that the rows of a table are. Without a primary key they never collide, so nobody sees it then. */
+function rowsAsIndex(table: Table): Index {
+  const found = table.indexes.find((index) => index.storage === table.rows.storage);
+  return (
+    found ?? {
+      oid: 0,
+      name: `${table.name}_rows`,
+      ...table.rows,
+      isUnique: true,
+      isPrimary: false,
+      nullsAreEqual: false,
+      included: [],
+      state: "public",
+    }
+  );
+}
+
+function typeOf(types: SqlTypes, oid: number): SqlType {
+  const type = types.byOid(oid);
+  if (type === undefined) throw new SqlError("XX000", `cache lookup failed for type ${oid}`);
+  return type;
+}

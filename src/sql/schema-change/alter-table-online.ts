@@ -1,0 +1,100 @@
+/**
+ * An ALTER TABLE that only adds checks or one unique key, and is alone in its transaction: others write the table while its rows are checked (ADR 43).
+ * Source  the states of a changing schema: Rae et al. 2013, section 3.
+ *
+ * 1. The checks are announced, in a transaction of its own under the lock of the table: from then on each writer keeps them.
+ * 2. The session's transaction checks the rows of a later snapshot, without that lock, and publishes the checks.
+ *
+ * O2. When a check is published, each row keeps it: a row was written after step 1, or step 2 has seen it.
+ *
+ * ADD UNIQUE announces its index instead, which is filled as in `create-index-online.ts` and then published together with its constraint.
+ */
+import type { AlterTableStmt } from "@pgsql/types";
+import { impatientTransaction, takeClaim, tryWithdrawing } from "../catalog/announced-checks.ts";
+import { alterTable, publishChecks, publishKey } from "../ddl/alter-table.ts";
+import type { DdlContext } from "../ddl/ddl-context.ts";
+import { as } from "../syntax/node-tag.ts";
+import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import { fillOnline, PORTION_ROWS } from "./create-index-online.ts";
+import type { StatementRun } from "../session/portal.ts";
+import type { SessionContext } from "../session/session-context.ts";
+
+/** What a statement of DDL does. `announced`: the id of the checks that it has announced before. */
+export interface Definition {
+  readonly work: (ddl: DdlContext) => Promise<string>;
+  readonly announced?: number;
+}
+
+/** A reference with CASCADE or SET is none: it would change rows, although its statement may still fail. */
+function addsOnlyChecks({ cmds = [] }: AlterTableStmt): boolean {
+  return cmds.every((node) => {
+    const { subtype, def } = as(node, "AlterTableCmd") ?? {};
+    if (subtype !== "AT_AddConstraint") return subtype === "AT_SetNotNull";
+    const {
+      contype,
+      skip_validation: isNotValid,
+      fk_upd_action = "a",
+      fk_del_action = "a",
+    } = as(def, "Constraint") ?? {};
+    const changesRows = [fk_upd_action, fk_del_action].some((action) => action !== "a" && action !== "r");
+    return isNotValid !== true && (contype === "CONSTR_CHECK" || (contype === "CONSTR_FOREIGN" && !changesRows));
+  });
+}
+
+/** The entries of a deferrable key are counted at the commit of whoever writes them, which portions cannot do. */
+function addsOneKey({ cmds = [] }: AlterTableStmt): boolean {
+  const { subtype, def } = as(cmds[0], "AlterTableCmd") ?? {};
+  const { contype, deferrable, indexname } = as(def, "Constraint") ?? {};
+  const isKey = subtype === "AT_AddConstraint" && contype === "CONSTR_UNIQUE";
+  return cmds.length === 1 && isKey && deferrable !== true && indexname === undefined;
+}
+
+export const mayBeOnline = (node: AlterTableStmt): boolean => addsOnlyChecks(node) || addsOneKey(node);
+
+/** O3 of `catalog/announced-checks.ts`. */
+async function addKeyOnline(
+  session: SessionContext,
+  statement: ParsedStatement,
+  node: AlterTableStmt,
+): Promise<string> {
+  const { runner, parts, database } = session;
+  const { indexPortionRows: fewRows = PORTION_ROWS, transactions, store } = parts;
+  await tryWithdrawing(transactions, store, database.oid); // the same statement may have died a moment ago, and left its name
+  const holder = impatientTransaction(transactions);
+  try {
+    const online = { fewRows, claim: () => takeClaim(holder, store) };
+    const { tag, index } = await runner.defineApart(statement, (ddl) => alterTable(ddl, node, online));
+    if (index === undefined) return tag;
+    await fillOnline(session, statement, index);
+    // If the index is gone, it is done in one step after all, or fails as that does.
+    return await runner.defineApart(statement, async (ddl) =>
+      (await publishKey(ddl, index)) ? tag : (await alterTable(ddl, node)).tag,
+    );
+  } finally {
+    holder.rollBack();
+  }
+}
+
+/** `define` runs and commits the session's transaction. */
+export async function alterTableOnline(
+  session: SessionContext,
+  statement: ParsedStatement,
+  node: AlterTableStmt,
+  define: (definition: Definition) => Promise<StatementRun>,
+): Promise<StatementRun> {
+  const { runner, parts, database } = session;
+  const { indexPortionRows: fewRows = PORTION_ROWS } = parts;
+  try {
+    if (addsOneKey(node)) return { type: "done", tag: await addKeyOnline(session, statement, node) };
+    const { tag, announced } = await runner.defineApart(statement, (ddl) => alterTable(ddl, node, { fewRows }));
+    if (announced === undefined) return { type: "done", tag };
+    // If another statement of DDL has come between, and has withdrawn them, it is done in one step after all.
+    const work = async (ddl: DdlContext): Promise<string> =>
+      (await publishChecks(ddl, announced)) ? tag : (await alterTable(ddl, node)).tag;
+    return await define({ work, announced });
+  } catch (error) {
+    session.rollBack(); // it has the lock of the catalog
+    await tryWithdrawing(parts.transactions, parts.store, database.oid);
+    throw error;
+  }
+}

@@ -1,0 +1,197 @@
+/**
+ * An ALTER TABLE or CREATE INDEX that is alone in its transaction, and has to read a large table: others write the table meanwhile (ADR 49).
+ * Source  a snapshot, then a log of changes, then a short lock: Mohan & Narang 1992, section 3 (the side-file).
+ *
+ * 1. The statement runs as always. If it comes to the rows of a large table without a change log, it is rolled back.
+ * 2. The log is announced, in a transaction of its own under the lock of the table.
+ * 3. The statement runs again. It holds the lock of the catalog, works at one snapshot, and catches up (`change/catch-up.ts`). Its commit removes the log.
+ *
+ * Step 3 is the statement's own transaction, so it happens as a whole or not at all, and runs again after a change of leaders as any other does.
+ */
+import type { Node } from "@pgsql/types";
+import { assert } from "../../base/assert.ts";
+import { impatientTransaction, tryWithdrawing } from "../catalog/announced-checks.ts";
+import { tryDiscarding } from "../catalog/dropped-storages.ts";
+import type { Oid, Table } from "../catalog/relation.ts";
+import { CatchUp } from "./catch-up.ts";
+import { changing } from "../dml/change-execution.ts";
+import { checkKeys } from "../dml/deferrable-keys.ts";
+import { StoredRows } from "../dml/stored-rows.ts";
+import { alterTable } from "../ddl/alter-table.ts";
+import type { Beside, DdlContext, RowsInUse } from "../ddl/ddl-context.ts";
+import { createIndex } from "../ddl/indexes.ts";
+import type { PlanContext } from "../query/query-plan.ts";
+import { SqlError } from "../sql-error.ts";
+import type { StatementReads } from "../storage/statement-reads.ts";
+import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import type { Definition } from "./alter-table-online.ts";
+import { PORTION_ROWS } from "./create-index-online.ts";
+import type { StatementRun } from "../session/portal.ts";
+import type { SessionContext } from "../session/session-context.ts";
+import { ATTEMPTS_MAX } from "../session/statement-setup.ts";
+
+/** Ends step 1. */
+class LogNeeded extends Error {
+  override readonly name = "LogNeeded";
+  readonly table: Oid;
+
+  constructor(table: Oid) {
+    super("the table has no change log");
+    this.table = table;
+  }
+}
+
+/** `define` runs and commits the session's transaction. */
+export async function changeBesideWriters(
+  session: SessionContext,
+  statement: ParsedStatement,
+  define: (definition: Definition) => Promise<StatementRun>,
+): Promise<StatementRun> {
+  const { runner, parts, database } = session;
+  let announcements = 0;
+  /** The storages that each run has filled. */
+  const runs: number[][] = [];
+  const work = (ddl: DdlContext): Promise<string> => {
+    if (announcements > 0) ddl.mute(); // step 1 has told them
+    const filled: number[] = [];
+    runs.push(filled);
+    return runOnce(session, ddl, statement.node, filled);
+  };
+  try {
+    // Another statement may come between steps 2 and 3, and withdraw the log.
+    while (announcements < ATTEMPTS_MAX) {
+      try {
+        const run = await define({ work });
+        runs.pop(); // it has committed
+        return run;
+      } catch (error) {
+        if (!(error instanceof LogNeeded)) throw error;
+        session.rollBack();
+        announcements++;
+        await runner.defineApart(statement, (ddl) => announceLog(ddl, error.table)).catch(ignoreUnknown);
+      }
+    }
+    throw new SqlError("40001", "could not serialize access due to concurrent update");
+  } catch (error) {
+    if (announcements === 0) throw error;
+    session.rollBack(); // it has the lock of the catalog
+    await tryWithdrawing(parts.transactions, parts.store, database.oid);
+    throw error;
+  } finally {
+    const { transactions, store } = parts;
+    if (runs.some((filled) => filled.length > 0))
+      await tryDiscarding(impatientTransaction(transactions), { store, database: database.oid }, runs.flat());
+  }
+}
+
+const hasState = (error: unknown, sqlState: string): boolean =>
+  error instanceof SqlError && error.sqlState === sqlState;
+
+/** The next run finds out. */
+function ignoreUnknown(error: unknown): void {
+  if (!hasState(error, "40003")) throw error;
+}
+
+/** G1 of `change/change-log.ts`: the lock waits for writers that do not know the log. Readers change nothing in a log, so one that is there will do. */
+async function announceLog({ change }: DdlContext, oid: Oid): Promise<void> {
+  const table = change.catalog.relationOf(oid);
+  if (table?.kind !== "table" || table.changeLog !== undefined) return;
+  await change.lockTable(table.rows);
+  change.put({ ...table, changeLog: await change.newStorage() });
+}
+
+async function runOnce(session: SessionContext, ddl: DdlContext, node: Node, filled: number[]): Promise<string> {
+  const { indexPortionRows: portionRows = PORTION_ROWS } = session.parts;
+  const state = { isBeside: false };
+  const beside: Beside = async (table) => {
+    if (table.changeLog === undefined) {
+      if (await ddl.rows.hasMoreRows(table, portionRows)) throw new LogNeeded(table.oid);
+      return undefined;
+    }
+    state.isBeside = true;
+    return await rowsInUse(session, ddl, table, { log: table.changeLog, portionRows, filled });
+  };
+  try {
+    if ("IndexStmt" in node) return await createIndex(ddl, node.IndexStmt, beside);
+    assert("AlterTableStmt" in node, "only these two statements come here");
+    return (await alterTable(ddl, node.AlterTableStmt, undefined, beside)).tag;
+  } catch (error) {
+    if (!state.isBeside) throw error;
+    // That was a part of a storage that no table names. The statement itself has not committed.
+    if (hasState(error, "40003"))
+      throw new SqlError("40001", "could not serialize access due to concurrent update", { cause: error });
+    if (hasState(error, "23505")) await proveLocks(session);
+    throw error;
+  }
+}
+
+/**
+ * If the statement has lost its locks with a leader, others may have begun to clean its log and its storages. Then entries of changed rows stay, and look like
+ * duplicates. A commit fails with 40001 after such a loss. It changes nothing: the writes of a statement wait for its end.
+ */
+async function proveLocks(session: SessionContext): Promise<void> {
+  const { transaction } = session.begin();
+  assert(!transaction.hasWritten, "a statement that has failed commits nothing");
+  await transaction.commit();
+}
+
+async function rowsInUse(
+  session: SessionContext,
+  ddl: DdlContext,
+  table: Table,
+  { log, portionRows, filled }: { readonly log: number; readonly portionRows: number; readonly filled: number[] },
+): Promise<RowsInUse> {
+  const { setup } = session.runner;
+  const block = session.begin();
+  const { transaction } = block;
+  const execution = changing(ddl.execution);
+  const context = (): PlanContext => setup.context(block, ddl.change.catalog, []);
+  const pause = async (): Promise<void> => {
+    await execution.pause?.();
+    execution.check?.();
+  };
+  // At the end of the statement, writers would wait for it. Its locks are of no use later, so it has its own transaction.
+  const checkDeferrable = async (): Promise<void> => {
+    const checks = execution.work.takeChecks().filter((check) => check.type === "key");
+    if (checks.length === 0) return;
+    const own = setup.transaction("read-committed");
+    try {
+      const {
+        work,
+        session: { batchSizes },
+      } = execution;
+      await checkKeys(checks, {
+        plan: context(),
+        work,
+        checksMax: batchSizes.keyChecks,
+        statement: () => own.statement(),
+        pause,
+      });
+    } finally {
+      own.rollBack();
+    }
+  };
+  const checkCatalog = (reads: StatementReads): Promise<void> => ddl.change.checkNoOtherChange(reads);
+  const catchUp = await CatchUp.begin({ transaction, rows: table.rows.storage, log, portionRows, checkCatalog, pause });
+  const rows = new StoredRows({
+    context,
+    execution,
+    service: session.parts.transactions,
+    newReads: () => catchUp.reads,
+    isBulk: true,
+    following: {
+      follow: (follower) => catchUp.follow(follower),
+      latest: () => transaction.statement(),
+      checkDeferrable,
+      scratchStorage: () => ddl.change.newStorage(),
+      willFill: (storages) => filled.push(...storages),
+    },
+  });
+  return {
+    rows,
+    finish: async (others) => {
+      await checkDeferrable();
+      await catchUp.finish(others.map(({ rows }) => rows.storage));
+    },
+  };
+}

@@ -1,0 +1,128 @@
+/**
+ * CREATE INDEX CONCURRENTLY: others read and write the table while the index is filled.
+ * Source  the states of a changing schema: Rae et al. 2013, section 3.2; PostgreSQL's documentation, CREATE INDEX, "Building Indexes Concurrently".
+ *
+ * 1. The index is announced: from then on each writer keeps it for the rows that it changes.
+ * 2. The rows that were there get their entries, some at a time, each portion in a transaction of its own.
+ * 3. The index is published, and queries use it.
+ *
+ * I1. When the index is published, each row has its entry. Example: row 7 is read for its entry, and changed by somebody else before the entry is written. The
+ *     portion has locked the row, so the change waits, and then replaces the entry.
+ * I2. If it cannot be filled, because two rows have the same key, it is gone. After a cancel, or the death of the node, it stays as it was: it is kept and not
+ *     used, and DROP INDEX removes it. PostgreSQL leaves an invalid index then, too.
+ * I3. A portion never waits while it holds a lock of a row or an entry, so it cannot deadlock with a writer. It ends
+ *     before the first busy key, and the next portion begins by waiting for that key.
+ */
+import type { IndexStmt } from "@pgsql/types";
+import { equalBytes } from "../../base/bytes.ts";
+import { successor } from "../../keyspace/key-range.ts";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { withdrawIndex } from "../catalog/announced-checks.ts";
+import { duplicateInIndex, tableRange } from "../dml/stored-rows.ts";
+import { type Entry, TableWriter } from "../dml/table-writer.ts";
+import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes.ts";
+import type { PlanContext } from "../query/query-plan.ts";
+import { SqlError } from "../sql-error.ts";
+import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import type { SessionContext, SessionExecution } from "../session/session-context.ts";
+
+export const PORTION_ROWS = 500;
+
+/** Where the next portion begins. A rewritten table has another storage, and is begun again. */
+interface Place {
+  readonly storage: number;
+  readonly after: Uint8Array | undefined;
+  /** I3 */
+  readonly busy?: { readonly key: Uint8Array; readonly strength: LockStrength };
+}
+
+export async function createIndexOnline(
+  session: SessionContext,
+  statement: ParsedStatement,
+  node: IndexStmt,
+): Promise<string> {
+  const { runner } = session;
+  const index = await runner.defineApart(statement, (ddl) => announceIndex(ddl, node));
+  if (index === undefined) return "CREATE INDEX";
+  await fillOnline(session, statement, index);
+  const published = await runner.defineApart(statement, async (ddl) => publishIndex(ddl, index));
+  if (published === undefined) throw new SqlError("42704", `index "${index.name}" was dropped before it was filled`);
+  return "CREATE INDEX";
+}
+
+/** Step 2. It also ends if the index is dropped. */
+export async function fillOnline(
+  session: SessionContext,
+  statement: ParsedStatement,
+  index: AnnouncedIndex,
+): Promise<void> {
+  const { runner, parts } = session;
+  const { indexPortionRows = PORTION_ROWS } = parts;
+  try {
+    let place: Place | undefined = { storage: 0, after: undefined };
+    while (place !== undefined) {
+      const from: Place = place;
+      place = await runner.changeApart((execution, context) => fill(index, from, indexPortionRows, execution, context));
+      session.check();
+    }
+  } catch (error) {
+    if (error instanceof SqlError && error.sqlState === "23505") {
+      await runner.defineApart(statement, (ddl) => withdrawIndex(ddl.change, index)); // I2
+    }
+    throw error;
+  }
+}
+
+/** I1. undefined: there are no more rows. */
+async function fill(
+  { table: tableOid, index: indexOid }: AnnouncedIndex,
+  place: Place,
+  portionRows: number,
+  execution: SessionExecution,
+  context: PlanContext,
+): Promise<Place | undefined> {
+  const { reads, writes, session } = execution;
+  const table = context.catalog.relationOf(tableOid);
+  const index = table?.kind === "table" ? table.indexes.find(({ oid }) => oid === indexOid) : undefined;
+  if (table?.kind !== "table" || index === undefined) return undefined;
+  const { storage } = table.rows;
+  const after = place.storage === storage ? place.after : undefined;
+  await session.lockForWrites(table);
+  if (place.busy !== undefined) await writes.getLocked([place.busy.key], place.busy.strength);
+  const { from, to } = tableRange(storage);
+  const keys: Uint8Array[] = [];
+  for await (const page of reads.scan(
+    { from: after === undefined ? from : successor(after), to },
+    { limit: portionRows },
+  )) {
+    keys.push(...page.map(([key]) => key));
+    if (keys.length >= portionRows) break;
+  }
+  if (keys.length === 0) return undefined;
+  const lockPrefix = async (wanted: readonly Uint8Array[], strength: LockStrength): Promise<number> => {
+    const busy = (await writes.lock(wanted, strength, "skip")).indexOf("busy");
+    return busy < 0 ? wanted.length : busy;
+  };
+  const locked = keys.slice(0, await lockPrefix(keys, "share"));
+  const rows = await writes.getLocked(locked, "share"); // they may have changed since the scan
+  const writer = new TableWriter(context, table);
+  const reader = writer.reader();
+  const entries: (Entry & { readonly row: number })[] = [];
+  for (const [row, key] of locked.entries()) {
+    const stored = rows[row];
+    const entry = stored && (await writer.entryFor(index, reader.open(stored).values(), key, execution));
+    if (entry !== undefined) entries.push({ ...entry, row });
+  }
+  const entryKeys = entries.map(({ key }) => key);
+  const count = await lockPrefix(entryKeys, "update");
+  const found = await writes.getLocked(entryKeys.slice(0, count), "update");
+  for (const [i, entry] of entries.slice(0, count).entries()) {
+    const stored = found[i];
+    const isOther = stored === undefined ? !writes.insert(entry.key, entry.value) : !equalBytes(stored, entry.value);
+    if (isOther) throw duplicateInIndex(entry, writer, execution);
+  }
+  const [busyEntry, busyRow] = [entries[count], keys[locked.length]];
+  const next = { storage, after: keys[(busyEntry?.row ?? locked.length) - 1] ?? after };
+  if (busyEntry !== undefined) return { ...next, busy: { key: busyEntry.key, strength: "update" } };
+  return busyRow === undefined ? next : { ...next, busy: { key: busyRow, strength: "share" } };
+}

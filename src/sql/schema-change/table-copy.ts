@@ -1,0 +1,143 @@
+/**
+ * The rows of a table in another shape: their new values, their entries in the new storages, and the way from an old row to its copy.
+ * Leaves  reading, checking and writing them to `stored-rows.ts`.
+ *
+ * A copy has the key of its row, behind another prefix. If the primary key changes, or there is none, nothing in the row may tell the key of its copy:
+ * think of `ADD id serial PRIMARY KEY`. Then a copy that follows writers keeps a map from old keys to new ones, in a storage of its own.
+ */
+import type { Table } from "../catalog/relation.ts";
+import type { PlanContext, TableExpression } from "../query/query-plan.ts";
+import { bytesOf } from "../query/run/runtime.ts";
+import { planStoredExpression } from "../query/table-expressions.ts";
+import { columnsOf, entryKey, storagePrefix } from "../storage/row-keys.ts";
+import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
+import type { RowReader } from "../values/row-codec.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import type { ChangeExecution } from "../dml/change-execution.ts";
+import { type Entry, TableWriter } from "../dml/table-writer.ts";
+
+export interface CopyShape {
+  readonly from: Table;
+  readonly to: Table;
+  /** As for `RowChanges.copyRows`. */
+  readonly values: ReadonlyMap<number, string>;
+}
+
+/** Where a column of the copy gets its value. `place`: in the old row; -1 for a new column. */
+interface Source {
+  readonly place: number;
+  readonly isGenerated: boolean;
+  readonly expression: TableExpression | undefined;
+}
+
+/** Whether each copy has the key of its row. */
+export function keepsKeys({ from, to, values }: CopyShape): boolean {
+  const { key } = from.rows;
+  const isSame = key.length > 0 && JSON.stringify(key) === JSON.stringify(to.rows.key);
+  return isSame && !key.some(({ column = 0 }) => values.has(column));
+}
+
+export class TableCopy {
+  readonly writer: TableWriter;
+  readonly #oldReader: RowReader;
+  readonly #sources: readonly Source[];
+  /** Rows with the same columns are copied as they are: only their keys are new. */
+  readonly #isSame: boolean;
+  readonly #execution: ChangeExecution;
+  readonly #map: number | undefined;
+
+  /** `map`: the storage for the map of keys, if there is to be one. */
+  constructor(context: PlanContext, { from, to, values }: CopyShape, execution: ChangeExecution, map?: number) {
+    this.writer = new TableWriter(context, to);
+    this.#oldReader = new TableWriter(context, from).reader();
+    this.#sources = to.columns.map((column, i) => {
+      const sql = values.get(column.number);
+      const place = from.columns.findIndex(({ number }) => number === column.number);
+      const isGenerated = column.generated !== undefined;
+      if (sql === undefined) return { place, isGenerated, expression: undefined };
+      const target = { name: column.name, type: this.writer.columnTypes[i] as SqlType, typmod: column.typmod };
+      const stored = { sql, searchPath: context.searchPath };
+      const use = { clause: "UPDATE", column: target } as const;
+      return { place, isGenerated, expression: planStoredExpression(context, isGenerated ? to : from, stored, use) };
+    });
+    this.#isSame = values.size === 0 && to.columns.every((column, i) => column.number === from.columns[i]?.number);
+    this.#execution = execution;
+    this.#map = map;
+  }
+
+  /** The new values of rows. `earlier`: their last copies. A new column keeps what it got there, so a row that changes often uses up no sequence. */
+  async convert(page: readonly StoredRow[], earlier: readonly (StoredRow | undefined)[] = []): Promise<SqlRow[]> {
+    const [execution, sources, reader] = [this.#execution, this.#sources, this.writer.reader()];
+    const rows: SqlRow[] = [];
+    let bytes = 0;
+    for (const [, stored] of page) {
+      const before = this.#oldReader.open(stored).values();
+      if (this.#isSame) {
+        rows.push(before);
+        continue;
+      }
+      const copy = earlier[rows.length];
+      const kept = copy === undefined ? undefined : reader.open(copy[1]).values();
+      const row: SqlValue[] = [];
+      for (const { place, expression, isGenerated } of sources) {
+        if (expression === undefined || isGenerated) row.push(before[place] ?? null);
+        else if (place < 0 && kept !== undefined) row.push(kept[row.length] ?? null);
+        else {
+          const value = expression.evaluate(before, execution);
+          row.push(value instanceof Promise ? await value : value);
+        }
+      }
+      // They read the new values of the others.
+      for (const [i, { expression, isGenerated }] of sources.entries()) {
+        if (isGenerated && expression !== undefined) row[i] = await expression.evaluate(row, execution);
+      }
+      execution.environment.budget.checkRoom((bytes += bytesOf(row)));
+      rows.push(row);
+    }
+    return rows;
+  }
+
+  /** All that is written for the rows of `page`, whose new values are `rows`. */
+  async entries(page: readonly StoredRow[], rows: readonly SqlRow[]): Promise<readonly Entry[]> {
+    const all: Entry[] = [];
+    for (const [i, [key, stored]] of page.entries()) {
+      const made = this.writer.everything(rows[i] as SqlRow, this.#execution, this.#isSame ? stored : undefined); // one for each
+      const entries = made instanceof Promise ? await made : made;
+      all.push(...entries);
+      const [row] = entries;
+      if (this.#map === undefined || row === undefined) continue;
+      const index = { ...row.index, storage: this.#map };
+      all.push({ key: within(this.#map, key), value: row.key, isUnique: false, index, values: [] });
+    }
+    return all;
+  }
+
+  /** For each key of an old row its copy, if it has one. */
+  async copiesOf(keys: readonly Uint8Array[], reads: StatementReads): Promise<readonly (StoredRow | undefined)[]> {
+    const places = keys.map((key) => within(this.#map ?? this.writer.table.rows.storage, key));
+    const newKeys = this.#map === undefined ? places : await reads.get(places);
+    const values = await reads.get(newKeys.filter((key) => key !== undefined));
+    let next = 0;
+    return newKeys.map((key) => {
+      const value = key === undefined ? undefined : values[next++];
+      return key === undefined || value === undefined ? undefined : [key, value];
+    });
+  }
+
+  /** The keys of all that was written for these old rows. */
+  async writtenFor(keys: readonly Uint8Array[], reads: StatementReads): Promise<readonly Uint8Array[]> {
+    const map = this.#map;
+    const written = map === undefined ? [] : keys.map((key) => within(map, key));
+    const reader = this.writer.reader();
+    for (const copy of await this.copiesOf(keys, reads)) {
+      if (copy === undefined) continue;
+      const entries = await this.writer.entriesOf(reader.open(copy[1]).values(), copy[0], this.#execution);
+      written.push(copy[0], ...entries.map(({ key }) => key));
+    }
+    return written;
+  }
+}
+
+const within = (storage: number, key: Uint8Array): Uint8Array => entryKey(storagePrefix(storage), columnsOf(key));

@@ -1,0 +1,129 @@
+/** Advisory locks while leaders change and nodes are silent. `rare-cases.test.ts` and `storage/session-waits.test.ts` have them on a quiet cluster. */
+import { describe, expect, test } from "vitest";
+import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
+
+const LOST = "57P01 terminating connection because its advisory lock 1 was lost";
+
+/** `paused` is on a node whose time stands still. */
+async function setUp() {
+  const server = new MemoryServer();
+  const clock = new ManualClock();
+  const still = server.newServer(3, { clock, transactions: server.cluster.newGateway({ clock }) });
+  const [a, b] = [await server.connect(), await server.connect(server.newServer(2))];
+  const paused = await server.connect(still);
+  await a.run("create table t (id int primary key, n int); insert into t values (1, 0)");
+  const starts = async (session: TestSession, text: string): Promise<{ answer?: string | undefined }> => {
+    const state: { answer?: string | undefined } = {};
+    void session.start(text).then((answers) => (state.answer = answers.at(-1)));
+    await server.cluster.pass(1_500);
+    return state;
+  };
+  const changeLeaders = (): void => server.cluster.link.changeLeaders();
+  return { server, pass: (ms: number) => server.cluster.pass(ms), a, b, paused, clock, starts, changeLeaders };
+}
+
+describe("C1: under new leaders", () => {
+  test.each([
+    ["select pg_advisory_lock(1)", "pg_advisory_lock", "select pg_advisory_unlock(1)"],
+    ["select pg_advisory_lock(1)", "pg_advisory_xact_lock_shared", "select pg_advisory_unlock_all()"],
+    ["select pg_advisory_lock_shared(1)", "pg_advisory_lock", "discard all"],
+    ["begin; select pg_advisory_xact_lock(1)", "pg_advisory_xact_lock", "commit"],
+    ["begin isolation level serializable; select pg_advisory_xact_lock(1)", "pg_advisory_lock", "rollback"],
+  ])("%s keeps %s waiting", async (has, wants, gives) => {
+    const { pass, a, b, starts, changeLeaders } = await setUp();
+    await a.run(has);
+    changeLeaders();
+    expect(await b.run("select pg_try_advisory_lock(1)")).toEqual(["f"]);
+    const waiting = await starts(b, `select ${wants}(1)`);
+    for (let i = 0; i < 3; i++) {
+      changeLeaders();
+      await pass(4_000);
+    }
+    expect(waiting.answer).toBeUndefined();
+    expect(await a.run("update t set n = 1")).toEqual(["UPDATE 1"]);
+    expect((await a.run(gives)).join()).not.toMatch(/^\d/);
+    await pass(100);
+    expect(waiting.answer).toBe("");
+  });
+
+  test("a wait ends with lock_timeout and with a cancel, and leaves nothing", async () => {
+    const { server, pass, a, b, starts, changeLeaders } = await setUp();
+    await a.run("select pg_advisory_lock(1)");
+    changeLeaders();
+    expect((await b.run("set lock_timeout = 1500; select pg_advisory_lock(1)")).at(-1)).toMatch(/^55P03/);
+    const waiting = await starts(b, "select pg_advisory_lock(1)");
+    b.session.cancel();
+    await pass(300);
+    expect(waiting.answer).toMatch(/^57014/);
+    await server.until(a.session.close());
+    await pass(100);
+    expect(server.cluster.link.busy).toBe(0);
+    expect(await b.run("select pg_try_advisory_lock(1)")).toEqual(["t"]);
+  });
+
+  test.each([false, true])("V2: a deadlock ends; one half of it is older than the leader: %s", async (isOlder) => {
+    const { pass, a, b, starts, changeLeaders } = await setUp();
+    await a.run("select pg_advisory_lock(1)");
+    await b.run("select pg_advisory_lock(2)");
+    if (!isOlder) changeLeaders();
+    const first = await starts(a, "select pg_advisory_lock(2)");
+    if (isOlder) changeLeaders();
+    const second = await starts(b, "select pg_advisory_lock(1)");
+    await pass(3_000);
+    expect([first.answer, second.answer]).toContain("40P01 deadlock detected");
+  });
+});
+
+describe("a session on a silent node", () => {
+  test.each(["read committed", "repeatable read", "serializable"])("C2: does not commit at %s", async (level) => {
+    const { pass, a, paused, starts } = await setUp();
+    await paused.run(`select pg_advisory_lock(1); commit; begin isolation level ${level}`);
+    await paused.run("select n from t");
+    const waiting = await starts(a, "select pg_advisory_lock(1)");
+    await pass(5_000);
+    expect(waiting.answer).toBe("");
+    expect(await paused.run("update t set n = 1; commit")).toEqual(["UPDATE 1", LOST]);
+    expect(await paused.run("select 1")).toEqual([LOST]);
+    expect(await a.run("select n from t")).toEqual(["0"]);
+  });
+
+  test("C2: does not commit a transaction that has only read", async () => {
+    const { pass, a, paused } = await setUp();
+    await paused.run("begin; select pg_advisory_xact_lock_shared(1)");
+    await pass(4_000);
+    expect(await a.run("select pg_try_advisory_lock(1)")).toEqual(["t"]);
+    expect(await paused.run("commit")).toEqual([LOST]);
+  });
+
+  test("ends when it wakes up, and keeps a lock that nobody has asked for", async () => {
+    const { pass, a, paused, clock } = await setUp();
+    await paused.run("select pg_advisory_lock(1)");
+    await pass(10_000);
+    expect(await paused.run("update t set n = 1")).toEqual(["UPDATE 1"]);
+    expect(await a.run("select pg_try_advisory_lock(1)")).toEqual(["t"]);
+    await clock.advance(1_000);
+    expect(await paused.run("select 1")).toEqual([LOST]);
+  });
+});
+
+test("locks of a transaction go with a savepoint and with an error, and not with pg_advisory_unlock_all", async () => {
+  const { a, b } = await setUp();
+  const free = async (): Promise<readonly string[]> =>
+    await b.run("select pg_try_advisory_xact_lock(1), pg_try_advisory_xact_lock(2)");
+  await a.run("begin; select pg_advisory_xact_lock(1); savepoint s; select pg_advisory_xact_lock(2)");
+  await a.run("select pg_advisory_unlock_all()");
+  expect(await free()).toEqual(["f|f"]);
+  await a.run("rollback to s");
+  expect(await free()).toEqual(["f|t"]);
+  await a.run("select pg_advisory_xact_lock(2); select 1 / 0");
+  expect(await free()).toEqual(["f|t"]);
+  await a.run("rollback to s; release s; select 1 / 0");
+  expect(await free()).toEqual(["t|t"]);
+});
+
+test("who gives the exclusive lock back keeps only the shared one", async () => {
+  const { a, b } = await setUp();
+  await a.run("select pg_advisory_lock(1), pg_advisory_lock_shared(1), pg_advisory_unlock(1)");
+  expect(await b.run("select pg_try_advisory_lock(1), pg_try_advisory_lock_shared(1)")).toEqual(["f|t"]);
+});

@@ -1,0 +1,376 @@
+/**
+ * The advisory locks of one session: `pg_advisory_lock(7)` and its like, over all nodes (ADR 42).
+ * Owns    counts, waiting, showing that the session lives, and finding out that another one does not.
+ * Leaves  who has a lock to `advisory-claims.ts`. Safety depends on nothing else.
+ * Source  PostgreSQL's documentation, section 13.3.5 and table 9.97.
+ *
+ * Two row locks of keys that nobody writes help. Both are in the memory of a tablet's leader, so both may be lost at any time:
+ * - The queue of a key. Sessions wait there in their order, and whoever is first keeps it until it gives the claim back.
+ * - The presence of a session. It locks that key again twice a second.
+ *
+ *     A has the queue and the claim of 7, and B waits in the queue. The tablet gets another leader.
+ *     B gets the queue, and finds A's claim. So it waits for A's presence, and looks at the claim once a second.
+ *     A's node dies, and its presence is free 3 s later. B finds it free ten times in a row, and removes A's claim.
+ *
+ * A session may take one lock several times and has to give it back as often. It never waits for itself: the second mode of a key passes the queue.
+ */
+import { hexOf } from "../../base/bytes.ts";
+import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
+import type { Random } from "../../ports/random.ts";
+import type { PlainTransaction, TransactionService } from "../../txn/transaction-service.ts";
+import type { Oid } from "../catalog/relation.ts";
+import { SqlError } from "../sql-error.ts";
+import type { SessionWaits } from "../storage/session-waits.ts";
+import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { outcomeError } from "../storage/storage-errors.ts";
+import {
+  addClaim,
+  advisoryKey,
+  type Claim,
+  idOf,
+  missingClaims,
+  type PlacedClaim,
+  removeClaim,
+} from "./advisory-claims.ts";
+import type { SessionSettings } from "../session/settings.ts";
+import type { TransactionBlock } from "../session/transaction-block.ts";
+
+export interface AdvisoryLock {
+  /** One number, or two as in `pg_advisory_lock(1, 2)`: they never meet. */
+  readonly key: string;
+  readonly isShared: boolean;
+}
+
+interface Held extends AdvisoryLock, PlacedClaim {
+  queue: SqlTransaction | undefined;
+  count: number;
+  /** So many of them end with the session's open transaction, and not before. */
+  pinned: number;
+}
+
+interface Wait {
+  readonly waits: boolean;
+  /** The end of `lock_timeout`. */
+  readonly untilMs: number;
+  /** By `idOf` a claim: how often in a row its holder was not present. */
+  absences: ReadonlyMap<string, number>;
+  /** The claim may have been written. */
+  hasTried: boolean;
+}
+
+interface LockingSession {
+  readonly parts: { readonly transactions: TransactionService; readonly clock: Clock; readonly random: Random };
+  readonly processId: number;
+  readonly database: { readonly oid: Oid };
+  readonly block: TransactionBlock | undefined;
+  readonly settings: SessionSettings;
+  check(): void;
+  alsoCancel(transaction: SqlTransaction): void;
+  terminate(error: SqlError): void;
+}
+
+const PRESENCE_MS = 500;
+/** A waiter behind a claim looks at it again after this time. */
+const ROUND_MS = 1_000;
+const RETRY_MS = 250;
+/** Longer than a session needs to show itself to a new leader. Counted in answers, so a time without a leader does not count. */
+const ABSENCES_MAX = 10;
+/** A client waits so long for the removal of its claims. After that it goes on without the client. */
+const LEAVING_MS = 1_000;
+
+export class AdvisoryLocks implements SessionWaits {
+  readonly clock: Clock;
+  readonly #session: LockingSession;
+  readonly #held = new Map<string, Held>();
+  /** What the open transaction has taken, in that order. */
+  readonly #pins: Held[] = [];
+  readonly #leaving = new Set<Promise<void>>();
+  #holder: string | undefined;
+  #claims = 0;
+  #presence: SqlTransaction | undefined;
+  #timer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(session: LockingSession) {
+    this.#session = session;
+    this.clock = session.parts.clock;
+  }
+
+  hasOthers(waiter: PlainTransaction): boolean {
+    return this.#held.size > 0 || (this.#session.block?.transaction.holder ?? waiter) !== waiter;
+  }
+
+  holders(): readonly PlainTransaction[] {
+    const own = [this.#session.block?.transaction.holder, this.#presence?.holder];
+    for (const { queue } of this.#held.values()) own.push(queue?.holder);
+    return own.filter((holder) => holder !== undefined);
+  }
+
+  newKey(): Uint8Array {
+    return this.#key(`waits ${this.#newName()}`);
+  }
+
+  #newName(): string {
+    return `${this.#session.processId}.${hexOf(this.#session.parts.random.bytes(12))}`;
+  }
+
+  #key(name: string): Uint8Array {
+    return advisoryKey(this.#session.database.oid, name);
+  }
+
+  // Taking
+
+  /** For the session, or until `block` ends. False: somebody else has it, and `waits` was false. */
+  async take(lock: AdvisoryLock, waits: boolean, block: TransactionBlock | undefined): Promise<boolean> {
+    const held = this.#held.get(nameOf(lock)) ?? (await this.#acquire(lock, waits));
+    if (held === undefined) return false;
+    held.count++;
+    if (block !== undefined) {
+      held.pinned++;
+      block.state = { ...block.state, advisoryPins: this.#pins.push(held) };
+    }
+    return true;
+  }
+
+  async #acquire(lock: AdvisoryLock, waits: boolean): Promise<Held | undefined> {
+    const session = this.#session;
+    const holder = (this.#holder ??= this.#newName());
+    const claim = { holder, number: ++this.#claims, isShared: lock.isShared };
+    const held: Held = { ...lock, row: this.#key(`claims ${lock.key}`), claim, queue: undefined, count: 0, pinned: 0 };
+    const limitMs = waits ? session.settings.number("lock_timeout") : 0;
+    const untilMs = limitMs === 0 ? Number.POSITIVE_INFINITY : this.clock.monotonicMs() + limitMs;
+    const wait: Wait = { waits, untilMs, absences: new Map(), hasTried: false };
+    try {
+      if (!(await this.#again(wait, () => this.#queueUp(held, wait)))) return undefined;
+      if (!(await this.#again(wait, () => this.#claim(held, wait)))) return undefined;
+      session.check();
+      this.#held.set(nameOf(lock), held);
+      this.#keep();
+      return held;
+    } finally {
+      if (!wait.hasTried) held.queue?.rollBack();
+      else if (this.#held.get(nameOf(lock)) !== held) this.#leave(held);
+    }
+  }
+
+  /** Runs `step` until it has an answer. A change of leaders is none. */
+  async #again(wait: Wait, step: () => Promise<boolean | undefined>): Promise<boolean> {
+    for (;;) {
+      try {
+        const answer = await step();
+        if (answer !== undefined) return answer;
+      } catch (error) {
+        if (!hasState(error, "40001") && !hasState(error, "40003")) throw error;
+        await sleep(this.clock, RETRY_MS);
+      }
+      if (this.clock.monotonicMs() >= wait.untilMs)
+        throw outcomeError({ type: "aborted", why: { type: "lock-timeout", holders: [] } });
+    }
+  }
+
+  async #queueUp(held: Held, { waits, untilMs }: Wait): Promise<boolean> {
+    if (this.#held.has(nameOf({ key: held.key, isShared: !held.isShared }))) return true;
+    held.queue?.rollBack();
+    held.queue = this.#forStatement(untilMs, this);
+    const keys = [this.#key(`queue ${held.key}`)];
+    const strength = held.isShared ? "share" : "update";
+    if (!waits) return !(await busyKeys(held.queue, keys, strength)).includes(true);
+    await held.queue.statement().getLocked(keys, strength);
+    return true;
+  }
+
+  /** undefined: once more. */
+  async #claim(held: Held, wait: Wait): Promise<boolean | undefined> {
+    const gone = new Set([...wait.absences].flatMap(([id, count]) => (count >= ABSENCES_MAX ? id : [])));
+    const { hasTried } = wait;
+    wait.hasTried = true;
+    const blockers = await once(this.#forStatement(), (transaction) => addClaim(transaction, held, gone));
+    if (blockers.length === 0) return true;
+    wait.hasTried = hasTried;
+    const presences = (claims: readonly Claim[]): readonly Uint8Array[] =>
+      claims.map(({ holder }) => this.#key(`presence ${holder}`));
+    const busy = await once(this.#forStatement(), (transaction) => busyKeys(transaction, presences(blockers), "share"));
+    const absent = blockers.filter((_, i) => busy[i] !== true).map(idOf);
+    const counted = absent.map((id) => [id, (wait.absences.get(id) ?? 0) + 1] as const);
+    wait.absences = new Map([...[...gone].map((id) => [id, ABSENCES_MAX] as const), ...counted]);
+    const present = blockers.filter((_, i) => busy[i] === true);
+    if (present.length === 0) {
+      await sleep(this.clock, RETRY_MS);
+      return undefined;
+    }
+    if (!wait.waits) return false;
+    // A real wait, so that deadlocks are found.
+    const round = this.#forStatement(Math.min(wait.untilMs, this.clock.monotonicMs() + ROUND_MS), this);
+    try {
+      await once(round, (transaction) => transaction.statement().getLocked(presences(present), "share"));
+    } catch (error) {
+      if (!hasState(error, "55P03")) throw error;
+    }
+    return undefined;
+  }
+
+  /** A cancel ends its call. */
+  #forStatement(untilMs = Number.POSITIVE_INFINITY, waits?: SessionWaits): SqlTransaction {
+    const session = this.#session;
+    session.check();
+    const transaction = new SqlTransaction(session.parts.transactions, {
+      level: "read-committed",
+      lockTimeoutMs: Number.isFinite(untilMs) ? Math.max(1, Math.ceil(untilMs - this.clock.monotonicMs())) : 0,
+      check: () => session.check(),
+      waits,
+    });
+    session.alsoCancel(transaction);
+    return transaction;
+  }
+
+  #inBackground(): SqlTransaction {
+    return new SqlTransaction(this.#session.parts.transactions, { level: "read-committed", lockTimeoutMs: 0 });
+  }
+
+  // Keeping
+
+  /** C2 of `advisory-claims.ts`. The last thing that a transaction does before its commit. undefined: there is nothing to wait for. */
+  fence({ transaction, isExplicit }: TransactionBlock): Promise<void> | undefined {
+    if (this.#held.size === 0) return undefined;
+    if (transaction.hasWritten) return this.#verify(transaction, true);
+    return isExplicit ? once(this.#forStatement(), (reader) => this.#verify(reader, false)) : undefined;
+  }
+
+  async #verify(transaction: SqlTransaction, locks: boolean): Promise<void> {
+    const missing = await missingClaims(transaction, [...this.#held.values()], locks);
+    const lost = missing.find((held) => this.#held.get(nameOf(held)) === held);
+    if (lost === undefined) return;
+    const error = new SqlError("57P01", `terminating connection because its advisory lock ${lost.key} was lost`, {
+      detail:
+        "This node did not answer for some seconds, and another session has taken the lock. Nothing was committed since.",
+      hint: "Connect again, and take the lock again.",
+    });
+    this.#session.terminate(error);
+    throw error;
+  }
+
+  /** Most locks are given back before the first turn. */
+  #keep(): void {
+    this.#timer ??= this.clock.timer(PRESENCE_MS, () => void this.#show());
+  }
+
+  async #show(): Promise<void> {
+    if (this.#held.size > 0) {
+      const presence = (this.#presence ??= this.#inBackground());
+      const key = this.#key(`presence ${this.#holder ?? ""}`);
+      if (!(await succeeds(presence.statement().getLocked([key], "update")))) this.#endPresence();
+      await succeeds(once(this.#inBackground(), (reader) => this.#verify(reader, false)));
+    }
+    this.#timer = undefined;
+    if (this.#held.size > 0) this.#keep();
+    else this.#endPresence();
+  }
+
+  #endPresence(): void {
+    this.#presence?.rollBack();
+    this.#presence = undefined;
+  }
+
+  // Giving back
+
+  /** False: the session does not hold it. */
+  give(lock: AdvisoryLock): boolean {
+    const held = this.#held.get(nameOf(lock));
+    if (held === undefined || held.count === held.pinned) return false;
+    this.#give(held, 1);
+    return true;
+  }
+
+  /** Those of the open transaction stay. */
+  giveAll(): void {
+    for (const held of this.#held.values()) this.#give(held, held.count - held.pinned);
+  }
+
+  /** The transaction has ended, or gone back to where it had so many. */
+  unpin(kept: number): void {
+    if (this.#pins.length <= kept) return;
+    for (const held of this.#pins.splice(kept)) {
+      held.pinned--;
+      this.#give(held, 1);
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.unpin(0);
+    this.giveAll();
+  }
+
+  #give(held: Held, count: number): void {
+    held.count -= count;
+    if (held.count > 0) return;
+    this.#held.delete(nameOf(held));
+    this.#leave(held);
+  }
+
+  /** The claim goes before the queue, so the next one finds none. That of a closed session needs no second try: its holder is absent. */
+  #leave(held: Held): void {
+    const remove = (): Promise<boolean> =>
+      succeeds(once(this.#inBackground(), (transaction) => removeClaim(transaction, held)));
+    const { promise: left, resolve } = Promise.withResolvers<void>();
+    const stopWaiting = (): void => {
+      timer.cancel();
+      held.queue?.rollBack();
+      if (this.#held.size === 0) this.#endPresence();
+      this.#leaving.delete(left);
+      resolve();
+    };
+    const timer = this.clock.timer(LEAVING_MS, stopWaiting);
+    this.#leaving.add(left);
+    void (async (): Promise<void> => {
+      while (!(await remove()) && !this.#isClosed) await sleep(this.clock, RETRY_MS);
+      stopWaiting();
+    })();
+  }
+
+  /** Before the client hears that it has given a lock back. undefined: there is nothing to wait for. */
+  settled(): Promise<unknown> | undefined {
+    return this.#leaving.size === 0 ? undefined : Promise.all(this.#leaving);
+  }
+}
+
+const nameOf = ({ key, isShared }: AdvisoryLock): string => `${isShared ? "s" : "x"}${key}`;
+
+const hasState = (error: unknown, sqlState: string): boolean =>
+  error instanceof SqlError && error.sqlState === sqlState;
+
+async function succeeds(work: Promise<unknown>): Promise<boolean> {
+  try {
+    await work;
+    return true;
+  } catch (error) {
+    if (!(error instanceof SqlError)) throw error;
+    return false;
+  }
+}
+
+/** The transaction ends with `work`. */
+async function once<T>(transaction: SqlTransaction, work: (transaction: SqlTransaction) => Promise<T>): Promise<T> {
+  try {
+    return await work(transaction);
+  } finally {
+    transaction.rollBack();
+  }
+}
+
+/** Locks those that are free, and says for each whether another transaction has it. */
+async function busyKeys(
+  transaction: SqlTransaction,
+  keys: readonly Uint8Array[],
+  strength: "share" | "update",
+): Promise<readonly boolean[]> {
+  const statement = transaction.statement();
+  await statement.get(keys);
+  try {
+    return (await statement.lock(keys, strength, "skip")).map((state) => state === "busy");
+  } catch (error) {
+    if (!hasState(error, "55P03")) throw error;
+    return keys.map(() => true);
+  }
+}

@@ -1,0 +1,32 @@
+import { expect, test } from "vitest";
+import { newSnapshot, SILENT_MS, SnapshotHolds } from "../../database/held-snapshot.ts";
+import { silentObserver } from "../../ports/observer.ts";
+import { MemoryServer } from "../session/testing/memory-server.ts";
+
+const MINUTE_MS = 60_000;
+
+test("a transaction that stays open holds the GC horizon below its snapshot, until it ends", async () => {
+  const server = new MemoryServer();
+  const { cluster } = server;
+  const holds = new SnapshotHolds(cluster.db, { clock: cluster.link.clock, observer: silentObserver });
+  const held = (): Promise<number | undefined> => server.until(holds.oldest());
+  const [reader, writer] = [await server.connect(), await server.connect()];
+  await writer.run("create table t (n int); insert into t values (1)");
+  const early = await server.until(newSnapshot(cluster.gateway));
+  await cluster.pass(2 * MINUTE_MS);
+  expect(await held()).toBeUndefined();
+
+  const before = await server.until(newSnapshot(cluster.gateway));
+  await reader.run("begin isolation level repeatable read; select * from t");
+  await writer.run("update t set n = 2");
+  for (const ms of [2 * MINUTE_MS, SILENT_MS + MINUTE_MS]) {
+    await cluster.pass(ms);
+    expect(await held()).toBeLessThanOrEqual(before);
+    expect(await held()).toBeGreaterThan(early);
+  }
+  expect(await reader.run("select n from t; commit")).toEqual(["1", "COMMIT"]);
+  await cluster.pass(MINUTE_MS);
+  await held();
+  await cluster.pass(SILENT_MS);
+  expect(await held()).toBeUndefined();
+});

@@ -1,0 +1,93 @@
+/** LISTEN and NOTIFY between sessions of two nodes. */
+import { describe, expect, test } from "vitest";
+import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
+
+async function setUp() {
+  const server = new MemoryServer();
+  const far = server.newServer(2);
+  const [a, b] = [await server.connect(), await server.connect(far)];
+  /** What a session hears until nothing more comes. */
+  const heard = async ({ heard: { notifications } }: TestSession): Promise<readonly string[]> => {
+    await server.cluster.pass(1_000);
+    return notifications.splice(0).map(({ channel, payload }) => `${channel} ${payload}`);
+  };
+  return { server, far, a, b, heard };
+}
+
+describe("NOTIFY", () => {
+  test("a notification that was rolled back can be sent again, and a kept one is sent once", async () => {
+    const { a, b, heard } = await setUp();
+    await b.run("listen n");
+    await a.run(`begin; notify n, 'á'; savepoint s; notify n, 'b'; notify n, 'c'; rollback to s;
+      notify n, 'c'; notify n, 'á'; savepoint t; notify n, 'd'; rollback to t; commit`);
+    expect(await heard(b)).toEqual(["n á", "n c"]);
+  });
+
+  test("reaches sessions of other nodes when its transaction has committed, and in the order of commits (N1)", async () => {
+    const { a, b, heard } = await setUp();
+    await a.run("notify news, 'too early'");
+    await b.run("listen news");
+    await b.run("listen other");
+    await a.run("begin");
+    await a.run("notify news, '1'");
+    await a.run("notify other, '2'");
+    await a.run("notify news, '1'");
+    await a.run("notify nobody, '3'");
+    expect(await heard(b)).toEqual([]);
+    await b.run("notify news, 'first'");
+    expect(b.heard.notifications).toMatchObject([{ payload: "first", processId: b.session.processId }]); // its own, with the answer
+    await a.run("commit");
+    await a.run("begin; notify news, 'never'; rollback");
+    await a.run("begin; savepoint s; notify news, 'never'; rollback to s; notify news, 'last'; commit");
+    expect(await heard(b)).toEqual(["news first", "news 1", "other 2", "news last"]);
+    expect(await heard(a)).toEqual([]);
+    await b.run("unlisten news");
+    await a.run("notify news, 'x'");
+    expect(await heard(b)).toEqual([]);
+  });
+
+  test.each(["repeatable read", "serializable"])("never fails because others notify too, at %s", async (level) => {
+    const { a, b, heard } = await setUp();
+    await a.run("create table t (n int)");
+    await a.run("listen news");
+    await b.run(`begin isolation level ${level}`);
+    await b.run("notify news, 'b'");
+    await b.run("select count(*) from t"); // from here on its snapshot is old
+    for (const name of ["1", "2"]) await a.run(`notify news, '${name}'`);
+    expect(await b.run("commit")).toEqual(["COMMIT"]);
+    expect(await heard(a)).toEqual(["news 1", "news 2", "news b"]);
+  });
+
+  test("is heard also if its node has died, and by a node that could not read for a while (N2)", async () => {
+    const { server, a, b, heard } = await setUp();
+    await b.run("listen news");
+    server.cluster.link.onSend = (request) => (request.type === "read" || request.type === "scan" ? "lost" : undefined);
+    const sent = a.start("notify news, 'survives'");
+    await server.cluster.pass(500);
+    server.cluster.link.onSend = () => undefined;
+    await server.until(sent);
+    await server.until(server.server.close());
+    await server.cluster.pass(15_000); // the lost reads are given up, and made again
+    expect(await heard(b)).toEqual(["news survives"]);
+  });
+
+  test("leaves no rows behind for ever, and says what a node has missed", async () => {
+    const { server, a, b, heard } = await setUp();
+    await b.run("listen news");
+    await a.run("notify news, '1'");
+    expect(await heard(b)).toEqual(["news 1"]);
+    for (let i = 0; i < 3; i++) {
+      await server.cluster.pass(11 * 60_000);
+      await a.run(`notify news, 'later ${i}'`);
+    }
+    expect(await heard(b)).toEqual(["news later 0", "news later 1", "news later 2"]);
+    expect(b.heard.notices).toEqual([]);
+  });
+
+  test("has PostgreSQL's limits", async () => {
+    const { a } = await setUp();
+    expect(await a.run(`select pg_notify('x', repeat('é', 4000))`)).toEqual(["22023 payload string too long"]);
+    expect(await a.run(`select pg_notify(repeat('x', 64), '')`)).toEqual(["22023 channel name too long"]);
+    expect(await a.run(`select pg_notify('', '')`)).toEqual(["22023 channel name cannot be empty"]);
+  });
+});

@@ -1,0 +1,232 @@
+/**
+ * LISTEN and NOTIFY over all nodes. A transaction writes its notifications into a queue of its database, as rows that are committed with it, and nodes
+ * with listening sessions read the queue.
+ * Owns    the queue, who has heard what, and waiting for news.
+ * Leaves  when clients get them to the protocol: between transactions.
+ * Source  PostgreSQL 15, src/backend/commands/async.c.
+ *
+ * N1. A session hears the notifications of committed transactions and no others, each once, in the order of the commits: whoever adds some holds the lock
+ *     of the queue's head until its transaction has ended.
+ * N2. It hears everything that was committed after its LISTEN, also if the node that sent it has died. What a node has missed is said in a warning.
+ *
+ *     head      { first: 4, last: 6, … }
+ *     4, 5, 6   { channel, payload, session }       a node that has read up to 4 delivers 5 and 6
+ */
+import type { Timestamp } from "../../base/timestamp.ts";
+import { AlthingError } from "../../base/errors.ts";
+import { type Clock, sleep } from "../../ports/clock.ts";
+import type { Random } from "../../ports/random.ts";
+import type { TransactionService } from "../../txn/transaction-service.ts";
+import { decodeCatalogValue, encodeCatalogValue } from "../catalog/catalog-store.ts";
+import type { Oid } from "../catalog/relation.ts";
+import { SqlError } from "../sql-error.ts";
+import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
+import { SqlTransaction } from "../storage/sql-transaction.ts";
+import type { SqlListener } from "../session/sql-session.ts";
+
+export interface Notification {
+  readonly channel: string;
+  readonly payload: string;
+}
+
+/** What the queue knows of a session. */
+export interface ListeningSession {
+  readonly database: { readonly oid: Oid };
+  readonly processId: number;
+  readonly channels: ReadonlySet<string>;
+  readonly listener: SqlListener;
+}
+
+interface Queued extends Notification {
+  readonly processId: number;
+}
+
+interface Head {
+  /** The number of the oldest row that is still there. */
+  readonly first: number;
+  /** That of the newest one; 0: there was none yet. */
+  readonly last: number;
+  /** Rows up to this one are removed when `KEPT_MS` have passed since then. */
+  readonly old: number;
+  readonly oldSinceMs: number;
+}
+
+/** What one node follows. */
+interface Tail {
+  readonly database: Oid;
+  /** The last row that was delivered here. */
+  position: number;
+  /** Reads come one after the other. */
+  reading: Promise<unknown>;
+}
+
+/** A node that cannot read for so long may miss notifications. */
+const KEPT_MS = 10 * 60_000;
+/** Old rows that one transaction removes. */
+const REMOVED_AT_ONCE = 1_000;
+const RETRY_MS = 200;
+const NOTHING_YET: Head = { first: 1, last: 0, old: 0, oldSinceMs: 0 };
+
+/** Where the catalog would have the database with this number: one below that of dropped storages. */
+const QUEUES = 0xff_ff_ff_fe;
+
+/** Number 0 is the head. */
+function queueKey(database: Oid, number: number): Uint8Array {
+  const prefix = storagePrefix(CATALOG_STORAGE);
+  const key = new Uint8Array(prefix.length + 16);
+  key.set(prefix);
+  const view = new DataView(key.buffer, prefix.length);
+  view.setUint32(0, QUEUES);
+  view.setUint32(4, database);
+  view.setBigUint64(8, BigInt(number));
+  return key;
+}
+
+export class Notifications {
+  readonly #service: TransactionService;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #sessions: () => Iterable<ListeningSession>;
+  readonly #tails = new Map<Oid, Tail>();
+  /** The last row before each session's LISTEN. */
+  readonly #before = new WeakMap<ListeningSession, number>();
+  readonly #abort = new AbortController();
+
+  constructor(options: {
+    readonly transactions: TransactionService;
+    readonly clock: Clock;
+    readonly random: Random;
+    readonly sessions: () => Iterable<ListeningSession>;
+  }) {
+    this.#service = options.transactions;
+    this.#clock = options.clock;
+    this.#random = options.random;
+    this.#sessions = options.sessions;
+  }
+
+  /** N1. The last thing that a transaction does before its commit: others who notify wait for it from now on. */
+  async write(
+    { database, processId }: ListeningSession,
+    transaction: SqlTransaction,
+    news: readonly Notification[],
+  ): Promise<void> {
+    const statement = transaction.statement(true);
+    const headKey = queueKey(database.oid, 0);
+    const [bytes] = await statement.getLocked([headKey], "update");
+    let { first, last, old, oldSinceMs }: Head = bytes === undefined ? NOTHING_YET : decodeCatalogValue<Head>(bytes);
+    const nowMs = this.#clock.wallMs();
+    if (Math.abs(nowMs - oldSinceMs) >= KEPT_MS) {
+      const end = Math.min(old + 1, first + REMOVED_AT_ONCE);
+      for (; first < end; first++) statement.remove(queueKey(database.oid, first));
+      if (first > old) [old, oldSinceMs] = [last, nowMs];
+    }
+    for (const { channel, payload } of news) {
+      const queued: Queued = { channel, payload, processId };
+      statement.update(queueKey(database.oid, ++last), encodeCatalogValue(queued));
+    }
+    statement.update(headKey, encodeCatalogValue({ first, last, old, oldSinceMs } satisfies Head));
+    await statement.finish();
+  }
+
+  /** N2. Before the commit of a LISTEN. */
+  async listen(session: ListeningSession): Promise<void> {
+    const { oid } = session.database;
+    const { head } = await this.#head(oid);
+    if (session.channels.size === 0) this.#before.set(session, head.last);
+    if (this.#tails.has(oid)) return;
+    const tail: Tail = { database: oid, position: head.last, reading: Promise.resolve() };
+    this.#tails.set(oid, tail);
+    void this.#follow(tail);
+  }
+
+  /** After a commit with notifications: sessions of this node need not wait for the news of their own cluster. */
+  async deliver({ database }: ListeningSession): Promise<void> {
+    const tail = this.#tails.get(database.oid);
+    if (tail === undefined) return;
+    await this.#read(tail).catch(() => undefined); // `#follow` reads again
+  }
+
+  /** The session has no channels any more, or none yet: its LISTEN has failed. */
+  forget(session: ListeningSession): void {
+    this.#before.delete(session);
+  }
+
+  close(): void {
+    this.#abort.abort();
+  }
+
+  async #head(database: Oid): Promise<{ readonly head: Head; readonly at: Timestamp | undefined }> {
+    const transaction = this.#service.begin({ level: "read-committed", isSingleRead: true });
+    const result = await transaction.run([], { type: "read", keys: [queueKey(database, 0)] });
+    transaction.giveUp();
+    if (result.type !== "values") throw new SqlError("57P03", "the queue of notifications cannot be read now");
+    const [bytes] = result.values;
+    return { head: bytes === undefined ? NOTHING_YET : decodeCatalogValue<Head>(bytes), at: result.at };
+  }
+
+  #listeners(database: Oid): readonly ListeningSession[] {
+    return [...this.#sessions()].filter((session) => session.database.oid === database && this.#before.has(session));
+  }
+
+  /** The timestamp up to which the queue was read. */
+  #read(tail: Tail): Promise<Timestamp | undefined> {
+    const reading = tail.reading.then(
+      () => this.#readNow(tail),
+      () => this.#readNow(tail),
+    );
+    tail.reading = reading;
+    return reading;
+  }
+
+  async #readNow(tail: Tail): Promise<Timestamp | undefined> {
+    const { database } = tail;
+    const { head, at } = await this.#head(database);
+    if (head.first > tail.position + 1) {
+      for (const { listener } of this.#listeners(database)) {
+        listener.notice({
+          severity: "WARNING",
+          sqlState: "01000",
+          message: "some notifications are missing",
+          detail: "This node could not read them for many minutes, and they are gone.",
+        });
+      }
+      tail.position = head.first - 1;
+    }
+    if (head.last <= tail.position) return at;
+    const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 0 });
+    try {
+      const range = { from: queueKey(database, tail.position + 1), to: queueKey(database, head.last + 1) };
+      for await (const page of transaction.statement().scan(range)) {
+        for (const [, value] of page) this.#tell(database, ++tail.position, decodeCatalogValue<Queued>(value));
+      }
+    } finally {
+      transaction.rollBack();
+    }
+    return at;
+  }
+
+  #tell(database: Oid, number: number, { channel, payload, processId }: Queued): void {
+    for (const session of this.#listeners(database)) {
+      if (number <= (this.#before.get(session) ?? 0) || !session.channels.has(channel)) continue;
+      session.listener.notification({ processId, channel, payload });
+    }
+  }
+
+  /** As long as somebody listens. */
+  async #follow(tail: Tail): Promise<void> {
+    const { signal } = this.#abort;
+    const watcher = this.#random.below(2 ** 47);
+    const key = queueKey(tail.database, 0);
+    while (!signal.aborted && this.#listeners(tail.database).length > 0) {
+      let changed: readonly Uint8Array[] | undefined;
+      try {
+        const after = await this.#read(tail);
+        if (after !== undefined) changed = await this.#service.watch?.({ watcher, keys: [{ key, after }] }, signal);
+      } catch (error) {
+        if (!(error instanceof AlthingError) && !(error instanceof SqlError)) throw error;
+      }
+      if (changed === undefined) await sleep(this.#clock, RETRY_MS);
+    }
+    this.#tails.delete(tail.database);
+  }
+}

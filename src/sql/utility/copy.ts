@@ -1,0 +1,278 @@
+/**
+ * COPY … FROM STDIN and COPY … TO STDOUT.
+ * Source  ProcessCopyOptions() in src/backend/commands/copy.c of PostgreSQL 15, for options and messages.
+ */
+import type { CopyStmt, Node, RangeVar } from "@pgsql/types";
+import { LONG_WORK } from "../budget/budget.ts";
+import { FORMAT_WORK } from "../budget/metered-types.ts";
+import { checkRowLength } from "../budget/value-size.ts";
+import { nameOfRange } from "../ddl/ddl-context.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as, namesOf } from "../syntax/node-tag.ts";
+import { booleanOption } from "../syntax/option-value.ts";
+import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import { type CopyFormat, CopyParser, formatLine } from "./copy-format.ts";
+import type { StatementRun } from "../session/portal.ts";
+import type { SessionContext } from "../session/session-context.ts";
+import type { CopyInResult, CopyOutResult } from "../session/sql-session.ts";
+import { Utf8Pieces } from "./utf8-pieces.ts";
+
+/** Some hundred lines: other work of the node comes between two pieces, whatever the client sends at once. */
+const PIECE_BYTES = 16 * 1024;
+
+export async function copy(session: SessionContext, node: CopyStmt, statement: ParsedStatement): Promise<StatementRun> {
+  if (node.is_program === true) throw notSupported("COPY with PROGRAM");
+  if (node.filename !== undefined)
+    throw notSupported("COPY with a file of the server; use STDIN and STDOUT, or \\copy in psql");
+  const format = formatOf(node.options ?? []);
+  checkFormat(format, node);
+  const seen = new Set<string>();
+  for (const name of namesOf(node.attlist)) {
+    if (seen.has(name)) throw new SqlError("42701", `column "${name}" specified more than once`);
+    seen.add(name);
+  }
+  return node.is_from === true ? await copyIn(session, node, format) : await copyOut(session, node, format, statement);
+}
+
+/** A client that sends more rows than a transaction holds gets them written in parts where that is invisible (`change/table-loader.ts`). */
+async function copyIn(session: SessionContext, node: CopyStmt, format: CopyFormat): Promise<CopyInResult> {
+  if (node.whereClause !== undefined) throw notSupported("COPY … WHERE");
+  const loader = await session.runner.loader(node.relation, namesOf(node.attlist));
+  const { columns, types } = loader;
+  const names = columns.map(({ name }) => name);
+  checkForced(format, names);
+  const parser = new CopyParser(format, names);
+  const pieces = new Utf8Pieces();
+  const whereOf = (line: number): string => `COPY ${loader.table.name}, line ${line + 1}`;
+  /** The incomplete line, which stays in memory for as long as the client sends no more. */
+  let keptBytes = 0;
+  const keep = (bytes: number): void => {
+    session.budget.release(keptBytes);
+    keptBytes = 0;
+    session.budget.hold(bytes);
+    keptBytes = bytes;
+  };
+  const add = async (text: string, isLast: boolean): Promise<void> => {
+    const { environment } = session;
+    keep(0);
+    const lines = parser.push(text, isLast);
+    const first = parser.line - lines.length;
+    const rows = lines.map((fields, r): SqlRow => {
+      if (fields.length !== columns.length) {
+        const where = whereOf(first + r);
+        if (fields.length > columns.length)
+          throw new SqlError("22P04", "extra data after last expected column", { where });
+        throw new SqlError("22P04", `missing data for column "${columns[fields.length]?.name ?? ""}"`, { where });
+      }
+      return fields.map((field, i) => {
+        if (field === null) return null;
+        try {
+          return types[i]?.parse(field, columns[i]?.typmod ?? -1, environment) ?? null;
+        } catch (error) {
+          if (!(error instanceof SqlError)) throw error;
+          const where = `${whereOf(first + r)}, column ${columns[i]?.name ?? ""}: "${field.slice(0, 100)}"`;
+          throw error.with({ where });
+        }
+      });
+    });
+    await loader.add(rows);
+    keep(2 * parser.pendingLength);
+  };
+  return {
+    type: "copy-in",
+    isBinary: false,
+    columnCount: columns.length,
+    write: async (bytes) =>
+      session.guarded(async () => {
+        for (let at = 0; at < bytes.length; at += PIECE_BYTES)
+          await add(pieces.push(bytes.subarray(at, at + PIECE_BYTES)), false);
+      }),
+    finish: async () =>
+      session.guarded(async () => {
+        await add(pieces.push(undefined), true);
+        return `COPY ${await loader.finish()}`;
+      }),
+    fail: async (message) => {
+      keep(0);
+      return await session.guarded(() => Promise.reject(new SqlError("57014", `COPY from stdin failed: ${message}`)));
+    },
+  };
+}
+
+async function copyOut(
+  session: SessionContext,
+  node: CopyStmt,
+  format: CopyFormat,
+  whole: ParsedStatement,
+): Promise<CopyOutResult & { close(): Promise<void> }> {
+  const { relation, query, attlist } = node;
+  const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
+  const listed = relation === undefined ? [] : await copiedColumns(session, relation, namesOf(attlist));
+  const from =
+    relation === undefined
+      ? ""
+      : [relation.schemaname, relation.relname].flatMap((part) => (part === undefined ? [] : quoted(part))).join(".");
+  const text = `SELECT ${listed.map(quoted).join(", ")} FROM ${from}`;
+  const parsed = query === undefined ? parseStatements(text)[0] : innerStatement(query, whole);
+  if (parsed === undefined) throw notSupported("an empty COPY");
+  const change = as(query, "InsertStmt") ?? as(query, "UpdateStmt") ?? as(query, "DeleteStmt");
+  const withoutRows = (): SqlError => new SqlError("0A000", "COPY query must have a RETURNING clause");
+  if (change !== undefined && change.returningClause === undefined) throw withoutRows(); // before any side effect
+  const run = await session.runner.run(parsed, { place: 0, parameters: [], parameterTypes: [], mayCommit: false });
+  if (run.type !== "rows") throw withoutRows();
+  const { columns, rows } = run;
+  const names = columns.map(({ name }) => name);
+  checkForced(format, names);
+  let count = 0;
+  /** Rows of a batch that did not fit into one step. */
+  let rest: readonly SqlRow[] | undefined;
+  let header = format.hasHeader ? formatLine(names, names, { ...format, forceQuote: new Set() }) : "";
+  return {
+    type: "copy-out",
+    isBinary: false,
+    columnCount: columns.length,
+    next: async () =>
+      session.guarded(async () => {
+        const next = rest ?? rows.next();
+        const batch = next instanceof Promise ? await next : next;
+        if (batch === undefined && header === "") return undefined;
+        const { environment } = session;
+        const lines = header === "" ? [] : [header];
+        header = "";
+        const { budget } = environment;
+        let used = 0;
+        for (const row of batch ?? []) {
+          const values = row.map((value, i) =>
+            value === null ? null : (columns[i]?.type.textOf(value, environment) ?? null),
+          );
+          const bytes = values.reduce((sum, value) => sum + (value?.length ?? 0), 0);
+          checkRowLength(bytes);
+          const line = (): string => formatLine(values, names, format);
+          lines.push(bytes * FORMAT_WORK < LONG_WORK ? line() : budget.watched(bytes, line, bytes * FORMAT_WORK));
+          budget.created(bytes);
+          used++;
+          if (budget.isDue) break;
+        }
+        count += used;
+        rest = batch !== undefined && used < batch.length ? batch.slice(used) : undefined;
+        return lines;
+      }),
+    close: async () => {
+      await rows.close();
+    },
+    get tag() {
+      return `COPY ${count}`;
+    },
+  };
+}
+
+/** Without a list, all but the generated ones: COPY FROM does not take those. */
+async function copiedColumns(
+  session: SessionContext,
+  range: RangeVar,
+  names: readonly string[],
+): Promise<readonly string[]> {
+  const { relname = "", schemaname } = range;
+  const { catalog, searchPath } = await session.runner.binding("");
+  const table = catalog.relation(relname, schemaname === undefined ? searchPath : [schemaname]);
+  if (table === undefined) throw new SqlError("42P01", `relation "${nameOfRange(range)}" does not exist`);
+  if (table.kind !== "table") throw new SqlError("42809", `cannot copy from ${table.kind} "${table.name}"`);
+  if (names.length === 0) return table.columns.flatMap(({ name, generated }) => (generated === undefined ? name : []));
+  for (const name of names) {
+    const column = table.columns.find((it) => it.name === name);
+    if (column === undefined) throw new SqlError("42703", `column "${name}" of relation "${relname}" does not exist`);
+    if (column.generated !== undefined) throw new SqlError("42P10", `column "${name}" is a generated column`);
+  }
+  return names;
+}
+
+/** Options that do not go together. */
+function checkFormat(format: CopyFormat, { options = [], is_from: isFrom = false }: CopyStmt): void {
+  const { isCsv, delimiter, quote } = format;
+  for (const node of options) {
+    const { defname = "" } = as(node, "DefElem") ?? {};
+    const what = `COPY ${defname.replaceAll("_", " ")}`;
+    if (!isCsv && /^(quote|escape|force_)/.test(defname))
+      throw new SqlError("0A000", `${what} available only in CSV mode`);
+    if (defname.startsWith("force_") && isFrom === (defname === "force_quote"))
+      throw new SqlError("0A000", `${what} only available using COPY ${isFrom ? "TO" : "FROM"}`);
+  }
+  if (format.isHeaderMatched === true && !isFrom)
+    throw new SqlError("0A000", 'cannot use "match" with HEADER in COPY TO');
+  if (/[\r\n]/.test(delimiter)) throw new SqlError("22023", "COPY delimiter cannot be newline or carriage return");
+  if (/[\r\n]/.test(format.null))
+    throw new SqlError("22023", "COPY null representation cannot use newline or carriage return");
+  if (!isCsv && /[\\.a-z0-9]/.test(delimiter)) throw new SqlError("22023", `COPY delimiter cannot be "${delimiter}"`);
+  if (isCsv && delimiter === quote) throw new SqlError("22023", "COPY delimiter and quote must be different");
+  if (format.null.includes(delimiter))
+    throw new SqlError("0A000", "COPY delimiter must not appear in the NULL specification");
+  if (isCsv && format.null.includes(quote))
+    throw new SqlError("0A000", "CSV quote character must not appear in the NULL specification");
+}
+
+function checkForced({ forceQuote, forceNotNull, forceNull }: CopyFormat, names: readonly string[]): void {
+  const lists = {
+    FORCE_QUOTE: forceQuote === "all" ? [] : forceQuote,
+    FORCE_NOT_NULL: forceNotNull,
+    FORCE_NULL: forceNull,
+  };
+  for (const [option, list] of Object.entries(lists)) {
+    const missing = [...list].find((name) => !names.includes(name));
+    if (missing !== undefined) throw new SqlError("42P10", `${option} column "${missing}" not referenced by COPY`);
+  }
+}
+
+function formatOf(options: readonly Node[]): CopyFormat {
+  const given = new Map<string, Node | undefined>();
+  for (const node of options) {
+    const { defname = "", arg } = as(node, "DefElem") ?? {};
+    if (given.has(defname)) throw new SqlError("42601", "conflicting or redundant options");
+    given.set(defname, arg);
+  }
+  const text = (name: string): string | undefined =>
+    as(given.get(name), "String")?.sval ?? (given.has(name) ? "" : undefined);
+  const isMatched = text("header")?.toLowerCase() === "match";
+  const kind = text("format") ?? "text";
+  if (kind === "binary") throw notSupported("COPY in binary format");
+  if (kind !== "text" && kind !== "csv") throw new SqlError("22023", `COPY format "${kind}" not recognized`);
+  const isCsv = kind === "csv";
+  const known = [
+    "format",
+    "freeze",
+    "delimiter",
+    "null",
+    "header",
+    "quote",
+    "escape",
+    "force_quote",
+    "force_not_null",
+    "force_null",
+    "encoding",
+  ];
+  for (const name of given.keys())
+    if (!known.includes(name)) throw new SqlError("42601", `option "${name}" not recognized`);
+  if (given.has("freeze")) booleanOption("freeze", given.get("freeze")); // only a hint, but it has to be valid
+  const encoding = text("encoding");
+  if (encoding !== undefined && !/^utf-?8$/i.test(encoding)) throw notSupported(`COPY with the encoding ${encoding}`);
+  const single = (name: string, fallback: string): string => {
+    const value = text(name) ?? fallback;
+    if (value.length !== 1 || value > "\x7f")
+      throw new SqlError("0A000", `COPY ${name} must be a single one-byte character`);
+    return value;
+  };
+  const quote = single("quote", '"');
+  const list = (name: string): ReadonlySet<string> => new Set(namesOf(as(given.get(name), "List")?.items));
+  return {
+    isCsv,
+    delimiter: single("delimiter", isCsv ? "," : "\t"),
+    null: text("null") ?? (isCsv ? "" : "\\N"),
+    quote,
+    escape: single("escape", quote),
+    hasHeader: given.has("header") && (isMatched || booleanOption("header", given.get("header"))),
+    isHeaderMatched: isMatched,
+    forceQuote: as(given.get("force_quote"), "A_Star") === undefined ? list("force_quote") : "all",
+    forceNotNull: list("force_not_null"),
+    forceNull: list("force_null"),
+  };
+}

@@ -1,0 +1,86 @@
+/** CREATE TABLE … AS, and SELECT … INTO. */
+import type { CreateTableAsStmt, Node, SelectStmt, TypeName } from "@pgsql/types";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as, namesOf } from "../syntax/node-tag.ts";
+import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import { intoOf } from "../session/planned-statement.ts";
+import { innerQuery } from "../session/prepared-statements.ts";
+import type { GivenParameters, SessionContext } from "../session/session-context.ts";
+import type { ResultColumn } from "../values/sql-row.ts";
+
+/** SELECT … INTO t is CREATE TABLE t AS SELECT … */
+export function tableAsOf(node: Node): CreateTableAsStmt | undefined {
+  if (!("SelectStmt" in node)) return as(node, "CreateTableAsStmt");
+  const into = intoOf(node.SelectStmt);
+  return into && { into, query: { SelectStmt: withoutInto(node.SelectStmt) }, is_select_into: true };
+}
+
+const withoutInto = ({ intoClause: _, ...select }: SelectStmt): SelectStmt =>
+  select.larg === undefined ? select : { ...select, larg: withoutInto(select.larg) };
+
+export async function createTableAs(
+  session: SessionContext,
+  node: CreateTableAsStmt,
+  whole: ParsedStatement,
+  outer: GivenParameters,
+): Promise<string> {
+  const insert = await makeTable(session, node, whole, outer);
+  const isExecuted = node.into?.skipData === true && as(node.query, "ExecuteStmt") !== undefined;
+  if (insert === undefined) return isExecuted ? "SELECT 0" : "CREATE TABLE AS";
+  const result = await session.runner.run(insert.statement, { place: 0, ...insert.given, mayCommit: false });
+  return `SELECT ${result.type === "done" ? (result.tag.split(" ").at(-1) ?? "0") : "0"}`;
+}
+
+/** Returns the INSERT that fills the table. undefined: no row goes there. */
+export async function makeTable(
+  session: SessionContext,
+  node: CreateTableAsStmt,
+  whole: ParsedStatement,
+  outer: GivenParameters,
+): Promise<Awaited<ReturnType<typeof innerQuery>> | undefined> {
+  const { into, query, objtype, if_not_exists: isOptional } = node;
+  if (objtype === "OBJECT_MATVIEW") throw notSupported("a materialized view");
+  const { rel } = into ?? {};
+  if (rel === undefined || query === undefined) throw notSupported("CREATE TABLE AS without a query");
+  const { statement: select, given } = await innerQuery(session, query, whole, outer);
+  if (!("SelectStmt" in select.node)) throw new SqlError("42809", "prepared statement is not a SELECT");
+  const { columns = [] } = await session.runner.describe(select, given.parameterTypes);
+  const names = namesOf(into?.colNames);
+  if (names.length > columns.length) throw new SqlError("42601", "too many column names were specified");
+  const table: Node = {
+    CreateStmt: {
+      relation: rel,
+      tableElts: columns.map((column, i) => ({
+        ColumnDef: {
+          colname: names[i] ?? column.name,
+          typeName: typeNameOf(column),
+          is_local: true,
+        },
+      })),
+      oncommit: into?.onCommit ?? "ONCOMMIT_NOOP",
+      options: into?.options ?? [],
+      tablespacename: into?.tableSpaceName ?? "pg_default",
+      accessMethod: into?.accessMethod ?? "heap",
+      ...(isOptional === true ? { if_not_exists: true } : {}),
+    },
+  };
+  // IF NOT EXISTS may have found a table that another node has made a moment ago: no row goes there.
+  const wasThere = session.runner.hasMade(rel);
+  await session.runner.run(innerStatement(table, whole), { place: 0, ...given, mayCommit: false });
+  if (wasThere || !session.runner.hasMade(rel) || into?.skipData === true) return undefined;
+  // Changes in WITH have to be at the top of the statement.
+  const { withClause, ...rest } = select.node.SelectStmt;
+  const source = { selectStmt: { SelectStmt: rest }, ...(withClause === undefined ? {} : { withClause }) };
+  const insert: Node = { InsertStmt: { relation: rel, ...source, override: "OVERRIDING_NOT_SET" } };
+  return { statement: innerStatement(insert, select), given };
+}
+
+function typeNameOf({ type, typmod }: ResultColumn): TypeName {
+  if (typmod >= 0) {
+    const select = as(parseStatements(`SELECT NULL::${type.nameWith(typmod)}`)[0]?.node, "SelectStmt");
+    const name = as(as(select?.targetList?.[0], "ResTarget")?.val, "TypeCast")?.typeName;
+    if (name !== undefined) return name;
+  }
+  const names = [type.schema, type.name === "unknown" ? "text" : type.name];
+  return { names: names.map((sval) => ({ String: { sval } })), typemod: -1 };
+}

@@ -1,0 +1,104 @@
+/** DECLARE, FETCH, MOVE and CLOSE. */
+import type { DeclareCursorStmt, FetchStmt } from "@pgsql/types";
+import { treeBytes } from "../budget/session-memory.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as } from "../syntax/node-tag.ts";
+import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
+import { Cursor, type FetchDirection } from "../session/cursor.ts";
+import { givenRows, Portal, PORTAL_BYTES, type StatementRun } from "../session/portal.ts";
+import type { GivenParameters, SessionContext } from "../session/session-context.ts";
+
+// Bits of DeclareCursorStmt.options in parsenodes.h.
+const SCROLL = 2;
+const NO_SCROLL = 4;
+const HOLD = 32;
+/** What FETCH ALL has in the tree. */
+const ALL = 2_147_483_647;
+
+export async function declareCursor(
+  session: SessionContext,
+  node: DeclareCursorStmt,
+  whole: ParsedStatement,
+  given: GivenParameters,
+): Promise<string> {
+  const { portalname: name = "", options = 0, query } = node;
+  const isHeld = (options & HOLD) !== 0;
+  if (!session.isInBlock && !isHeld) {
+    throw new SqlError("25P01", "DECLARE CURSOR can only be used in transaction blocks");
+  }
+  if (session.portals.has(name)) throw new SqlError("42P03", `cursor "${name}" already exists`);
+  if (query === undefined) throw new SqlError("42601", "DECLARE needs a query");
+  const ctes = as(query, "SelectStmt")?.withClause?.ctes ?? [];
+  if (ctes.some((cte) => as(as(cte, "CommonTableExpr")?.ctequery, "SelectStmt") === undefined))
+    throw new SqlError("0A000", "DECLARE CURSOR must not contain data-modifying statements in WITH");
+  const statement = innerStatement(query, whole);
+  const run = await session.runner.run(statement, { place: 0, ...given, mayCommit: false, rowsWanted: 0 });
+  if (run.type !== "rows") throw new SqlError("42P11", "cannot open a statement without rows as cursor");
+  const portal = new Portal(name, run, { isHeld });
+  const cursor = new Cursor(portal, run.columns, {
+    isForwardOnly: (options & NO_SCROLL) !== 0,
+    budget: session.budget,
+    keepsAll: (options & SCROLL) !== 0 || isHeld,
+  });
+  try {
+    cursor.hold(10 * PORTAL_BYTES + 2 * whole.text.length + 3 * treeBytes(statement)); // with its plan and operators
+    // It outlives the transaction whose snapshot it reads, so it gets all its rows now.
+    if (isHeld) {
+      await cursor.fetch("forward", Number.POSITIVE_INFINITY);
+      await cursor.fetch("absolute", 0);
+    }
+  } catch (error) {
+    await portal.close(); // frees the rows so far
+    throw error;
+  }
+  session.cursors.set(name, cursor);
+  session.portals.set(name, portal);
+  return "DECLARE CURSOR";
+}
+
+function cursorOf(session: SessionContext, name: string): Cursor {
+  const cursor = session.cursors.get(name);
+  if (cursor !== undefined && session.portals.has(name)) return cursor;
+  if (session.portals.has(name)) throw notSupported("FETCH or MOVE in a portal that was created with Bind");
+  throw new SqlError("34000", `cursor "${name}" does not exist`);
+}
+
+const directions: Readonly<Record<string, FetchDirection>> = {
+  FETCH_FORWARD: "forward",
+  FETCH_BACKWARD: "backward",
+  FETCH_ABSOLUTE: "absolute",
+  FETCH_RELATIVE: "relative",
+};
+
+export async function fetchRows(session: SessionContext, statement: FetchStmt): Promise<StatementRun> {
+  const { portalname = "", direction = "FETCH_FORWARD", howMany = 0, ismove } = statement;
+  const cursor = cursorOf(session, portalname);
+  const count = Number(howMany);
+  const rows = await cursor.fetch(
+    directions[direction] ?? "forward",
+    Math.abs(count) >= ALL ? count * Number.POSITIVE_INFINITY : count,
+  );
+  if (ismove === true) return { type: "done", tag: `MOVE ${rows.length}` };
+  return {
+    type: "rows",
+    columns: cursor.columns,
+    rows: givenRows(rows),
+    tag: "FETCH",
+  };
+}
+
+export async function closeCursor(session: SessionContext, name: string | undefined): Promise<string> {
+  if (name === undefined) {
+    for (const [each, portal] of session.portals) {
+      session.portals.delete(each);
+      await portal.close();
+    }
+    session.cursors.clear();
+    return "CLOSE CURSOR ALL";
+  }
+  const portal = session.portals.get(name) ?? cursorOf(session, name).portal;
+  session.cursors.delete(name);
+  session.portals.delete(name);
+  await portal.close();
+  return "CLOSE CURSOR";
+}

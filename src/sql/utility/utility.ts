@@ -1,0 +1,372 @@
+/**
+ * Statements that are neither queries nor changes nor DDL: transactions, settings, prepared statements, cursors, COPY, and what administrators send.
+ * Source  standard_ProcessUtility() in src/backend/tcop/utility.c of PostgreSQL 15, for tags and messages.
+ */
+import type { CreateExtensionStmt, Node, ReindexStmt, TransactionStmt, VariableSetStmt } from "@pgsql/types";
+import { nameOfRange } from "../ddl/ddl-context.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+
+import { as, tagOf } from "../syntax/node-tag.ts";
+import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
+import { intervalText } from "../values/interval-text.ts";
+import { intervalTypmod, parseIntervalAs } from "../values/interval-typmod.ts";
+import type { ResultColumn } from "../values/sql-row.ts";
+import { defaultValueSettings } from "../values/value-environment.ts";
+import { analyzeTables } from "./analyze.ts";
+import { copy } from "./copy.ts";
+import { createTableAs, tableAsOf } from "./create-table-as.ts";
+import { closeCursor, declareCursor, fetchRows } from "./cursor-statements.ts";
+import { createDatabase, dropDatabase } from "../session/databases.ts";
+import { explainStatement } from "./explain-utility.ts";
+import { isPlannable } from "../session/planned-statement.ts";
+import { givenRows, type StatementRun } from "../session/portal.ts";
+import { deallocate, execute, executedColumns, prepare } from "../session/prepared-statements.ts";
+import type { RunOptions, SessionContext } from "../session/session-context.ts";
+import { noteNotification, textColumn, warn } from "../session/tell.ts";
+import type { StatementDescription } from "../session/sql-session.ts";
+import { changeSetting, checkOutsideBlock, resetSetting, shownSetting } from "../session/transaction-settings.ts";
+
+const done = (tag: string): StatementRun => ({ type: "done", tag });
+
+/** For Parse, of any statement or none. */
+export async function describe(
+  session: SessionContext,
+  statement: ParsedStatement | undefined,
+  given: readonly number[],
+  isGuess: boolean,
+): Promise<StatementDescription> {
+  if (statement !== undefined && isPlannable(statement.node))
+    return await session.runner.describe(statement, given, isGuess);
+  const columns = statement && columnsOf(session, statement.node);
+  const query = statement?.text.includes("$") === true ? queryIn(statement.node) : undefined;
+  if (statement === undefined || query === undefined) {
+    // Parameters that the client has declared are bound even though the statement cannot use them.
+    const { types } = session.environment;
+    return { parameterTypes: given.map((oid) => types.byOid(oid) ?? textColumn("").type), columns };
+  }
+  const { parameterTypes } = await session.runner.describe(innerStatement(query, statement), given);
+  return { parameterTypes, columns };
+}
+
+export function columnsOf(session: SessionContext, node: Node): readonly ResultColumn[] | undefined {
+  if ("VariableShowStmt" in node) return shownColumns(node.VariableShowStmt.name ?? "");
+  if ("ExplainStmt" in node) return [textColumn("QUERY PLAN")];
+  if ("ExecuteStmt" in node) return executedColumns(session, node.ExecuteStmt);
+  if (!("FetchStmt" in node) || node.FetchStmt.ismove === true) return undefined;
+  return session.cursors.get(node.FetchStmt.portalname ?? "")?.columns;
+}
+
+/** The query that may have parameters. */
+function queryIn(node: Node): Node | undefined {
+  const query = (as(node, "ExplainStmt") ?? as(node, "DeclareCursorStmt") ?? tableAsOf(node))?.query;
+  return query === undefined || isPlannable(query) ? query : queryIn(query);
+}
+
+export async function runUtility(
+  session: SessionContext,
+  statement: ParsedStatement,
+  { mayCommit, parameters, described }: RunOptions,
+): Promise<StatementRun> {
+  const { node } = statement;
+  const given = { parameters, parameterTypes: described?.parameterTypes.map(({ oid }) => oid) ?? [] };
+  if ("TransactionStmt" in node) return await controlTransaction(session, node.TransactionStmt);
+  if ("VariableSetStmt" in node) return done(setVariable(session, node.VariableSetStmt));
+  if ("VariableShowStmt" in node) return show(session, node.VariableShowStmt.name ?? "");
+  if ("DiscardStmt" in node) return done(discard(session, node.DiscardStmt.target));
+  if ("PrepareStmt" in node) return done(await prepare(session, node.PrepareStmt, statement));
+  if ("ExecuteStmt" in node) return await execute(session, node.ExecuteStmt, statement, mayCommit);
+  if ("DeallocateStmt" in node) return done(deallocate(session, node.DeallocateStmt));
+  if ("DeclareCursorStmt" in node) return done(await declareCursor(session, node.DeclareCursorStmt, statement, given));
+  if ("FetchStmt" in node) return await fetchRows(session, node.FetchStmt);
+  if ("ClosePortalStmt" in node) return done(await closeCursor(session, node.ClosePortalStmt.portalname));
+  if ("CopyStmt" in node) return await copy(session, node.CopyStmt, statement);
+  if ("ExplainStmt" in node) {
+    const lines = await explainStatement(session, node.ExplainStmt, statement, given);
+    const rows = givenRows(lines.map((line) => [line]));
+    return { type: "rows", columns: [textColumn("QUERY PLAN")], rows, tag: "EXPLAIN", isWholeTag: true };
+  }
+  if ("VacuumStmt" in node) return done(await analyzeTables(session, node.VacuumStmt, statement.text));
+  const tableAs = tableAsOf(node);
+  if (tableAs !== undefined) return done(await createTableAs(session, tableAs, statement, given));
+  if ("CreatedbStmt" in node) return done(await createDatabase(session, node.CreatedbStmt));
+  if ("DropdbStmt" in node) return done(await dropDatabase(session, node.DropdbStmt));
+  if ("ListenStmt" in node) {
+    const { conditionname = "" } = node.ListenStmt;
+    listen(session, (channels) => channels.add(conditionname));
+    return done("LISTEN");
+  }
+  if ("UnlistenStmt" in node) {
+    const { conditionname } = node.UnlistenStmt;
+    listen(session, (channels) => (conditionname === undefined ? channels.clear() : channels.delete(conditionname)));
+    return done("UNLISTEN");
+  }
+  if ("NotifyStmt" in node) {
+    noteNotification(session, node.NotifyStmt.conditionname ?? "", node.NotifyStmt.payload ?? "");
+    return done("NOTIFY");
+  }
+  if ("ConstraintsSetStmt" in node) return done(await setConstraints(session, node.ConstraintsSetStmt));
+  if ("LockStmt" in node) return done(await lockTables(session, node.LockStmt));
+  if ("CreateExtensionStmt" in node) return done(createExtension(session, node.CreateExtensionStmt));
+  if ("CheckPointStmt" in node) return done("CHECKPOINT");
+  if ("ReindexStmt" in node) return done(await reindex(session, node.ReindexStmt));
+  throw notSupported(nameOfStatement(node));
+}
+
+/** Those whose node is not called as the statement is. */
+const statementNames: Readonly<Record<string, string>> = {
+  CreateTrigStmt: "CREATE TRIGGER",
+  CreateEventTrigStmt: "CREATE EVENT TRIGGER",
+  CreateStatsStmt: "CREATE STATISTICS",
+  CreateRangeStmt: "CREATE TYPE … AS RANGE",
+  DefineStmt: "CREATE AGGREGATE, COLLATION, OPERATOR or a base type",
+  GrantStmt: "GRANT or REVOKE",
+  GrantRoleStmt: "GRANT or REVOKE",
+  RefreshMatViewStmt: "REFRESH MATERIALIZED VIEW",
+  RuleStmt: "CREATE RULE",
+};
+
+/** `CreateFunctionStmt` is CREATE FUNCTION. */
+function nameOfStatement(node: Node): string {
+  const tag = tagOf(node);
+  return (
+    statementNames[tag] ??
+    tag
+      .replace(/Stmt$/, "")
+      .replace(/\B[A-Z]/g, " $&")
+      .toUpperCase()
+  );
+}
+
+// Transactions
+
+async function controlTransaction(session: SessionContext, statement: TransactionStmt): Promise<StatementRun> {
+  const { kind, savepoint_name: name = "", chain } = statement;
+  if (chain === true) return await endAndChain(session, kind === "TRANS_STMT_COMMIT");
+  switch (kind) {
+    case "TRANS_STMT_BEGIN":
+    case "TRANS_STMT_START": {
+      const tag = kind === "TRANS_STMT_BEGIN" ? "BEGIN" : "START TRANSACTION";
+      if (session.block?.isExplicit === true) warn(session, "25001", "there is already a transaction in progress");
+      else session.begin(true);
+      setModes(session, statement.options ?? []);
+      return done(tag);
+    }
+    case "TRANS_STMT_COMMIT":
+      if (session.block?.isExplicit !== true) {
+        warn(session, "25P01", "there is no transaction in progress");
+        await session.commit();
+        return done("COMMIT");
+      }
+      return done((await session.commit()) === "committed" ? "COMMIT" : "ROLLBACK");
+    case "TRANS_STMT_ROLLBACK":
+      if (session.block?.isExplicit !== true) warn(session, "25P01", "there is no transaction in progress");
+      session.rollBack();
+      return done("ROLLBACK");
+    case "TRANS_STMT_SAVEPOINT":
+      await explicitBlock(session, "SAVEPOINT").savepoint(name);
+      return done("SAVEPOINT");
+    case "TRANS_STMT_RELEASE":
+      await explicitBlock(session, "RELEASE SAVEPOINT").release(name);
+      return done("RELEASE");
+    case "TRANS_STMT_ROLLBACK_TO":
+      session.closePortals(await explicitBlock(session, "ROLLBACK TO SAVEPOINT").rollBackTo(name));
+      session.advisoryLocks.unpin(session.block?.state.advisoryPins ?? 0);
+      session.report(); // settings go back too
+      return done("ROLLBACK");
+    default:
+      throw notSupported("PREPARE TRANSACTION");
+  }
+}
+
+function explicitBlock(session: SessionContext, what: string): NonNullable<SessionContext["block"]> {
+  const { block } = session;
+  if (block?.isExplicit === true) return block;
+  throw new SqlError("25P01", `${what} can only be used in transaction blocks`);
+}
+
+/** ISOLATION LEVEL, READ ONLY and DEFERRABLE. `prefix`: of the settings that they stand for. */
+function setModes(session: SessionContext, options: readonly Node[], prefix = ""): void {
+  for (const option of options) {
+    const { defname = "", arg } = as(option, "DefElem") ?? {};
+    changeSetting(session, prefix + defname, arg === undefined ? "" : valueOf(arg), false);
+  }
+}
+
+/** AND CHAIN: the next transaction begins at once, with the modes of this one. */
+async function endAndChain(session: SessionContext, isCommit: boolean): Promise<StatementRun> {
+  explicitBlock(session, `${isCommit ? "COMMIT" : "ROLLBACK"} AND CHAIN`);
+  const modes = ["isolation", "read_only", "deferrable"].map((mode) => `transaction_${mode}`);
+  const values = modes.map((name) => shownSetting(session, name));
+  const isCommitted = isCommit && (await session.commit()) === "committed";
+  session.rollBack();
+  session.begin(true);
+  for (const [i, name] of modes.entries()) changeSetting(session, name, values[i] ?? "", true);
+  return done(isCommitted ? "COMMIT" : "ROLLBACK");
+}
+
+// Settings
+
+function setVariable(
+  session: SessionContext,
+  { kind, name = "", args = [], is_local: isLocal = false }: VariableSetStmt,
+): string {
+  switch (kind) {
+    case "VAR_RESET_ALL":
+      session.settings = session.settings.resetAll();
+      return "RESET";
+    case "VAR_RESET":
+    case "VAR_SET_DEFAULT":
+      resetSetting(session, name, isLocal);
+      return kind === "VAR_RESET" ? "RESET" : "SET";
+    case "VAR_SET_CURRENT":
+      changeSetting(session, name, shownSetting(session, name), isLocal);
+      return "SET";
+    case "VAR_SET_MULTI":
+      if (name !== "TRANSACTION" && name !== "SESSION CHARACTERISTICS") throw notSupported(`SET ${name}`);
+      if (name === "TRANSACTION" && !session.isInBlock)
+        warn(session, "25P01", "SET TRANSACTION can only be used in transaction blocks");
+      setModes(session, args, name === "TRANSACTION" ? "" : "default_");
+      return "SET";
+    default: {
+      if (isLocal && !session.isInBlock) warn(session, "25P01", "SET LOCAL can only be used in transaction blocks");
+      if (args.length > 1 && !/^(search_path|datestyle)$/i.test(name))
+        throw new SqlError("22023", `SET ${name} takes only one argument`);
+      const isList = name.toLowerCase() === "search_path";
+      const values = args.map((node) => valueOf(node)).map((value) => (isList ? quotedName(value) : value));
+      changeSetting(session, name, values.join(", "), isLocal);
+      return "SET";
+    }
+  }
+}
+
+const quotedName = (name: string): string =>
+  /^[a-z_][a-z0-9_$]*$/.test(name) ? name : `"${name.replaceAll('"', '""')}"`;
+
+function valueOf(node: Node): string {
+  const constant = as(node, "A_Const");
+  if (constant === undefined) {
+    // SET TIME ZONE INTERVAL '-05:30' HOUR TO MINUTE
+    const { arg, typeName } = as(node, "TypeCast") ?? {};
+    const modifiers = (typeName?.typmods ?? []).map(valueOf);
+    const typmod = modifiers.length === 0 ? -1 : intervalTypmod(modifiers);
+    const interval = parseIntervalAs(arg === undefined ? "" : valueOf(arg), typmod, defaultValueSettings);
+    return `INTERVAL '${intervalText(interval)}'`;
+  }
+  if (constant.sval !== undefined) return constant.sval.sval ?? "";
+  if (constant.ival !== undefined) return String(constant.ival.ival ?? 0);
+  if (constant.fval !== undefined) return constant.fval.fval ?? "0";
+  return constant.boolval?.boolval === true ? "on" : "off";
+}
+
+const shownName = (name: string): string =>
+  name.toLowerCase() === "timezone"
+    ? "TimeZone"
+    : name.toLowerCase() === "datestyle"
+      ? "DateStyle"
+      : name.toLowerCase() === "intervalstyle"
+        ? "IntervalStyle"
+        : name;
+
+const shownColumns = (name: string): readonly ResultColumn[] =>
+  name === "all"
+    ? [textColumn("name"), textColumn("setting"), textColumn("description")]
+    : [textColumn(shownName(name))];
+
+function show(session: SessionContext, name: string): StatementRun {
+  const columns = shownColumns(name);
+  if (name === "all") {
+    const rows = session.settings.all().map((setting) => [setting.name, setting.value, setting.description]);
+    return { type: "rows", columns, rows: givenRows(rows), tag: "SHOW", isWholeTag: true };
+  }
+  const value = shownSetting(session, name);
+  return { type: "rows", columns, rows: givenRows([[value]]), tag: "SHOW", isWholeTag: true };
+}
+
+function discard(session: SessionContext, target: string | undefined): string {
+  if (target === "DISCARD_ALL") {
+    checkOutsideBlock(session, "DISCARD ALL");
+    session.settings = session.settings.resetAll();
+    deallocate(session, { isall: true });
+    session.closePortals(0);
+    session.sequenceValues.clear();
+    session.channels.clear();
+    session.parts.notifications.forget(session);
+    session.advisoryLocks.giveAll();
+    return "DISCARD ALL";
+  }
+  if (target === "DISCARD_SEQUENCES") session.sequenceValues.clear();
+  return target === "DISCARD_PLANS"
+    ? "DISCARD PLANS"
+    : target === "DISCARD_SEQUENCES"
+      ? "DISCARD SEQUENCES"
+      : "DISCARD TEMP";
+}
+
+// The rest
+
+function listen(session: SessionContext, change: (channels: Set<string>) => unknown): void {
+  const block = session.begin();
+  const channels = new Set(block.state.channels ?? session.channels);
+  change(channels);
+  block.state = { ...block.state, channels };
+}
+
+async function setConstraints(
+  session: SessionContext,
+  { constraints, deferred }: { readonly constraints?: Node[]; readonly deferred?: boolean },
+): Promise<string> {
+  const { block } = session;
+  if (!session.isInBlock) warn(session, "25P01", "SET CONSTRAINTS can only be used in transaction blocks");
+  if (block === undefined) return "SET CONSTRAINTS";
+  const names = constraints?.flatMap((node) => as(node, "RangeVar") ?? []);
+  await session.runner.constraints.setMode(block, names, deferred === true ? "deferred" : "immediate");
+  return "SET CONSTRAINTS";
+}
+
+async function lockTables(
+  session: SessionContext,
+  { relations = [], mode = 8, nowait }: { relations?: Node[]; mode?: number; nowait?: boolean },
+): Promise<string> {
+  const block = session.block;
+  if (block === undefined || !session.isInBlock)
+    throw new SqlError("25P01", "LOCK TABLE can only be used in transaction blocks");
+  for (const node of relations) {
+    const range = as(node, "RangeVar");
+    await session.runner.lockTable(block, range, mode, nowait === true);
+  }
+  return "LOCK TABLE";
+}
+
+/** Indexes here do not wear out, so only the name is checked. One that CREATE INDEX CONCURRENTLY has left unfinished is refused. */
+async function reindex(session: SessionContext, { relation, kind }: ReindexStmt): Promise<string> {
+  if (relation === undefined) return "REINDEX";
+  const { catalog, searchPath } = await session.runner.binding("");
+  const { relname = "", schemaname } = relation;
+  const path = schemaname === undefined ? searchPath : [schemaname];
+  const index = catalog.index(relname, path)?.index;
+  const found = catalog.relation(relname, path);
+  if ((index ?? found) === undefined) throw new SqlError("42P01", `relation "${nameOfRange(relation)}" does not exist`);
+  if (kind === "REINDEX_OBJECT_INDEX" && index === undefined)
+    throw new SqlError("42809", `"${relname}" is not an index`);
+  const indexes = found?.kind === "table" ? found.indexes : [index];
+  if (indexes.some((it) => it !== undefined && it.state !== "public"))
+    throw notSupported("REINDEX of an invalid index");
+  return "REINDEX";
+}
+
+/** Functions of these extensions are built in. */
+const builtInExtensions: ReadonlySet<string> = new Set(["plpgsql"]);
+
+function createExtension(
+  session: SessionContext,
+  { extname: name = "", if_not_exists: isOptional }: CreateExtensionStmt,
+): string {
+  if (builtInExtensions.has(name)) {
+    if (isOptional !== true) throw new SqlError("42710", `extension "${name}" already exists`);
+    warn(session, "42710", `extension "${name}" already exists, skipping`, "NOTICE");
+    return "CREATE EXTENSION";
+  }
+  throw new SqlError("0A000", `extension "${name}" is not available`, {
+    hint: name === "uuid-ossp" || name === "pgcrypto" ? "gen_random_uuid() needs no extension." : undefined,
+  });
+}
