@@ -1,6 +1,6 @@
 /**
  * One project for each kind of test; `vitest run` runs all, `vitest run --project unit` one. `unit`, `scenario` and
- * `tidy` are deterministic; `sim` runs seeds of the simulator; `e2e` starts real processes, one file at a time.
+ * `repository` are deterministic; `sim` runs seeds of the simulator; `e2e` starts real processes, one file at a time.
  * `ALTHING_TIER` restricts a run to one tier of `test/tiers.ts`.
  */
 import { defineConfig } from "vitest/config";
@@ -15,7 +15,7 @@ const HANGS_AFTER_MS = 300_000;
 const settings = {
   unit: { isolate: false },
   scenario: { isolate: false },
-  tidy: {},
+  repository: {},
   sim: { isolate: false, testTimeout: 600_000 },
   e2e: { fileParallelism: false },
 } as const satisfies Record<Project, object>;

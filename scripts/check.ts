@@ -45,7 +45,7 @@ function tests(reports: string, tier: Tier, project: Project): Step {
     fileCount: testFiles(project, tier).length,
   };
   const env = { ALTHING_TIER: tier };
-  if (project !== "e2e") return { ...step, env, after: project === "tidy" ? ["build"] : [] };
+  if (project !== "e2e") return { ...step, env, after: project === "repository" ? ["build"] : [] };
   // Real nodes take a peer that gets no CPU time for a dead one, and report that to their clients.
   return { ...step, env: { ...env, ALTHING_TEST_BUNDLE: "1" }, after: ["build"], isAlone: true };
 }
@@ -55,7 +55,7 @@ function changedSteps(reports: string): readonly Step[] {
   const modules = changed.filter((path) => /\.tsx?$/.test(path));
   const candidates = [...testFiles("unit", "quick"), ...testFiles("scenario", "quick")];
   const sources = new Map(candidates.map((path) => [path, readFileSync(join(root, path), "utf8")]));
-  const files = [...closestTests(changed, sources), "test/tidy/tidy.test.ts"];
+  const files = [...closestTests(changed, sources), "test/repository/tidy.test.ts"];
   return [
     tool("types", ["tsc", "-b"]),
     { ...vitest(reports, "tests", files), fileCount: files.length },
@@ -71,7 +71,7 @@ const plans: Readonly<Record<string, (reports: string) => readonly Step[]>> = {
     tool("build", ["npm", "run", "--silent", "build"]),
     tests(reports, "quick", "unit"),
     tests(reports, "quick", "sim"),
-    tests(reports, "quick", "tidy"),
+    tests(reports, "quick", "repository"),
     tests(reports, "quick", "scenario"),
     tool("format", ["biome", "format", "."]),
     tests(reports, "quick", "e2e"),
@@ -82,7 +82,7 @@ const plans: Readonly<Record<string, (reports: string) => readonly Step[]>> = {
     tests(reports, "full", "unit"),
     tool("lint", ["oxlint"], ["build"]),
     tests(reports, "full", "scenario"),
-    tests(reports, "full", "tidy"),
+    tests(reports, "full", "repository"),
     tool("mutants", ["node", "scripts/mutants.ts", "--sample", "5", "--seed", "1"]),
     tests(reports, "full", "e2e"),
   ],

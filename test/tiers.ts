@@ -14,14 +14,14 @@ import { filesBelow, root } from "../scripts/lib/repository.ts";
 export const tiers = ["quick", "full"] as const;
 export type Tier = (typeof tiers)[number];
 
-export const projects = ["unit", "scenario", "tidy", "sim", "e2e"] as const;
+export const projects = ["unit", "scenario", "repository", "sim", "e2e"] as const;
 export type Project = (typeof projects)[number];
 
 const directories: Readonly<Record<Project, RegExp>> = {
   unit: /^(?:src|bench|scripts|console|lab)\//,
   scenario: /^test\/(?:paper|scenario|conformance)\//,
-  tidy: /^test\/tidy\//,
-  sim: /^test\/(?:sim|txn)\//,
+  repository: /^test\/repository\//,
+  sim: /^test\/sim\//,
   e2e: /^(?:test\/e2e|examples)\//,
 };
 
@@ -29,7 +29,7 @@ const directories: Readonly<Record<Project, RegExp>> = {
 const quick: readonly string[] = [
   "examples/*/*.test.ts",
   "examples/{programs,transactions}.test.ts",
-  "test/e2e/{etcd3-client,installed-package,sql-clients}.test.ts",
+  "test/e2e/{etcd/etcd3-client,package/installed-package,sql/sql-clients}.test.ts",
   "test/sim/{determinism,group-raft,wal}.test.ts",
 ];
 
@@ -63,7 +63,7 @@ const slow: readonly string[] = [
   "src/storage/wal/wal-corruption.test.ts",
   "src/txn/tablet/tablet-machine.test.ts",
   "test/conformance/{core-fuzz,core-scenarios,paxos-fuzz,paxos-quorums,paxos-storm}.test.ts",
-  "test/tidy/{layers,lint-fires,package}.test.ts",
+  "test/repository/{layers,lint-fires,package}.test.ts",
 ];
 
 /**
@@ -71,7 +71,7 @@ const slow: readonly string[] = [
  * processes on Paxos under the tests that run on Raft anyway. The layers above consensus are the same for both engines,
  * and the simulator runs both under faults every time.
  */
-const long: readonly string[] = ["test/e2e/{rig-*,paxos-*,engine-churn,kubernetes,unread-answers}.test.ts"];
+const long: readonly string[] = ["test/e2e/*/{rig-*,paxos-*,engine-churn,kubernetes,unread-answers}.test.ts"];
 
 /** Names with which a test file registers tests only where a system package is installed. */
 const needs = /\b(?:whenInstalled|describeWithNeeds|journalKinds|postgresFolder|hasEtcd)\b/;

@@ -1,4 +1,4 @@
-/** What the console works out from the answers of nodes. Its pages are tried in a browser: `test/e2e/console.test.ts`. */
+/** What the console works out from the answers of nodes. Its pages are tried in a browser: `test/e2e/browser/console.test.ts`. */
 import { describe, expect, test } from "vitest";
 import { classOf } from "../../src/protocols/request-metrics.ts";
 import { locksIn } from "./locks.ts";

@@ -1,6 +1,6 @@
 /**
  * A node that finds its copy of the store damaged, and its next start; with simulated ports. Real processes:
- * `test/e2e/faults-damage.test.ts`.
+ * `test/e2e/faults/faults-damage.test.ts`.
  */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";

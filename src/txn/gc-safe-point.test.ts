@@ -1,4 +1,4 @@
-/** How far garbage collection may go, from the answers of tablets. Under faults: `test/txn/seeds.test.ts`. */
+/** How far garbage collection may go, from the answers of tablets. Under faults: `test/sim/txn/seeds.test.ts`. */
 import { describe, expect, test } from "vitest";
 import { assert } from "../base/assert.ts";
 import { utf8 } from "../base/bytes.ts";

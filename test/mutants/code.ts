@@ -11,7 +11,7 @@ const HUNT = "test/mutants/hunt.ts";
 /** What `killers.ts` loads only for the runs of one engine. */
 const engineModules: Readonly<Partial<Record<Engine, readonly string[]>>> = {
   oracle: ["test/sim/lib/timestamp-oracle-scenario.ts"],
-  txn: ["test/txn/seeded-runs.ts"],
+  txn: ["test/sim/txn/seeded-runs.ts"],
   node: ["test/sim/lib/tablet-stories.ts", "test/sim/lib/files-scenario.ts", "test/sim/lib/deposed-leader.ts"],
   saga: ["test/sim/lib/saga-stories.ts"],
 };

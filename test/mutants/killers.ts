@@ -13,7 +13,7 @@
  *   raft/serve:deaf:3:17    one fault at a time, with service demanded     `test/sim/lib/group-progress.ts`
  *   wal/rot:17              the log alone on simulated disks               `test/sim/lib/wal-scenario.ts`
  *   oracle/lease:3:17       timestamps of whole nodes                      `test/sim/lib/timestamp-oracle-scenario.ts`
- *   txn/bank:staged:17      transactions over pretend logs and a network   `test/txn/seeded-runs.ts`
+ *   txn/bank:staged:17      transactions over pretend logs and a network   `test/sim/txn/seeded-runs.ts`
  *   txn/store:17            a node's tablets on a disk, beside their twins
  *   node/keyspace:17        whole nodes with many tablets                  `test/sim/lib/keyspace-scenario.ts`
  *   node/split:raft:17      a split that comes late                        `test/sim/lib/tablet-stories.ts`
@@ -37,7 +37,7 @@ import type { ProtocolAdapter } from "../scenario/safety.ts";
 import { progressKinds, progressScenario } from "../sim/lib/group-progress.ts";
 import { furtherVariants, groupVariants, variantOptions } from "../sim/lib/group-variants.ts";
 import { runWal, walKinds } from "../sim/lib/wal-scenario.ts";
-import { txnKinds } from "../txn/run-kinds.ts";
+import { txnKinds } from "../sim/txn/run-kinds.ts";
 import { type Engine, UNIT } from "./mutant.ts";
 
 const variants = [...groupVariants, ...furtherVariants] as const;
@@ -209,7 +209,7 @@ export async function attempt(name: string): Promise<void> {
     return;
   }
   if (engine === "txn") {
-    const { runStore, runTxn } = await import("../txn/seeded-runs.ts");
+    const { runStore, runTxn } = await import("../sim/txn/seeded-runs.ts");
     if (killer === "store") return runStore(seed);
     const kind = txnKinds.find((k) => k === killer);
     const form = (["plain", "staged"] as const).find((f) => f === words[0]);

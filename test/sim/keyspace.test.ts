@@ -548,7 +548,7 @@ describe.skipIf(isAsked).each(upperLayerEngines)(
 
 /**
  * Row 14 of the failure matrix (docs/internals/two-phase-commit.md). The other rows are in
- * `test/txn/failure-matrix.test.ts`.
+ * `test/sim/txn/failure-matrix.test.ts`.
  */
 describe.skipIf(isAsked).each(upperLayerEngines)(
   "row 14: clocks jump by hours, forward and back, on %s",

@@ -303,8 +303,8 @@ export interface TestedFeature {
   readonly title: string;
 }
 
-const clients = "test/e2e/sql-clients.test.ts";
-const psql = "test/e2e/sql-psql.test.ts";
+const clients = "test/e2e/sql/sql-clients.test.ts";
+const psql = "test/e2e/sql/sql-psql.test.ts";
 const connection = "src/protocols/pg/pg-connection.test.ts";
 
 export const testedFeatures: readonly TestedFeature[] = [
@@ -329,7 +329,7 @@ export const testedFeatures: readonly TestedFeature[] = [
   },
   {
     name: "pgbench, while nodes die",
-    file: "test/e2e/sql-failover.test.ts",
+    file: "test/e2e/sql/sql-failover.test.ts",
     title: "lists and pgbench lose nothing while leaders are killed",
   },
   {
@@ -355,7 +355,7 @@ export const testedFeatures: readonly TestedFeature[] = [
   },
   {
     name: "`althing sql`",
-    file: "test/e2e/sql-shell.test.ts",
+    file: "test/e2e/sql/sql-shell.test.ts",
     title: "keeps whole statements in its history, also for the next time",
   },
 ];

@@ -1,6 +1,6 @@
 /**
  * Backs up a keyspace with `althing backup` and restores it into new folders, with real nodes in this process: B4,
- * D1–D3. Backups under load and with separate processes: `test/e2e/cli-backup.test.ts`.
+ * D1–D3. Backups under load and with separate processes: `test/e2e/cli/cli-backup.test.ts`.
  */
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

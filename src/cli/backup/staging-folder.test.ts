@@ -1,6 +1,6 @@
 /**
  * Restores into a staging folder: what a killed restore leaves, and what is never deleted. A real `kill -9`:
- * `test/e2e/cli-backup.test.ts`.
+ * `test/e2e/cli/cli-backup.test.ts`.
  */
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import os from "node:os";

@@ -1,6 +1,6 @@
 /**
  * When a node is started again after its process ended; small programs take the place of nodes. Real nodes:
- * `test/e2e/cli-dev.test.ts`.
+ * `test/e2e/cli/cli-dev.test.ts`.
  */
 import { access, mkdtemp, rm, writeFile } from "node:fs/promises";
 import os from "node:os";

@@ -1,6 +1,6 @@
 /**
  * The standard simulated run, and the features of `althing sim`: a kill at every write, shrinking, replay of chosen
- * faults, and the files that it writes. A plain passing run: `test/e2e/cli-sim.test.ts`.
+ * faults, and the files that it writes. A plain passing run: `test/e2e/cli/cli-sim.test.ts`.
  */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

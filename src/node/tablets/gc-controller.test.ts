@@ -1,5 +1,5 @@
 /**
- * What the controller sends to tablets, when, and with what effect. Under faults: `test/txn/seeds.test.ts`,
+ * What the controller sends to tablets, when, and with what effect. Under faults: `test/sim/txn/seeds.test.ts`,
  * `test/sim/keyspace.test.ts`.
  */
 import { expect, test } from "vitest";

@@ -73,7 +73,7 @@ async function play(client: TextClient, name: string, usesFlush = false): Promis
   expect(await playLogicTest(name, readFileSync(join(folder, name), "utf8"), run)).toBe("");
 }
 
-// Those in `catalog/` need the schema mirror, which this port has not: `test/e2e/sql-clients.test.ts` plays them.
+// Those in `catalog/` need the schema mirror, which this port has not: `test/e2e/sql/sql-clients.test.ts` plays them.
 describe.each(["Query", "Flush"])("with %s", (message) => {
   test.each(files.filter((name) => !name.startsWith("catalog")))("%s", async (name) => {
     await using port = new TestPort();

@@ -1,4 +1,4 @@
-/** The server of these tests has no mirror. `test/e2e/sql-clients.test.ts` has the real postgres.js. */
+/** The server of these tests has no mirror. `test/e2e/sql/sql-clients.test.ts` has the real postgres.js. */
 import { expect, test } from "vitest";
 import { MemoryServer } from "../session/testing/memory-server.ts";
 

@@ -1,6 +1,6 @@
 /**
  * The coordinator by itself, one answer at a time: the order of its requests, and what it reports. With tablets:
- * test/txn.
+ * test/sim/txn.
  */
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";

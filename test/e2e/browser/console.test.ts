@@ -1,0 +1,511 @@
+/**
+ * The console in a real browser, on the cluster of `althing dev`: each page and its controls, compared with what the API says; names that contain HTML;
+ * keys, contrast and narrow screens; and nodes that die under an open page. The last tests leave one node, so their order counts.
+ */
+import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Browser, Page } from "playwright-core";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { freePorts } from "../../../src/cli/dev/port-check.ts";
+import { jsonLines, type RunningCli, startCli } from "../../../src/cli/testing/run-cli.ts";
+import { type Client, connect, textValues } from "../../../src/client.ts";
+import { whenInstalled } from "../../../src/host/postgres/testing/when-installed.ts";
+import { key, pack } from "../../../src/mapreduce/cluster/job-rows.ts";
+import { Abort, openEngine, type SagaEngine, saga } from "../../../src/saga.ts";
+import { BARE_BROWSER, chromiumPath, openBrowser } from "../lib/browser.ts";
+import { sleep, until } from "../lib/until.ts";
+import { faintTexts, openPage, type PageGlobals, type WatchedPage } from "../lib/watched-page.ts";
+
+const HTML = '<img src="x" onerror="alert(1)">';
+const wantsPictures = process.env["ALTHING_SCREENSHOTS"] === "1";
+
+whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
+  describe("the console", () => {
+    let folder = "";
+    let cluster: RunningCli;
+    let browser: Browser;
+    let client: Client;
+    let engine: SagaEngine;
+    let open: WatchedPage | undefined;
+    let ports: readonly number[] = [];
+    let leader = 0;
+
+    const hosts = (): readonly string[] => ports.map((port) => `127.0.0.1:${port}`);
+    /** A busy machine may be without a leader for a moment, so it asks again. */
+    const api = async (path: string, body?: object): Promise<unknown> => {
+      const init = body === undefined ? {} : { method: "POST", body: JSON.stringify(body) };
+      return await until(path, 30_000, async () => {
+        const answer = await fetch(`http://${hosts()[0]}${path}`, init);
+        return answer.ok ? await answer.json() : undefined;
+      });
+    };
+    const at = async (place: string, options: Parameters<typeof openPage>[2] = {}): Promise<Page> => {
+      open = await openPage(browser, hosts(), options);
+      await open.page.goto(`http://${hosts()[0]}/_althing/#/${place}`);
+      return open.page;
+    };
+
+    beforeAll(async () => {
+      folder = await mkdtemp(join(tmpdir(), "althing-console-"));
+      const port = await freePorts(3);
+      cluster = startCli(["dev", "--json", "--dir", folder, "--port", String(port)]);
+      await cluster.waitFor('"event":"ready"');
+      const ready = jsonLines(cluster.stdout())[0] as { readonly leader: number; readonly nodes: { port: number }[] };
+      ports = ready.nodes.map((node) => node.port);
+      leader = ready.leader;
+      browser = await openBrowser();
+      client = await connect(hosts().join(","));
+      const order = saga("order", async (ctx, item: string) => {
+        await ctx.step("reserve", () => undefined, { compensate: () => undefined });
+        const { ok } = await ctx.approve("manager", { question: `May we ship ${item}?` });
+        if (!ok) throw new Abort("the manager said no");
+        return item;
+      });
+      const refund = saga("refund", async (ctx) => {
+        const refuse = (): never => {
+          throw new Error("the bank is closed");
+        };
+        await ctx.step("charge", () => undefined, { compensate: refuse });
+        throw new Abort("sold out");
+      });
+      engine = await openEngine(client, { sagas: [order, refund], onEvent: () => undefined });
+      await engine.start(refund, undefined, { id: "refund-1" });
+      await engine.start(order, "desk", { id: "order-3" });
+      await engine.start(order, HTML, { id: "order-1" });
+      await engine.start(order, "chair", { id: "order-2" });
+      await putJob(client);
+    }, 300_000);
+
+    afterEach(async () => {
+      const complaints = open?.complaints ?? [];
+      await open?.close();
+      open = undefined;
+      expect(complaints).toEqual([]);
+    });
+
+    afterAll(async () => {
+      await browser?.close();
+      cluster?.child.kill("SIGKILL"); // its nodes end with it
+      await engine?.close().catch(() => undefined); // perhaps no majority is left
+      client?.close();
+      await cluster?.done;
+      await rm(folder, { recursive: true, force: true });
+    }, 60_000);
+
+    test("/ leads to the overview, which shows the nodes, their leader and their requests", async () => {
+      open = await openPage(browser, hosts());
+      await open.page.goto(`http://${hosts()[0]}/`);
+      const { page } = open;
+      await page.getByText("All 3 nodes answer").waitFor();
+      await page
+        .getByRole("row", { name: `node-${leader}` })
+        .getByText("leader")
+        .waitFor();
+      const node = (await api("/_althing/v1/node")) as { readonly status: { readonly raftTerm: number } };
+      await page.getByText(`leads in term ${node.status.raftTerm}.`).waitFor();
+      expect(await page.locator(".chart canvas").count()).toBe(3);
+      await page.getByRole("link", { name: "Laboratory" }).click(); // the policy of the port lets it run
+      await page.getByRole("link", { name: "Althing laboratory" }).waitFor();
+    });
+
+    test("the first load has at most 150 KB, and a page of another origin can neither read nor write", async () => {
+      const page = await at("overview");
+      await page.locator(".chart canvas").first().waitFor();
+      const sizes = `["navigation", "resource"].flatMap((type) => performance.getEntriesByType(type))
+        .reduce((sum, { initiatorType, encodedBodySize }) => sum + (initiatorType === "fetch" ? 0 : encodedBodySize), 0)`;
+      expect(await page.evaluate(sizes)).toSatisfy((bytes: number) => bytes > 10_000 && bytes <= 150_000);
+
+      const foreign = await browser.newPage(); // the browser complains there, as it should
+      await foreign.goto(`http://${hosts()[1]}/version`);
+      const body = JSON.stringify({ key: btoa("foreign"), value: btoa("1") });
+      const tries = `Promise.allSettled([
+        fetch("http://${hosts()[0]}/_althing/v1/console/keys"),
+        fetch("http://${hosts()[0]}/v3/kv/put", { method: "POST", mode: "no-cors", body: '${body}' }),
+      ]).then(([read]) => read.status)`;
+      expect(await foreign.evaluate(tries)).toBe("rejected");
+      await foreign.close();
+      expect(await api("/v3/kv/range", { key: btoa("foreign") })).not.toHaveProperty("kvs");
+    });
+
+    test("keys are written, changed and deleted in the tree, and HTML in names and values stays text", async () => {
+      const page = await at("data/keys");
+      await page.getByRole("button", { name: "New key" }).click();
+      await page.getByLabel("Name", { exact: true }).fill(`menu/${HTML}`);
+      await page.getByRole("textbox", { name: "Value" }).fill("<b>1</b>");
+      await page.getByRole("button", { name: "Save" }).click();
+      await page.getByRole("link", { name: "menu/" }).click();
+      const encoded = { key: Buffer.from(`menu/${HTML}`).toString("base64") };
+      expect(await api("/v3/kv/range", encoded)).toMatchObject({
+        kvs: [{ value: Buffer.from("<b>1</b>").toString("base64") }],
+      });
+      await page.getByRole("button", { name: HTML }).click();
+      await expect.poll(() => page.getByRole("textbox", { name: "Value" }).inputValue()).toBe("<b>1</b>");
+      await page.getByRole("textbox", { name: "Value" }).fill("2");
+      await page.getByRole("button", { name: "Save" }).click();
+      await expect
+        .poll(async () => (await api("/v3/kv/range", encoded)) as object)
+        .toMatchObject({ kvs: [{ value: "Mg==" }] });
+      await page.getByRole("button", { name: "Delete" }).click();
+      await page.getByRole("button", { name: "Yes, Delete" }).click();
+      await page.getByText("There are no keys here.").waitFor();
+    });
+
+    test("leases, locks, tablets and waits are those of the API", async () => {
+      const lease = (await api("/v3/lease/grant", { TTL: "600" })) as { readonly ID: string };
+      await api("/v3/lock/lock", { name: Buffer.from("door").toString("base64"), lease: lease.ID });
+      const page = await at("data/leases");
+      const hex = BigInt(lease.ID).toString(16);
+      await page.getByRole("row", { name: `door ${hex}` }).waitFor();
+      await page.getByRole("button", { name: `Revoke ${hex}` }).click();
+      await page.getByRole("button", { name: `Yes, Revoke ${hex}` }).click();
+      await page.getByText("Nobody holds a lock.").waitFor();
+      await page.getByRole("link", { name: "Tablets" }).click();
+      const { tablets } = (await api("/_althing/v1/tablets")) as { readonly tablets: { readonly tablet: number }[] };
+      await page.getByRole("row", { name: String(tablets[0]?.tablet) }).waitFor();
+      await expect.poll(() => page.locator(".ranges .leads").count()).toBe(tablets.length);
+    });
+
+    test("a transaction that waits for a lock is shown with the one that has it", async () => {
+      const lock = { statements: [{ type: "get", key: { text: "till" }, lock: "update", waitMs: 100_000 }] };
+      const begin = async (): Promise<string> => {
+        const { handle } = (await api("/_althing/v1/transactions/begin", { idleMs: 60_000 })) as { handle: string };
+        return `/_althing/v1/transactions/${handle}`;
+      };
+      const page = await at("data/waits");
+      await page.getByRole("heading", { name: "Transactions that wait" }).waitFor();
+      // Ten seconds after the start a tablet's leader hands over to the first replica, and its locks are lost.
+      await until("the leaders that stay", 120_000, async () => {
+        const { tablets } = (await api("/_althing/v1/tablets")) as {
+          readonly tablets: { readonly replicas: number[]; readonly leader: { readonly node: number } | null }[];
+        };
+        return tablets.every((tablet) => tablet.leader?.node === tablet.replicas[0]) ? true : undefined;
+      });
+      const [holder, waiter] = [await begin(), await begin()];
+      await api(`${holder}/run`, lock);
+      const waiting = api(`${waiter}/run`, lock);
+      const shown = await page.getByRole("row", { name: "at till" }).innerText();
+      const { transactions } = (await api("/_althing/v1/transactions")) as {
+        readonly transactions: { readonly waitsFor: { readonly transaction: string }[] }[];
+      };
+      expect(shown).toContain(
+        `${transactions.flatMap(({ waitsFor }) => waitsFor)[0]?.transaction.slice(0, 12)} at till`,
+      );
+      await api(`${holder}/rollback`, {});
+      await waiting;
+      await api(`${waiter}/rollback`, {});
+    });
+
+    test("many keys come in pages, and a name leads to its place", async () => {
+      for (const hundred of [1, 2, 3]) {
+        const names = Array.from({ length: 100 }, (_, i) => `many/${100 * hundred + i}`);
+        await api("/v3/kv/txn", { success: names.map((name) => ({ requestPut: { key: btoa(name) } })) });
+      }
+      const page = await at("data/keys/many/");
+      const first = (): Promise<string> => page.getByRole("rowheader").first().innerText();
+      await page.getByText("page 1").waitFor();
+      await page.keyboard.press("/");
+      await page.keyboard.type("15");
+      await expect.poll(first).toBe("150");
+      await page.getByRole("button", { name: "Next" }).press("Enter");
+      await expect.poll(first).toBe("250");
+      await page.getByRole("button", { name: "Back" }).press("Enter");
+      await expect.poll(first).toBe("150");
+    });
+
+    test("files go in and out, and a page among them cannot use the API", async () => {
+      const page = await at("files");
+      await page.getByLabel("Name of a new bucket").fill("drop");
+      await page.getByRole("button", { name: "Create" }).click();
+      await page.getByRole("link", { name: "drop" }).click();
+      const script = `<script>fetch("/_althing/v1/files/remove-bucket",{method:"POST",body:'{"bucket":"drop"}'})</script>`;
+      const file = { name: "a & <b>.html", mimeType: "text/html", buffer: Buffer.from(script) };
+      await page.getByLabel("Upload").setInputFiles(file);
+      const link = page.getByRole("link", { name: file.name, exact: true });
+      const [download] = await Promise.all([page.waitForEvent("download"), link.click()]);
+      expect(await readFile(await download.path(), "utf8")).toBe(script);
+      const shown = await fetch(new URL((await link.getAttribute("href")) ?? "", page.url()));
+      expect(shown.headers.get("content-security-policy")).toBe("sandbox");
+      await page.getByRole("button", { name: "Versions" }).click();
+      await page.getByRole("link", { name: "without versions" }).waitFor();
+      await page.getByRole("button", { name: "Delete" }).click();
+      await page.getByRole("button", { name: "Yes, Delete" }).click();
+      await page.getByText("Drop files or folders here.").waitFor();
+      expect(await api("/_althing/v1/files/list", { path: "drop/" })).toMatchObject({ files: [] });
+    });
+
+    test("a file that is dropped on a folder is uploaded", async () => {
+      const page = await at("files/drop/");
+      await page.getByText("Drop files or folders here.").waitFor();
+      const path = join(folder, "dropped.txt");
+      await writeFile(path, "by hand");
+      const tools = await page.context().newCDPSession(page);
+      const { x = 0, y = 0 } = (await page.getByText("Drop files or folders here.").boundingBox()) ?? {};
+      for (const type of ["dragEnter", "dragOver", "drop"] as const) {
+        const data = { items: [], files: [path], dragOperationsMask: 1 };
+        await tools.send("Input.dispatchDragEvent", { type, x: x + 5, y: y + 5, data });
+      }
+      await page.getByRole("link", { name: "dropped.txt" }).waitFor();
+      expect(await api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 7 });
+    });
+
+    test("statements of SQL show their rows, and an address with one does not run it", async () => {
+      const page = await at(`sql?text=${encodeURIComponent("create table menu (id int primary key, dish text)")}`);
+      const statement = page.getByRole("textbox", { name: "Statements" });
+      await page.getByText("There are no tables yet.").waitFor();
+      await statement.press("Control+Enter");
+      await page.getByText("CREATE TABLE", { exact: true }).waitFor();
+      await statement.fill(`insert into menu values (1, '${HTML}') returning *`);
+      await page.getByRole("button", { name: "Run" }).click();
+      await page.getByRole("cell", { name: HTML }).waitFor();
+      await page.getByText("menu", { exact: true }).click();
+      await page.getByRole("button", { name: "Select" }).click();
+      await statement.fill("select 1;\nselect dish, price from menu");
+      await page.getByRole("button", { name: "Run" }).click();
+      await page.getByText('Line 2: column "price" does not exist (42703)').waitFor();
+    });
+
+    test("a job shows its counters and what it printed", async () => {
+      const page = await at("jobs");
+      await page.getByRole("link", { name: `count ${HTML}` }).click();
+      await page.getByText("INPUT_RECORDS").waitFor();
+      await page.getByText(`line ${HTML}`).waitFor();
+    });
+
+    test("a job that runs shows its progress and its straggler, and is cancelled", async () => {
+      const page = await at("jobs/job2");
+      await page.getByRole("cell", { name: "1/4" }).waitFor();
+      await page.getByRole("row", { name: "map-2" }).getByText("straggler").waitFor();
+      expect(await page.getByText("straggler").count()).toBe(1);
+      await page.getByRole("button", { name: "Cancel" }).click();
+      await page.getByRole("button", { name: "Yes, Cancel" }).click();
+      await expect.poll(() => client.db.withValues(textValues, "own").get(key("cancel", "job2"))).toBe("");
+    });
+
+    test("a saga waits for an answer, gets one, and another is compensated", async () => {
+      const page = await at("sagas");
+      await page.getByRole("link", { name: "order-1" }).click();
+      await page.getByText(`May we ship ${HTML}?`).waitFor();
+      await page.getByRole("button", { name: "Approve" }).click();
+      expect(await engine.run("order-1").result()).toBe(HTML);
+      await page.getByText("completed").waitFor();
+      await page.goto(`http://${hosts()[0]}/_althing/#/sagas/order-2`);
+      await page.getByRole("button", { name: "Compensate" }).click();
+      await page.getByRole("button", { name: "Yes, Compensate" }).click();
+      await page.getByText("done, compensated").waitFor();
+      expect(await engine.run("order-2").look()).toMatchObject({ status: "aborted" });
+    });
+
+    test("a run is paused, resumed and rejected; a compensation that fails is tried again, and skipped", async () => {
+      const page = await at("sagas/order-3");
+      const statusOf = async (id: string): Promise<string> => (await engine.run(id).look()).status;
+      await page.getByRole("button", { name: "Pause" }).click();
+      await expect.poll(() => statusOf("order-3")).toBe("paused");
+      await page.getByRole("button", { name: "Resume" }).click();
+      await page.getByRole("button", { name: "Reject" }).click();
+      await expect.poll(() => statusOf("order-3")).toBe("aborted");
+      await page.goto(`http://${hosts()[0]}/_althing/#/sagas/refund-1`);
+      await page.getByText("its compensation fails").waitFor();
+      const [retried] = await Promise.all([
+        page.waitForResponse(/refund-1\/retry$/),
+        page.getByRole("button", { name: "Retry now" }).click(),
+      ]);
+      expect(retried.status()).toBe(200);
+      await page.getByRole("button", { name: "Skip" }).click();
+      await page.getByRole("button", { name: "Yes, Skip" }).click();
+      await page.getByText("compensated by hand").waitFor();
+      await expect.poll(() => statusOf("refund-1")).toBe("aborted");
+      await page.getByRole("link", { name: "Sagas" }).last().click();
+      await page.getByLabel("Status").selectOption("completed");
+      await expect.poll(() => page.getByRole("rowheader").allInnerTexts()).toEqual(["order-1"]);
+    });
+
+    test.each(["light", "dark"] as const)(
+      "all pages can be read in %s, also on a narrow screen",
+      async (colorScheme) => {
+        const page = await at("overview", { colorScheme, viewport: { width: 400, height: 800 } });
+        await page.getByText("All 3 nodes answer").waitFor();
+        for (const [i, heading] of ["Nodes", "All keys", "Tables", "Buckets", "Jobs", "Runs of sagas"].entries()) {
+          await page.keyboard.press(String(i + 1));
+          await page.getByRole("heading", { name: heading, exact: true }).waitFor();
+          expect(await faintTexts(page), heading).toEqual([]);
+          expect(
+            await page.evaluate(() => (globalThis as unknown as PageGlobals).document.documentElement.scrollWidth),
+            heading,
+          ).toBeLessThanOrEqual(400);
+        }
+      },
+    );
+
+    test("a wrong address and a browser that keeps nothing get a sentence, and the page works", async () => {
+      const page = await at("nowhere/%E0%A4%A?x=%");
+      await page.getByText("There is no page “nowhere”.").waitFor();
+      await page.addInitScript(BARE_BROWSER);
+      await page.goto(`http://${hosts()[0]}/_althing/#/overview`);
+      await page.reload();
+      await page.getByRole("button", { name: "Dark" }).click();
+      await page.getByRole("button", { name: "Light" }).waitFor();
+      await page.getByText("All 3 nodes answer").waitFor();
+    });
+
+    if (wantsPictures) {
+      test("pictures for the documentation", async () => {
+        await takePictures(browser, hosts(), client);
+      }, 180_000);
+    }
+
+    test("a node is cut off and joins again, by the buttons", async () => {
+      const page = await at("overview");
+      const other = leader === 3 ? 2 : 3;
+      await page.getByRole("button", { name: `Cut off node-${other}` }).click();
+      await page
+        .getByRole("row", { name: `node-${other}` })
+        .getByText("cut off", { exact: true })
+        .waitFor();
+      await page.getByText(`node-${other} is not reached by the others`).first().waitFor();
+      await page.getByRole("button", { name: `Join node-${other}` }).click();
+      await page.getByText(`node-${other} is reached again`).first().waitFor();
+    });
+
+    test("a node is paused, resumed and restarted, by the buttons", async () => {
+      const page = await at("overview");
+      const row = page.getByRole("row", { name: "node-2" });
+      await page.getByRole("button", { name: "Pause node-2" }).click();
+      await row.getByText("paused", { exact: true }).waitFor();
+      await page.getByRole("button", { name: "Resume node-2" }).click();
+      await page.getByText("All 3 nodes answer").waitFor();
+      const starts = await page.getByText("node-2 started").count();
+      await page.getByRole("button", { name: "Restart node-2" }).click();
+      await expect.poll(() => page.getByText("node-2 started").count()).toBeGreaterThan(starts);
+      await page.getByText("All 3 nodes answer").waitFor();
+    });
+
+    test("the leader is killed by its button: the page shows the new one, and goes on with another node if its own is dead", async () => {
+      const page = await at("overview");
+      await page.getByText("All 3 nodes answer").waitFor();
+      const [, before = ""] = /(node-\d) leads/.exec(await page.locator(".verdict").innerText()) ?? [];
+      await page.getByRole("button", { name: `Kill ${before}` }).click();
+      await page.getByText(`${before} does not answer`, { exact: false }).first().waitFor();
+      await expect
+        .poll(async () => {
+          const rows = await page.getByRole("row").allInnerTexts();
+          return rows.some((row) => /\bleader\b/.test(row) && !row.includes(before));
+        })
+        .toBe(true);
+      if (before !== "node-1") {
+        await page.getByRole("button", { name: "Kill node-1" }).click(); // the page's own
+      }
+      await expect.poll(() => new URL(page.url()).host).not.toBe(hosts()[0]);
+      await page.getByText("node-1 did not answer, so this page goes on with").waitFor();
+    });
+
+    test("without a majority the page says so", async () => {
+      const states = ports.map((_, i) => `Kill node-${i + 1}`);
+      open = await openPage(browser, hosts());
+      const { page } = open;
+      const alive = await firstThatAnswers(hosts());
+      await page.goto(`http://${alive}/_althing/`);
+      await page.getByRole("table").waitFor();
+      for (const name of states) {
+        const button = page.getByRole("button", { name });
+        const isOwn = name.endsWith(String(1 + hosts().indexOf(alive)));
+        if (!isOwn && (await button.count()) > 0) await button.click();
+      }
+      await page.getByText("1 of 3 voters answer").waitFor();
+      await page.getByText("start the nodes that do not answer").waitFor();
+      await page.getByRole("link", { name: "Data" }).click(); // this node's own copy of the keys looks healthy
+      await page.getByText("The cluster has no leader now").waitFor();
+    });
+  }),
+);
+
+async function firstThatAnswers(hosts: readonly string[]): Promise<string> {
+  for (const host of hosts) {
+    const answer = await fetch(`http://${host}/_althing/v1/node`).catch(() => undefined);
+    if (answer?.ok === true) return host;
+  }
+  throw new Error("No node answers");
+}
+
+/** The rows of a job that has ended, and of one that runs. To run one would take longer than all other tests here. */
+async function putJob({ db }: Client): Promise<void> {
+  const createdMs = Date.now() - 5_000;
+  const stage = { name: "count", inputs: [], hasReduce: true, isSorted: false };
+  const header = {
+    id: "job1",
+    name: `count ${HTML}`,
+    createdMs,
+    stages: [{ ...stage, suffix: "", outputs: {}, badRecordsMax: 0, sideFiles: {} }],
+    inputs: [],
+    output: { type: "cluster", path: "a/b" },
+    rows: null,
+    staging: "a/.althing-job-job1",
+    programHash: "",
+    params: {},
+    partitions: null,
+    ...{ memoryMb: 512, attemptsMax: 4, silenceMs: 120_000, priority: 1, compress: false },
+  };
+  const state = {
+    status: "done",
+    owner: "",
+    epoch: 1,
+    reason: null,
+    counters: { INPUT_RECORDS: 7 },
+    endedMs: createdMs + 900,
+  };
+  await db.withValues(textValues, "own").transaction((tx) => {
+    tx.put(key("job", "job1"), pack(header));
+    tx.put(key("state", "job1"), pack(state));
+    tx.put(key("ended", state.endedMs, "job1"), "");
+    tx.put(key("line", "job1", "worker", 1), pack([[createdMs, `line ${HTML}`]]));
+    tx.put(key("job", "job2"), pack({ ...header, id: "job2", name: "sort", staging: "a/.althing-job-job2" }));
+    tx.put(key("state", "job2"), pack({ ...state, status: "running", endedMs: null }));
+    const [map, reduce] = [1, 0].map((done) => ({ done, total: 4, fraction: done / 2 }));
+    const sizes = { inputBytes: 9, bytes: 4, records: 2, executors: 3, wanted: 3 };
+    tx.put(key("summary", "job2"), pack({ stage: 0, map, reduce, ...sizes }));
+    for (const [i, fraction] of [0.8, 0.9, 0.1].entries()) {
+      tx.put(key("order", "job2", `worker-${i}`), pack({ task: `map-${i}`, attempt: "a", revision: 1 }));
+      tx.put(
+        key("progress", "job2", `worker-${i}`),
+        pack([0, { type: "progress", attempt: "a", fraction, records: 1, bytes: 1 }]),
+      );
+    }
+  });
+}
+
+/** With ALTHING_SCREENSHOTS=1: `docs/images/`. Clients work while the leader dies and comes back. */
+async function takePictures(browser: Browser, hosts: readonly string[], { db }: Client): Promise<void> {
+  const folder = join(import.meta.dirname, "../../../docs/images");
+  await mkdir(folder, { recursive: true });
+  const send = async (host: string | undefined, path: string, body: object): Promise<void> => {
+    await fetch(`http://${host}${path}`, { method: "POST", body: JSON.stringify(body) }).catch(() => undefined);
+  };
+  let isOver = false;
+  const work = async (host: string, n: number): Promise<void> => {
+    if (isOver) return;
+    await db.put(["visit", n % 100], n).catch(() => undefined);
+    await send(host, "/v3/kv/put", { key: "Y29sb3Vy", value: "YmxhY2s=" });
+    await sleep(10);
+    await work(host, n + 1);
+  };
+  const clients = hosts.map((host, i) => work(host, i));
+  await sleep(30_000);
+  const node = (await (await fetch(`http://${hosts[0]}/_althing/v1/node`)).json()) as {
+    readonly status: { readonly leader: string };
+  };
+  const leader = Number(node.status.leader);
+  const other = hosts[leader === 1 ? 1 : 0];
+  await send(other, "/_althing/v1/console/dev", { action: "kill", node: leader });
+  await sleep(12_000);
+  await send(other, "/_althing/v1/console/dev", { action: "start", node: leader });
+  await sleep(25_000);
+  const open = await openPage(browser, hosts, { viewport: { width: 1180, height: 640 }, colorScheme: "light" });
+  await open.page.goto(`http://${other}/_althing/`);
+  await open.page.getByRole("button", { name: "2 min" }).click();
+  await open.page.getByText("All 3 nodes answer").waitFor();
+  await open.page.getByRole("heading", { name: "Nodes", exact: true }).click(); // the pointer leaves the button
+  await writeFile(join(folder, "console.png"), await open.page.screenshot());
+  await open.close();
+  isOver = true;
+  await Promise.all(clients);
+}

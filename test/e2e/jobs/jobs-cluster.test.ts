@@ -1,0 +1,177 @@
+/** Jobs on the nodes of a cluster, with real processes: what they count, and what is left after a node was killed. */
+import { spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, readdirSync, readlinkSync } from "node:fs";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { jsonLines, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
+import { openHttpFiles } from "../../../src/client/http-files.ts";
+import { withJobBook } from "../../../src/jobs/cluster/submitted-job.ts";
+import { runJobFile } from "../../../src/jobs/run-job.ts";
+import type { Files } from "../../../src/fs/files/files.ts";
+import { althingSpec } from "../lib/althing-spec.ts";
+import { Cluster } from "../lib/cluster.ts";
+import { freePorts } from "../lib/free-ports.ts";
+
+const example = fileURLToPath(new URL("../../../examples/word-count.ts", import.meta.url));
+
+let folder = "";
+let cluster: Cluster;
+let files: Files;
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), "althing-jobs-"));
+  cluster = await Cluster.start(althingSpec(), { ports: await freePorts(6) });
+  files = openHttpFiles(cluster.endpoints.map((endpoint) => `http://${endpoint}`));
+  await files.createBucket("books");
+});
+afterAll(async () => {
+  files.close();
+  await cluster.close();
+  await rm(folder, { recursive: true, force: true });
+});
+
+const endpoints = (): readonly string[] => ["--endpoints", cluster.endpoints.join()];
+
+const isLinux = existsSync("/proc/self/cwd");
+
+/** Processes whose working folder is there. Only Linux tells. */
+function workingBelow(path: string): readonly string[] {
+  if (!isLinux) return [];
+  return readdirSync("/proc").filter((pid) => {
+    try {
+      return readlinkSync(`/proc/${pid}/cwd`).startsWith(path);
+    } catch {
+      return false; // it is no process, or has just ended
+    }
+  });
+}
+
+/** Each megabyte is a task. */
+function textOf(lines: number): string {
+  let text = "";
+  for (let i = 0; i < lines; i++) text += `w${(i * 7_919) % 1_000} and W${i % 77}, the_${i % 9} end-${i % 5_000}\n`;
+  return text;
+}
+
+it("V1 counts words as `tr | sort | uniq -c` does, although the only node that it was told of is killed meanwhile", async () => {
+  const text = textOf(100_000);
+  const input = join(folder, "book.txt");
+  await writeFile(input, text);
+  await files.write("books/in/book.txt", text);
+  const job = [
+    "job",
+    "run",
+    example,
+    "--input",
+    "books/in",
+    "--output",
+    "books/counts",
+    "--json",
+    "--quiet",
+    "--endpoint",
+    cluster.node(2).endpoint,
+  ];
+  const running = startCli(job, { input: "" });
+  await running.waitFor('"event":"progress"');
+  const { plan, process } = cluster.node(2);
+  if (isLinux) await expect.poll(() => workingBelow(plan.folder).length).toBeGreaterThan(0);
+  await process.kill();
+  await expect.poll(() => workingBelow(plan.folder), { message: "V1: no process with user code is left" }).toEqual([]);
+  const { code, stdout, stderr } = await running.done;
+  expect(stderr).toBe("");
+  expect(code).toBe(0);
+  const [submitted] = jsonLines(stdout);
+  expect(submitted).toMatchObject({ event: "submitted" });
+
+  const script = `tr -cs 'A-Za-z0-9_' '\\n' < ${input} | grep . | LC_ALL=C sort | uniq -c | awk '{ print $2 "\\t" $1 }'`;
+  const expected = spawnSync("sh", ["-c", script], { encoding: "utf8", maxBuffer: 64 * 2 ** 20 }).stdout;
+  expect(await files.text("books/counts/part-00000")).toBe(expected);
+  const names: string[] = [];
+  for await (const { path } of files.list("books")) names.push(path);
+  expect(names).toEqual(["books/counts/part-00000", "books/in/book.txt"]);
+
+  const runsOf = (node: number): readonly string[] => {
+    const runs = join(cluster.node(node).plan.folder, "data/jobs/runs");
+    return existsSync(runs) ? readdirSync(runs) : [];
+  };
+  await expect.poll(() => [...runsOf(1), ...runsOf(3)], { message: "O6: no runs are left" }).toEqual([]);
+
+  const id = String(submitted?.["job"]);
+  const shown = await runCli(["job", "show", id, "--json", ...endpoints()]);
+  expect(jsonLines(shown.stdout)).toEqual([
+    expect.objectContaining({ job: id, status: "done", output: "books/counts" }),
+  ]);
+});
+
+it("makes rows of the output", async () => {
+  await files.write("books/short.txt", "a b a\n");
+  const rows = 'keyspace:["counts"]';
+  const job = ["job", "run", example, "--input", "books/short.txt", "--output", rows, "--json", ...endpoints()];
+  const events = jsonLines((await runCli(job)).stdout);
+  expect(events[0]).toMatchObject({ event: "submitted" });
+  expect(events.at(-1)).toMatchObject({ event: "done", output: rows });
+  const found = await runCli(["db", "get", '["counts","a"]', ...endpoints()]);
+  expect(found.stdout.trim()).toBe("2");
+});
+
+it("runs programs with their files on the nodes, over an S3 whose key was sent", async () => {
+  await writeFile(join(folder, "split.sh"), `#!/bin/sh\ntr "$(cat separator)" '\\n'\n`, { mode: 0o755 });
+  await writeFile(join(folder, "separator"), " ");
+  const keys: unknown[] = [];
+  const s3 = createServer(({ url = "", headers }, response) => {
+    keys.push(/Credential=(\w+)/.exec(headers.authorization ?? "")?.[1]);
+    const object = "<Contents><Key>a</Key><Size>6</Size><ETag>1</ETag></Contents>";
+    response.end(url.includes("list-type") ? `<ListBucketResult>${object}</ListBucketResult>` : "b a b\n");
+  }).listen(0, "127.0.0.1");
+  await once(s3, "listening");
+  onTestFinished(() => void s3.close());
+  const endpoint = `http://127.0.0.1:${(s3.address() as AddressInfo).port}`;
+  const commands = { mapper: "./split.sh", reducer: "uniq -c", folder, files: ["separator"] };
+  const options = {
+    input: "s3://other/a",
+    output: "books/streamed",
+    endpoints: cluster.endpoints,
+    s3: { endpoint, accessKey: { id: "mine", secret: "secret" } },
+    where: "nodes",
+  } as const;
+  await expect(runJobFile(commands, options)).rejects.toThrow("only with --send-key");
+  const { job = "" } = await runJobFile(commands, { ...options, sendKey: true });
+  expect(await files.text("books/streamed/part-00000")).toMatch(/^ *1 a\t\n *2 b\t\n$/);
+  expect([...new Set(keys)]).toEqual(["mine"]);
+  expect(await withJobBook(cluster.endpoints, (book) => book.s3Of(job)), "the key is deleted").toBeUndefined();
+});
+
+it("runs a job that nobody waits for, and cancels it", async () => {
+  const slow = join(folder, "slow.ts");
+  const helper = "export const wait = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);";
+  await writeFile(join(folder, "helper.ts"), helper);
+  const text = join(folder, "text.txt");
+  await writeFile(text, "it begins");
+  const code = `import { readFileSync } from "node:fs"; import { wait } from "./helper.ts"; import { job, lines, count } from "althing/mapreduce";
+    export default job({ name: "slow", input: lines(), sideFiles: { text: ${JSON.stringify(text)} }, reduce: count(),
+      map(line, emit, context) {
+        if (line === "w0 and W0, the_0 end-0") console.log(readFileSync(context.sideFile("text"), "utf8"));
+        wait();
+        emit(line, 1);
+      } });`;
+  await writeFile(slow, code);
+  await files.write("books/small.txt", textOf(4_000));
+  const job = ["job", "run", slow, "--input", "books/small.txt", "--output", "books/never", "--detach", ...endpoints()];
+  const submitted = await runCli(job);
+  expect(submitted.stderr).not.toMatch(/error/);
+  const id = submitted.stdout.trim();
+  const logs = async (): Promise<string> => (await runCli(["job", "logs", id, ...endpoints()])).stdout;
+  await expect.poll(logs, { timeout: 60_000, interval: 500 }).toBe("it begins\n");
+  const listed = await runCli(["job", "ls", "--json", ...endpoints()]);
+  expect(jsonLines(listed.stdout)[0]).toMatchObject({ job: id, name: "slow", status: "running" });
+  expect((await runCli(["job", "cancel", id, ...endpoints()])).code).toBe(0);
+  const status = async (): Promise<unknown> =>
+    jsonLines((await runCli(["job", "show", id, "--json", ...endpoints()])).stdout)[0]?.["status"];
+  await expect.poll(status, { timeout: 60_000, interval: 500 }).toBe("cancelled");
+  expect(await files.exists("books/never/part-00000")).toBe(false);
+});

@@ -1,0 +1,98 @@
+/** psql and pg_dump, of Debian's postgresql-client, on one node. */
+import { execFile } from "node:child_process";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { type EmbeddedNode, start } from "../../../src/althing.ts";
+import { whenInstalled } from "../../../src/host/postgres/testing/when-installed.ts";
+
+const dir = mkdtempSync(join(tmpdir(), "althing-sql-"));
+let node: EmbeddedNode;
+let url = "";
+
+beforeAll(async () => {
+  node = await start({ dir });
+  url = `postgres://althing@${node.address}/althing`;
+});
+
+afterAll(async () => {
+  await node.close();
+  rmSync(dir, { recursive: true });
+});
+
+const hasPsql = (process.env["PATH"] ?? "").split(":").some((folder) => existsSync(join(folder, "psql")));
+
+whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
+  test("psql: COPY in and out, and an error with its position", async () => {
+    const [host = "", port = ""] = node.address.split(":");
+    const args = ["-h", host, "-p", port, "-U", "althing", "-X", "-q", "-A", "-t", "althing"];
+    const run = promisify(execFile);
+    await node.sql`create table lines (a int, b text)`;
+    await node.sql`insert into lines values (1, ${"tab\there"}), (2, null)`;
+    const copied = await run("psql", [...args, "-c", "copy lines to stdout"]);
+    expect(copied.stdout).toBe("1\ttab\\there\n2\t\\N\n");
+    await expect(run("psql", [...args, "-c", "select 1 +"])).rejects.toMatchObject({
+      stderr: expect.stringContaining("syntax error at end of input"),
+    });
+  });
+
+  const tool = async (name: string, database: string, ...args: readonly string[]): Promise<string> =>
+    (await promisify(execFile)(name, [...args, "-d", url.replace(/althing$/, database)])).stdout;
+  const psql = (database: string, ...commands: readonly string[]): Promise<string> =>
+    tool("psql", database, "-XqAt", "-v", "ON_ERROR_STOP=1", ...commands.flatMap((command) => ["-c", command]));
+
+  test("psql describes a database, and what pg_dump writes of it makes the same one again", async () => {
+    await psql("althing", "create database shop", "create database copy");
+    await psql(
+      "shop",
+      `create type state as enum ('new', 'paid');
+       create table customers (id int generated always as identity primary key, name text not null unique);
+       create table orders (id serial primary key, customer int references customers, state state default 'new');
+       create index open_orders on orders (customer desc) where state = 'new';
+       comment on table orders is 'all of them';
+       alter table orders add constraint few check (id < 100) not valid, add unique (customer) deferrable;
+       create view names as select name from customers;
+       insert into customers (name) values ('Ann'), ('Bob');
+       insert into orders (customer) values (2)`,
+    );
+    for (const [command, line] of [
+      ["\\d", "public|orders_id_seq|sequence|althing"],
+      ["\\d orders", "state|state|||'new'::state"],
+      ["\\sv names", "CREATE OR REPLACE VIEW public.names AS"],
+      ["\\dt+", "|all of them"],
+      ["\\di", "public|open_orders|index|althing|orders"],
+      ["\\df pg_catalog.md5", "pg_catalog|md5|text|text|func"],
+      ["\\l", "copy|althing|UTF8"],
+      ["\\du", "althing|Superuser, Create role"],
+      ["\\dn", "public|pg_database_owner"],
+      [
+        "select 'in ' || table_catalog from information_schema.tables where table_catalog = current_database()",
+        "in shop",
+      ],
+    ] as const) {
+      expect(await psql("shop", command), command).toContain(line);
+    }
+    await psql("shop", "create table big as select n, repeat('x', 1000) from generate_series(1, 2000) n");
+    await psql("shop?user=ann", "create index on big (n); alter table big owner to ann; analyze big");
+    expect(await psql("shop", "\\dt+ big")).toMatch(/\|ann\|.*\|20\d\d kB\|/);
+    expect(await psql("shop", "\\du")).toMatch(/^althing\|.*\nann\|Superuser, Create DB\|.*\n$/);
+    const facts = `select reltuples, pg_indexes_size(oid) / 20000, pg_total_relation_size(oid) - pg_indexes_size(oid) = pg_relation_size('big'),
+      pg_database_size('shop') > pg_total_relation_size(oid) from pg_class where relname = 'big'`;
+    expect(await psql("shop", facts)).toBe("2000|2|t|t\n");
+    await psql("shop", "delete from big where n > 3");
+    await expect(psql("shop", "select * from pg_locks")).rejects.toThrow("the view pg_locks is not supported");
+
+    const dumpOf = async (database: string): Promise<string> =>
+      (await tool("pg_dump", database)).replaceAll(/^\\(un)?restrict .*$/gm, ""); // a random key
+    const dump = await dumpOf("shop");
+    expect(dump).not.toMatch(/SET STATISTICS|ALTER COLUMN \w+ SET \(/);
+    expect(dump).toContain("CHECK ((id < 100)) NOT VALID");
+    writeFileSync(join(dir, "shop.sql"), dump);
+    await tool("psql", "copy?user=ann", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", join(dir, "shop.sql"));
+    expect(await dumpOf("copy")).toBe(dump);
+    expect(await psql("althing", "\\du")).not.toContain("ann");
+    expect(await psql("copy", "insert into customers (name) values ('Cy') returning id")).toBe("3\n");
+  });
+});
