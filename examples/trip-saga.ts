@@ -1,8 +1,8 @@
 // A trip whose car is not to be had, so hotel and flight are given back. It is slow enough to kill a node meanwhile, or this process.
 //
 //   npm start                                                        in another terminal; press k there while the trip is booked
-//   npm run -s althing -- saga run examples/trip-saga.ts --id rome   after Ctrl-C, the same command goes on where it was
-//   npm run -s althing -- saga show rome
+//   npx althing saga run examples/trip-saga.ts --id rome   after Ctrl-C, the same command goes on where it was
+//   npx althing saga show rome
 import { Abort, saga } from "../src/saga.ts"; // in your project: "althing/saga"
 
 export const holiday = saga("holiday", async (ctx, pauseMs: number | undefined) => {

@@ -4,6 +4,9 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { root } from "./lib/repository.ts";
 
+// `npx althing` links the clone into npm's cache, which runs this script before every command.
+if (process.env["npm_command"] === "exec") process.exit(0);
+
 async function run(name: string): Promise<boolean> {
   const child = spawn(process.execPath, [join(root, "scripts", name)], { stdio: ["ignore", "inherit", "inherit"] });
   await once(child, "exit");

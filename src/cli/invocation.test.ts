@@ -15,15 +15,16 @@ describe("cloneInvocation()", () => {
   });
   afterAll(() => rm(folder, { recursive: true }));
 
-  test("is npm's script in the clone and below it", () => {
-    expect(cloneInvocation(at("clone"), at("clone"))).toBe("npm run -s althing --");
-    expect(cloneInvocation(at("clone"), at("clone", "src"))).toBe("npm run -s althing --");
+  test("is npx in the clone and below it", () => {
+    expect(cloneInvocation(at("clone"), at("clone"), "/bin/node")).toBe("npx althing");
+    expect(cloneInvocation(at("clone"), at("clone", "src"), "/bin/node")).toBe("npx althing");
   });
 
-  test("names the clone's folder outside of it, also in another package", () => {
-    expect(cloneInvocation(at("clone"), folder)).toBe(`npm --prefix ${at("clone")} run -s althing --`);
-    expect(cloneInvocation(at("clone"), at("app"))).toBe(`npm --prefix ${at("clone")} run -s althing --`);
-    expect(cloneInvocation("/my clone", folder)).toContain("--prefix '/my clone' ");
+  test("names the clone's entry point outside of it, also in another package", () => {
+    const direct = `/bin/node ${at("clone", "bin", "althing.js")}`;
+    expect(cloneInvocation(at("clone"), folder, "/bin/node")).toBe(direct);
+    expect(cloneInvocation(at("clone"), at("app"), "/bin/node")).toBe(direct);
+    expect(cloneInvocation("/my clone", folder, "/bin/node")).toBe("/bin/node '/my clone/bin/althing.js'");
   });
 });
 

@@ -1,9 +1,6 @@
 /**
- * How the reader can run this program again. Every hint, `Next:` and banner that contains a command takes its first
- * words from here, so that the line can be copied and run.
- *
- * In a clone the command is npm's script, because npm uses the clone's own Node.js; the installed one may be too old.
- * npm runs the script in the clone's folder, so relative paths in a hint start there.
+ * The command prefix that runs this program again. Every hint that contains a command starts with it, so that the user
+ * can copy and run the line.
  */
 import { existsSync } from "node:fs";
 import path from "node:path";
@@ -16,10 +13,11 @@ export function mainFile(): string {
   return fileURLToPath(new URL(isClone() ? "./main.ts" : "./main.js", import.meta.url));
 }
 
-/** The words before the command's name: `npm run -s althing --`, `npx althing` or `althing`. */
+/** The words before a command's name: `npx althing`, `althing`, or the path of a clone's entry point. */
 export function invocation(): string {
-  const where = userFolder(process.env, process.cwd());
-  return isClone() ? cloneInvocation(cloneFolder(), where) : installedInvocation(process.argv[1], process.env);
+  return isClone()
+    ? cloneInvocation(cloneDirectory(), hintDirectory(), process.execPath)
+    : installedInvocation(process.argv[1], process.env);
 }
 
 /** A complete command line for a command and its flags. */
@@ -27,25 +25,24 @@ export function hint(command: string): string {
   return `${invocation()} ${command}`;
 }
 
-/**
- * How a program connects to the cluster at `endpoints`: in a clone a runnable example, else the function call to write.
- */
+/** Shows how an application connects: a runnable example in a clone, otherwise the function call. */
 export function clientHint(endpoints: string): string {
   if (!isClone()) return `await connect("${endpoints}"), from "althing/client"`;
-  const example = path.join(cloneFolder(), "examples", "client.ts");
-  return `npx node ${shellWord(path.relative(userFolder(process.env, process.cwd()), example))} ${endpoints}`;
+  const example = path.join(cloneDirectory(), "examples", "client.ts");
+  return `npx node ${shellWord(path.relative(hintDirectory(), example))} ${endpoints}`;
 }
 
-/** The folder in which a command from a hint will run. */
-export function hintFolder(): string {
-  return isClone() ? cloneFolder() : process.cwd();
+/** The directory in which the user will run a hint. `npm start` changes the directory, and saves it in INIT_CWD. */
+export function hintDirectory(): string {
+  const isNpmScript = isClone() && process.env["npm_lifecycle_event"] !== undefined;
+  return (isNpmScript ? process.env["INIT_CWD"] : undefined) ?? process.cwd();
 }
 
-/** npm finds the script if the nearest package is the clone; elsewhere it needs the clone's path. */
-export function cloneInvocation(clone: string, folder: string): string {
-  return nearestPackage(folder) === clone
-    ? "npm run -s althing --"
-    : `npm --prefix ${shellWord(clone)} run -s althing --`;
+/** npx finds the clone only if it is the nearest package. Elsewhere npx would download the published package. */
+export function cloneInvocation(clone: string, directory: string, node: string): string {
+  return nearestPackage(directory) === clone
+    ? "npx althing"
+    : `${shellWord(node)} ${shellWord(path.join(clone, "bin", "althing.js"))}`;
 }
 
 /** `althing` if it is on the shell's PATH. A program started by npx or an npm script may not be. */
@@ -64,18 +61,13 @@ function isClone(): boolean {
   return import.meta.url.endsWith(".ts");
 }
 
-function cloneFolder(): string {
+function cloneDirectory(): string {
   return fileURLToPath(new URL("../..", import.meta.url)).replace(/[\\/]$/, "");
 }
 
-/** The folder in which the person typed the command. npm changes the folder and keeps the original one in INIT_CWD. */
-function userFolder(env: Environment, folder: string): string {
-  return env["npm_lifecycle_event"] === undefined ? folder : (env["INIT_CWD"] ?? folder);
-}
-
 function nearestPackage(from: string): string | undefined {
-  for (let folder = path.resolve(from); ; folder = path.dirname(folder)) {
-    if (existsSync(path.join(folder, "package.json"))) return folder;
-    if (folder === path.dirname(folder)) return undefined;
+  for (let directory = path.resolve(from); ; directory = path.dirname(directory)) {
+    if (existsSync(path.join(directory, "package.json"))) return directory;
+    if (directory === path.dirname(directory)) return undefined;
   }
 }

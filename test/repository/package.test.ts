@@ -46,6 +46,17 @@ describe("package.json", () => {
   });
 });
 
+test("`npx althing` runs the sources of a clone, also from a subdirectory", () => {
+  const cache = mkdtempSync(join(tmpdir(), "althing-npx-"));
+  const env = { ...process.env, npm_config_cache: cache, NODE_DEBUG: "esm" };
+  const args = ["--offline", "althing", "sql", "--help"];
+  const done = spawnSync("npx", args, { cwd: join(root, "docs"), env, encoding: "utf8", maxBuffer: 2 ** 28 });
+  rmSync(cache, { recursive: true, force: true });
+  expect(done.stdout).toContain("Usage: althing sql");
+  expect(done.stderr.includes("src/cli/program.ts")).toBe(true);
+  expect(done.stderr.includes("dist/bundle/")).toBe(false);
+}, 60_000);
+
 describe("the console", () => {
   it("is packed, and its first page loads at most 150 KB", () => {
     const folder = join(root, consoleFolder);

@@ -29,7 +29,7 @@ import { devRestarts } from "../dev/restarts.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { ApiClient } from "../http/api-client.ts";
-import { clientHint, hint, hintFolder, mainFile } from "../invocation.ts";
+import { clientHint, hint, hintDirectory, mainFile } from "../invocation.ts";
 import type { Output } from "../output.ts";
 import { showDuration } from "../parse.ts";
 import { findProfile, type ProfileNode, readProfile, writeProfile } from "../profile.ts";
@@ -284,7 +284,7 @@ async function demandFreePorts(plan: ClusterPlan, hasData: boolean): Promise<voi
 async function endpointsFlag(plan: ClusterPlan): Promise<string> {
   const { endpoints } = profileOf(plan);
   // A broken profile elsewhere must not prevent the start.
-  const found = await findProfile(hintFolder()).catch(() => undefined);
+  const found = await findProfile(hintDirectory()).catch(() => undefined);
   if (found?.endpoints.join() === endpoints.join()) return "";
   return ` --endpoints ${plan.nodes.map((node) => `${HOST}:${node.port}`).join(",")}`;
 }

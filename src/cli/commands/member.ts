@@ -8,7 +8,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { cluster, maintenance } from "../etcd/api.ts";
 import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { hint, hintFolder, shellWord } from "../invocation.ts";
+import { hint, hintDirectory, shellWord } from "../invocation.ts";
 import { showId } from "../show-id.ts";
 import { DEFAULT_FOLDER } from "../profile.ts";
 
@@ -113,7 +113,7 @@ const acceptorOf = ({ acceptor }: MemberAddOptions): { readonly acceptor?: boole
 function freshFolder(id: bigint): string {
   const plain = `${DEFAULT_FOLDER}/node-${BigInt.asUintN(64, id)}`;
   let folder = plain;
-  for (let n = 2; existsSync(path.join(hintFolder(), folder)); n++) folder = `${plain}-${n}`;
+  for (let n = 2; existsSync(path.join(hintDirectory(), folder)); n++) folder = `${plain}-${n}`;
   return folder;
 }
 

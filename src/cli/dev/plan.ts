@@ -7,7 +7,7 @@ import { type NodeId, nodeId } from "../../base/ids.ts";
 import { memberQuorums } from "../../consensus/quorum/member-quorums.ts";
 import { formatQuorums, parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { CliFailure } from "../failure.ts";
-import { hint, hintFolder, shellWord } from "../invocation.ts";
+import { hint, hintDirectory, shellWord } from "../invocation.ts";
 import { DEFAULT_FOLDER, type Profile, type ProfileNode } from "../profile.ts";
 
 export const HOST = "127.0.0.1";
@@ -138,7 +138,7 @@ export function profileOf(plan: ClusterPlan): Profile {
 
 /** The `--dir` flag for a command that the reader will copy; empty if the command finds the folder without it. */
 export function dirFlag(folder: string): string {
-  return folder === path.join(hintFolder(), DEFAULT_FOLDER) ? "" : ` --dir ${shellWord(folder)}`;
+  return folder === path.join(hintDirectory(), DEFAULT_FOLDER) ? "" : ` --dir ${shellWord(folder)}`;
 }
 
 export function endpointOf(node: ProfileNode): string {

@@ -11,7 +11,7 @@ export const CLI: string = fileURLToPath(
 );
 
 /** The first words of a command in a hint of that program, as in `invocation()`. */
-export const AGAIN: string = CLI.endsWith(".ts") ? "npm run -s althing --" : "npx althing";
+export const AGAIN: string = "npx althing";
 
 export interface CliResult {
   readonly code: number | null;

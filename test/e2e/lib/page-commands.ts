@@ -6,7 +6,7 @@ export function shellCommands(page: string): readonly (readonly string[])[] {
   const blocks = [...page.matchAll(fenced)].flatMap(([, language, code = ""]) => (language === "" ? [code] : []));
   const spans = [...page.replace(fenced, "").matchAll(/`([^`]+)`/g)].map(([, span = ""]) => span.replace("\n", " "));
   return [...blocks.flatMap((block) => block.split("\n")), ...spans].flatMap((line) => {
-    const found = /(?:^ *(?:\$ )?(?:\w+=\S+ )*|\$\()(?:npm run -s althing --|althing) (\S.*)/.exec(line)?.[1];
+    const found = /(?:^ *(?:\$ )?(?:\w+=\S+ )*|\$\()(?:npx )?althing (\S.*)/.exec(line)?.[1];
     if (found === undefined) return [];
     const words: readonly string[] = found.match(/'[^']*'|"[^"]*"|\)|[^\s)]+/g) ?? [];
     const end = words.findIndex((word) => /^[#&|<>)]/.test(word));
