@@ -2,10 +2,10 @@
 import type { JSX } from "preact";
 import { Component } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { textOf } from "./data/ask.ts";
+import { errorMessage } from "./data/request.ts";
 import { type ClusterView, cluster } from "./data/cluster.ts";
-import { addressOf, goTo, place } from "./data/place.ts";
-import { useShared } from "./data/shared.ts";
+import { hrefOf, navigate, route } from "./data/route.ts";
+import { useObservable } from "./data/observable.ts";
 import { switchTheme, theme } from "./data/theme.ts";
 import { Data } from "./pages/data.tsx";
 import { Files } from "./pages/files.tsx";
@@ -13,7 +13,7 @@ import { Jobs } from "./pages/jobs.tsx";
 import { Overview } from "./pages/overview.tsx";
 import { Sagas } from "./pages/sagas.tsx";
 import { Sql } from "./pages/sql.tsx";
-import { Problem } from "./parts/basics.tsx";
+import { Alert } from "./components/basics.tsx";
 
 interface Page {
   readonly name: string;
@@ -31,8 +31,8 @@ const pages: readonly Page[] = [
 ];
 
 export function Shell(): JSX.Element {
-  const { page: wanted } = useShared(place);
-  const view = useShared(cluster);
+  const { page: wanted } = useObservable(route);
+  const view = useObservable(cluster);
   const page = pages.find(({ name }) => name === wanted);
   useEffect(() => {
     document.title = `${page?.title ?? "Not found"} · ${view.latest?.cluster ?? "Althing"}`;
@@ -46,7 +46,7 @@ export function Shell(): JSX.Element {
       <nav aria-label="Pages">
         <strong>{view.latest?.cluster ?? "althing"}</strong>
         {pages.map(({ name, title }, i) => (
-          <a key={name} href={addressOf(name)} aria-current={name === wanted ? "page" : undefined}>
+          <a key={name} href={hrefOf(name)} aria-current={name === wanted ? "page" : undefined}>
             {title} <kbd aria-hidden="true">{i + 1}</kbd>
           </a>
         ))}
@@ -57,14 +57,14 @@ export function Shell(): JSX.Element {
       </nav>
       <main id="main" tabIndex={-1}>
         <Notices view={view} />
-        <Guard key={wanted}>{page === undefined ? <Missing name={wanted} /> : <page.show />}</Guard>
+        <ErrorBoundary key={wanted}>{page === undefined ? <NotFound name={wanted} /> : <page.show />}</ErrorBoundary>
       </main>
     </>
   );
 }
 
 function ThemeButton(): JSX.Element {
-  const now = useShared(theme);
+  const now = useObservable(theme);
   return (
     <button type="button" class="quiet" onClick={switchTheme}>
       {now === "dark" ? "Light" : "Dark"}
@@ -72,46 +72,46 @@ function ThemeButton(): JSX.Element {
   );
 }
 
-function Missing({ name }: { readonly name: string }): JSX.Element {
+function NotFound({ name }: { readonly name: string }): JSX.Element {
   return (
-    <Problem>
-      There is no page “{name}”. <a href={addressOf("overview")}>Go to the overview</a>
-    </Problem>
+    <Alert>
+      There is no page “{name}”. <a href={hrefOf("overview")}>Go to the overview</a>
+    </Alert>
   );
 }
 
 function Notices({ view }: { readonly view: ClusterView }): JSX.Element | null {
-  const { query, page, rest } = useShared(place);
+  const { query, page, rest } = useObservable(route);
   const [isClosed, setClosed] = useState(false);
   const from = query.get("from");
   const nameOf = (id: number): string => view.nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
   if (view.isLost) {
     return (
-      <Problem>
+      <Alert>
         No node answers. This page goes on as soon as one does.
         {view.latest?.dev === null ? "" : " If you started them with `althing dev`, press r there."}
-      </Problem>
+      </Alert>
     );
   }
-  if (view.movingTo !== undefined) {
+  if (view.failoverTarget !== undefined) {
     return (
-      <Problem>
-        {nameOf(view.here)} does not answer. This page goes on with {view.movingTo.member.name} …
-      </Problem>
+      <Alert>
+        {nameOf(view.here)} does not answer. This page goes on with {view.failoverTarget.member.name} …
+      </Alert>
     );
   }
   if (page !== "overview" && view.latest?.status.leader === "0") {
     return (
-      <Problem>
+      <Alert>
         The cluster has no leader now, so this page may be old or empty, and changes may fail.{" "}
-        <a href={addressOf("overview")}>The overview</a> says why, and what to do.
-      </Problem>
+        <a href={hrefOf("overview")}>The overview</a> says why, and what to do.
+      </Alert>
     );
   }
   if (from === null || !/^\d+$/.test(from) || isClosed || view.here === 0) return null;
   const close = (): void => {
     setClosed(true);
-    goTo(page, rest);
+    navigate(page, rest);
   };
   return (
     <p class="notice" role="status">
@@ -130,7 +130,7 @@ function useKeys(): void {
       const isTyping = event.target instanceof HTMLElement && event.target.matches("input, textarea, select");
       if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
       const page = pages[Number(event.key) - 1];
-      if (page !== undefined) goTo(page.name);
+      if (page !== undefined) navigate(page.name);
       if (event.key !== "/") return;
       const search = document.querySelector<HTMLInputElement>("input[type=search]");
       if (search === null) return;
@@ -148,7 +148,7 @@ function focusMain(event: Event): void {
 }
 
 /** A bug in one page is a sentence there, and the other pages still work. */
-class Guard extends Component<{ readonly children: JSX.Element }, { readonly error?: unknown }> {
+class ErrorBoundary extends Component<{ readonly children: JSX.Element }, { readonly error?: unknown }> {
   static override getDerivedStateFromError(error: unknown): { readonly error: unknown } {
     return { error };
   }
@@ -156,6 +156,6 @@ class Guard extends Component<{ readonly children: JSX.Element }, { readonly err
   override render(): JSX.Element {
     const { error } = this.state;
     if (error === undefined) return this.props.children;
-    return <Problem>This page has failed, which is a bug of the console: {textOf(error)}</Problem>;
+    return <Alert>This page has failed, which is a bug of the console: {errorMessage(error)}</Alert>;
   }
 }

@@ -7,14 +7,14 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "vite";
-import { type Place, type Rule, rules } from "./rules.ts";
+import { type CodeExcerpt, type Rule, rules } from "./rules.ts";
 
 const here = fileURLToPath(new URL(".", import.meta.url));
 const root = join(here, "..");
 const entry = fileURLToPath(new URL("./main.ts", import.meta.url));
 
 /** Finds a rule in its file. A text that is not there exactly once would lead readers to the wrong code. */
-export function placeOf(rule: Rule, read: (path: string) => string): Place {
+export function excerptOf(rule: Rule, read: (path: string) => string): CodeExcerpt {
   const lines = read(rule.file).split("\n");
   const at = lines.findIndex((line) => line.startsWith(rule.find));
   if (at === -1 || lines.findLastIndex((line) => line.startsWith(rule.find)) !== at) {
@@ -25,9 +25,9 @@ export function placeOf(rule: Rule, read: (path: string) => string): Place {
   return { path: rule.file, line: at + 1, code: lines.slice(at, at + rule.lines) };
 }
 
-export function places(): Readonly<Record<string, Place>> {
+export function excerpts(): Readonly<Record<string, CodeExcerpt>> {
   const read = (path: string): string => readFileSync(join(root, path), "utf8");
-  return Object.fromEntries(Object.entries(rules).map(([name, rule]) => [name, placeOf(rule, read)]));
+  return Object.fromEntries(Object.entries(rules).map(([name, rule]) => [name, excerptOf(rule, read)]));
 }
 
 /** The program as one script, without anything of Node.js. */
@@ -37,7 +37,7 @@ export async function program(): Promise<string> {
     configFile: false,
     publicDir: false,
     logLevel: "warn",
-    define: { LAB_PLACES: JSON.stringify(places()) },
+    define: { LAB_EXCERPTS: JSON.stringify(excerpts()) },
     build: { write: false, target: "es2022", lib: { entry, formats: ["iife"], name: "lab" } },
   });
   const [output] = Array.isArray(built) ? built : [built];

@@ -6,16 +6,16 @@ import { describe, expect, it } from "vitest";
 import type { Packet } from "../src/sim/network/sim-connection.ts";
 import type { Order } from "../src/sim/steered-run.ts";
 import { nodeHost } from "../src/sim.ts";
-import { places, placeOf } from "./build.ts";
-import { type Address, BadAddress, formatAddress, parseAddress } from "./page/address.ts";
-import { bestLook, type Exhibit, type System } from "./systems/system.ts";
+import { excerpts, excerptOf } from "./build.ts";
+import { type Permalink, InvalidPermalink, formatPermalink, parsePermalink } from "./page/permalink.ts";
+import { packetView, type Exhibit, type System } from "./systems/system.ts";
 import { systems } from "./systems/systems.ts";
 
 const raft = systems.filter(({ id }) => id === "raft");
 
 describe("an address", () => {
   it("names a moment with everything that was done", () => {
-    const address: Address = {
+    const address: Permalink = {
       system: "raft",
       size: 5,
       seed: 77,
@@ -29,9 +29,9 @@ describe("an address", () => {
         { atMs: 4_000, order: { type: "start", node: 5 } },
       ],
     };
-    expect(parseAddress(formatAddress(address), systems)).toEqual(address);
-    expect(parseAddress("#raft", systems)).toMatchObject({ size: 3, seed: 1, orders: [] });
-    expect(parseAddress("", systems)).toBeUndefined();
+    expect(parsePermalink(formatPermalink(address), systems)).toEqual(address);
+    expect(parsePermalink("#raft", systems)).toMatchObject({ size: 3, seed: 1, orders: [] });
+    expect(parsePermalink("", systems)).toBeUndefined();
   });
 
   it.each([
@@ -47,8 +47,8 @@ describe("an address", () => {
     ["#raft?orders=9-stop-1,5-start-1", /not in the order/],
     [`#raft?orders=${Array.from({ length: 501 }, () => "5-stop-1").join()}`, /more than 500/],
   ])("that is broken gets a sentence: %.40s", (fragment, message) => {
-    expect(() => parseAddress(fragment, raft)).toThrow(BadAddress);
-    expect(() => parseAddress(fragment, raft)).toThrow(message);
+    expect(() => parsePermalink(fragment, raft)).toThrow(InvalidPermalink);
+    expect(() => parsePermalink(fragment, raft)).toThrow(message);
   });
 });
 
@@ -57,7 +57,8 @@ describe("the tour of Raft", () => {
     const [system] = raft as [System];
     const exhibit = system.open({ seed: 1, size, orders: [], host: nodeHost });
     const { run } = exhibit;
-    const leaders = (): number[] => exhibit.looks().flatMap(({ node, state }) => (state === "leader" ? [node] : []));
+    const leaders = (): number[] =>
+      exhibit.nodeViews().flatMap(({ node, state }) => (state === "leader" ? [node] : []));
     const give = async (order: Order): Promise<void> => await run.advance(run.give(order).atMs);
     const waitFor = async (isThere: () => boolean): Promise<void> => {
       await run.advance(run.nowMs + 20_000, isThere);
@@ -104,20 +105,20 @@ describe("a message above consensus", () => {
     ["mapreduce", 3, "task", /begins map/],
     ["sharding", 4, "write", /^All 10 are stored/],
   ])("can be dropped on the page of %s, and the work goes on", { timeout: BUSY_MS }, async (id, size, label, end) => {
-    const [{ open, asks, beginsAtMs }] = systems.filter((system) => system.id === id) as [System];
+    const [{ open, requests, beginsAtMs }] = systems.filter((system) => system.id === id) as [System];
     const exhibit = open({ seed: 1, size, orders: [], host: nodeHost });
-    const { run, sentences } = exhibit;
-    const find = (): Packet | undefined => run.packets().find((packet) => bestLook(packet, exhibit)?.label === label);
-    const said = (pattern: RegExp): boolean => sentences.some(({ text }) => pattern.test(text));
+    const { run, log } = exhibit;
+    const find = (): Packet | undefined => run.packets().find((packet) => packetView(packet, exhibit)?.label === label);
+    const logged = (pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
     await run.advance(beginsAtMs);
-    run.give({ type: "ask", what: asks[0]?.what ?? "" });
+    run.give({ type: "ask", what: requests[0]?.what ?? "" });
     await run.advance(run.nowMs + 5_000, () => find() !== undefined);
     const packet = find()?.number ?? 0;
     await run.advance(run.give({ type: "lose", packet }).atMs);
-    expect(sentences.findLast(({ rule }) => rule === "no-reply")?.text).toMatch(/^You dropped a message from node/);
+    expect(log.findLast(({ rule }) => rule === "no-reply")?.text).toMatch(/^You dropped a message from node/);
     expect(find()?.number).not.toBe(packet);
-    await run.advance(run.nowMs + 30_000, () => said(end));
-    expect(said(end)).toBe(true);
+    await run.advance(run.nowMs + 30_000, () => logged(end));
+    expect(logged(end)).toBe(true);
     const entries = exhibit
       .tables()
       .flatMap(({ title, rows }) => (title === "Logs" ? rows.flatMap(({ cells }) => cells) : []));
@@ -127,28 +128,28 @@ describe("a message above consensus", () => {
 
 describe("a link to code", () => {
   it("finds every rule", () => {
-    for (const [name, place] of Object.entries(places())) {
+    for (const [name, place] of Object.entries(excerpts())) {
       expect(place.line, name).toBeGreaterThan(1);
       expect(place.code.join("\n").trim(), name).not.toBe("");
     }
   });
   it("fails if the text is gone, or is there twice", () => {
-    const rule = { says: "", file: "a.ts", find: "b(", lines: 2 };
-    expect(placeOf(rule, () => "a\nb(1)\nc\nd")).toEqual({ path: "a.ts", line: 2, code: ["b(1)", "c"] });
-    expect(() => placeOf(rule, () => "a\nc")).toThrow(/exactly one line/);
-    expect(() => placeOf(rule, () => "b(1)\nb(2)")).toThrow(/exactly one line/);
+    const rule = { summary: "", file: "a.ts", find: "b(", lines: 2 };
+    expect(excerptOf(rule, () => "a\nb(1)\nc\nd")).toEqual({ path: "a.ts", line: 2, code: ["b(1)", "c"] });
+    expect(() => excerptOf(rule, () => "a\nc")).toThrow(/exactly one line/);
+    expect(() => excerptOf(rule, () => "b(1)\nb(2)")).toThrow(/exactly one line/);
   });
 });
 
 /** Not until a reader would come: whole nodes take long to prepare, and what differs would differ before. */
-async function playThrough({ sizes, asks, open }: System): Promise<Exhibit> {
+async function playThrough({ sizes, requests, open }: System): Promise<Exhibit> {
   const exhibit = open({ seed: 5, size: sizes[0] ?? 3, orders: [], host: nodeHost });
   const { run } = exhibit;
   for (let atMs = 200; atMs <= 1_400; atMs += 400) {
     await run.advance(atMs);
     draw(exhibit);
   }
-  for (const { what } of asks) run.give({ type: "ask", what });
+  for (const { what } of requests) run.give({ type: "ask", what });
   await run.advance(run.nowMs + 60);
   run.give({ type: "stop", node: 1 });
   await run.advance(run.nowMs + 400);
@@ -156,9 +157,9 @@ async function playThrough({ sizes, asks, open }: System): Promise<Exhibit> {
   return exhibit;
 }
 
-/** What a page asks of its exhibit for each frame of the screen. */
+/** What a page requests of its exhibit for each frame of the screen. */
 function draw(exhibit: Exhibit): void {
-  expect(exhibit.looks()).toHaveLength(exhibit.run.nodes().length);
+  expect(exhibit.nodeViews()).toHaveLength(exhibit.run.nodes().length);
   expect(exhibit.tables().length).toBeGreaterThan(0);
   for (const { frames } of exhibit.run.packets()) for (const frame of frames) exhibit.packet(frame);
 }
@@ -185,12 +186,12 @@ describe("a browser", () => {
         const here = await playThrough(system);
         const there = await playThrough(bundled[i] ?? system);
         expect(bundled[i]).not.toBe(system);
-        expect([there.run.hash, there.run.events, there.sentences.length], system.id).toEqual([
+        expect([there.run.hash, there.run.events, there.log.length], system.id).toEqual([
           here.run.hash,
           here.run.events,
-          here.sentences.length,
+          here.log.length,
         ]);
-        expect(here.sentences.length).toBeGreaterThan(0);
+        expect(here.log.length).toBeGreaterThan(0);
       }
     },
     BUSY_MS,

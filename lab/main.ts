@@ -1,13 +1,13 @@
 /** The laboratory: shows the page that the address names. It runs from any folder, also without a server. */
-import { BadAddress, parseAddress } from "./page/address.ts";
+import { InvalidPermalink, parsePermalink } from "./page/permalink.ts";
 import { browserHost } from "./page/browser-host.ts";
 import { html } from "./page/dom.ts";
-import { ExhibitPage, problemPage } from "./page/exhibit-page.ts";
-import type { Place } from "./rules.ts";
+import { ExhibitPage, errorPage } from "./page/exhibit-page.ts";
+import type { CodeExcerpt } from "./rules.ts";
 import { systems } from "./systems/systems.ts";
 
 /** The code of the rules, which `build.ts` puts here. */
-declare const LAB_PLACES: Readonly<Record<string, Place>>;
+declare const LAB_EXCERPTS: Readonly<Record<string, CodeExcerpt>>;
 
 let page: ExhibitPage | undefined;
 const host = browserHost();
@@ -18,18 +18,18 @@ function show(): void {
   page = undefined;
   let element: HTMLElement;
   try {
-    const address = parseAddress(decodeURI(location.hash), systems);
+    const address = parsePermalink(decodeURI(location.hash), systems);
     const system = systems.find(({ id }) => id === address?.system);
     if (address === undefined || system === undefined) element = hall();
     else {
-      page = new ExhibitPage(system, address, { host, places: LAB_PLACES, go, failed });
+      page = new ExhibitPage(system, address, { host, excerpts: LAB_EXCERPTS, go, failed });
       element = page.element;
     }
     document.title = `${system === undefined ? "" : `${system.name} · `}Althing laboratory`;
   } catch (error) {
-    if (!(error instanceof BadAddress || error instanceof URIError)) return failed(error);
-    element = problemPage(
-      error instanceof BadAddress ? error.message : "The address has characters that nobody can read.",
+    if (!(error instanceof InvalidPermalink || error instanceof URIError)) return failed(error);
+    element = errorPage(
+      error instanceof InvalidPermalink ? error.message : "The address has characters that nobody can read.",
     );
   }
   put(element);
@@ -52,9 +52,7 @@ function go(address: string): void {
 function failed(error: unknown): void {
   page?.close();
   const why = error instanceof Error ? error.message : String(error);
-  put(
-    problemPage(`The run has ended, because of a bug: ${why}. The address of this page repeats it; please report it.`),
-  );
+  put(errorPage(`The run has ended, because of a bug: ${why}. The address of this page repeats it; please report it.`));
 }
 
 function hall(): HTMLElement {

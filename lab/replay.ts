@@ -4,18 +4,18 @@
  *   node lab/replay.ts '#raft?seed=1&at=4000&orders=1700-stop-1'
  */
 import { nodeHost } from "../src/sim.ts";
-import { parseAddress } from "./page/address.ts";
+import { parsePermalink } from "./page/permalink.ts";
 import { systems } from "./systems/systems.ts";
 
 async function replay(fragment: string): Promise<string> {
-  const address = parseAddress(fragment, systems);
+  const address = parsePermalink(fragment, systems);
   const system = systems.find(({ id }) => id === address?.system);
   if (address === undefined || system === undefined) {
     throw new Error(`Give an address of the laboratory, for example '#${systems[0]?.id ?? ""}?at=4000'`);
   }
   const exhibit = system.open({ ...address, host: nodeHost });
   await exhibit.run.advance(address.atMs);
-  const lines = exhibit.sentences.map(({ atMs, text }) => `${(atMs / 1_000).toFixed(2).padStart(6)} s  ${text}`);
+  const lines = exhibit.log.map(({ atMs, text }) => `${(atMs / 1_000).toFixed(2).padStart(6)} s  ${text}`);
   for (const { title, rows } of exhibit.tables()) {
     lines.push("", title);
     for (const { head, cells } of rows) {

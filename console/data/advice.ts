@@ -10,15 +10,15 @@ export function adviceFor({ nodes, latest }: ClusterView): readonly Advice[] {
   return judgeReports(nodes.map(reportOf), { here: run, there: run });
 }
 
-function reportOf({ member, answer, isUp }: NodeView): MemberReport {
-  const { header, leader, ...status } = answer?.status ?? { header: undefined, leader: "0" };
+function reportOf({ member, report, isUp }: NodeView): MemberReport {
+  const { header, leader, ...status } = report?.status ?? { header: undefined, leader: "0" };
   return {
     member: { ...member, id: BigInt(member.id) },
     status:
-      !isUp || answer === undefined
+      !isUp || report === undefined
         ? undefined
         : {
-            ...answer.status,
+            ...report.status,
             ...status,
             leader: BigInt(leader),
             header:

@@ -9,8 +9,8 @@
 import type { Member, StatusResponse } from "../../src/coordination/messages.ts";
 import type { ClusterEvent } from "../../src/protocols/console/recent-events.ts";
 import type { TrafficRow } from "../../src/protocols/request-metrics.ts";
-import { API } from "./ask.ts";
-import { Shared } from "./shared.ts";
+import { API } from "./request.ts";
+import { Observable } from "./observable.ts";
 import type { Seconds } from "./timeline.ts";
 
 /** As JSON has it: whole numbers of 64 bits are texts. */
@@ -23,7 +23,7 @@ type Plain<T> = T extends bigint
       : T;
 
 /** The answer of `node-report.ts`. */
-export interface NodeAnswer {
+export interface NodeReport {
   readonly id: number;
   readonly name: string;
   readonly cluster: string;
@@ -51,7 +51,7 @@ export interface NodeView {
   /** Where a page can open it. */
   readonly origin: string;
   /** The last answer, perhaps an old one. */
-  readonly answer: NodeAnswer | undefined;
+  readonly report: NodeReport | undefined;
   readonly isUp: boolean;
   readonly seconds: Seconds;
 }
@@ -62,118 +62,118 @@ export interface ClusterView {
   readonly here: number;
   readonly events: readonly ClusterEvent[];
   /** What the nodes say that was heard last. */
-  readonly latest: NodeAnswer | undefined;
+  readonly latest: NodeReport | undefined;
   /** No node answers. */
   readonly isLost: boolean;
   /** The node to which the page is about to go. */
-  readonly movingTo: NodeView | undefined;
+  readonly failoverTarget: NodeView | undefined;
 }
 
-interface Known {
+interface NodeState {
   member: Plain<Member>;
   origin: string;
-  answer: NodeAnswer | undefined;
+  report: NodeReport | undefined;
   failures: number;
-  isAsked: boolean;
+  isPending: boolean;
   event: number;
   readonly seconds: Seconds;
 }
 
 const POLL_MS = 1_000;
 /** After a change by a person, and while something is wrong. */
-const SOON_MS = 300;
-const ANSWER_MS = 2_000;
+const FAST_POLL_MS = 300;
+const TIMEOUT_MS = 2_000;
 /** K1 */
 const FAILURES_MAX = 4;
-const SECONDS_KEPT = 900;
-const EVENTS_KEPT = 200;
+const RETAINED_SECONDS = 900;
+const RETAINED_EVENTS = 200;
 /** Several nodes tell of the same event. */
 const SAME_EVENT_MS = 5_000;
 
-export const cluster: Shared<ClusterView> = new Shared<ClusterView>({
+export const cluster: Observable<ClusterView> = new Observable<ClusterView>({
   nodes: [],
   here: 0,
   events: [],
   latest: undefined,
   isLost: false,
-  movingTo: undefined,
+  failoverTarget: undefined,
 });
 
-const known = new Map<number, Known>();
+const known = new Map<number, NodeState>();
 let here = 0;
 let hereFailures = 0;
 let events: ClusterEvent[] = [];
-let soonUntilMs = 0;
+let fastPollUntilMs = 0;
 let timer = 0;
 
 /** To be called once. */
 export function watchCluster(): void {
   document.addEventListener("visibilitychange", () => {
-    if (!document.hidden) lookSoon(); // K2
+    if (!document.hidden) pollSoon(); // K2
   });
-  void look();
+  void poll();
 }
 
 /** Something is about to change. */
-export function lookSoon(): void {
-  soonUntilMs = performance.now() + 10_000;
+export function pollSoon(): void {
+  fastPollUntilMs = performance.now() + 10_000;
   clearTimeout(timer);
-  timer = setTimeout(() => void look(), SOON_MS);
+  timer = setTimeout(() => void poll(), FAST_POLL_MS);
 }
 
-async function look(): Promise<void> {
+async function poll(): Promise<void> {
   clearTimeout(timer);
   if (!document.hidden) {
-    await (here === 0 ? askOwn() : askAll());
+    await (here === 0 ? pollOwnNode() : pollAll());
     publish();
   }
   clearTimeout(timer);
-  const isSoon = performance.now() < soonUntilMs || [...known.values()].some((node) => node.failures > 0);
-  timer = setTimeout(() => void look(), isSoon ? SOON_MS : POLL_MS);
+  const isFast = performance.now() < fastPollUntilMs || [...known.values()].some((node) => node.failures > 0);
+  timer = setTimeout(() => void poll(), isFast ? FAST_POLL_MS : POLL_MS);
 }
 
-async function askAll(): Promise<void> {
-  const asked = [...known].map(([id, node]) => askNode(id, id === here ? location.origin : node.origin));
-  await Promise.race([Promise.all(asked), new Promise((resolve) => setTimeout(resolve, SOON_MS))]); // K3
+async function pollAll(): Promise<void> {
+  const asked = [...known].map(([id, node]) => pollNode(id, id === here ? location.origin : node.origin));
+  await Promise.race([Promise.all(asked), new Promise((resolve) => setTimeout(resolve, FAST_POLL_MS))]); // K3
 }
 
 /** The first question: it finds out who is here, and who else there is. */
-async function askOwn(): Promise<void> {
-  const answer = await answerOf(location.origin, 0, 0);
-  hereFailures = answer === undefined ? hereFailures + 1 : 0;
-  if (answer === undefined) return;
-  here = answer.id;
-  learnMembers(answer);
-  take(answer);
+async function pollOwnNode(): Promise<void> {
+  const report = await fetchReport(location.origin, 0, 0);
+  hereFailures = report === undefined ? hereFailures + 1 : 0;
+  if (report === undefined) return;
+  here = report.id;
+  updateMembers(report);
+  applyReport(report);
   // Before each node has had its chance, the page would call a slow one dead.
-  await Promise.all([...known].filter(([id]) => id !== here).map(([id, node]) => askNode(id, node.origin)));
+  await Promise.all([...known].filter(([id]) => id !== here).map(([id, node]) => pollNode(id, node.origin)));
 }
 
-async function askNode(id: number, origin: string): Promise<void> {
+async function pollNode(id: number, origin: string): Promise<void> {
   const node = known.get(id);
-  if (node === undefined || node.isAsked) return;
-  node.isAsked = true;
-  const answer = await answerOf(origin, Math.max(0, ...node.seconds.keys()), node.event);
-  node.isAsked = false;
-  if (answer === undefined || answer.id !== id) {
+  if (node === undefined || node.isPending) return;
+  node.isPending = true;
+  const report = await fetchReport(origin, Math.max(0, ...node.seconds.keys()), node.event);
+  node.isPending = false;
+  if (report === undefined || report.id !== id) {
     node.failures++;
     return;
   }
-  learnMembers(answer);
-  take(answer);
+  updateMembers(report);
+  applyReport(report);
 }
 
-async function answerOf(origin: string, second: number, event: number): Promise<NodeAnswer | undefined> {
+async function fetchReport(origin: string, second: number, event: number): Promise<NodeReport | undefined> {
   try {
-    const signal = AbortSignal.timeout(ANSWER_MS);
+    const signal = AbortSignal.timeout(TIMEOUT_MS);
     const response = await fetch(`${origin}${API}node?second=${second}&event=${event}`, { signal });
-    return response.ok ? ((await response.json()) as NodeAnswer) : undefined; // of the same version as this page
+    return response.ok ? ((await response.json()) as NodeReport) : undefined; // of the same version as this page
   } catch {
     return undefined;
   }
 }
 
-function learnMembers({ members, status }: NodeAnswer): void {
+function updateMembers({ members, status }: NodeReport): void {
   if (status.removedAsOf > 0) return; // its list is old
   const ids = new Set(members.map(({ id }) => Number(id)));
   for (const id of known.keys()) if (!ids.has(id)) known.delete(id);
@@ -182,7 +182,7 @@ function learnMembers({ members, status }: NodeAnswer): void {
     const origin = originOf(member.clientUrls[0]);
     const node = known.get(id);
     if (node === undefined)
-      known.set(id, { member, origin, answer: undefined, failures: 0, isAsked: false, event: 0, seconds: new Map() });
+      known.set(id, { member, origin, report: undefined, failures: 0, isPending: false, event: 0, seconds: new Map() });
     else Object.assign(node, { member, origin });
   }
 }
@@ -194,21 +194,21 @@ function originOf(url: string | undefined): string {
   return location.hostname === "localhost" ? origin.replace("//127.0.0.1", "//localhost") : origin;
 }
 
-function take(answer: NodeAnswer): void {
-  const node = known.get(answer.id);
+function applyReport(report: NodeReport): void {
+  const node = known.get(report.id);
   if (node === undefined) return;
-  node.answer = answer;
+  node.report = report;
   node.failures = 0;
-  for (const row of answer.traffic) node.seconds.set(row[0] ?? 0, row);
+  for (const row of report.traffic) node.seconds.set(row[0] ?? 0, row);
   for (const second of node.seconds.keys()) {
-    if (second >= answer.second - SECONDS_KEPT) break; // the others are newer
+    if (second >= report.second - RETAINED_SECONDS) break; // the others are newer
     node.seconds.delete(second);
   }
-  for (const event of answer.events) {
+  for (const event of report.events) {
     node.event = event.number;
     if (!events.some((one) => isSame(one, event))) events.push(event);
   }
-  if (answer.events.length > 0) events = events.toSorted((a, b) => a.atMs - b.atMs).slice(-EVENTS_KEPT);
+  if (report.events.length > 0) events = events.toSorted((a, b) => a.atMs - b.atMs).slice(-RETAINED_EVENTS);
 }
 
 const isSame = (a: ClusterEvent, b: ClusterEvent): boolean =>
@@ -217,12 +217,12 @@ const isSame = (a: ClusterEvent, b: ClusterEvent): boolean =>
 function publish(): void {
   const nodes = [...known]
     .map(
-      ([id, { member, origin, answer, failures, seconds }]): NodeView => ({
+      ([id, { member, origin, report, failures, seconds }]): NodeView => ({
         id,
         member,
         origin,
-        answer,
-        isUp: failures === 0 && answer !== undefined,
+        report,
+        isUp: failures === 0 && report !== undefined,
         seconds,
       }),
     )
@@ -230,21 +230,21 @@ function publish(): void {
   const up = nodes.filter(({ isUp }) => isUp);
   const own = known.get(here);
   const other = up.find(({ id }) => id !== here);
-  const mustMove = own !== undefined && own.failures >= FAILURES_MAX && other !== undefined;
-  const latest = up.toSorted((a, b) => (b.answer?.status.raftTerm ?? 0) - (a.answer?.status.raftTerm ?? 0))[0]?.answer;
+  const mustFailOver = own !== undefined && own.failures >= FAILURES_MAX && other !== undefined;
+  const latest = up.toSorted((a, b) => (b.report?.status.raftTerm ?? 0) - (a.report?.status.raftTerm ?? 0))[0]?.report;
   cluster.set({
     nodes,
     here,
     events,
     latest: latest ?? cluster.value.latest,
     isLost: nodes.length === 0 ? hereFailures > 1 : up.length === 0,
-    movingTo: mustMove ? other : undefined,
+    failoverTarget: mustFailOver ? other : undefined,
   });
-  if (mustMove) moveTo(other);
+  if (mustFailOver) failOverTo(other);
 }
 
 /** K1. The address keeps the place in the page, and says from where it comes. */
-function moveTo(node: NodeView): void {
+function failOverTo(node: NodeView): void {
   const [place = "", query = ""] = location.hash.split("?", 2);
   const search = new URLSearchParams(query);
   search.set("from", String(here));

@@ -2,28 +2,28 @@
 import { describe, expect, test } from "vitest";
 import { classOf } from "../../src/protocols/request-metrics.ts";
 import { locksIn } from "./locks.ts";
-import { nameOf, showKey, showName } from "./names.ts";
+import { nameOf, formatKey, formatName } from "./names.ts";
 import { isStraggler } from "./stragglers.ts";
-import { curvesOf, percentileOf } from "./timeline.ts";
+import { timeSeriesOf, percentileOf } from "./timeline.ts";
 
-describe("curvesOf()", () => {
+describe("timeSeriesOf()", () => {
   const row = (second: number, etcd: number, errors: number, ms: number, count: number): [number, number[]] => {
     const classes = [...new Array<number>(classOf(ms)).fill(0), count];
     return [second, [second, etcd, 0, 0, 0, errors, ...classes]];
   };
 
   test("adds the nodes before it takes percentiles", () => {
-    const curves = curvesOf([new Map([row(9, 99, 0, 1, 99)]), new Map([row(9, 1, 1, 1_000, 1)])], 10, 3);
+    const curves = timeSeriesOf([new Map([row(9, 99, 0, 1, 99)]), new Map([row(9, 1, 1, 1_000, 1)])], 10, 3);
     expect(curves.x).toEqual([7, 8, 9, 10]);
     expect(curves.requests[0]).toEqual([0, 0, 100, 0]);
     expect(curves.errors).toEqual([0, 0, 1, 0]);
-    expect(curves.slowest[2]).toBeLessThan(1.5); // 99 of 100 took 1 ms
-    expect(curves.median[1]).toBeNull();
+    expect(curves.p99[2]).toBeLessThan(1.5); // 99 of 100 took 1 ms
+    expect(curves.p50[1]).toBeNull();
   });
 
   test("makes one point of several seconds, which stay together while time goes on", () => {
     const seconds = new Map([row(12, 6, 0, 1, 6), row(13, 0, 3, 1, 3)]);
-    const [now, later] = [curvesOf([seconds], 20, 9, 3), curvesOf([seconds], 22, 9, 3)];
+    const [now, later] = [timeSeriesOf([seconds], 20, 9, 3), timeSeriesOf([seconds], 22, 9, 3)];
     expect(now.x).toEqual([12, 15, 18]);
     expect(now.requests[0]?.[0]).toBe(2);
     expect(later.x.every((at) => at % 3 === 0)).toBe(true);
@@ -40,9 +40,9 @@ describe("curvesOf()", () => {
 });
 
 test("names are shown as text if they are text, and lead back to the same bytes", () => {
-  for (const text of ["menu/tea", "þing", "<b>"]) expect(showName(nameOf(text))).toBe(text);
-  expect(showName("a\xff")).toBe("a\\xff");
-  expect(showKey({ tuple: ["order", 7, null] })).toBe("order / 7 / null");
+  for (const text of ["menu/tea", "þing", "<b>"]) expect(formatName(nameOf(text))).toBe(text);
+  expect(formatName("a\xff")).toBe("a\\xff");
+  expect(formatKey({ tuple: ["order", 7, null] })).toBe("order / 7 / null");
 });
 
 test("locksIn() finds holders and those who wait, the oldest first", () => {

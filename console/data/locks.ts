@@ -1,14 +1,14 @@
 /** Who holds which lock. Locks and elections of etcd are keys `NAME/LEASE` under that lease: the oldest one holds, and the others wait. */
 import type { LeasePage } from "../../src/protocols/console/key-routes.ts";
 
-export interface LockPlace {
+export interface LockEntry {
   readonly lease: string;
   readonly created: number;
 }
 
 /** By the name of the lock, those in it by age. */
-export function locksIn({ leases }: LeasePage): ReadonlyMap<string, readonly LockPlace[]> {
-  const locks = new Map<string, LockPlace[]>();
+export function locksIn({ leases }: LeasePage): ReadonlyMap<string, readonly LockEntry[]> {
+  const locks = new Map<string, LockEntry[]>();
   for (const { id, keys } of leases) {
     const end = `/${hexOf(id)}`;
     for (const { name, created } of keys) {

@@ -4,7 +4,7 @@ import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
 const strict = new TextDecoder("utf-8", { fatal: true });
 
 /** A name with one character for each byte (`key-routes.ts`). Bytes that are no text are shown as `\xff`. */
-export function showName(name: string): string {
+export function formatName(name: string): string {
   try {
     return strict.decode(Uint8Array.from(name, (char) => char.charCodeAt(0)));
   } catch {
@@ -18,7 +18,7 @@ export function nameOf(text: string): string {
 }
 
 /** A key of the database. */
-export function showKey(key: KeyJson): string {
+export function formatKey(key: KeyJson): string {
   if ("text" in key) return key.text;
   if ("tuple" in key)
     return key.tuple.map((part) => (typeof part === "string" ? part : JSON.stringify(part))).join(" / ");

@@ -1,17 +1,17 @@
-/** Light or dark: as the system says, until somebody chooses. */
-import { Shared } from "./shared.ts";
+/** Light or dark: as the systemTheme says, until somebody chooses. */
+import { Observable } from "./observable.ts";
 
 export type Theme = "light" | "dark";
 
 const KEY = "althing-theme";
 const dark = matchMedia("(prefers-color-scheme: dark)");
 
-export const theme: Shared<Theme> = new Shared(chosen() ?? system());
+export const theme: Observable<Theme> = new Observable(storedTheme() ?? systemTheme());
 
 export function startTheme(): void {
   apply(theme.value);
   dark.addEventListener("change", () => {
-    if (chosen() === undefined) apply(system());
+    if (storedTheme() === undefined) apply(systemTheme());
   });
 }
 
@@ -30,14 +30,14 @@ function apply(next: Theme): void {
   theme.set(next);
 }
 
-function system(): Theme {
+function systemTheme(): Theme {
   return dark.matches ? "dark" : "light";
 }
 
-function chosen(): Theme | undefined {
+function storedTheme(): Theme | undefined {
   try {
-    const kept = localStorage.getItem(KEY);
-    return kept === "light" || kept === "dark" ? kept : undefined;
+    const stored = localStorage.getItem(KEY);
+    return stored === "light" || stored === "dark" ? stored : undefined;
   } catch {
     return undefined; // storage is blocked
   }

@@ -3,28 +3,28 @@ import { FIRST_CLASS_MS, LATENCY_CLASSES, services, type TrafficRow } from "../.
 
 export type Seconds = Map<number, TrafficRow>;
 
-export interface Curves {
+export interface TimeSeries {
   /** Seconds since 1970. */
   readonly x: readonly number[];
   /** Requests a second, in the order of `services`. */
   readonly requests: readonly (readonly number[])[];
   readonly errors: readonly number[];
   /** Milliseconds; null: there were no requests. */
-  readonly median: readonly (number | null)[];
-  readonly slowest: readonly (number | null)[];
+  readonly p50: readonly (number | null)[];
+  readonly p99: readonly (number | null)[];
 }
 
 const ERRORS = services.length + 1;
 const CLASSES = ERRORS + 1;
 
 /** The last `length` seconds up to `last`. Where there are more seconds than points, some make one point. */
-export function curvesOf(nodes: readonly Seconds[], last: number, length: number, pointsMax = 300): Curves {
+export function timeSeriesOf(nodes: readonly Seconds[], last: number, length: number, pointsMax = 300): TimeSeries {
   const step = Math.max(1, Math.ceil(length / pointsMax));
   const x: number[] = [];
   const requests: number[][] = services.map(() => []);
   const errors: number[] = [];
-  const median: (number | null)[] = [];
-  const slowest: (number | null)[] = [];
+  const p50: (number | null)[] = [];
+  const p99: (number | null)[] = [];
   const first = Math.ceil((last - length) / step) * step; // else the points would jump with each second
   for (let at = first; at + step - 1 <= last; at += step) {
     const sum = new Array<number>(CLASSES + LATENCY_CLASSES).fill(0);
@@ -39,10 +39,10 @@ export function curvesOf(nodes: readonly Seconds[], last: number, length: number
     for (const [i, of] of requests.entries()) of.push((sum[i + 1] ?? 0) / step);
     errors.push((sum[ERRORS] ?? 0) / step);
     const classes = sum.slice(CLASSES);
-    median.push(percentileOf(classes, 0.5));
-    slowest.push(percentileOf(classes, 0.99));
+    p50.push(percentileOf(classes, 0.5));
+    p99.push(percentileOf(classes, 0.99));
   }
-  return { x, requests, errors, median, slowest };
+  return { x, requests, errors, p50, p99 };
 }
 
 /** Milliseconds. Within a class the requests are taken as evenly spread. Null: there are none. */

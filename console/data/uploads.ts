@@ -1,6 +1,6 @@
 /** Uploads of files, a few at a time. They go on while the reader looks at other pages. */
-import { API, AskError, errorIn } from "./ask.ts";
-import { Shared } from "./shared.ts";
+import { API, RequestError, parseError } from "./request.ts";
+import { Observable } from "./observable.ts";
 
 export interface Upload {
   readonly path: string;
@@ -10,11 +10,11 @@ export interface Upload {
   readonly why: string | undefined;
 }
 
-const AT_ONCE = 3;
+const CONCURRENCY = 3;
 /** Those that have ended stay so long in the list. */
-const KEPT_MS = 4_000;
+const RETENTION_MS = 4_000;
 
-export const uploads: Shared<readonly Upload[]> = new Shared<readonly Upload[]>([]);
+export const uploads: Observable<readonly Upload[]> = new Observable<readonly Upload[]>([]);
 
 const waiting: { readonly path: string; readonly file: File; readonly ended: () => void }[] = [];
 let running = 0;
@@ -27,12 +27,12 @@ export function upload(path: string, file: File, ended: () => void): void {
   next();
 }
 
-export function forgetFailures(): void {
+export function clearFailures(): void {
   uploads.set(uploads.value.filter(({ state }) => state !== "failed"));
 }
 
 function next(): void {
-  const task = running < AT_ONCE ? waiting.shift() : undefined;
+  const task = running < CONCURRENCY ? waiting.shift() : undefined;
   if (task === undefined) return;
   running++;
   change(task.path, { state: "running" });
@@ -42,7 +42,7 @@ function next(): void {
         change(task.path, { state: "done", sent: task.file.size });
         setTimeout(
           () => uploads.set(uploads.value.filter((one) => one.path !== task.path || one.state !== "done")),
-          KEPT_MS,
+          RETENTION_MS,
         );
       },
       (error: unknown) =>
@@ -69,10 +69,10 @@ function send(path: string, file: File): Promise<void> {
     request.open("PUT", fileUrl(path));
     if (file.type !== "") request.setRequestHeader("content-type", file.type);
     request.upload.onprogress = ({ loaded }) => change(path, { sent: loaded });
-    request.onerror = () => reject(new AskError("UNREACHABLE", "the connection broke"));
+    request.onerror = () => reject(new RequestError("UNREACHABLE", "the connection broke"));
     request.onload = () => {
       if (request.status === 200) resolve();
-      else reject(errorIn(parsed(request.responseText), request.status));
+      else reject(parseError(parsed(request.responseText), request.status));
     };
     request.send(file);
   });

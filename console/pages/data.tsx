@@ -1,8 +1,8 @@
 /** etcd's keys, leases and locks; the tablets of the database; and who waits for whom. */
 import type { JSX } from "preact";
-import { addressOf, place } from "../data/place.ts";
-import { useShared } from "../data/shared.ts";
-import { Tabs } from "../parts/basics.tsx";
+import { hrefOf, route } from "../data/route.ts";
+import { useObservable } from "../data/observable.ts";
+import { Tabs } from "../components/basics.tsx";
 import { Keys } from "./keys.tsx";
 import { Leases } from "./leases.tsx";
 import { Tablets } from "./tablets.tsx";
@@ -20,7 +20,7 @@ const views: readonly {
 ];
 
 export function Data(): JSX.Element {
-  const { rest } = useShared(place);
+  const { rest } = useObservable(route);
   const slash = rest.indexOf("/");
   const name = slash === -1 ? rest : rest.slice(0, slash);
   const view = views.find((one) => one.name === name) ?? views[0];
@@ -28,7 +28,7 @@ export function Data(): JSX.Element {
     <>
       <Tabs
         label="Data"
-        tabs={views.map((one) => ({ title: one.title, address: addressOf("data", one.name), isOpen: one === view }))}
+        tabs={views.map((one) => ({ title: one.title, address: hrefOf("data", one.name), isOpen: one === view }))}
       />
       {view?.show(slash === -1 ? "" : rest.slice(slash + 1))}
     </>

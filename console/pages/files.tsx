@@ -3,16 +3,16 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { BucketEntry, FileInfo } from "../../src/fs/files/file-service.ts";
 import type { VersionRow } from "../../src/protocols/console/console-routes.ts";
-import { useAnswer, useDeed } from "../data/answer.ts";
-import { ask } from "../data/ask.ts";
-import { addressOf, place } from "../data/place.ts";
-import { useShared } from "../data/shared.ts";
-import { showBytes, showTime } from "../data/show.ts";
-import { filesIn, fileUrl, forgetFailures, upload, uploads } from "../data/uploads.ts";
-import { Pager, Problem, Share, SureButton } from "../parts/basics.tsx";
+import { usePolling, useAction } from "../data/hooks.ts";
+import { request } from "../data/request.ts";
+import { hrefOf, route } from "../data/route.ts";
+import { useObservable } from "../data/observable.ts";
+import { formatBytes, formatTime } from "../data/format.ts";
+import { filesIn, fileUrl, clearFailures, upload, uploads } from "../data/uploads.ts";
+import { Pager, Alert, ProgressBar, ConfirmButton } from "../components/basics.tsx";
 
 export function Files(): JSX.Element {
-  const { rest } = useShared(place);
+  const { rest } = useObservable(route);
   return (
     <>
       <Uploads />
@@ -22,29 +22,29 @@ export function Files(): JSX.Element {
 }
 
 function Buckets(): JSX.Element {
-  const { value, error, again } = useAnswer<{ readonly buckets: readonly BucketEntry[] }>("files/buckets", {
+  const { value, error, refresh } = usePolling<{ readonly buckets: readonly BucketEntry[] }>("files/buckets", {
     body: {},
   });
-  const { isBusy, error: failure, run } = useDeed();
+  const { isBusy, error: failure, run } = useAction();
   const [name, setName] = useState("");
-  const make = (event: Event): void => {
+  const create = (event: Event): void => {
     event.preventDefault();
     run(async () => {
-      await ask("files/create-bucket", { body: { bucket: name } });
+      await request("files/create-bucket", { body: { bucket: name } });
       setName("");
-      again();
+      refresh();
     });
   };
   const remove = (bucket: string): void =>
     run(async () => {
-      await ask("files/remove-bucket", { body: { bucket } });
-      again();
+      await request("files/remove-bucket", { body: { bucket } });
+      refresh();
     });
   return (
     <section aria-label="Buckets">
       <header>
         <h2>Buckets</h2>
-        <form onSubmit={make}>
+        <form onSubmit={create}>
           <input
             aria-label="Name of a new bucket"
             placeholder="new-bucket"
@@ -56,7 +56,7 @@ function Buckets(): JSX.Element {
           </button>
         </form>
       </header>
-      {(failure ?? error) !== undefined && <Problem>{failure ?? error}</Problem>}
+      {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
       {value?.buckets.length === 0 && <p class="quiet">There are no buckets. Create one, and drop files into it.</p>}
       {value !== undefined && value.buckets.length > 0 && (
         <div class="scroll">
@@ -72,15 +72,15 @@ function Buckets(): JSX.Element {
               {value.buckets.map((bucket) => (
                 <tr key={bucket.name}>
                   <th scope="row">
-                    <a href={addressOf("files", `${bucket.name}/`)}>{bucket.name}</a>
+                    <a href={hrefOf("files", `${bucket.name}/`)}>{bucket.name}</a>
                   </th>
-                  <td>{showTime(bucket.createdMs)}</td>
+                  <td>{formatTime(bucket.createdMs)}</td>
                   <td class="number">
-                    <SureButton
+                    <ConfirmButton
                       label="Delete"
                       of={bucket.name}
                       isDisabled={isBusy}
-                      onSure={() => remove(bucket.name)}
+                      onConfirm={() => remove(bucket.name)}
                     />
                   </td>
                 </tr>
@@ -108,10 +108,10 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
   const [open, setOpen] = useState<string>();
   const from = starts.at(-1) ?? "";
   const body = { path, delimiter: "/", limit: ROWS, ...(from === "" ? {} : { next: from }) };
-  const { value, error, again } = useAnswer<Listing>("files/list", { body, everyMs: 4_000 });
-  const { isBusy, error: failure, run } = useDeed();
+  const { value, error, refresh } = usePolling<Listing>("files/list", { body, intervalMs: 4_000 });
+  const { isBusy, error: failure, run } = useAction();
   const send = (files: readonly { readonly name: string; readonly file: File }[]): void => {
-    for (const { name, file } of files) upload(`${path}${name}`, file, again);
+    for (const { name, file } of files) upload(`${path}${name}`, file, refresh);
   };
   const drop = (event: DragEvent): void => {
     event.preventDefault();
@@ -121,8 +121,8 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
   };
   const remove = (file: string): void =>
     run(async () => {
-      await ask("files/remove", { body: { paths: [file] } });
-      again();
+      await request("files/remove", { body: { paths: [file] } });
+      refresh();
     });
   const { files = [], folders = [], next } = value ?? {};
   return (
@@ -150,7 +150,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
           />
         </label>
       </header>
-      {(failure ?? error) !== undefined && <Problem>{failure ?? error}</Problem>}
+      {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
       {value !== undefined && files.length + folders.length === 0 && <p class="quiet">Drop files or folders here.</p>}
       {files.length + folders.length > 0 && (
         <div class="scroll">
@@ -167,7 +167,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
               {folders.map((folder) => (
                 <tr key={folder}>
                   <th scope="row">
-                    <a href={addressOf("files", folder)}>{folder.slice(path.length)}</a>
+                    <a href={hrefOf("files", folder)}>{folder.slice(path.length)}</a>
                   </th>
                   <td />
                   <td />
@@ -202,11 +202,11 @@ function Path({ path }: { readonly path: string }): JSX.Element {
   const parts = path.split("/").slice(0, -1);
   return (
     <h2 class="path">
-      <a href={addressOf("files")}>Buckets</a>
+      <a href={hrefOf("files")}>Buckets</a>
       {parts.map((part, i) => (
         <span key={i}>
           {" / "}
-          <a href={addressOf("files", `${parts.slice(0, i + 1).join("/")}/`)}>{part}</a>
+          <a href={hrefOf("files", `${parts.slice(0, i + 1).join("/")}/`)}>{part}</a>
         </span>
       ))}
     </h2>
@@ -231,13 +231,13 @@ function FileRows({ file, name, isOpen, isBusy, onOpen, onRemove }: FileRowsProp
             {name === "" ? "(empty)" : name}
           </a>
         </th>
-        <td class="number">{showBytes(file.size)}</td>
-        <td>{showTime(file.modifiedMs)}</td>
+        <td class="number">{formatBytes(file.size)}</td>
+        <td>{formatTime(file.modifiedMs)}</td>
         <td class="number">
           <button type="button" class="small" aria-expanded={isOpen} onClick={onOpen}>
             Versions
           </button>{" "}
-          <SureButton label="Delete" of={name} isDisabled={isBusy} onSure={onRemove} />
+          <ConfirmButton label="Delete" of={name} isDisabled={isBusy} onConfirm={onRemove} />
         </td>
       </tr>
       {isOpen && <Versions path={file.path} name={name} />}
@@ -246,7 +246,7 @@ function FileRows({ file, name, isOpen, isBusy, onOpen, onRemove }: FileRowsProp
 }
 
 function Versions({ path, name }: { readonly path: string; readonly name: string }): JSX.Element {
-  const { value, error } = useAnswer<{ readonly versions: readonly VersionRow[] }>("console/versions", {
+  const { value, error } = usePolling<{ readonly versions: readonly VersionRow[] }>("console/versions", {
     body: { path },
   });
   return (
@@ -254,7 +254,7 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
       {error !== undefined && (
         <tr>
           <td colSpan={4}>
-            <Problem>{error}</Problem>
+            <Alert>{error}</Alert>
           </td>
         </tr>
       )}
@@ -270,8 +270,8 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
             )}
             {isLatest && <span class="quiet"> newest</span>}
           </td>
-          <td class="number">{isDeleteMarker ? "" : showBytes(byteCount)}</td>
-          <td>{showTime(modifiedMs)}</td>
+          <td class="number">{isDeleteMarker ? "" : formatBytes(byteCount)}</td>
+          <td>{formatTime(modifiedMs)}</td>
           <td />
         </tr>
       ))}
@@ -280,7 +280,7 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
 }
 
 function Uploads(): JSX.Element | null {
-  const all = useShared(uploads);
+  const all = useObservable(uploads);
   if (all.length === 0) return null;
   const left = all.filter(({ state }) => state === "waiting" || state === "running").length;
   const shown = all.filter(({ state }) => state !== "waiting").slice(-8);
@@ -289,7 +289,7 @@ function Uploads(): JSX.Element | null {
       <header>
         <h2>{left === 0 ? "Uploads" : `${left} ${left === 1 ? "file" : "files"} to upload`}</h2>
         {all.some(({ state }) => state === "failed") && (
-          <button type="button" class="small" onClick={forgetFailures}>
+          <button type="button" class="small" onClick={clearFailures}>
             Clear
           </button>
         )}
@@ -297,7 +297,7 @@ function Uploads(): JSX.Element | null {
       <ul>
         {shown.map(({ path, bytes, sent, state, why }) => (
           <li key={path}>
-            <span>{path}</span> <Share value={bytes === 0 ? 1 : sent / bytes} label={path} />{" "}
+            <span>{path}</span> <ProgressBar value={bytes === 0 ? 1 : sent / bytes} label={path} />{" "}
             <span class={state === "failed" ? "bad" : "quiet"}>
               {state === "failed" ? `failed: ${why ?? ""}` : state}
             </span>

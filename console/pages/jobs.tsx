@@ -2,14 +2,14 @@
 import type { JSX } from "preact";
 import type { TaskView } from "../../src/mapreduce/cluster/job-book.ts";
 import type { JobRow } from "../../src/protocols/console/run-routes.ts";
-import { useAnswer, useDeed } from "../data/answer.ts";
-import { ask } from "../data/ask.ts";
+import { usePolling, useAction } from "../data/hooks.ts";
+import { request } from "../data/request.ts";
 import { cluster } from "../data/cluster.ts";
-import { addressOf, place } from "../data/place.ts";
+import { hrefOf, route } from "../data/route.ts";
 import { isStraggler } from "../data/stragglers.ts";
-import { useShared } from "../data/shared.ts";
-import { showBytes, showCount, showDuration, showTime } from "../data/show.ts";
-import { Command, Problem, Share, State, SureButton, type Tone } from "../parts/basics.tsx";
+import { useObservable } from "../data/observable.ts";
+import { formatBytes, formatCount, formatDuration, formatTime } from "../data/format.ts";
+import { Command, Alert, ProgressBar, State, ConfirmButton, type Tone } from "../components/basics.tsx";
 
 const tones: Readonly<Record<JobRow["status"], Tone>> = {
   running: "quiet",
@@ -19,17 +19,17 @@ const tones: Readonly<Record<JobRow["status"], Tone>> = {
 };
 
 export function Jobs(): JSX.Element {
-  const { rest } = useShared(place);
+  const { rest } = useObservable(route);
   return rest === "" ? <JobList /> : <Job key={rest} id={rest} />;
 }
 
 function JobList(): JSX.Element {
-  const { value, error } = useAnswer<{ readonly jobs: readonly JobRow[] }>("console/jobs");
-  const { latest } = useShared(cluster);
+  const { value, error } = usePolling<{ readonly jobs: readonly JobRow[] }>("console/jobs");
+  const { latest } = useObservable(cluster);
   return (
     <section aria-label="Jobs">
       <h2>Jobs</h2>
-      {error !== undefined && <Problem>{error}</Problem>}
+      {error !== undefined && <Alert>{error}</Alert>}
       {value?.jobs.length === 0 && (
         <div class="quiet">
           <p>No job has run yet. In a clone, this one counts the words of files:</p>
@@ -55,14 +55,16 @@ function JobList(): JSX.Element {
               {value.jobs.map((job) => (
                 <tr key={job.id}>
                   <th scope="row">
-                    <a href={addressOf("jobs", job.id)}>{job.name}</a>
+                    <a href={hrefOf("jobs", job.id)}>{job.name}</a>
                   </th>
                   <td>
                     <State tone={tones[job.status]}>{job.status}</State>
                   </td>
-                  <td>{job.status === "running" && <Share value={shareOf(job)} label={`${job.name} is done`} />}</td>
-                  <td>{showTime(job.createdMs)}</td>
-                  <td class="number">{showDuration((job.endedMs ?? Date.now()) - job.createdMs)}</td>
+                  <td>
+                    {job.status === "running" && <ProgressBar value={shareOf(job)} label={`${job.name} is done`} />}
+                  </td>
+                  <td>{formatTime(job.createdMs)}</td>
+                  <td class="number">{formatDuration((job.endedMs ?? Date.now()) - job.createdMs)}</td>
                   <td class="key">{job.output}</td>
                 </tr>
               ))}
@@ -82,7 +84,7 @@ function shareOf({ summary, stages }: JobRow): number {
   return (stage + inStage) / Math.max(1, stages.length);
 }
 
-interface JobAnswer {
+interface JobResponse {
   readonly job: JobRow;
   readonly tasks: readonly TaskView[];
   readonly lines: readonly string[];
@@ -90,30 +92,34 @@ interface JobAnswer {
 }
 
 function Job({ id }: { readonly id: string }): JSX.Element {
-  const { value, error, again } = useAnswer<JobAnswer>(`console/jobs/${encodeURIComponent(id)}`, { everyMs: 1_000 });
-  const { isBusy, error: failure, run } = useDeed();
-  if (value === undefined) return error === undefined ? <p class="quiet">Asking …</p> : <Problem>{error}</Problem>;
+  const { value, error, refresh } = usePolling<JobResponse>(`console/jobs/${encodeURIComponent(id)}`, {
+    intervalMs: 1_000,
+  });
+  const { isBusy, error: failure, run } = useAction();
+  if (value === undefined) return error === undefined ? <p class="quiet">Asking …</p> : <Alert>{error}</Alert>;
   const { job, tasks, lines, isTruncated } = value;
   const { summary, stages, counters } = job;
   const cancel = (): void =>
     run(async () => {
-      await ask(`console/jobs/${encodeURIComponent(id)}/cancel`, { body: {} });
-      again();
+      await request(`console/jobs/${encodeURIComponent(id)}/cancel`, { body: {} });
+      refresh();
     });
   return (
     <>
       <section aria-label="Job">
         <header>
           <h2 class="path">
-            <a href={addressOf("jobs")}>Jobs</a> / {job.name}
+            <a href={hrefOf("jobs")}>Jobs</a> / {job.name}
           </h2>
-          {job.status === "running" && <SureButton label="Cancel" of={job.name} isDisabled={isBusy} onSure={cancel} />}
+          {job.status === "running" && (
+            <ConfirmButton label="Cancel" of={job.name} isDisabled={isBusy} onConfirm={cancel} />
+          )}
         </header>
-        {(failure ?? error) !== undefined && <Problem>{failure ?? error}</Problem>}
+        {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
         <p>
           <State tone={tones[job.status]}>{job.status}</State>
-          {job.reason !== null && `: ${job.reason}`} · submitted {showTime(job.createdMs)} ·{" "}
-          {showDuration((job.endedMs ?? Date.now()) - job.createdMs)} · output {job.output}
+          {job.reason !== null && `: ${job.reason}`} · submitted {formatTime(job.createdMs)} ·{" "}
+          {formatDuration((job.endedMs ?? Date.now()) - job.createdMs)} · output {job.output}
         </p>
         <table class="narrow">
           <thead>
@@ -135,8 +141,8 @@ function Job({ id }: { readonly id: string }): JSX.Element {
         </table>
         {summary !== null && job.status === "running" && (
           <p class="quiet">
-            {showBytes(summary.bytes)} of {showBytes(summary.inputBytes)} read, {showCount(summary.records)} records, by{" "}
-            {summary.executors} processes
+            {formatBytes(summary.bytes)} of {formatBytes(summary.inputBytes)} read, {formatCount(summary.records)}{" "}
+            records, by {summary.executors} processes
           </p>
         )}
       </section>
@@ -158,7 +164,7 @@ function Job({ id }: { readonly id: string }): JSX.Element {
         <h2>Log</h2>
         {isTruncated && (
           <p class="quiet">
-            The last {showCount(lines.length)} lines. <code>althing job logs {id}</code> prints all.
+            The last {formatCount(lines.length)} lines. <code>althing job logs {id}</code> prints all.
           </p>
         )}
         {lines.length === 0 ? (
@@ -179,7 +185,7 @@ function phaseOf({ summary, status }: JobRow, stage: number, phase: "map" | "red
   if (total === 0) return "–";
   return (
     <>
-      <Share value={fraction} label={`${phase} tasks`} /> {done}/{total}
+      <ProgressBar value={fraction} label={`${phase} tasks`} /> {done}/{total}
     </>
   );
 }
@@ -204,9 +210,9 @@ function Tasks({ tasks }: { readonly tasks: readonly TaskView[] }): JSX.Element 
               <tr key={task.executor}>
                 <th scope="row">{task.task}</th>
                 <td>
-                  <Share value={task.fraction} label={task.task} />
+                  <ProgressBar value={task.fraction} label={task.task} />
                 </td>
-                <td class="number">{showCount(task.records)}</td>
+                <td class="number">{formatCount(task.records)}</td>
                 <td class="key">{task.executor}</td>
                 <td>{isStraggler(task, tasks) && <State tone="warn">straggler</State>}</td>
               </tr>

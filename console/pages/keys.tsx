@@ -2,12 +2,12 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { KeyPage, KeyRow } from "../../src/protocols/console/key-routes.ts";
-import { useAnswer, useDeed } from "../data/answer.ts";
-import { ask } from "../data/ask.ts";
-import { nameOf, showName } from "../data/names.ts";
-import { addressOf } from "../data/place.ts";
-import { showBytes, showCount } from "../data/show.ts";
-import { Pager, Problem, SureButton } from "../parts/basics.tsx";
+import { usePolling, useAction } from "../data/hooks.ts";
+import { request } from "../data/request.ts";
+import { nameOf, formatName } from "../data/names.ts";
+import { hrefOf } from "../data/route.ts";
+import { formatBytes, formatCount } from "../data/format.ts";
+import { Pager, Alert, ConfirmButton } from "../components/basics.tsx";
 
 const ROWS = 100;
 
@@ -15,11 +15,15 @@ const ROWS = 100;
 export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
   /** Where the pages begin, up to the one that is shown. */
   const [starts, setStarts] = useState<readonly string[]>([""]);
-  const [chosen, setChosen] = useState<string>();
+  const [selected, setSelected] = useState<string>();
   const query = new URLSearchParams({ prefix, limit: String(ROWS) });
   const from = starts.at(-1) ?? "";
   if (from !== "") query.set("from", from);
-  const { value: page, error, again } = useAnswer<KeyPage>(`console/keys?${query.toString()}`, { keepsLast: true });
+  const {
+    value: page,
+    error,
+    refresh,
+  } = usePolling<KeyPage>(`console/keys?${query.toString()}`, { keepPrevious: true });
   const changed = useChanged(page);
   const { next } = page ?? {};
   return (
@@ -27,7 +31,7 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
       <header>
         <Path prefix={prefix} />
         <span class="quiet">
-          {page !== undefined && `${showCount(page.total)} keys in the store, revision ${page.revision}`}
+          {page !== undefined && `${formatCount(page.total)} keys in the store, revision ${page.revision}`}
         </span>
         <input
           type="search"
@@ -35,12 +39,12 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
           placeholder="go to a name"
           onInput={({ currentTarget: { value } }) => setStarts([value === "" ? "" : prefix + nameOf(value)])}
         />
-        <button type="button" onClick={() => setChosen("")}>
+        <button type="button" onClick={() => setSelected("")}>
           New key
         </button>
       </header>
-      {error !== undefined && <Problem>{error}</Problem>}
-      <div class={chosen === undefined ? "" : "beside"}>
+      {error !== undefined && <Alert>{error}</Alert>}
+      <div class={selected === undefined ? "" : "beside"}>
         <div class="scroll">
           <table class="rows">
             <thead>
@@ -58,8 +62,8 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
                   row={row}
                   prefix={prefix}
                   isNew={changed.has(row.name)}
-                  isChosen={row.name === chosen && !row.isFolder}
-                  onChoose={() => setChosen(row.name)}
+                  isSelected={row.name === selected && !row.isFolder}
+                  onSelect={() => setSelected(row.name)}
                 />
               ))}
             </tbody>
@@ -75,8 +79,14 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
             }
           />
         </div>
-        {chosen !== undefined && (
-          <KeyPanel key={chosen} name={chosen} prefix={prefix} onChanged={again} onClose={() => setChosen(undefined)} />
+        {selected !== undefined && (
+          <KeyPanel
+            key={selected}
+            name={selected}
+            prefix={prefix}
+            onChanged={refresh}
+            onClose={() => setSelected(undefined)}
+          />
         )}
       </div>
     </section>
@@ -88,12 +98,12 @@ function Path({ prefix }: { readonly prefix: string }): JSX.Element {
   const parts = prefix.split("/").slice(0, -1);
   return (
     <h2 class="path">
-      <a href={addressOf("data", "keys")}>All keys</a>
+      <a href={hrefOf("data", "keys")}>All keys</a>
       {parts.map((part, i) => (
         <span key={i}>
           {" / "}
-          <a href={addressOf("data", `keys/${parts.slice(0, i + 1).join("/")}/`)}>
-            {part === "" ? "(empty)" : showName(part)}
+          <a href={hrefOf("data", `keys/${parts.slice(0, i + 1).join("/")}/`)}>
+            {part === "" ? "(empty)" : formatName(part)}
           </a>
         </span>
       ))}
@@ -105,20 +115,20 @@ interface RowProps {
   readonly row: KeyRow;
   readonly prefix: string;
   readonly isNew: boolean;
-  readonly isChosen: boolean;
-  readonly onChoose: () => void;
+  readonly isSelected: boolean;
+  readonly onSelect: () => void;
 }
 
-function Row({ row, prefix, isNew, isChosen, onChoose }: RowProps): JSX.Element {
+function Row({ row, prefix, isNew, isSelected, onSelect }: RowProps): JSX.Element {
   const { name, isFolder, revision, version, lease } = row;
-  const shown = showName(name.slice(prefix.length));
+  const shown = formatName(name.slice(prefix.length));
   return (
-    <tr class={isNew ? "changed" : ""} aria-selected={isChosen}>
+    <tr class={isNew ? "changed" : ""} aria-selected={isSelected}>
       <th scope="row">
         {isFolder ? (
-          <a href={addressOf("data", `keys/${name}`)}>{shown}</a>
+          <a href={hrefOf("data", `keys/${name}`)}>{shown}</a>
         ) : (
-          <button type="button" class="plain" onClick={onChoose}>
+          <button type="button" class="plain" onClick={onSelect}>
             {shown === "" ? "(empty)" : shown}
           </button>
         )}
@@ -158,37 +168,37 @@ interface KeyPanelProps {
 }
 
 /** A larger value is not shown as text that can be changed. */
-const EDITED_MAX = 100_000;
+const EDITABLE_BYTES_MAX = 100_000;
 
 function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Element {
   const isNew = name === "";
-  const [newName, setNewName] = useState(showName(prefix));
+  const [newName, setNewName] = useState(formatName(prefix));
   const [text, setText] = useState("");
   const [found, setFound] = useState<{ readonly bytes: number; readonly isText: boolean }>();
-  const { isBusy, error, run } = useDeed();
+  const { isBusy, error, run } = useAction();
   const field = useRef<HTMLTextAreaElement>(null);
 
   useEffect(() => {
     if (isNew) return;
     run(async () => {
-      const { kvs = [] } = await ask<FoundKey>("/v3/kv/range", { body: { key: btoa(name) } });
+      const { kvs = [] } = await request<FoundKey>("/v3/kv/range", { body: { key: btoa(name) } });
       const value = atob(kvs[0]?.value ?? "");
-      const shown = showName(value.slice(0, EDITED_MAX));
+      const shown = formatName(value.slice(0, EDITABLE_BYTES_MAX));
       setText(shown);
-      setFound({ bytes: value.length, isText: value.length <= EDITED_MAX && nameOf(shown) === value });
+      setFound({ bytes: value.length, isText: value.length <= EDITABLE_BYTES_MAX && nameOf(shown) === value });
     });
   }, [name]);
 
   const key = isNew ? nameOf(newName) : name;
   const save = (): void =>
     run(async () => {
-      await ask("/v3/kv/put", { body: { key: btoa(key), value: btoa(nameOf(text)) } });
+      await request("/v3/kv/put", { body: { key: btoa(key), value: btoa(nameOf(text)) } });
       onChanged();
       if (isNew) onClose();
     });
   const remove = (): void =>
     run(async () => {
-      await ask("/v3/kv/deleterange", { body: { key: btoa(key) } });
+      await request("/v3/kv/deleterange", { body: { key: btoa(key) } });
       onChanged();
       onClose();
     });
@@ -196,7 +206,7 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
   return (
     <aside class="panel" aria-label={isNew ? "A new key" : "The value of the key"}>
       <header>
-        <h3>{isNew ? "New key" : showName(name)}</h3>
+        <h3>{isNew ? "New key" : formatName(name)}</h3>
         <button type="button" class="small" onClick={onClose}>
           Close
         </button>
@@ -208,7 +218,7 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
         </label>
       )}
       <label>
-        Value {found !== undefined && <span class="quiet">{showBytes(found.bytes)}</span>}
+        Value {found !== undefined && <span class="quiet">{formatBytes(found.bytes)}</span>}
         <textarea
           ref={field}
           rows={12}
@@ -221,12 +231,12 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
       {found !== undefined && !canEdit && (
         <p class="quiet">This value is no text or too long, so it cannot be changed here.</p>
       )}
-      {error !== undefined && <Problem>{error}</Problem>}
+      {error !== undefined && <Alert>{error}</Alert>}
       <div class="buttons">
         <button type="button" class="main" disabled={isBusy || !canEdit || key === ""} onClick={save}>
           Save
         </button>
-        {!isNew && <SureButton label="Delete" of={showName(name)} isDisabled={isBusy} onSure={remove} />}
+        {!isNew && <ConfirmButton label="Delete" of={formatName(name)} isDisabled={isBusy} onConfirm={remove} />}
       </div>
     </aside>
   );

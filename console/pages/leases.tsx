@@ -1,25 +1,25 @@
 /** Leases with their keys. Locks and elections are keys `NAME/LEASE` under a lease: the oldest one holds, the others wait. */
 import type { JSX } from "preact";
 import type { LeasePage } from "../../src/protocols/console/key-routes.ts";
-import { useAnswer, useDeed } from "../data/answer.ts";
-import { ask } from "../data/ask.ts";
-import { hexOf, type LockPlace, locksIn } from "../data/locks.ts";
-import { showName } from "../data/names.ts";
-import { showCount, showDuration } from "../data/show.ts";
-import { Problem, State, SureButton } from "../parts/basics.tsx";
+import { usePolling, useAction } from "../data/hooks.ts";
+import { request } from "../data/request.ts";
+import { hexOf, type LockEntry, locksIn } from "../data/locks.ts";
+import { formatName } from "../data/names.ts";
+import { formatCount, formatDuration } from "../data/format.ts";
+import { Alert, State, ConfirmButton } from "../components/basics.tsx";
 
 export function Leases(): JSX.Element {
-  const { value: page, error, again } = useAnswer<LeasePage>("console/leases");
-  const { isBusy, error: failure, run } = useDeed();
-  const locks = page === undefined ? new Map<string, readonly LockPlace[]>() : locksIn(page);
+  const { value: page, error, refresh } = usePolling<LeasePage>("console/leases");
+  const { isBusy, error: failure, run } = useAction();
+  const locks = page === undefined ? new Map<string, readonly LockEntry[]>() : locksIn(page);
   const revoke = (id: string): void =>
     run(async () => {
-      await ask("/v3/lease/revoke", { body: { ID: id } });
-      again();
+      await request("/v3/lease/revoke", { body: { ID: id } });
+      refresh();
     });
   return (
     <>
-      {(error ?? failure) !== undefined && <Problem>{error ?? failure}</Problem>}
+      {(error ?? failure) !== undefined && <Alert>{error ?? failure}</Alert>}
       <section aria-label="Locks">
         <h2>Locks and elections</h2>
         {locks.size === 0 && <p class="quiet">Nobody holds a lock.</p>}
@@ -36,7 +36,7 @@ export function Leases(): JSX.Element {
               <tbody>
                 {[...locks].map(([name, [holder, ...waiting]]) => (
                   <tr key={name}>
-                    <th scope="row">{showName(name)}</th>
+                    <th scope="row">{formatName(name)}</th>
                     <td>
                       <State tone="good">{hexOf(holder?.lease ?? "0")}</State>
                     </td>
@@ -67,14 +67,14 @@ export function Leases(): JSX.Element {
                 {page.leases.map(({ id, ttl, keyCount, keys }) => (
                   <tr key={id}>
                     <th scope="row">{hexOf(id)}</th>
-                    <td class="number">{showDuration(ttl * 1_000)}</td>
-                    <td class="number">{showCount(keyCount)}</td>
+                    <td class="number">{formatDuration(ttl * 1_000)}</td>
+                    <td class="number">{formatCount(keyCount)}</td>
                     <td>
-                      {keys.map(({ name }) => showName(name)).join(", ")}
+                      {keys.map(({ name }) => formatName(name)).join(", ")}
                       {keyCount > keys.length && " …"}
                     </td>
                     <td class="number">
-                      <SureButton label="Revoke" of={hexOf(id)} isDisabled={isBusy} onSure={() => revoke(id)} />
+                      <ConfirmButton label="Revoke" of={hexOf(id)} isDisabled={isBusy} onConfirm={() => revoke(id)} />
                     </td>
                   </tr>
                 ))}
@@ -84,7 +84,7 @@ export function Leases(): JSX.Element {
         )}
         {page !== undefined && page.total > page.leases.length && (
           <p class="quiet">
-            These are the oldest {page.leases.length} of {showCount(page.total)}.
+            These are the oldest {page.leases.length} of {formatCount(page.total)}.
           </p>
         )}
       </section>

@@ -4,15 +4,15 @@ import { useState } from "preact/hooks";
 import { services } from "../../src/protocols/request-metrics.ts";
 import { adviceFor } from "../data/advice.ts";
 import type { DevAction } from "../../src/protocols/console/dev-control.ts";
-import { useDeed } from "../data/answer.ts";
-import { ask } from "../data/ask.ts";
-import { type ClusterView, cluster, lookSoon, type NodeView } from "../data/cluster.ts";
-import { useShared } from "../data/shared.ts";
-import { showBytes, showCount, showDuration, showMs } from "../data/show.ts";
-import { curvesOf } from "../data/timeline.ts";
-import { State, type Tone } from "../parts/basics.tsx";
-import { Chart } from "../parts/chart.tsx";
-import { EventList } from "../parts/event-list.tsx";
+import { useAction } from "../data/hooks.ts";
+import { request } from "../data/request.ts";
+import { type ClusterView, cluster, pollSoon, type NodeView } from "../data/cluster.ts";
+import { useObservable } from "../data/observable.ts";
+import { formatBytes, formatCount, formatDuration, formatMs } from "../data/format.ts";
+import { timeSeriesOf } from "../data/timeline.ts";
+import { State, type Tone } from "../components/basics.tsx";
+import { Chart } from "../components/chart.tsx";
+import { EventList } from "../components/event-list.tsx";
 
 const ranges = [
   { seconds: 120, name: "2 min" },
@@ -28,10 +28,10 @@ const names: Readonly<Record<(typeof services)[number], string>> = {
 };
 
 export function Overview(): JSX.Element {
-  const view = useShared(cluster);
+  const view = useObservable(cluster);
   const [seconds, setSeconds] = useState(300);
   const { nodes, events, latest } = view;
-  const curves = curvesOf(
+  const curves = timeSeriesOf(
     nodes.map((node) => node.seconds),
     latest?.second ?? 0,
     seconds,
@@ -41,7 +41,7 @@ export function Overview(): JSX.Element {
   const { x } = curves;
   return (
     <>
-      <Verdict view={view} />
+      <Health view={view} />
       <section aria-label="What clients notice">
         <header>
           <h2>What clients notice</h2>
@@ -63,32 +63,32 @@ export function Overview(): JSX.Element {
             title="Requests a second"
             x={x}
             events={shown}
-            show={showCount}
-            isWhole
-            curves={services.map((service, i) => ({
+            format={formatCount}
+            isInteger
+            series={services.map((service, i) => ({
               name: names[service],
               color: `curve-${i + 1}`,
               values: curves.requests[i] ?? [],
             }))}
           />
           <Chart
-            title="Time of an answer"
+            title="Time of an report"
             x={x}
             events={shown}
-            show={showMs}
+            format={formatMs}
             isLogarithmic
-            curves={[
-              { name: "half within", color: "curve-1", values: curves.median },
-              { name: "99 % within", color: "curve-2", values: curves.slowest },
+            series={[
+              { name: "half within", color: "curve-1", values: curves.p50 },
+              { name: "99 % within", color: "curve-2", values: curves.p99 },
             ]}
           />
           <Chart
             title="Errors a second"
             x={x}
             events={shown}
-            show={showCount}
-            isWhole
-            curves={[{ name: "not served", color: "bad", values: curves.errors }]}
+            format={formatCount}
+            isInteger
+            series={[{ name: "not served", color: "bad", values: curves.errors }]}
           />
         </div>
       </section>
@@ -105,7 +105,7 @@ export function Overview(): JSX.Element {
 }
 
 /** One sentence if all is well, else each problem with the next step. */
-function Verdict({ view }: { readonly view: ClusterView }): JSX.Element {
+function Health({ view }: { readonly view: ClusterView }): JSX.Element {
   const { nodes, latest } = view;
   if (latest === undefined) return <p class="quiet">Asking the nodes …</p>;
   const problems = adviceFor(view);
@@ -133,7 +133,7 @@ function Verdict({ view }: { readonly view: ClusterView }): JSX.Element {
 }
 
 function NodeTable({ view }: { readonly view: ClusterView }): JSX.Element {
-  const committed = Math.max(0, ...view.nodes.map(({ answer }) => answer?.status.raftIndex ?? 0));
+  const committed = Math.max(0, ...view.nodes.map(({ report }) => report?.status.raftIndex ?? 0));
   return (
     <div class="scroll">
       <table>
@@ -169,12 +169,12 @@ interface NodeRowProps {
 }
 
 function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
-  const { id, member, origin, answer, isUp, seconds } = node;
+  const { id, member, origin, report, isUp, seconds } = node;
   const [tone, word] = stateOf(node, view);
-  const row = answer === undefined ? undefined : seconds.get(answer.second);
+  const row = report === undefined ? undefined : seconds.get(report.second);
   const requests = services.reduce((sum, _, i) => sum + (row?.[i + 1] ?? 0), 0);
-  const live = (text: (of: NonNullable<typeof answer>) => string): string =>
-    isUp && answer !== undefined ? text(answer) : "–";
+  const live = (text: (of: NonNullable<typeof report>) => string): string =>
+    isUp && report !== undefined ? text(report) : "–";
   return (
     <tr>
       <th scope="row">
@@ -185,15 +185,15 @@ function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
         <State tone={tone}>{word}</State>
       </td>
       <td>{roleOf(node, view)}</td>
-      <td class="number">{live(() => showCount(requests))}</td>
+      <td class="number">{live(() => formatCount(requests))}</td>
       <td class="number">{live(({ cpu }) => `${Math.round(cpu * 100)} %`)}</td>
-      <td class="number">{live(({ memoryBytes }) => showBytes(memoryBytes))}</td>
+      <td class="number">{live(({ memoryBytes }) => formatBytes(memoryBytes))}</td>
       <td class="number">
-        {live(({ diskFreeBytes }) => (diskFreeBytes === undefined ? "?" : showBytes(diskFreeBytes)))}
+        {live(({ diskFreeBytes }) => (diskFreeBytes === undefined ? "?" : formatBytes(diskFreeBytes)))}
       </td>
-      <td class="number">{live(({ rowBytes }) => showBytes(rowBytes))}</td>
-      <td class="number">{live(({ status }) => showCount(Math.max(0, committed - status.raftAppliedIndex)))}</td>
-      <td class="number">{live(({ upMs }) => showDuration(upMs))}</td>
+      <td class="number">{live(({ rowBytes }) => formatBytes(rowBytes))}</td>
+      <td class="number">{live(({ status }) => formatCount(Math.max(0, committed - status.raftAppliedIndex)))}</td>
+      <td class="number">{live(({ upMs }) => formatDuration(upMs))}</td>
       {view.latest?.dev !== null && <NodeButtons id={id} name={member.name} state={view.latest?.dev[id] ?? ""} />}
     </tr>
   );
@@ -227,11 +227,11 @@ function NodeButtons({
   readonly name: string;
   readonly state: string;
 }): JSX.Element {
-  const { isBusy, error, run } = useDeed();
+  const { isBusy, error, run } = useAction();
   const act = (action: DevAction): void =>
     run(async () => {
-      await ask("console/dev", { body: { action, node: id } });
-      lookSoon();
+      await request("console/dev", { body: { action, node: id } });
+      pollSoon();
     });
   return (
     <td class="tries">
@@ -252,13 +252,13 @@ function NodeButtons({
   );
 }
 
-function stateOf({ id, answer, isUp }: NodeView, { latest }: ClusterView): readonly [Tone, string] {
+function stateOf({ id, report, isUp }: NodeView, { latest }: ClusterView): readonly [Tone, string] {
   const process = latest?.dev?.[id];
   if (process === "cut off") return ["bad", process]; // its clients still reach it
   if (!isUp && process !== undefined && process !== "running") return ["bad", process];
   if (!isUp) return latest?.connected.includes(id) === true ? ["warn", "not reached from here"] : ["bad", "no answer"];
-  if (answer === undefined || answer.status.leader === "0") return ["bad", "no leader"];
-  return answer.status.errors.length > 0 ? ["warn", "with problems"] : ["good", "ok"];
+  if (report === undefined || report.status.leader === "0") return ["bad", "no leader"];
+  return report.status.errors.length > 0 ? ["warn", "with problems"] : ["good", "ok"];
 }
 
 function roleOf({ id, member }: NodeView, { latest }: ClusterView): string {

@@ -4,12 +4,12 @@ import { useState } from "preact/hooks";
 import type { SagaPage, SagaRun } from "../../src/protocols/console/run-routes.ts";
 import type { RunStatus } from "../../src/saga/run/run-events.ts";
 import type { TimelineRow } from "../../src/saga/timeline.ts";
-import { useAnswer, useDeed } from "../data/answer.ts";
-import { ask } from "../data/ask.ts";
-import { addressOf, place } from "../data/place.ts";
-import { useShared } from "../data/shared.ts";
-import { showMs, showTime } from "../data/show.ts";
-import { Pager, Problem, State, SureButton, type Tone } from "../parts/basics.tsx";
+import { usePolling, useAction } from "../data/hooks.ts";
+import { request } from "../data/request.ts";
+import { hrefOf, route } from "../data/route.ts";
+import { useObservable } from "../data/observable.ts";
+import { formatMs, formatTime } from "../data/format.ts";
+import { Pager, Alert, State, ConfirmButton, type Tone } from "../components/basics.tsx";
 
 const tones: Readonly<Record<RunStatus, Tone>> = {
   queued: "quiet",
@@ -24,12 +24,12 @@ const tones: Readonly<Record<RunStatus, Tone>> = {
 const statuses = Object.keys(tones) as readonly RunStatus[]; // the keys of `tones`
 
 /** Each question wakes the tablet of the journal for a second. */
-const LIST_EVERY_MS = 4_000;
+const LIST_POLL_MS = 4_000;
 
 const hasEnded = (status: RunStatus): boolean => status === "completed" || status === "aborted";
 
 export function Sagas(): JSX.Element {
-  const { rest } = useShared(place);
+  const { rest } = useObservable(route);
   return rest === "" ? <RunList /> : <RunPage key={rest} id={rest} />;
 }
 
@@ -40,7 +40,7 @@ function RunList(): JSX.Element {
   const from = starts.at(-1) ?? "";
   if (from !== "") query.set("from", from);
   if (status !== "") query.set("status", status);
-  const { value, error } = useAnswer<SagaPage>(`console/sagas?${query.toString()}`, { everyMs: LIST_EVERY_MS });
+  const { value, error } = usePolling<SagaPage>(`console/sagas?${query.toString()}`, { intervalMs: LIST_POLL_MS });
   const { runs = [], next = null } = value ?? {};
   return (
     <section aria-label="Runs">
@@ -62,7 +62,7 @@ function RunList(): JSX.Element {
           </select>
         </label>
       </header>
-      {error !== undefined && <Problem>{error}</Problem>}
+      {error !== undefined && <Alert>{error}</Alert>}
       {value !== undefined && runs.length === 0 && (
         <p class="quiet">
           {status === "" ? "No saga has run in this cluster yet." : `There is no run that is ${status}.`}
@@ -84,13 +84,13 @@ function RunList(): JSX.Element {
               {runs.map((run) => (
                 <tr key={run.id}>
                   <th scope="row">
-                    <a href={addressOf("sagas", run.id)}>{run.id}</a>
+                    <a href={hrefOf("sagas", run.id)}>{run.id}</a>
                   </th>
                   <td>{run.saga}</td>
                   <td>
                     <State tone={tones[run.status]}>{run.status}</State>
                   </td>
-                  <td>{showTime(run.createdMs)}</td>
+                  <td>{formatTime(run.createdMs)}</td>
                   <td class="key">{run.note}</td>
                 </tr>
               ))}
@@ -109,40 +109,40 @@ function RunList(): JSX.Element {
 
 function RunPage({ id }: { readonly id: string }): JSX.Element {
   const path = `console/sagas/${encodeURIComponent(id)}`;
-  const { value, error, again } = useAnswer<SagaRun>(path, { everyMs: 1_000 });
-  const { isBusy, error: failure, run: doIt } = useDeed();
-  if (value === undefined) return error === undefined ? <p class="quiet">Asking …</p> : <Problem>{error}</Problem>;
+  const { value, error, refresh } = usePolling<SagaRun>(path, { intervalMs: 1_000 });
+  const { isBusy, error: failure, run: runAction } = useAction();
+  if (value === undefined) return error === undefined ? <p class="quiet">Asking …</p> : <Alert>{error}</Alert>;
   const { run, timeline, isTruncated } = value;
   const act = (what: string, body: object = {}): void =>
-    doIt(async () => {
-      await ask(`${path}/${what}`, { body });
-      again();
+    runAction(async () => {
+      await request(`${path}/${what}`, { body });
+      refresh();
     });
-  const isResting = run.status === "paused" || run.status === "parked";
+  const isSuspended = run.status === "paused" || run.status === "parked";
   return (
     <>
       <section aria-label="Run">
         <header>
           <h2 class="path">
-            <a href={addressOf("sagas")}>Sagas</a> / {run.id}
+            <a href={hrefOf("sagas")}>Sagas</a> / {run.id}
           </h2>
           {!hasEnded(run.status) && (
             <div class="buttons">
               <button type="button" disabled={isBusy} onClick={() => act("retry")}>
                 Retry now
               </button>
-              <button type="button" disabled={isBusy} onClick={() => act(isResting ? "resume" : "pause")}>
-                {isResting ? "Resume" : "Pause"}
+              <button type="button" disabled={isBusy} onClick={() => act(isSuspended ? "resume" : "pause")}>
+                {isSuspended ? "Resume" : "Pause"}
               </button>
-              <SureButton label="Compensate" of={run.id} isDisabled={isBusy} onSure={() => act("compensate")} />
+              <ConfirmButton label="Compensate" of={run.id} isDisabled={isBusy} onConfirm={() => act("compensate")} />
             </div>
           )}
         </header>
-        {(failure ?? error) !== undefined && <Problem>{failure ?? error}</Problem>}
+        {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
         <p>
           <State tone={tones[run.status]}>{run.status}</State>
           {run.note !== undefined && `: ${run.note}`} · {run.saga}, version {run.version} · started{" "}
-          {showTime(run.createdMs)}
+          {formatTime(run.createdMs)}
           {run.owner === "" &&
             run.status !== "parked" &&
             !hasEnded(run.status) &&
@@ -202,12 +202,12 @@ function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JS
               <tr key={row.path}>
                 <th scope="row">{row.path}</th>
                 <td>
-                  <State tone={toneOf(row)}>{wordsFor(row)}</State>
+                  <State tone={toneOf(row)}>{statusText(row)}</State>
                 </td>
-                <td class="axis" title={`${showTime(row.beganMs)}, ${showMs((ends[i] ?? first) - row.beganMs)}`}>
+                <td class="axis" title={`${formatTime(row.beganMs)}, ${formatMs((ends[i] ?? first) - row.beganMs)}`}>
                   <i class={toneOf(row)} style={{ left: `${left}%`, width: `${width}%` }} />
                 </td>
-                <td class="number">{row.endedMs === undefined ? "" : showMs(row.endedMs - row.beganMs)}</td>
+                <td class="number">{row.endedMs === undefined ? "" : formatMs(row.endedMs - row.beganMs)}</td>
                 <td class="why">{row.why}</td>
                 <td class="tries">
                   {row.type === "signal" && row.state === "open" && row.why !== undefined && (
@@ -231,11 +231,11 @@ function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JS
                     </>
                   )}
                   {row.undo === "failing" && (
-                    <SureButton
+                    <ConfirmButton
                       label="Skip"
                       of={`the compensation of ${row.path}`}
                       isDisabled={isBusy}
-                      onSure={() => onSkip(row.path)}
+                      onConfirm={() => onSkip(row.path)}
                     />
                   )}
                 </td>
@@ -259,7 +259,7 @@ const undone: Readonly<Record<TimelineRow["undo"], string>> = {
   skipped: ", compensated by hand",
 };
 
-function wordsFor({ type, state, failures, undo }: TimelineRow): string {
+function statusText({ type, state, failures, undo }: TimelineRow): string {
   const word = state === "open" ? (type === "step" ? "runs" : "waits") : state;
   const tries = failures === 0 ? "" : `, failed ${failures === 1 ? "once" : `${failures} times`}`;
   return `${word}${tries}${undone[undo]}`;

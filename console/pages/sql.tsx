@@ -3,13 +3,13 @@ import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { SqlFailure, SqlOutcome, SqlOutline, SqlTable } from "../../src/protocols/console/sql-routes.ts";
 import type { ColumnOutline, RelationOutline } from "../../src/sql/session/outline.ts";
-import { useAnswer } from "../data/answer.ts";
-import { ask, textOf } from "../data/ask.ts";
-import { addressOf, place } from "../data/place.ts";
-import { useShared } from "../data/shared.ts";
-import { plural, showCount, showMs } from "../data/show.ts";
-import { keepStatement, keptStatements } from "../data/statements.ts";
-import { Problem } from "../parts/basics.tsx";
+import { usePolling } from "../data/hooks.ts";
+import { request, errorMessage } from "../data/request.ts";
+import { hrefOf, route } from "../data/route.ts";
+import { useObservable } from "../data/observable.ts";
+import { plural, formatCount, formatMs } from "../data/format.ts";
+import { addToHistory, sqlHistory } from "../data/sql-history.ts";
+import { Alert } from "../components/basics.tsx";
 
 /** Longer texts are not part of the address. */
 const ADDRESS_CHARACTERS = 2_000;
@@ -17,14 +17,14 @@ const ADDRESS_CHARACTERS = 2_000;
 const TIMEOUT_MS = 24 * 3_600_000;
 
 export function Sql(): JSX.Element {
-  const { query } = useShared(place);
+  const { query } = useObservable(route);
   const [database, setDatabase] = useState("althing");
-  const { value, error, again } = useAnswer<SqlOutline>(`console/sql?${new URLSearchParams({ database })}`, {
-    everyMs: 10_000,
+  const { value, error, refresh } = usePolling<SqlOutline>(`console/sql?${new URLSearchParams({ database })}`, {
+    intervalMs: 10_000,
   });
   /** An address only proposes a text. A person runs it. */
   const [text, setText] = useState(query.get("text") ?? "");
-  const run = useStatements(again);
+  const run = useStatements(refresh);
   const area = useRef<HTMLTextAreaElement>(null);
   const propose = (next: string): void => {
     setText(next);
@@ -34,8 +34,8 @@ export function Sql(): JSX.Element {
     const selected = selectionOf(area.current);
     const statement = selected === "" ? text : selected;
     if (statement.trim() === "") return;
-    keepStatement(text);
-    if (text.length <= ADDRESS_CHARACTERS) history.replaceState(null, "", addressOf("sql", "", { text }));
+    addToHistory(text);
+    if (text.length <= ADDRESS_CHARACTERS) history.replaceState(null, "", hrefOf("sql", "", { text }));
     run.start(database, `${what}${statement}`, what.length + Math.max(0, text.indexOf(statement)));
   };
   return (
@@ -69,7 +69,7 @@ export function Sql(): JSX.Element {
                 Cancel
               </button>
             )}
-            <Earlier onChoose={propose} />
+            <Earlier onSelect={propose} />
           </div>
         </section>
         <Outcome run={run} text={text} />
@@ -83,8 +83,8 @@ export function Sql(): JSX.Element {
             ))}
           </select>
         )}
-        {error !== undefined && <Problem>{error}</Problem>}
-        <Relations value={value} onChoose={(name) => propose(`select * from ${name} limit 100`)} />
+        {error !== undefined && <Alert>{error}</Alert>}
+        <Relations value={value} onSelect={(name) => propose(`select * from ${name} limit 100`)} />
       </aside>
     </div>
   );
@@ -114,13 +114,13 @@ function useStatements(onDone: () => void): Run {
     const ending = new AbortController();
     running.current = ending;
     setState({ isBusy: true, outcome: undefined, error: undefined, offset });
-    ask<SqlOutcome>("console/sql", { body: { database, text }, signal: ending.signal, timeoutMs: TIMEOUT_MS }).then(
+    request<SqlOutcome>("console/sql", { body: { database, text }, signal: ending.signal, timeoutMs: TIMEOUT_MS }).then(
       (outcome) => {
         setState({ isBusy: false, outcome, error: undefined, offset });
         onDone();
       },
       (error: unknown) => {
-        const why = ending.signal.aborted ? "Cancelled. What it had changed is rolled back." : textOf(error);
+        const why = ending.signal.aborted ? "Cancelled. What it had changed is rolled back." : errorMessage(error);
         setState({ isBusy: false, outcome: undefined, error: why, offset });
       },
     );
@@ -132,15 +132,15 @@ function selectionOf(area: HTMLTextAreaElement | null): string {
   return area === null ? "" : area.value.slice(area.selectionStart, area.selectionEnd);
 }
 
-function Earlier({ onChoose }: { readonly onChoose: (text: string) => void }): JSX.Element | null {
-  const kept = keptStatements();
+function Earlier({ onSelect }: { readonly onSelect: (text: string) => void }): JSX.Element | null {
+  const kept = sqlHistory();
   if (kept.length === 0) return null;
   return (
     <select
       aria-label="Earlier statements"
       value=""
       onChange={(event) => {
-        onChoose(kept[Number(event.currentTarget.value)] ?? "");
+        onSelect(kept[Number(event.currentTarget.value)] ?? "");
         event.currentTarget.value = "";
       }}
     >
@@ -157,7 +157,7 @@ function Earlier({ onChoose }: { readonly onChoose: (text: string) => void }): J
 function Outcome({ run, text }: { readonly run: Run; readonly text: string }): JSX.Element | null {
   const { outcome, error, isBusy, offset } = run;
   if (isBusy) return <p class="quiet">Running …</p>;
-  if (error !== undefined) return <Problem>{error}</Problem>;
+  if (error !== undefined) return <Alert>{error}</Alert>;
   if (outcome === undefined) return null;
   const { results, notices, failure, ms } = outcome;
   return (
@@ -171,7 +171,7 @@ function Outcome({ run, text }: { readonly run: Run; readonly text: string }): J
         <Result key={i} table={table} />
       ))}
       {failure !== null && <Failure failure={failure} line={lineAt(text, offset, failure.position)} />}
-      <p class="quiet">{showMs(ms)}</p>
+      <p class="quiet">{formatMs(ms)}</p>
     </>
   );
 }
@@ -185,15 +185,15 @@ function lineAt(text: string, offset: number, position: number | undefined): num
 function Failure({ failure, line }: { readonly failure: SqlFailure; readonly line: number | undefined }): JSX.Element {
   const { sqlState, message, detail, hint } = failure;
   return (
-    <Problem>
+    <Alert>
       {line === undefined ? "" : `Line ${line}: `}
       {message} ({sqlState}){detail === undefined ? "" : `. ${detail}`}
       {hint !== undefined && <span class="next">{hint}</span>}
-    </Problem>
+    </Alert>
   );
 }
 
-function Result({ table: { columns, rows, tag, isCut } }: { readonly table: SqlTable }): JSX.Element {
+function Result({ table: { columns, rows, tag, isTruncated } }: { readonly table: SqlTable }): JSX.Element {
   if (columns.length === 0) return <p class="quiet">{tag}</p>;
   return (
     <section aria-label="Result">
@@ -222,7 +222,7 @@ function Result({ table: { columns, rows, tag, isCut } }: { readonly table: SqlT
         </table>
       </div>
       <p class="quiet">
-        {isCut
+        {isTruncated
           ? `The first ${plural(rows.length, "row")}${tag === "" ? "" : ` of ${tag.replace(/\D+/g, "")}`}`
           : plural(rows.length, "row")}
       </p>
@@ -235,10 +235,10 @@ const isNumber = (type: string): boolean =>
 
 interface RelationsProps {
   readonly value: SqlOutline | undefined;
-  readonly onChoose: (name: string) => void;
+  readonly onSelect: (name: string) => void;
 }
 
-function Relations({ value, onChoose }: RelationsProps): JSX.Element {
+function Relations({ value, onSelect }: RelationsProps): JSX.Element {
   if (value === undefined) return <p class="quiet">Asking …</p>;
   const { relations, total } = value;
   if (total === 0) return <p class="quiet">There are no tables yet.</p>;
@@ -248,7 +248,7 @@ function Relations({ value, onChoose }: RelationsProps): JSX.Element {
         <details key={`${relation.schema}.${relation.name}`}>
           <summary>
             {nameOf(relation)} {relation.kind === "view" && <span class="quiet">view</span>}
-            {relation.rowCount !== undefined && <span class="quiet">about {showCount(relation.rowCount)} rows</span>}
+            {relation.rowCount !== undefined && <span class="quiet">about {formatCount(relation.rowCount)} rows</span>}
           </summary>
           <ul class="columns">
             {relation.columns.map((column) => (
@@ -257,12 +257,12 @@ function Relations({ value, onChoose }: RelationsProps): JSX.Element {
               </li>
             ))}
           </ul>
-          <button type="button" class="small" onClick={() => onChoose(nameOf(relation))}>
+          <button type="button" class="small" onClick={() => onSelect(nameOf(relation))}>
             Select
           </button>
         </details>
       ))}
-      {total > relations.length && <p class="quiet">and {showCount(total - relations.length)} more</p>}
+      {total > relations.length && <p class="quiet">and {formatCount(total - relations.length)} more</p>}
     </>
   );
 }

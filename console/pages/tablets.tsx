@@ -2,12 +2,12 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
-import { useAnswer } from "../data/answer.ts";
+import { usePolling } from "../data/hooks.ts";
 import { cluster, type NodeView } from "../data/cluster.ts";
-import { showKey } from "../data/names.ts";
-import { useShared } from "../data/shared.ts";
-import { plural, showBytes, showCount } from "../data/show.ts";
-import { Pager, Problem, State } from "../parts/basics.tsx";
+import { formatKey } from "../data/names.ts";
+import { useObservable } from "../data/observable.ts";
+import { plural, formatBytes, formatCount } from "../data/format.ts";
+import { Pager, Alert, State } from "../components/basics.tsx";
 
 /** As `GET tablets` has it. */
 interface TabletRow {
@@ -30,10 +30,10 @@ const ROWS = 50;
 
 export function Tablets(): JSX.Element {
   const [offset, setOffset] = useState(0);
-  const { nodes } = useShared(cluster);
-  const { value, error } = useAnswer<{ readonly tablets: readonly TabletRow[]; readonly total: number }>(
+  const { nodes } = useObservable(cluster);
+  const { value, error } = usePolling<{ readonly tablets: readonly TabletRow[]; readonly total: number }>(
     `tablets?offset=${offset}&limit=${ROWS}`,
-    { keepsLast: true },
+    { keepPrevious: true },
   );
   const { tablets = [], total = 0 } = value ?? {};
   const nameOf = (id: number): string => nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
@@ -44,7 +44,7 @@ export function Tablets(): JSX.Element {
         <h2>{value === undefined ? "Tablets" : plural(total, "tablet")}</h2>
         {total > ROWS && (
           <label>
-            Place among all keys{" "}
+            Route among all keys{" "}
             <input
               type="range"
               min={0}
@@ -56,7 +56,7 @@ export function Tablets(): JSX.Element {
           </label>
         )}
       </header>
-      {error !== undefined && <Problem>{error}</Problem>}
+      {error !== undefined && <Alert>{error}</Alert>}
       {value !== undefined && total === 0 && (
         <p class="quiet">The first transaction of the database makes the first tablet.</p>
       )}
@@ -82,10 +82,10 @@ export function Tablets(): JSX.Element {
               {tablets.map(({ tablet, from, to, replicas, pinned, change, leader }) => (
                 <tr key={tablet}>
                   <th scope="row">{tablet}</th>
-                  <td class="key">{from === null ? <span class="quiet">beginning</span> : showKey(from)}</td>
-                  <td class="key">{to === null ? <span class="quiet">end</span> : showKey(to)}</td>
-                  <td class="number">{leader === null ? "–" : showBytes(leader.sizeBytes)}</td>
-                  <td class="number">{leader === null ? "–" : showCount(leader.requestsPerSecond)}</td>
+                  <td class="key">{from === null ? <span class="quiet">beginning</span> : formatKey(from)}</td>
+                  <td class="key">{to === null ? <span class="quiet">end</span> : formatKey(to)}</td>
+                  <td class="number">{leader === null ? "–" : formatBytes(leader.sizeBytes)}</td>
+                  <td class="number">{leader === null ? "–" : formatCount(leader.requestsPerSecond)}</td>
                   <td>
                     <span class="share load" aria-hidden="true">
                       <i style={{ width: `${(100 * (leader?.requestsPerSecond ?? 0)) / loadMax}%` }} />
@@ -105,7 +105,7 @@ export function Tablets(): JSX.Element {
         </div>
       )}
       <Pager
-        text={`tablets ${offset + 1} to ${offset + tablets.length} of ${showCount(total)}`}
+        text={`tablets ${offset + 1} to ${offset + tablets.length} of ${formatCount(total)}`}
         onBack={offset === 0 ? undefined : () => setOffset(Math.max(0, offset - ROWS))}
         onNext={offset + ROWS >= total ? undefined : () => setOffset(offset + ROWS)}
       />
@@ -114,7 +114,7 @@ export function Tablets(): JSX.Element {
 }
 
 const rangeOf = ({ from, to }: Pick<TabletRow, "from" | "to">): string =>
-  `from ${from === null ? "the beginning" : showKey(from)} to ${to === null ? "the end" : showKey(to)}`;
+  `from ${from === null ? "the beginning" : formatKey(from)} to ${to === null ? "the end" : formatKey(to)}`;
 
 /** The keys from left to right, and a row for each node with its replicas. The table below has the same in words. */
 function Ranges({

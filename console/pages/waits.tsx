@@ -1,11 +1,11 @@
 /** Transactions that wait for locks of others, or have no outcome yet. */
 import type { JSX } from "preact";
 import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
-import { useAnswer, useDeed } from "../data/answer.ts";
-import { ask } from "../data/ask.ts";
-import { showKey } from "../data/names.ts";
-import { showDuration } from "../data/show.ts";
-import { Problem, SureButton } from "../parts/basics.tsx";
+import { usePolling, useAction } from "../data/hooks.ts";
+import { request } from "../data/request.ts";
+import { formatKey } from "../data/names.ts";
+import { formatDuration } from "../data/format.ts";
+import { Alert, ConfirmButton } from "../components/basics.tsx";
 
 /** As `GET transactions` has it. */
 interface TransactionRow {
@@ -19,28 +19,28 @@ interface TransactionRow {
 }
 
 /** Each node looks into all tablets that it leads, so not as often as for other pages. */
-const EVERY_MS = 4_000;
+const POLL_MS = 4_000;
 const KEYS_SHOWN = 3;
 
 /** The beginning tells them apart for people. */
 const short = (id: string): string => id.slice(0, 12);
 
 export function Waits(): JSX.Element {
-  const { value, error, again } = useAnswer<{ readonly transactions: readonly TransactionRow[] }>(
+  const { value, error, refresh } = usePolling<{ readonly transactions: readonly TransactionRow[] }>(
     "transactions?limit=100",
-    { everyMs: EVERY_MS },
+    { intervalMs: POLL_MS },
   );
-  const { isBusy, error: failure, run } = useDeed();
+  const { isBusy, error: failure, run } = useAction();
   const settle = (id: string): void =>
     run(async () => {
-      await ask(`transactions/${id}/resolve`, { body: {} });
-      again();
+      await request(`transactions/${id}/resolve`, { body: {} });
+      refresh();
     });
   const { transactions = [] } = value ?? {};
   return (
     <section aria-label="Who waits for whom">
       <h2>Transactions that wait or have no outcome yet</h2>
-      {(error ?? failure) !== undefined && <Problem>{error ?? failure}</Problem>}
+      {(error ?? failure) !== undefined && <Alert>{error ?? failure}</Alert>}
       {value !== undefined && transactions.length === 0 && <p class="quiet">Nobody waits.</p>}
       {transactions.length > 0 && (
         <div class="scroll">
@@ -61,22 +61,22 @@ export function Waits(): JSX.Element {
                 <tr key={transaction}>
                   <th scope="row">{short(transaction)}</th>
                   <td>{state}</td>
-                  <td class="number">{showDuration(Math.max(0, Date.now() - began / 1_000))}</td>
+                  <td class="number">{formatDuration(Math.max(0, Date.now() - began / 1_000))}</td>
                   <td class="number">{gateway}</td>
                   <td>
-                    {waitsFor.map(({ transaction: other, key }) => `${short(other)} at ${showKey(key)}`).join(", ")}
+                    {waitsFor.map(({ transaction: other, key }) => `${short(other)} at ${formatKey(key)}`).join(", ")}
                   </td>
                   <td class="key">
-                    {keys.slice(0, KEYS_SHOWN).map(showKey).join(", ")}
+                    {keys.slice(0, KEYS_SHOWN).map(formatKey).join(", ")}
                     {keys.length > KEYS_SHOWN && " …"}
                   </td>
                   <td class="number">
                     {state !== "waiting" && state !== "open" && (
-                      <SureButton
+                      <ConfirmButton
                         label="Settle"
                         of={short(transaction)}
                         isDisabled={isBusy}
-                        onSure={() => settle(transaction)}
+                        onConfirm={() => settle(transaction)}
                       />
                     )}
                   </td>

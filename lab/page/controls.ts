@@ -1,9 +1,9 @@
 /** The controls of time, and what begins another run: seed and number of nodes. */
-import { formatAddress } from "./address.ts";
+import { formatPermalink } from "./permalink.ts";
 import { button, html, set, write } from "./dom.ts";
 import { speeds } from "../systems/system.ts";
 import type { Player } from "./player.ts";
-import { timeText } from "./story.ts";
+import { timeText } from "./event-log.ts";
 
 export class Controls {
   readonly element: HTMLElement;
@@ -39,7 +39,7 @@ export class Controls {
     );
     const begin = (seed: number): void => {
       const { beginsAtMs: atMs, id: system } = player.system;
-      actions.go(formatAddress({ system, size: Number(size.value), seed, atMs, orders: [] }));
+      actions.go(formatPermalink({ system, size: Number(size.value), seed, atMs, orders: [] }));
     };
     size.addEventListener("change", () => begin(player.seed));
     const copy = button(

@@ -1,17 +1,17 @@
 /** The page of one system: the drawing, the controls of time, what can be done to the selected node or link, the story and the tables. */
 import type { Order } from "../../src/sim/steered-run.ts";
 import type { SimHost } from "../../src/sim/world.ts";
-import type { Place } from "../rules.ts";
+import type { CodeExcerpt } from "../rules.ts";
 import type { System } from "../systems/system.ts";
-import { type Address, formatAddress } from "./address.ts";
+import { type Permalink, formatPermalink } from "./permalink.ts";
 import { Controls } from "./controls.ts";
 import { button, html, write } from "./dom.ts";
 import { Flights } from "./flights.ts";
 import { Player } from "./player.ts";
 import { type Selection, Stage } from "./stage.ts";
-import { RuleDialog, Story } from "./story.ts";
+import { RuleDialog, EventLog } from "./event-log.ts";
 import { Tables } from "./tables.ts";
-import { Tour, wordsOf } from "./tour.ts";
+import { Tour, glossaryOf } from "./tour.ts";
 
 const HOLD_MS = 400;
 /** Each drawing makes a journey through time longer. */
@@ -21,7 +21,7 @@ const ADDRESS_EVERY_MS = 1_000;
 
 export interface PageParts {
   readonly host: SimHost;
-  readonly places: Readonly<Record<string, Place>>;
+  readonly excerpts: Readonly<Record<string, CodeExcerpt>>;
   /** Opens another run: another seed or number of nodes. */
   readonly go: (address: string) => void;
   readonly failed: (error: unknown) => void;
@@ -33,7 +33,7 @@ export class ExhibitPage {
   readonly #system: System;
   readonly #stage: Stage;
   readonly #controls: Controls;
-  readonly #story: Story;
+  readonly #eventLog: EventLog;
   readonly #tables = new Tables();
   readonly #flights: Flights;
   readonly #tour: Tour;
@@ -50,21 +50,21 @@ export class ExhibitPage {
   /** The fragment that this page has written: `main.ts` does not take it for a new address. */
   written = "";
 
-  constructor(system: System, address: Address, parts: PageParts) {
+  constructor(system: System, address: Permalink, parts: PageParts) {
     this.#system = system;
-    const isStill = matchMedia("(prefers-reduced-motion: reduce)").matches;
+    const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)").matches;
     this.player = new Player(system, address, parts);
     this.#failed = parts.failed;
-    this.#ruleDialog = new RuleDialog(parts.places);
+    this.#ruleDialog = new RuleDialog(parts.excerpts);
     const drop = (packet: number): void => this.player.give({ type: "lose", packet });
     const { hasNetwork: hasLinks } = system;
     this.#stage = new Stage(
-      { size: address.size, isStill, hasLinks },
+      { size: address.size, reducedMotion, hasLinks },
       { select: (selection) => this.#select(selection), drop },
     );
     this.#flights = new Flights(drop);
     this.#controls = new Controls(this.player, { address: () => this.#address(), go: parts.go });
-    this.#story = new Story({
+    this.#eventLog = new EventLog({
       seek: (atMs) => {
         this.player.isPlaying = false;
         this.player.seek(atMs);
@@ -80,16 +80,16 @@ export class ExhibitPage {
       html(
         "aside",
         {},
-        ...wordsOf(system),
+        ...glossaryOf(system),
         this.#tour.element,
-        html("section", {}, html("h2", {}, "What happens"), this.#story.element),
+        html("section", {}, html("h2", {}, "What happens"), this.#eventLog.element),
         ...(system.hasNetwork ? [this.#flights.element] : []),
       ),
       this.#ruleDialog.element,
     );
     addEventListener("keydown", (event) => this.#key(event), { signal: this.#stop.signal });
     const isNew = address.orders.length === 0 && address.atMs === system.beginsAtMs;
-    this.player.isPlaying = isNew && !isStill;
+    this.player.isPlaying = isNew && !reducedMotion;
     requestAnimationFrame((ms) => this.#frame(ms));
   }
 
@@ -119,7 +119,7 @@ export class ExhibitPage {
     const { exhibit, isPlaying } = this.player;
     this.#stage.draw(exhibit, this.#selection);
     this.#controls.draw();
-    this.#story.draw(exhibit.sentences, this.#system.beginsAtMs);
+    this.#eventLog.draw(exhibit.log, this.#system.beginsAtMs);
     this.#tables.draw(exhibit.tables());
     this.#flights.draw(exhibit, isPlaying);
     this.#tour.check(exhibit);
@@ -130,7 +130,7 @@ export class ExhibitPage {
   #writeAddress(): boolean {
     if (this.player.isBusy) return false;
     if (location.hash !== this.#hash) return false; // the reader has followed a link, and `hashchange` is still to come
-    const address = formatAddress(this.player.address);
+    const address = formatPermalink(this.player.address);
     if (address !== this.written) {
       this.written = address;
       history.replaceState(null, "", address);
@@ -140,7 +140,7 @@ export class ExhibitPage {
   }
 
   #address(): string {
-    return new URL(formatAddress(this.player.address), location.href).href;
+    return new URL(formatPermalink(this.player.address), location.href).href;
   }
 
   #select(selection: Selection | undefined): void {
@@ -174,20 +174,20 @@ export class ExhibitPage {
 
   #choices(): readonly { readonly label: string; readonly key: string; readonly order: Order }[] {
     const { run } = this.player.exhibit;
-    const asks = this.#system.asks.map(({ what, label, key }) => ({
+    const requests = this.#system.requests.map(({ what, label, key }) => ({
       label,
       key,
       order: { type: "ask", what } as const,
     }));
     const selection = this.#selection;
-    if (selection === undefined) return asks;
+    if (selection === undefined) return requests;
     if (selection.type === "link") {
       const { a, b } = selection;
       const isCut = run.isCut(a, b);
       return [
         { label: isCut ? "Mend" : "Cut", key: "c", order: { type: isCut ? "heal" : "cut", a, b } },
         { label: "Delay its messages", key: "d", order: { type: "hold", a, b, forMs: HOLD_MS } },
-        ...asks,
+        ...requests,
       ];
     }
     const { node } = selection;
@@ -200,7 +200,7 @@ export class ExhibitPage {
     } as const;
     if (!this.#system.hasNetwork) return [power];
     const others = run.nodes().flatMap((other) => (other.node === node ? [] : [other.node]));
-    const isApart = others.every((other) => run.isCut(node, other));
+    const isIsolated = others.every((other) => run.isCut(node, other));
     const isPaused = state === "paused";
     return [
       power,
@@ -213,8 +213,12 @@ export class ExhibitPage {
               order: { type: isPaused ? "resume" : "pause", node } as const,
             },
           ]),
-      { label: isApart ? "Reconnect" : "Cut off", key: "c", order: { type: isApart ? "rejoin" : "isolate", node } },
-      ...asks,
+      {
+        label: isIsolated ? "Reconnect" : "Cut off",
+        key: "c",
+        order: { type: isIsolated ? "rejoin" : "isolate", node },
+      },
+      ...requests,
     ];
   }
 
@@ -239,7 +243,7 @@ export class ExhibitPage {
 }
 
 /** Shown instead of a page that cannot be shown. */
-export function problemPage(text: string): HTMLElement {
+export function errorPage(text: string): HTMLElement {
   const line = html("p", { role: "alert" });
   write(line, text);
   return html(

@@ -1,5 +1,5 @@
 /** The messages on their way as a list, for those who cannot or do not want to hit a moving dot. */
-import { bestLook, type Exhibit } from "../systems/system.ts";
+import { packetView, type Exhibit } from "../systems/system.ts";
 import { button, html } from "./dom.ts";
 
 const SHOWN = 8;
@@ -17,14 +17,14 @@ export class Flights {
     const flights = isPlaying
       ? []
       : exhibit.run.packets().flatMap((packet) => {
-          const look = bestLook(packet, exhibit);
-          return look === undefined
+          const view = packetView(packet, exhibit);
+          return view === undefined
             ? []
             : [
                 {
                   number: packet.number,
-                  text: `${packet.from} → ${packet.to}: ${look.text}`,
-                  isQuiet: look.tone === "quiet",
+                  text: `${packet.from} → ${packet.to}: ${view.text}`,
+                  isQuiet: view.tone === "quiet",
                 },
               ];
         });

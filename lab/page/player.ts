@@ -6,7 +6,7 @@
 import type { Order } from "../../src/sim/steered-run.ts";
 import type { SimHost } from "../../src/sim/world.ts";
 import type { Exhibit, Speed, System } from "../systems/system.ts";
-import type { Address } from "./address.ts";
+import type { Permalink } from "./permalink.ts";
 
 /** A step ends here if nothing worth a sentence happens. */
 const STEP_MS_MAX = 3_000;
@@ -31,7 +31,7 @@ export class Player {
 
   constructor(
     system: System,
-    address: Address,
+    address: Permalink,
     parts: { readonly host: SimHost; readonly failed: (error: unknown) => void },
   ) {
     this.system = system;
@@ -52,7 +52,7 @@ export class Player {
     return this.#waiting > 0;
   }
 
-  get address(): Address {
+  get address(): Permalink {
     const { run } = this.#exhibit;
     return { system: this.system.id, size: this.size, seed: this.seed, atMs: run.nowMs, orders: run.orders };
   }
@@ -85,9 +85,9 @@ export class Player {
   step(): void {
     this.isPlaying = false;
     this.#do(async () => {
-      const { run, sentences } = this.#exhibit;
-      const { length } = sentences;
-      await run.advance(run.nowMs + STEP_MS_MAX, () => sentences.length > length);
+      const { run, log } = this.#exhibit;
+      const { length } = log;
+      await run.advance(run.nowMs + STEP_MS_MAX, () => log.length > length);
       await run.advance(run.nowMs); // the rest of this moment: an address cannot name half of one
     });
   }
@@ -96,8 +96,8 @@ export class Player {
   back(): void {
     this.isPlaying = false;
     this.#do(() => {
-      const { run, sentences } = this.#exhibit;
-      const before = sentences.findLast(({ atMs }) => atMs < run.nowMs)?.atMs ?? 0;
+      const { run, log } = this.#exhibit;
+      const before = log.findLast(({ atMs }) => atMs < run.nowMs)?.atMs ?? 0;
       const { beginsAtMs } = this.system;
       return this.#seek(run.nowMs > beginsAtMs ? Math.max(before, beginsAtMs) : before);
     });
@@ -124,7 +124,7 @@ export class Player {
     }
   }
 
-  #open(orders: Address["orders"]): Exhibit {
+  #open(orders: Permalink["orders"]): Exhibit {
     return this.system.open({ seed: this.seed, size: this.size, orders, host: this.#host });
   }
 

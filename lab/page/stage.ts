@@ -3,7 +3,7 @@
  * mouse and the keyboard, a message is dropped with a click.
  */
 import type { Packet } from "../../src/sim/network/sim-connection.ts";
-import { bestLook, type Exhibit, type NodeLook, type PacketLook } from "../systems/system.ts";
+import { packetView, type Exhibit, type NodeView, type PacketView } from "../systems/system.ts";
 import { set, svg, write } from "./dom.ts";
 
 export type Selection =
@@ -18,7 +18,7 @@ export interface StageActions {
 export interface StageOptions {
   readonly size: number;
   /** Nothing moves by itself: messages stand in the middle of their way. */
-  readonly isStill: boolean;
+  readonly reducedMotion: boolean;
   readonly hasLinks: boolean;
 }
 
@@ -38,17 +38,17 @@ const LANE = 9;
 export class Stage {
   readonly element: SVGSVGElement;
   readonly #actions: StageActions;
-  readonly #isStill: boolean;
-  readonly #places: readonly Point[];
+  readonly #reducedMotion: boolean;
+  readonly #positions: readonly Point[];
   readonly #links = new Map<string, SVGGElement>();
   readonly #nodes: readonly NodeDrawing[];
   readonly #packetLayer = svg("g", { class: "packets" });
   readonly #packets = new Map<string, PacketDrawing>();
 
-  constructor({ size, isStill, hasLinks }: StageOptions, actions: StageActions) {
+  constructor({ size, reducedMotion, hasLinks }: StageOptions, actions: StageActions) {
     this.#actions = actions;
-    this.#isStill = isStill;
-    this.#places = Array.from({ length: size }, (_, i) => placeOf(i, size));
+    this.#reducedMotion = reducedMotion;
+    this.#positions = Array.from({ length: size }, (_, i) => positionOf(i, size));
     const linkLayer = svg("g");
     for (let a = 1; hasLinks && a <= size; a++) {
       for (let b = a + 1; b <= size; b++) {
@@ -57,7 +57,7 @@ export class Stage {
         linkLayer.append(link);
       }
     }
-    this.#nodes = this.#places.map(
+    this.#nodes = this.#positions.map(
       (place, i) => new NodeDrawing(place, () => actions.select({ type: "node", node: i + 1 })),
     );
     this.element = svg(
@@ -74,8 +74,8 @@ export class Stage {
 
   draw(exhibit: Exhibit, selection: Selection | undefined): void {
     const { run } = exhibit;
-    for (const look of exhibit.looks()) {
-      this.#nodes[look.node - 1]?.draw(look, selection?.type === "node" && selection.node === look.node);
+    for (const view of exhibit.nodeViews()) {
+      this.#nodes[view.node - 1]?.draw(view, selection?.type === "node" && selection.node === view.node);
     }
     for (const [key, link] of this.#links) {
       const [a = 0, b = 0] = key.split("-").map(Number);
@@ -93,8 +93,8 @@ export class Stage {
     const seen = new Set<string>();
     const waiting = new Set<string>();
     for (const packet of exhibit.run.packets()) {
-      const look = bestLook(packet, exhibit);
-      if (look === undefined) continue;
+      const view = packetView(packet, exhibit);
+      if (view === undefined) continue;
       const line = `${packet.from}-${packet.to}`;
       if (packet.isWaiting && waiting.has(line)) continue; // one stands for all that wait before a cut link
       if (packet.isWaiting) waiting.add(line);
@@ -102,7 +102,7 @@ export class Stage {
       seen.add(key);
       let drawing = this.#packets.get(key);
       if (drawing === undefined) {
-        drawing = new PacketDrawing(look, () => this.#actions.drop(packet.number));
+        drawing = new PacketDrawing(view, () => this.#actions.drop(packet.number));
         this.#packets.set(key, drawing);
         this.#packetLayer.append(drawing.element);
       }
@@ -116,10 +116,10 @@ export class Stage {
   }
 
   #positionOf({ from, to, sentMs, arrivesMs, isWaiting }: Packet, nowMs: number): Point {
-    const start = this.#places[from - 1] ?? { x: 0, y: 0 };
-    const end = this.#places[to - 1] ?? start;
+    const start = this.#positions[from - 1] ?? { x: 0, y: 0 };
+    const end = this.#positions[to - 1] ?? start;
     const way = arrivesMs <= sentMs ? 1 : Math.min(1, Math.max(0, (nowMs - sentMs) / (arrivesMs - sentMs)));
-    const part = isWaiting ? 0.42 : this.#isStill ? 0.5 : way;
+    const part = isWaiting ? 0.42 : this.#reducedMotion ? 0.5 : way;
     const [dx, dy] = [end.x - start.x, end.y - start.y];
     const length = Math.hypot(dx, dy);
     const edge = (TIMER_RADIUS + 8) / length;
@@ -128,7 +128,7 @@ export class Stage {
   }
 
   #drawLink(a: number, b: number): SVGGElement {
-    const [from = { x: 0, y: 0 }, to = from] = [this.#places[a - 1], this.#places[b - 1]];
+    const [from = { x: 0, y: 0 }, to = from] = [this.#positions[a - 1], this.#positions[b - 1]];
     const ends = { x1: from.x, y1: from.y, x2: to.x, y2: to.y };
     const middle = { x: (from.x + to.x) / 2, y: (from.y + to.y) / 2 };
     const cross = svg("path", {
@@ -174,7 +174,7 @@ class NodeDrawing {
     pressable(this.element, press);
   }
 
-  draw({ name, state, role, fact, timer }: NodeLook, isSelected: boolean): void {
+  draw({ name, state, role, fact, timer }: NodeView, isSelected: boolean): void {
     write(this.#name, name);
     write(this.#fact, fact);
     write(this.#role, role);
@@ -194,7 +194,7 @@ class NodeDrawing {
 class PacketDrawing {
   readonly element: SVGGElement;
 
-  constructor({ tone, label, text }: PacketLook, press: () => void) {
+  constructor({ tone, label, text }: PacketView, press: () => void) {
     const isQuiet = tone === "quiet";
     this.element = svg(
       "g",
@@ -213,7 +213,7 @@ class PacketDrawing {
   }
 }
 
-function placeOf(i: number, size: number): Point {
+function positionOf(i: number, size: number): Point {
   const angle = (2 * Math.PI * i) / size - Math.PI / 2;
   const down = size % 2 === 1 ? 18 : 0; // an odd polygon reaches less far down than up
   return { x: WIDTH / 2 + Math.cos(angle) * 210, y: HEIGHT / 2 - 8 + down + Math.sin(angle) * 148 };

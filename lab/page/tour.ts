@@ -38,7 +38,7 @@ export class Tour {
 }
 
 /** The words of a page, folded. Nothing if the system explains none. */
-export function wordsOf({ name, words }: System): readonly HTMLElement[] {
+export function glossaryOf({ name, words }: System): readonly HTMLElement[] {
   if (words === undefined) return [];
   const lines = words.flatMap(([word, meaning]) => [html("dt", {}, word), html("dd", {}, meaning)]);
   const summary = html("summary", {}, `New to ${name}? The words and signs`);

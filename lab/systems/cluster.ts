@@ -20,9 +20,9 @@ import { type Order, SteeredRun } from "../../src/sim/steered-run.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { decodeAnswer } from "../../src/txn/tablet-wire.ts";
 import type { TabletAnswer, TabletRequest } from "../../src/txn/tablet-protocol.ts";
-import { LINK, type Say } from "./group-exhibit.ts";
+import { LINK, type Emit } from "./group-exhibit.ts";
 import { orderText } from "./order-text.ts";
-import { bestLook, type PacketLook, type RunOptions, type Sentence, type Table } from "./system.ts";
+import { packetView, type PacketView, type RunOptions, type LogEvent, type Table } from "./system.ts";
 import { TabletLogs } from "./tablet-logs.ts";
 
 export interface ClusterNode {
@@ -40,8 +40,8 @@ export interface ClusterPlan {
   /** Fills the cluster before a reader comes. */
   readonly prepare: (client: ClusterClient) => Promise<void>;
   readonly ask: (client: ClusterClient, what: string) => Promise<void>;
-  /** What a message looks like on the page. */
-  readonly packet: (frame: Uint8Array) => PacketLook | undefined;
+  /** What a message nodeViews like on the page. */
+  readonly packet: (frame: Uint8Array) => PacketView | undefined;
   /** Opens what runs on each node besides the node itself. */
   readonly open?: (at: AlthingNode, ports: Ports, node: number) => Promise<{ close(): Promise<void> }>;
   readonly observe?: (node: number, event: ObservedEvent) => void;
@@ -51,7 +51,7 @@ const TIMINGS = { heartbeatMs: 100, electionMs: 500, diskStallMs: 450 };
 
 export class Cluster {
   readonly run: SteeredRun<ClusterNode>;
-  readonly sentences: Sentence[] = [];
+  readonly log: LogEvent[] = [];
   readonly #logs = new TabletLogs();
 
   constructor({ seed, size, orders, host }: RunOptions, plan: ClusterPlan) {
@@ -83,8 +83,8 @@ export class Cluster {
     );
   }
 
-  readonly say: Say = (text, tone = "plain", rule) => {
-    this.sentences.push({ atMs: this.run.nowMs, text, tone, rule });
+  readonly emit: Emit = (text, tone = "plain", rule) => {
+    this.log.push({ atMs: this.run.nowMs, text, tone, rule });
   };
 
   /** `heads`: as in `TabletLogs.table`. */
@@ -96,16 +96,16 @@ export class Cluster {
   #ordered(event: ObservedEvent, plan: ClusterPlan): void {
     const isDone = event["done"] === true;
     const packet = event["packet"] as Packet | undefined;
-    const look = isDone && packet !== undefined ? bestLook(packet, plan) : undefined;
-    if (packet === undefined || look === undefined) {
+    const view = isDone && packet !== undefined ? packetView(packet, plan) : undefined;
+    if (packet === undefined || view === undefined) {
       const text = orderText(event["order"] as Order, isDone);
-      if (text !== undefined) this.say(text);
+      if (text !== undefined) this.emit(text);
       return;
     }
-    const dropped = `You dropped a message from node ${packet.from} to node ${packet.to}: “${look.text}”`;
-    if (look === LOG_ENTRY) this.say(`${dropped} The leader sends it again.`, "plain", "commit");
+    const dropped = `You dropped a message from node ${packet.from} to node ${packet.to}: “${view.text}”`;
+    if (view === LOG_ENTRY) this.emit(`${dropped} The leader sends it again.`, "plain", "commit");
     else
-      this.say(
+      this.emit(
         `${dropped} The node that has asked hears nothing, and cannot know whether it was done.`,
         "plain",
         "no-reply",
@@ -114,7 +114,7 @@ export class Cluster {
 
   #delivered(frames: readonly Uint8Array[]): void {
     for (const frame of frames) {
-      const peer = isConnectionFrame(frame) ? undefined : tolerant(() => decodePeerFrame(frame));
+      const peer = isConnectionFrame(frame) ? undefined : tryDecode(() => decodePeerFrame(frame));
       if (peer?.frame.type !== "consensus" || peer.group < FIRST_TABLET) continue;
       const message = decodeRaftMessage(peer.frame.frame);
       if (message.type === "append") this.#logs.heard(peer.group, message.entries);
@@ -138,7 +138,7 @@ function configOf(id: number, size: number): NodeConfig {
 }
 
 /** Calls a node until it answers. For preparations, which come while the cluster is starting. */
-export async function insist<T>(
+export async function callUntilSuccess<T>(
   client: ClusterClient,
   node: number,
   work: (at: AlthingNode) => Promise<T>,
@@ -151,39 +151,39 @@ export async function insist<T>(
 }
 
 /**
- * Goes from node to node until one answers. `mayRepeat`: also after a node has died over the call. A write may have happened then, so it
+ * Goes from node to node until one answers. `isIdempotent`: also after a node has died over the call. A write may have happened then, so it
  * must not be repeated.
  */
-export async function askAny<T>(
+export async function callAnyNode<T>(
   client: ClusterClient,
-  { mayRepeat }: { readonly mayRepeat: boolean },
+  { isIdempotent }: { readonly isIdempotent: boolean },
   work: (at: AlthingNode) => Promise<T>,
 ): Promise<CallResult<T>> {
   let last: CallResult<T> = { type: "refused" };
   for (let node = 1; node <= client.nodes; node++) {
     last = await client.call(node, ({ node: at }) => work(at));
-    if (last.type === "answer" || (last.type !== "refused" && !mayRepeat)) return last;
+    if (last.type === "answer" || (last.type !== "refused" && !isIdempotent)) return last;
   }
   return last;
 }
 
-const LOG_ENTRY: PacketLook = { tone: "quiet", label: "", text: "A log entry for a replica." };
+const LOG_ENTRY: PacketView = { tone: "quiet", label: "", text: "A log entry for a replica." };
 
 /** Shorter calls about blobs carry none. */
 const BLOB_CALL_BYTES = 1_000;
 
-/** What a message between nodes looks like. Heartbeats are left out, because each tablet has its own. */
+/** What a message between nodes nodeViews like. Heartbeats are left out, because each tablet has its own. */
 export function clusterPacket(
   frame: Uint8Array,
   tablets: {
-    readonly request: (request: TabletRequest) => PacketLook | undefined;
-    readonly answer: (answer: TabletAnswer) => PacketLook | undefined;
+    readonly request: (request: TabletRequest) => PacketView | undefined;
+    readonly answer: (answer: TabletAnswer) => PacketView | undefined;
     /** A call that carries blobs of files. */
-    readonly blobs?: PacketLook;
+    readonly blobs?: PacketView;
   },
-): PacketLook | undefined {
+): PacketView | undefined {
   if (isConnectionFrame(frame)) return undefined;
-  return tolerant(() => {
+  return tryDecode(() => {
     const peer = decodePeerFrame(frame);
     if (peer === undefined) return undefined;
     const { group, frame: inner } = peer;
@@ -206,7 +206,7 @@ export function clusterPacket(
 }
 
 /** undefined for a handshake, and for replies of other services. */
-function tolerant<T>(decode: () => T): T | undefined {
+function tryDecode<T>(decode: () => T): T | undefined {
   try {
     return decode();
   } catch (error) {

@@ -8,17 +8,17 @@ import type { ObservedEvent } from "../../src/ports/observer.ts";
 import type { BlobId } from "../../src/storage/blobs/blob-id.ts";
 import type { BlobStore } from "../../src/storage/blobs/blob-store.ts";
 import type { TabletRequest } from "../../src/txn/tablet-protocol.ts";
-import { askAny, Cluster, type ClusterClient, clusterPacket, insist } from "./cluster.ts";
-import type { Cell, Exhibit, NodeLook, PacketLook, RunOptions, Sentence, System, Table, Task } from "./system.ts";
+import { callAnyNode, Cluster, type ClusterClient, clusterPacket, callUntilSuccess } from "./cluster.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, LogEvent, System, Table, Task } from "./system.ts";
 
 const BUCKET = "files";
 const BLOB_BYTES = 5_000;
 /** Blobs in a row that have one home (`fs/contents/content-store.ts`). */
-const TOGETHER = 8;
-const FILE_BYTES = 3 * TOGETHER * BLOB_BYTES;
+const GROUP_SIZE = 8;
+const FILE_BYTES = 3 * GROUP_SIZE * BLOB_BYTES;
 
-const BLOB: PacketLook = { tone: "data", label: "blob", text: "A copy of a blob." };
-const ROW: PacketLook = { tone: "ask", label: "row", text: "Write down which blobs there are." };
+const BLOB: PacketView = { tone: "data", label: "blob", text: "A copy of a blob." };
+const ROW: PacketView = { tone: "ask", label: "row", text: "Write down which blobs there are." };
 
 /** A part of a file: blobs that are on the same nodes. */
 interface Part {
@@ -43,7 +43,7 @@ class FilesExhibit implements Exhibit {
       }),
       packet: (frame) => this.packet(frame),
       prepare: (client) =>
-        insist(client, 1, async ({ files }) => await files?.objects.createBucket(BUCKET, { owner: "" })),
+        callUntilSuccess(client, 1, async ({ files }) => await files?.objects.createBucket(BUCKET, { owner: "" })),
       ask: (client, what) => (what === "store" ? this.#store(client) : this.#read(client)),
       observe: (node, event) => this.#observed(node, event),
     });
@@ -53,11 +53,11 @@ class FilesExhibit implements Exhibit {
     return this.#cluster.run;
   }
 
-  get sentences(): readonly Sentence[] {
-    return this.#cluster.sentences;
+  get log(): readonly LogEvent[] {
+    return this.#cluster.log;
   }
 
-  looks(): readonly NodeLook[] {
+  nodeViews(): readonly NodeView[] {
     return this.run.nodes().map(({ node, state, instance }) => {
       const name = `n${node}`;
       if (instance === undefined || state !== "running") {
@@ -70,8 +70,8 @@ class FilesExhibit implements Exhibit {
     });
   }
 
-  packet(frame: Uint8Array): PacketLook | undefined {
-    const request = ({ type }: TabletRequest): PacketLook | undefined =>
+  packet(frame: Uint8Array): PacketView | undefined {
+    const request = ({ type }: TabletRequest): PacketView | undefined =>
       type === "one-phase-commit" ? ROW : undefined;
     return clusterPacket(frame, { request, answer: () => undefined, blobs: BLOB });
   }
@@ -81,7 +81,7 @@ class FilesExhibit implements Exhibit {
       if (instance !== undefined) this.#rows.set(node, this.#cellsOf(instance.node));
       return { head: `n${node}`, isOff: instance === undefined, cells: this.#rows.get(node) ?? [] };
     });
-    const note = `Each box is a part of a file, ${TOGETHER} blobs. Every part is on three nodes, which its name decides. A dashed border means that some blobs of it are still missing there.`;
+    const note = `Each box is a part of a file, ${GROUP_SIZE} blobs. Every part is on three nodes, which its name decides. A dashed border means that some blobs of it are still missing there.`;
     return [{ title: "Disks", note, rows }, this.#cluster.logs()];
   }
 
@@ -103,18 +103,18 @@ class FilesExhibit implements Exhibit {
     }
     if (event.type !== "blob-copied") return;
     const text = `Node ${node} fetches copies that it lacks from the others.`;
-    if (this.sentences.at(-1)?.text !== text) this.#cluster.say(text, "ask", "copies");
+    if (this.log.at(-1)?.text !== text) this.#cluster.emit(text, "ask", "copies");
   }
 
   async #store(client: ClusterClient): Promise<void> {
-    const { say } = this.#cluster;
+    const { emit } = this.#cluster;
     const file = ++this.#files;
-    say(
+    emit(
       `A client stores file ${file}, ${FILE_BYTES / 1_000} kB. It is cut into ${FILE_BYTES / BLOB_BYTES} blobs.`,
       "data",
       "home",
     );
-    const call = await askAny(client, { mayRepeat: false }, async ({ files }) => {
+    const call = await callAnyNode(client, { isIdempotent: false }, async ({ files }) => {
       if (files === undefined) return [];
       const { objects } = files;
       const writer = objects.contents.write();
@@ -132,22 +132,22 @@ class FilesExhibit implements Exhibit {
       return content.type === "blobs" ? content.extents : [];
     });
     if (call.type !== "answer")
-      return say(`The client is not told that file ${file} is stored: an answer is missing.`, "no", "copies");
+      return emit(`The client is not told that file ${file} is stored: an answer is missing.`, "no", "copies");
     const parts = new Map<number, BlobId[]>();
     for (const { session, first, byteCount } of call.value) {
       for (let counter = first; counter < first + byteCount / BLOB_BYTES; counter++) {
-        const home = Math.floor(counter / TOGETHER);
+        const home = Math.floor(counter / GROUP_SIZE);
         parts.set(home, [...(parts.get(home) ?? []), { session, counter }]);
       }
     }
     for (const [i, blobs] of [...parts.values()].entries())
       this.#parts.push({ name: `${file}${"abcdefgh"[i] ?? ""}`, file, blobs });
-    say(`File ${file} is stored: a majority of the nodes of each part has it on disk.`, "yes", "copies");
+    emit(`File ${file} is stored: a majority of the nodes of each part has it on disk.`, "yes", "copies");
   }
 
   async #read(client: ClusterClient): Promise<void> {
-    const { say } = this.#cluster;
-    const call = await askAny(client, { mayRepeat: true }, async ({ files }) => {
+    const { emit } = this.#cluster;
+    const call = await callAnyNode(client, { isIdempotent: true }, async ({ files }) => {
       let bytes = 0;
       for (let file = 1; files !== undefined && file <= this.#files; file++) {
         const { content } = await files.objects.get({ bucket: BUCKET, key: `file ${file}` });
@@ -156,31 +156,31 @@ class FilesExhibit implements Exhibit {
       return bytes;
     });
     if (call.type === "answer")
-      say(`A client reads all ${this.#files} files, ${call.value / 1_000} kB. Every byte is there.`, "yes", "home");
-    else say("The client cannot read all files now.", "no", "copies");
+      emit(`A client reads all ${this.#files} files, ${call.value / 1_000} kB. Every byte is there.`, "yes", "home");
+    else emit("The client cannot read all files now.", "no", "copies");
   }
 }
 
 // ── The tour ──
 
-const said = ({ sentences }: Exhibit, pattern: RegExp): boolean => sentences.some(({ text }) => pattern.test(text));
+const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
 
 const tasks: readonly Task[] = [
   {
     text: "Press “Store a file” twice. On which nodes are its parts?",
-    isDone: (exhibit) => said(exhibit, /^File 2 is stored/),
+    isDone: (exhibit) => logged(exhibit, /^File 2 is stored/),
     lesson:
       "Each part is on three nodes, and the parts of a file are on different ones. So a large file does not fill one disk, and several nodes send it.",
   },
   {
     text: "Switch off a node, store another file, and press “Read all”.",
-    isDone: (exhibit) => said(exhibit, /^You switched off/) && said(exhibit, /Every byte is there/),
+    isDone: (exhibit) => logged(exhibit, /^You switched off/) && logged(exhibit, /Every byte is there/),
     lesson: "Two of three copies are left of everything, and new parts are on the nodes that are there.",
   },
   {
     text: "Switch the node on again, and give it some seconds.",
     isDone: (exhibit) =>
-      said(exhibit, /fetches copies/) && exhibit.run.nodes().every(({ state }) => state === "running"),
+      logged(exhibit, /fetches copies/) && exhibit.run.nodes().every(({ state }) => state === "running"),
     lesson: "It finds out what it should have, and fetches it from the others. Nobody has to tell it.",
   },
 ];
@@ -194,7 +194,7 @@ export const files: System = {
   beginsAtMs: 5_000,
   speed: 200,
   hasNetwork: true,
-  asks: [
+  requests: [
     { what: "store", label: "Store a file", key: "f" },
     { what: "read", label: "Read all", key: "r" },
   ],

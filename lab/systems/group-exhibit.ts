@@ -1,6 +1,6 @@
 /**
  * One run of a replicated group, whatever its consensus engine: production nodes, a client that writes, and the logs. What happens inside a
- * core is told by a `Teller`, one for each engine.
+ * core is told by a `Narrator`, one for each engine.
  */
 import { BytesError, utf8 } from "../../src/base/bytes.ts";
 import type { ConsensusEngine } from "../../src/config/node-config.ts";
@@ -14,13 +14,13 @@ import { type NodeState, type Order, SteeredRun } from "../../src/sim/steered-ru
 import type { RuleName } from "../rules.ts";
 import { linesOf, Notebook } from "./notebook.ts";
 import { orderText } from "./order-text.ts";
-import type { Cell, Exhibit, NodeLook, PacketLook, RunOptions, Sentence, Table, Tone } from "./system.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, LogEvent, Table, Tone } from "./system.ts";
 import { type Watched, watchedCore } from "./watched-core.ts";
 
-export type Say = (text: string, tone?: Tone, rule?: RuleName) => void;
+export type Emit = (text: string, tone?: Tone, rule?: RuleName) => void;
 
 /** Says what a core does, in the words of its algorithm. It belongs to one run, and may remember what it has said. */
-export interface Teller {
+export interface Narrator {
   readonly consensus: ConsensusEngine;
   readonly core: CoreFactory;
   /** The rule that a client meets when there is no majority. */
@@ -32,9 +32,9 @@ export interface Teller {
   shade(record: LogRecord): number;
   entryTitle(record: LogRecord): string;
   /** A message between two cores. */
-  look(frame: Uint8Array): PacketLook;
-  roleChanged(node: number, event: ObservedEvent, say: Say): void;
-  stepped(node: number, watched: Watched, step: { readonly input: Input; readonly effects: Effects }, say: Say): void;
+  view(frame: Uint8Array): PacketView;
+  roleChanged(node: number, event: ObservedEvent, emit: Emit): void;
+  stepped(node: number, watched: Watched, step: { readonly input: Input; readonly effects: Effects }, emit: Emit): void;
 }
 
 type Node = GroupSimNode<number, undefined, readonly string[]>;
@@ -48,27 +48,27 @@ const ENTRIES_SHOWN = 12;
 
 export class GroupExhibit implements Exhibit {
   readonly run: SteeredRun<Node>;
-  readonly sentences: Sentence[] = [];
-  readonly #teller: Teller;
+  readonly log: LogEvent[] = [];
+  readonly #narrator: Narrator;
   readonly #cores = new Map<number, Watched>();
   /** The world's time at the newest step of a core, whose own clock began elsewhere. */
   readonly #steppedAtMs = new WeakMap<ConsensusCore, number>();
   #written = 0;
 
-  constructor(teller: Teller, { seed, size, orders, host }: RunOptions) {
-    this.#teller = teller;
+  constructor(narrator: Narrator, { seed, size, orders, host }: RunOptions) {
+    this.#narrator = narrator;
     const group = replicatedGroup({
       nodes: size,
       machine: () => new Notebook(),
-      consensus: teller.consensus,
+      consensus: narrator.consensus,
       timings: TIMINGS,
       limits: KEEP_LOG,
       core: (node) =>
-        watchedCore(teller.core, {
+        watchedCore(narrator.core, {
           started: (watched) => void this.#cores.set(node, watched),
           stepped: (watched, input, effects) => {
             this.#steppedAtMs.set(watched.core, this.run.nowMs);
-            teller.stepped(node, watched, { input, effects }, this.#say);
+            narrator.stepped(node, watched, { input, effects }, this.#emit);
           },
         }),
     });
@@ -85,11 +85,11 @@ export class GroupExhibit implements Exhibit {
     );
   }
 
-  looks(): readonly NodeLook[] {
-    return this.run.nodes().map((state) => this.#look(state));
+  nodeViews(): readonly NodeView[] {
+    return this.run.nodes().map((state) => this.#view(state));
   }
 
-  #look({ node, state }: NodeState<Node>): NodeLook {
+  #view({ node, state }: NodeState<Node>): NodeView {
     const name = `n${node}`;
     const watched = this.#cores.get(node);
     if (state === "off" || state === "starting" || watched === undefined) {
@@ -98,11 +98,11 @@ export class GroupExhibit implements Exhibit {
       return { node, name, state: role, role, fact: "", timer: undefined };
     }
     const { core } = watched;
-    const fact = this.#teller.fact(core);
+    const fact = this.#narrator.fact(core);
     if (state === "paused") return { node, name, state, role: "paused", fact, timer: undefined };
     const role = core.role === "leader" ? "leader" : /candidate/.test(core.role) ? "candidate" : "follower";
     const timer = role === "leader" ? undefined : this.#timer(watched);
-    return { node, name, state: role, role: this.#teller.roles[role], fact, timer };
+    return { node, name, state: role, role: this.#narrator.roles[role], fact, timer };
   }
 
   /** The part of the timeout that is left. */
@@ -113,9 +113,9 @@ export class GroupExhibit implements Exhibit {
     return Math.min(1, Math.max(0, (core.deadlineMs - steppedMs - sinceStepMs) / wholeMs));
   }
 
-  packet(frame: Uint8Array): PacketLook | undefined {
+  packet(frame: Uint8Array): PacketView | undefined {
     const consensus = consensusFrame(frame);
-    return consensus === undefined ? undefined : this.#teller.look(consensus);
+    return consensus === undefined ? undefined : this.#narrator.view(consensus);
   }
 
   tables(): readonly Table[] {
@@ -130,34 +130,34 @@ export class GroupExhibit implements Exhibit {
       }
       return { head: `n${node}`, isOff: state === "off", cells };
     });
-    return [{ ...this.#teller.logs, rows }];
+    return [{ ...this.#narrator.logs, rows }];
   }
 
   #cell(record: LogRecord, isCommitted: boolean): Cell {
     const text = textOf(record);
     return {
       text: text === "" ? `${record.index}` : `${record.index} ${text}`,
-      shade: this.#teller.shade(record),
+      shade: this.#narrator.shade(record),
       isOpen: !isCommitted,
-      title: `${this.#teller.entryTitle(record)}: ${text === "" ? whatIs(record) : text}`,
+      title: `${this.#narrator.entryTitle(record)}: ${text === "" ? whatIs(record) : text}`,
     };
   }
 
-  readonly #say: Say = (text, tone = "plain", rule) => {
-    this.sentences.push({ atMs: this.run.nowMs, text, tone, rule });
+  readonly #emit: Emit = (text, tone = "plain", rule) => {
+    this.log.push({ atMs: this.run.nowMs, text, tone, rule });
   };
 
   #observed(node: number, event: ObservedEvent): void {
-    if (event.type === "role") this.#teller.roleChanged(node, event, this.#say);
+    if (event.type === "role") this.#narrator.roleChanged(node, event, this.#emit);
     else if (event.type === "majority-lost") {
-      this.#say(
+      this.#emit(
         `Node ${node} cannot reach a majority. It accepts no writes until it can.`,
         "no",
-        this.#teller.majority,
+        this.#narrator.majority,
       );
     } else if (event.type === "order") {
       const text = orderText(event["order"] as Order, event["done"] === true);
-      if (text !== undefined) this.#say(text);
+      if (text !== undefined) this.#emit(text);
     }
   }
 
@@ -167,19 +167,19 @@ export class GroupExhibit implements Exhibit {
     const first = client.anyNode();
     for (let i = 0; i < client.nodes; i++) {
       const node = ((first - 1 + i) % client.nodes) + 1;
-      const asks = i === 0 ? "A client asks" : "That node does not answer, so the client asks";
-      this.#say(`${asks} node ${node} to write “${text}”.`, "data");
+      const requests = i === 0 ? "A client asks" : "That node does not answer, so the client asks";
+      this.#emit(`${requests} node ${node} to write “${text}”.`, "data");
       const call = await client.call(node, ({ group }) => group.propose(utf8(text)));
       if (call.type === "refused") continue;
       const outcome = call.type === "answer" ? call.value : undefined;
-      if (outcome?.type === "committed") this.#say(`The client has its answer: “${text}” is stored.`, "yes");
+      if (outcome?.type === "committed") this.#emit(`The client has its answer: “${text}” is stored.`, "yes");
       else if (outcome?.type === "rejected") {
         const why = outcome.reason === "no-leader" ? "there is no leader" : outcome.reason;
-        this.#say(`Node ${node} refuses “${text}”: ${why}. It is not stored.`, "no", this.#teller.majority);
-      } else this.#say(`The client gets no answer. “${text}” may be stored, or not: it has to ask.`, "no");
+        this.#emit(`Node ${node} refuses “${text}”: ${why}. It is not stored.`, "no", this.#narrator.majority);
+      } else this.#emit(`The client gets no answer. “${text}” may be stored, or not: it has to ask.`, "no");
       return;
     }
-    this.#say(`Nobody answers the client. “${text}” is not stored.`, "no");
+    this.#emit(`Nobody answers the client. “${text}” is not stored.`, "no");
   }
 }
 

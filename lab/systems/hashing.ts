@@ -7,7 +7,7 @@ import { Ring } from "../../src/ring/hash-ring.ts";
 import { hashKey } from "../../src/ring/key-hash.ts";
 import type { SimNode } from "../../src/sim/sim-cluster.ts";
 import { type Order, SteeredRun } from "../../src/sim/steered-run.ts";
-import type { Cell, Exhibit, NodeLook, RunOptions, Sentence, System, Table, Task } from "./system.ts";
+import type { Cell, Exhibit, NodeView, RunOptions, LogEvent, System, Table, Task } from "./system.ts";
 
 const keys: readonly number[] = Array.from({ length: 48 }, (_, i) => i + 1);
 
@@ -33,7 +33,7 @@ interface Placed {
 
 class HashingExhibit implements Exhibit {
   readonly run: SteeredRun<SimNode>;
-  readonly sentences: Sentence[] = [];
+  readonly log: LogEvent[] = [];
   readonly #seed: number;
   readonly #placed = new Map<Method, Placed>();
   #nodes: readonly number[];
@@ -57,7 +57,7 @@ class HashingExhibit implements Exhibit {
     );
   }
 
-  looks(): readonly NodeLook[] {
+  nodeViews(): readonly NodeView[] {
     const held = this.#placed.get("ring")?.now ?? [];
     return this.run.nodes().map(({ node }) => {
       const isIn = this.#nodes.includes(node);
@@ -123,7 +123,7 @@ class HashingExhibit implements Exhibit {
       ? `Node ${node} joins, and takes ${onRing} keys from the others`
       : `Node ${node} leaves, and its ${onRing} keys go to the others`;
     const text = `${what}. No other key moves. By the remainder, ${byRemainder} of ${keys.length} would move.`;
-    this.sentences.push({ atMs: this.run.nowMs, text, tone: isIn ? "yes" : "no", rule: "ring" });
+    this.log.push({ atMs: this.run.nowMs, text, tone: isIn ? "yes" : "no", rule: "ring" });
   }
 }
 
@@ -135,12 +135,12 @@ function tasksFor(size: number): readonly Task[] {
   return [
     {
       text: "Switch off a node. Which keys move, and where do they go?",
-      isDone: ({ sentences }) => sentences.length > 0,
+      isDone: ({ log }) => log.length > 0,
       lesson: `Only the keys of that node move, about 1 of ${size}, and every other node takes a few of them.`,
     },
     {
       text: "Switch it on again.",
-      isDone: ({ sentences }) => sentences.some(({ tone }) => tone === "yes"),
+      isDone: ({ log }) => log.some(({ tone }) => tone === "yes"),
       lesson: "It gets exactly its old keys back, because the place of a key depends only on the nodes that are there.",
     },
   ];
@@ -154,7 +154,7 @@ export const hashing: System = {
   beginsAtMs: 1,
   speed: 100,
   hasNetwork: false,
-  asks: [],
+  requests: [],
   tasks: tasksFor,
   open: (options) => new HashingExhibit(options),
 };

@@ -9,9 +9,9 @@ import { JobWorker } from "../../src/mapreduce/cluster/job-worker.ts";
 import { WorkBoard } from "../../src/mapreduce/cluster/work-board.ts";
 import type { AlthingNode } from "../../src/node/node.ts";
 import type { Ports } from "../../src/ports/ports.ts";
-import { askAny, Cluster, type ClusterClient, clusterPacket, insist } from "./cluster.ts";
+import { callAnyNode, Cluster, type ClusterClient, clusterPacket, callUntilSuccess } from "./cluster.ts";
 import { MemoryFiles } from "./memory-files.ts";
-import type { Cell, Exhibit, NodeLook, PacketLook, RunOptions, Sentence, System, Table, Task } from "./system.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, LogEvent, System, Table, Task } from "./system.ts";
 import { REDUCES, type WorkedTask, WordProcesses, type WordWorld } from "./word-count.ts";
 
 const TEXTS = [
@@ -24,7 +24,7 @@ const TEXTS = [
 ];
 const TASK_MS = 1_500;
 const STRAGGLER_MS = 60_000;
-const LOOK_MS = 500;
+const POLL_MS = 500;
 const FILE_BYTES = 1_000_000;
 const DAY_MS = 86_400_000;
 
@@ -42,7 +42,8 @@ class JobExhibit implements Exhibit, WordWorld {
     this.#cluster = new Cluster(options, {
       tuning: () => ({ controller: { mergeBytes: 0 } }),
       packet: (frame) => this.packet(frame),
-      prepare: (client) => insist(client, 1, async ({ keyspace }) => await keyspace?.database.put("ready", 1)),
+      prepare: (client) =>
+        callUntilSuccess(client, 1, async ({ keyspace }) => await keyspace?.database.put("ready", 1)),
       ask: (client) => this.#count(client),
       open: (at, ports, node) => Promise.resolve(this.#openWorker(at, ports, node)),
     });
@@ -52,11 +53,11 @@ class JobExhibit implements Exhibit, WordWorld {
     return this.#cluster.run;
   }
 
-  get sentences(): readonly Sentence[] {
-    return this.#cluster.sentences;
+  get log(): readonly LogEvent[] {
+    return this.#cluster.log;
   }
 
-  looks(): readonly NodeLook[] {
+  nodeViews(): readonly NodeView[] {
     return this.run.nodes().map(({ node, state, instance }) => {
       const name = `n${node}`;
       if (instance === undefined || state !== "running") {
@@ -77,7 +78,7 @@ class JobExhibit implements Exhibit, WordWorld {
     });
   }
 
-  packet(frame: Uint8Array): PacketLook | undefined {
+  packet(frame: Uint8Array): PacketView | undefined {
     const text = "Tasks and reports are rows of the database.";
     return clusterPacket(frame, {
       request: ({ type }) =>
@@ -129,24 +130,24 @@ class JobExhibit implements Exhibit, WordWorld {
     const others = this.#tasks.filter(({ name }) => name === task.name);
     this.#tasks.push(task);
     const where = others.find(({ state }) => state === "running");
-    const { say } = this.#cluster;
+    const { emit } = this.#cluster;
     if (where !== undefined && this.isOn(where.node)) {
       const slow = where.node === task.node ? "in another process there" : `on node ${where.node}`;
-      say(
+      emit(
         `Node ${task.node} begins ${task.name} too, because it takes so long ${slow}. Whoever is done first counts.`,
         "ask",
         "straggler",
       );
     } else if (others.length > 0)
-      say(`Node ${task.node} does ${task.name} again, because its work was lost.`, "ask", "lost-task");
-    else say(`Node ${task.node} begins ${task.name}.`, "quiet");
+      emit(`Node ${task.node} does ${task.name} again, because its work was lost.`, "ask", "lost-task");
+    else emit(`Node ${task.node} begins ${task.name}.`, "quiet");
   }
 
   ended({ node, name, state }: WorkedTask, why?: string): void {
-    if (state === "done") this.#cluster.say(`Node ${node} is done with ${name}.`, "quiet");
+    if (state === "done") this.#cluster.emit(`Node ${node} is done with ${name}.`, "quiet");
     else if (why !== undefined)
-      this.#cluster.say(`Node ${node} cannot do ${name}: ${why}, and has what maps have found.`, "no", "lost-task");
-    else this.#cluster.say(`Node ${node} stops ${name}: somebody else was faster.`, "no", "straggler");
+      this.#cluster.emit(`Node ${node} cannot do ${name}: ${why}, and has what maps have found.`, "no", "lost-task");
+    else this.#cluster.emit(`Node ${node} stops ${name}: somebody else was faster.`, "no", "straggler");
   }
 
   #openWorker(at: AlthingNode, ports: Ports, node: number): { close(): Promise<void> } {
@@ -180,29 +181,29 @@ class JobExhibit implements Exhibit, WordWorld {
   }
 
   async #count(client: ClusterClient): Promise<void> {
-    const { say } = this.#cluster;
+    const { emit } = this.#cluster;
     const id = `words-${++this.#jobs}`;
     this.#tasks.length = 0;
-    say(`A client wants the words of ${TEXTS.length} texts counted.`, "data");
+    emit(`A client wants the words of ${TEXTS.length} texts counted.`, "data");
     const header = headerOf(id, client.nowMs);
     const bookOf = ({ keyspace }: AlthingNode): JobBook | undefined =>
       keyspace === undefined ? undefined : new JobBook(keyspace.database);
-    const begun = await askAny(client, { mayRepeat: true }, async (at) => {
+    const begun = await callAnyNode(client, { isIdempotent: true }, async (at) => {
       await bookOf(at)?.beginUpload(header);
       this.files.write(`${header.staging}/program.json`, "");
       await bookOf(at)?.submit(header);
     });
-    if (begun.type !== "answer") return say("Nobody takes the job.", "no", "majority");
+    if (begun.type !== "answer") return emit("Nobody takes the job.", "no", "majority");
     let view: JobView | undefined;
     while (view === undefined || view.state.status === "running") {
-      await client.sleep(LOOK_MS);
-      const look = await askAny(client, { mayRepeat: true }, async (at) => await bookOf(at)?.look(id));
-      if (look.type === "answer") view = look.value;
+      await client.sleep(POLL_MS);
+      const call = await callAnyNode(client, { isIdempotent: true }, async (at) => await bookOf(at)?.look(id));
+      if (call.type === "answer") view = call.value;
     }
     const words = this.#result(this.#jobs).length;
     if (view.state.status === "done")
-      say(`The job is done: ${words} different words. Each text counts exactly once.`, "yes", "lost-task");
-    else say(`The job has ended: ${view.state.reason ?? view.state.status}.`, "no");
+      emit(`The job is done: ${words} different words. Each text counts exactly once.`, "yes", "lost-task");
+    else emit(`The job has ended: ${view.state.reason ?? view.state.status}.`, "no");
   }
 
   #result(job: number): readonly string[] {
@@ -250,18 +251,18 @@ function headerOf(id: string, nowMs: number): JobHeader {
 
 // ── The tour ──
 
-const said = ({ sentences }: Exhibit, pattern: RegExp): boolean => sentences.some(({ text }) => pattern.test(text));
+const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
 
 const tasks: readonly Task[] = [
   {
     text: "Press “Count words”. All maps are soon done but one: wait for what happens to it.",
-    isDone: (exhibit) => said(exhibit, /^The job is done/) && said(exhibit, /begins map \d too/),
+    isDone: (exhibit) => logged(exhibit, /^The job is done/) && logged(exhibit, /begins map \d too/),
     lesson:
       "One slow node would keep everybody waiting, because reduces need every map. So a second node does the same map, and the first result counts.",
   },
   {
     text: "Count again, and switch off a node after it has done some maps.",
-    isDone: (exhibit) => said(exhibit, /^You switched off/) && said(exhibit, /does (map|reduce) \d again/),
+    isDone: (exhibit) => logged(exhibit, /^You switched off/) && logged(exhibit, /does (map|reduce) \d again/),
     lesson:
       "What a map has found is only on its node's disk. If that is gone, another node does the map again, and nothing is counted twice.",
   },
@@ -276,7 +277,7 @@ export const mapreduce: System = {
   beginsAtMs: 5_000,
   speed: 2_000,
   hasNetwork: true,
-  asks: [{ what: "count", label: "Count words", key: "w" }],
+  requests: [{ what: "count", label: "Count words", key: "w" }],
   tasks: () => tasks,
   open: (options) => new JobExhibit(options),
 };

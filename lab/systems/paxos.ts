@@ -1,5 +1,5 @@
 /**
- * Paxos's page: proposers, acceptors and learners, which every node hosts together, and the two phases in sentences.
+ * Paxos's page: proposers, acceptors and learners, which every node hosts together, and the two phases in log.
  * Source  Lamport 2001, "Paxos made simple", sections 2.2 (the phases) and 3 (one instance for each slot).
  */
 import type { ConsensusCore, Effects, Input } from "../../src/consensus/contract/core.ts";
@@ -10,11 +10,11 @@ import { decodePaxosMessage, type PaxosMessage } from "../../src/consensus/paxos
 import { readAccepted } from "../../src/consensus/paxos/value.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
 import { describePaxosFrame } from "../../src/sim/report/describe-paxos.ts";
-import { GroupExhibit, type Say, type Teller, textOf } from "./group-exhibit.ts";
-import type { Exhibit, PacketLook, System, Task, Tone } from "./system.ts";
+import { GroupExhibit, type Emit, type Narrator, textOf } from "./group-exhibit.ts";
+import type { Exhibit, PacketView, System, Task, Tone } from "./system.ts";
 import type { Watched } from "./watched-core.ts";
 
-class PaxosTeller implements Teller {
+class PaxosNarrator implements Narrator {
   readonly consensus = "paxos";
   readonly core = recoverPaxos;
   readonly majority = "paxos-chosen";
@@ -39,18 +39,18 @@ class PaxosTeller implements Teller {
     return `Slot ${index}, ${isChosenBallot(term) ? "learned as chosen" : `accepted under ballot ${ballotText(term)}`}`;
   }
 
-  look(frame: Uint8Array): PacketLook {
+  view(frame: Uint8Array): PacketView {
     const message = decodePaxosMessage(frame);
     const [tone, label] = labelOf(message);
     return { tone, label, text: `${describePaxosFrame(frame) ?? "I am alive"}.` };
   }
 
-  roleChanged(node: number, { role, term, why, leader }: ObservedEvent, say: Say): void {
+  roleChanged(node: number, { role, term, why, leader }: ObservedEvent, emit: Emit): void {
     const reason = String(why);
     const was = this.#roles.get(node);
     this.#roles.set(node, String(role));
     if (role === "leader" && was === "leader") {
-      say(
+      emit(
         `The members are chosen, which begins a new era. Proposer ${node} leads on under ballot ${ballotText(term as never)}.`,
         "yes",
         "paxos-era",
@@ -60,25 +60,25 @@ class PaxosTeller implements Teller {
         reason === "election timeout"
           ? "has heard no leading proposer for its whole timeout"
           : "got no majority in time";
-      say(`Node ${node} ${heard}. It asks who would support it.`, "ask", "paxos-pre-vote");
+      emit(`Node ${node} ${heard}. It asks who would support it.`, "ask", "paxos-pre-vote");
     } else if (role === "candidate") {
-      say(
+      emit(
         `Phase 1: proposer ${node} picks a ballot that nobody has used, and asks for promises.`,
         "ask",
         "paxos-prepare",
       );
     } else if (role === "leader") {
-      say(
+      emit(
         `Phase 2: proposer ${node} has ${reason}, a majority, and may propose values under ballot ${ballotText(term as never)}.`,
         "yes",
         "paxos-plan",
       );
     } else if (reason.startsWith("check-quorum")) {
-      say(`Proposer ${node} has not heard a majority for a whole timeout. It stops.`, "no", "check-quorum");
+      emit(`Proposer ${node} has not heard a majority for a whole timeout. It stops.`, "no", "check-quorum");
     } else if (reason === "a higher ballot was promised" && (was === "candidate" || was === "leader")) {
-      say(`Proposer ${node} hears of a higher ballot, and gives up its own.`, "no", "paxos-promise");
+      emit(`Proposer ${node} hears of a higher ballot, and gives up its own.`, "no", "paxos-promise");
     } else if (reason === "a leader was heard") {
-      say(`Node ${node} serves proposer ${String(leader)}.`, "quiet", "paxos-promise");
+      emit(`Node ${node} serves proposer ${String(leader)}.`, "quiet", "paxos-promise");
     }
   }
 
@@ -86,29 +86,29 @@ class PaxosTeller implements Teller {
     node: number,
     watched: Watched,
     { effects }: { readonly input: Input; readonly effects: Effects },
-    say: Say,
+    emit: Emit,
   ): void {
-    for (const { to, frame } of effects.send) this.#sent(node, to, decodePaxosMessage(frame), say);
+    for (const { to, frame } of effects.send) this.#sent(node, to, decodePaxosMessage(frame), emit);
     if (watched.core.role === "leader") {
-      for (const record of effects.persist?.records ?? []) proposed(node, record, say);
+      for (const record of effects.persist?.records ?? []) proposed(node, record, emit);
     }
-    this.#learned(node, watched, say);
+    this.#learned(node, watched, emit);
   }
 
-  #sent(node: number, to: number, message: PaxosMessage, say: Say): void {
+  #sent(node: number, to: number, message: PaxosMessage, emit: Emit): void {
     if (message.type === "promise") {
       const { ballot, reports } = message;
       const had =
         reports.length === 0
           ? ""
           : ` It tells what it has accepted in ${reports.length === 1 ? "one slot" : `${reports.length} slots`}.`;
-      say(
+      emit(
         `Acceptor ${node} promises proposer ${to}: nothing below ballot ${ballotText(ballot)} any more.${had}`,
         "yes",
         "paxos-promise",
       );
     } else if (message.type === "refusal" && message.why === "promised") {
-      say(
+      emit(
         `Acceptor ${node} refuses ballot ${ballotText(message.ballot)}: it has promised ${ballotText(message.promised)}.`,
         "no",
         "paxos-promise",
@@ -117,11 +117,11 @@ class PaxosTeller implements Teller {
       const slots = message.ranges
         .map(([first, last]) => (first === last ? `${first}` : `${first} to ${last}`))
         .join(", ");
-      say(`Acceptor ${node} accepts slot ${slots}.`, "quiet", "paxos-promise");
+      emit(`Acceptor ${node} accepts slot ${slots}.`, "quiet", "paxos-promise");
     }
   }
 
-  #learned(node: number, { core, log }: Watched, say: Say): void {
+  #learned(node: number, { core, log }: Watched, emit: Emit): void {
     const before = this.#chosen.get(node) ?? 0;
     this.#chosen.set(node, core.commit);
     for (let index = before + 1; index <= core.commit; index++) {
@@ -129,20 +129,20 @@ class PaxosTeller implements Teller {
       const text = record === undefined ? "" : textOf(record);
       if (text === "") continue;
       if (core.role === "leader")
-        say(`A majority has accepted slot ${index}: “${text}” is chosen, for ever.`, "yes", "paxos-chosen");
-      else say(`Learner ${node} learns that “${text}” is chosen in slot ${index}.`, "quiet", "paxos-learn");
+        emit(`A majority has accepted slot ${index}: “${text}” is chosen, for ever.`, "yes", "paxos-chosen");
+      else emit(`Learner ${node} learns that “${text}” is chosen in slot ${index}.`, "quiet", "paxos-learn");
     }
   }
 }
 
 /** What a leading proposer stores is what it proposes. The value keeps the ballot of the proposer who had it first. */
-function proposed(node: number, record: LogRecord, say: Say): void {
+function proposed(node: number, record: LogRecord, emit: Emit): void {
   const text = textOf(record);
   if (record.kind !== RecordKind.acceptedCommand || text === "" || isChosenBallot(record.term)) return;
   if (readAccepted(record).origin === record.term)
-    say(`Proposer ${node} proposes “${text}” in slot ${record.index}.`, "data", "paxos-plan");
+    emit(`Proposer ${node} proposes “${text}” in slot ${record.index}.`, "data", "paxos-plan");
   else {
-    say(
+    emit(
       `Proposer ${node} found “${text}” in slot ${record.index}. It may have been chosen, so it proposes the same value again.`,
       "data",
       "paxos-highest",
@@ -187,29 +187,29 @@ const short = (ballot: Parameters<typeof roundOf>[0]): string => `${roundOf(ball
 
 // ── The tour ──
 
-const said = ({ sentences }: Exhibit, pattern: RegExp): boolean => sentences.some(({ text }) => pattern.test(text));
+const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
 
 function tasksFor(): readonly Task[] {
   return [
     {
       text: "Press “Write”. Follow the value from the proposer to a majority of acceptors, and on to the learners.",
-      isDone: (exhibit) => said(exhibit, /^Learner/),
+      isDone: (exhibit) => logged(exhibit, /^Learner/),
       lesson:
         "A value is chosen at the moment when a majority has accepted it. Nobody has to know yet: learners find out later.",
     },
     {
       text: "Stop time, press “Write”, and step until the proposal is on its way. Now switch off the proposer, and play.",
       isDone: (exhibit) =>
-        said(exhibit, /proposes the same value again/) ||
-        (said(exhibit, /^You switched off/) && exhibit.looks().some(({ state }) => state === "leader")),
+        logged(exhibit, /proposes the same value again/) ||
+        (logged(exhibit, /^You switched off/) && exhibit.nodeViews().some(({ state }) => state === "leader")),
       lesson:
         "The next proposer asks a majority what it has accepted. If a value could have been chosen, one of them knows it, and the proposer takes it instead of its own.",
     },
     {
       text: "Cut off the leading proposer, wait for another one, and reconnect it.",
       isDone: (exhibit) =>
-        said(exhibit, /^You (mended|reconnected)/) &&
-        said(exhibit, /refuses ballot|hears of a higher ballot|serves proposer/),
+        logged(exhibit, /^You (mended|reconnected)/) &&
+        logged(exhibit, /refuses ballot|hears of a higher ballot|serves proposer/),
       lesson:
         "Two may believe that they lead. It does no harm: a majority has promised the higher ballot, so the lower one can choose nothing.",
     },
@@ -225,7 +225,7 @@ export const paxos: System = {
   beginsAtMs: 500,
   speed: 100,
   hasNetwork: true,
-  asks: [{ what: "write", label: "Write", key: "w" }],
+  requests: [{ what: "write", label: "Write", key: "w" }],
   tasks: tasksFor,
-  open: (options) => new GroupExhibit(new PaxosTeller(), options),
+  open: (options) => new GroupExhibit(new PaxosNarrator(), options),
 };

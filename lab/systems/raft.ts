@@ -1,6 +1,6 @@
 /**
- * Raft's page: its elections and its log in sentences.
- * Source  Ongaro & Ousterhout 2014, figure 2. The sentences say what the core did, not what the paper expects.
+ * Raft's page: its elections and its log in log.
+ * Source  Ongaro & Ousterhout 2014, figure 2. The log say what the core did, not what the paper expects.
  */
 import { ByteReader } from "../../src/base/bytes.ts";
 import type { ConsensusCore, Effects, Input } from "../../src/consensus/contract/core.ts";
@@ -8,11 +8,11 @@ import { type LogRecord, RecordKind } from "../../src/consensus/contract/record.
 import { decodeRaftMessage, type RaftMessage } from "../../src/consensus/raft/messages.ts";
 import { recoverRaft } from "../../src/consensus/raft/raft.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
-import { GroupExhibit, type Say, type Teller, textOf } from "./group-exhibit.ts";
-import type { Exhibit, PacketLook, System, Task } from "./system.ts";
+import { GroupExhibit, type Emit, type Narrator, textOf } from "./group-exhibit.ts";
+import type { Exhibit, PacketView, System, Task } from "./system.ts";
 import type { Watched } from "./watched-core.ts";
 
-class RaftTeller implements Teller {
+class RaftNarrator implements Narrator {
   readonly consensus = "raft";
   readonly core = recoverRaft;
   readonly majority = "majority";
@@ -35,27 +35,27 @@ class RaftTeller implements Teller {
     return `Entry ${index} of term ${term}`;
   }
 
-  look(frame: Uint8Array): PacketLook {
-    return lookOf(decodeRaftMessage(frame));
+  view(frame: Uint8Array): PacketView {
+    return messageView(decodeRaftMessage(frame));
   }
 
-  roleChanged(node: number, event: ObservedEvent, say: Say): void {
+  roleChanged(node: number, event: ObservedEvent, emit: Emit): void {
     const { role, term, why, leader } = event;
     const reason = String(why);
     if (role === "pre-candidate") {
       const heard =
         reason === "election timeout" ? "has heard no leader for its whole timeout" : "got no majority in time";
-      say(`Node ${node} ${heard}. It asks who would vote for it.`, "ask", "pre-vote");
+      emit(`Node ${node} ${heard}. It asks who would vote for it.`, "ask", "pre-vote");
     } else if (role === "candidate") {
-      say(`Node ${node} starts an election for term ${String(term)} and votes for itself.`, "ask", "one-vote");
+      emit(`Node ${node} starts an election for term ${String(term)} and votes for itself.`, "ask", "one-vote");
     } else if (role === "leader") {
-      say(`Node ${node} has ${reason}, a majority. It leads term ${String(term)}.`, "yes", "leader-starts");
+      emit(`Node ${node} has ${reason}, a majority. It leads term ${String(term)}.`, "yes", "leader-starts");
     } else if (reason.startsWith("check-quorum")) {
-      say(`Node ${node} has not heard a majority for an election timeout. It stops leading.`, "no", "check-quorum");
+      emit(`Node ${node} has not heard a majority for an election timeout. It stops leading.`, "no", "check-quorum");
     } else if (reason === "a leader was heard") {
-      say(`Node ${node} follows node ${String(leader)} in term ${String(term)}.`, "quiet", "newer-term");
+      emit(`Node ${node} follows node ${String(leader)} in term ${String(term)}.`, "quiet", "newer-term");
     } else if (reason === "the vote was lost") {
-      say(`Node ${node} has lost the vote in term ${String(term)}.`, "no", "majority");
+      emit(`Node ${node} has lost the vote in term ${String(term)}.`, "no", "majority");
     }
   }
 
@@ -63,38 +63,38 @@ class RaftTeller implements Teller {
     node: number,
     watched: Watched,
     { input, effects }: { readonly input: Input; readonly effects: Effects },
-    say: Say,
+    emit: Emit,
   ): void {
     const asked = input.type === "message" ? decodeRaftMessage(input.frame) : undefined;
     for (const record of effects.persist?.records ?? []) {
       const candidate = record.kind === RecordKind.vote ? new ByteReader(record.body).varint() : 0;
       if (asked?.type !== "vote" || candidate === 0 || candidate === node) continue;
-      say(`Node ${node} votes for node ${candidate} in term ${record.term}.`, "yes", "one-vote");
+      emit(`Node ${node} votes for node ${candidate} in term ${record.term}.`, "yes", "one-vote");
     }
     for (const { to, frame } of effects.send) {
       const said = decodeRaftMessage(frame);
-      if (said.type === "vote-response" && !said.granted) this.#refused(node, to, { watched, asked }, say);
+      if (said.type === "vote-response" && !said.granted) this.#refused(node, to, { watched, asked }, emit);
     }
     for (const event of effects.events) {
       if (event.type === "ignored" && event.message === "vote") {
-        say(
+        emit(
           `Node ${node} ignores the vote request of node ${event.from}: it hears a live leader.`,
           "no",
           "live-leader",
         );
       } else if (event.type === "truncated") {
         const range = event.from === event.to ? `entry ${event.from}` : `entries ${event.from} to ${event.to}`;
-        say(`Node ${node} removes ${range}, which the leader does not have.`, "no", "conflict");
+        emit(`Node ${node} removes ${range}, which the leader does not have.`, "no", "conflict");
       }
     }
-    if (watched.core.role === "leader") this.#committed(node, watched, say);
+    if (watched.core.role === "leader") this.#committed(node, watched, emit);
   }
 
   #refused(
     node: number,
     to: number,
     step: { readonly watched: Watched; readonly asked: RaftMessage | undefined },
-    say: Say,
+    emit: Emit,
   ): void {
     const { asked, watched } = step;
     if (asked?.type !== "vote") return;
@@ -102,13 +102,13 @@ class RaftTeller implements Teller {
     const last = Math.max(0, ...log.keys());
     const lastTerm = log.get(last)?.term ?? 0;
     const isOlder = asked.lastTerm < lastTerm || (asked.lastTerm === lastTerm && asked.lastIndex < last);
-    if (isOlder) say(`Node ${node} refuses node ${to}, whose log is older than its own.`, "no", "newer-log");
+    if (isOlder) emit(`Node ${node} refuses node ${to}, whose log is older than its own.`, "no", "newer-log");
     else if (core.leader !== undefined)
-      say(`Node ${node} refuses node ${to}: it hears a live leader.`, "no", "live-leader");
-    else say(`Node ${node} refuses node ${to}: it has given its vote in this term.`, "no", "one-vote");
+      emit(`Node ${node} refuses node ${to}: it hears a live leader.`, "no", "live-leader");
+    else emit(`Node ${node} refuses node ${to}: it has given its vote in this term.`, "no", "one-vote");
   }
 
-  #committed(node: number, { core, log }: Watched, say: Say): void {
+  #committed(node: number, { core, log }: Watched, emit: Emit): void {
     const before = this.#commits.get(node) ?? 0;
     this.#commits.set(node, core.commit);
     for (let index = before + 1; index <= core.commit; index++) {
@@ -116,15 +116,15 @@ class RaftTeller implements Teller {
       if (record?.term !== core.term) continue; // committed earlier, under another leader
       const lines = textOf(record);
       if (record.kind === RecordKind.noop) {
-        say(`A majority has the first entry of node ${node}'s term. Now it serves clients.`, "yes", "commit");
+        emit(`A majority has the first entry of node ${node}'s term. Now it serves clients.`, "yes", "commit");
       } else if (record.kind === RecordKind.command && lines !== "") {
-        say(`A majority has entry ${index}, “${lines}”. It is committed.`, "yes", "commit");
+        emit(`A majority has entry ${index}, “${lines}”. It is committed.`, "yes", "commit");
       }
     }
   }
 }
 
-function lookOf(message: RaftMessage): PacketLook {
+function messageView(message: RaftMessage): PacketView {
   switch (message.type) {
     case "vote":
       return message.pre
@@ -156,12 +156,11 @@ function lookOf(message: RaftMessage): PacketLook {
 // ── The tour ──
 
 const offCount = ({ run }: Exhibit): number => run.nodes().filter(({ state }) => state === "off").length;
-const leads = (exhibit: Exhibit): boolean => exhibit.looks().some(({ state }) => state === "leader");
+const leads = (exhibit: Exhibit): boolean => exhibit.nodeViews().some(({ state }) => state === "leader");
 
 /** Whether it was said after the last thing that the reader did to a node or a link. */
-const saidSince = ({ sentences }: Exhibit, pattern: RegExp): boolean =>
-  sentences.findLastIndex(({ text }) => pattern.test(text)) >
-  sentences.findLastIndex(({ text }) => text.startsWith("You "));
+const loggedSinceFault = ({ log }: Exhibit, pattern: RegExp): boolean =>
+  log.findLastIndex(({ text }) => pattern.test(text)) > log.findLastIndex(({ text }) => text.startsWith("You "));
 
 function tasksFor(size: number): readonly Task[] {
   const spare = Math.floor((size - 1) / 2);
@@ -169,17 +168,17 @@ function tasksFor(size: number): readonly Task[] {
   return [
     {
       text: "Wait until a node leads, then press “Write”. Watch the leader copy the value to the others.",
-      isDone: ({ sentences }) => sentences.some(({ text }) => text.endsWith("is stored.")),
+      isDone: ({ log }) => log.some(({ text }) => text.endsWith("is stored.")),
       lesson: `The client got its answer when ${left} of ${size} nodes had the value: a majority. Any two majorities share a node, so every later majority knows the value.`,
     },
     {
       text: "Switch off the leader: select it, then press “Switch off”. Wait until somebody else leads.",
-      isDone: (exhibit) => offCount(exhibit) === 1 && saidSince(exhibit, /It leads term/),
+      isDone: (exhibit) => offCount(exhibit) === 1 && loggedSinceFault(exhibit, /It leads term/),
       lesson: `${size - 1} of ${size} nodes are left: still a majority. They could elect a new leader, and its log has your value.`,
     },
     {
       text: `Switch off the new leader${spare > 1 ? `, and the one after it, until ${left - 1} nodes are left` : " too"}. Then press “Write”.`,
-      isDone: (exhibit) => offCount(exhibit) > spare && saidSince(exhibit, /is not stored|gets no answer/),
+      isDone: (exhibit) => offCount(exhibit) > spare && loggedSinceFault(exhibit, /is not stored|gets no answer/),
       lesson: `${left - 1} of ${size} is no majority, so nobody leads and nothing is written. Why does nobody just go on? The next two tasks show it.`,
     },
     {
@@ -190,7 +189,7 @@ function tasksFor(size: number): readonly Task[] {
     },
     {
       text: "Select the leader and press “Cut off”. It stays alive, but hears nobody. Wait until somebody else leads.",
-      isDone: (exhibit) => saidSince(exhibit, /It stops leading/) && leads(exhibit),
+      isDone: (exhibit) => loggedSinceFault(exhibit, /It stops leading/) && leads(exhibit),
       lesson: `For the old leader this looks just as if the others were dead. But they are alive, and go on. If it went on too, there would be two different logs. So only a majority may go on, because there can be only one: a cluster of ${size} survives ${spare} dead ${spare === 1 ? "node" : "nodes"}, and not ${spare + 1}.`,
     },
   ];
@@ -203,10 +202,16 @@ const words: System["words"] = [
   ],
   ["Majority", "More than half of all nodes, the dead ones counted: 2 of 3, or 3 of 5."],
   ["Committed", "A majority has the entry on disk. Only then the client hears that it is stored."],
-  ["Leader", "The one node that adds entries. Followers copy them. A candidate asks for votes to become the leader."],
+  [
+    "Leader",
+    "The one node that adds entries. Followers copy them. A candidate asks for votes to become the leader.",
+  ],
   ["Term", "The number of an election, and of the time in which its winner leads."],
   ["Dots", "Messages. With the small grey ones, the heartbeats, the leader says that it is alive."],
-  ["Rings", "A node's timeout. Each message of the leader fills it again. When it runs out, the node asks for votes."],
+  [
+    "Rings",
+    "A node's timeout. Each message of the leader fills it again. When it runs out, the node asks for votes.",
+  ],
 ];
 
 export const raft: System = {
@@ -217,8 +222,8 @@ export const raft: System = {
   beginsAtMs: 500,
   speed: 100,
   hasNetwork: true,
-  asks: [{ what: "write", label: "Write", key: "w" }],
+  requests: [{ what: "write", label: "Write", key: "w" }],
   words,
   tasks: tasksFor,
-  open: (options) => new GroupExhibit(new RaftTeller(), options),
+  open: (options) => new GroupExhibit(new RaftNarrator(), options),
 };

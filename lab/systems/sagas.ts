@@ -13,8 +13,8 @@ import { SagaEngine } from "../../src/saga/engine/saga-engine.ts";
 import { Abort } from "../../src/saga/failure.ts";
 import { DatabaseJournal } from "../../src/saga/journals/database-journal.ts";
 import { saga } from "../../src/saga/saga.ts";
-import { Cluster, type ClusterClient, clusterPacket, insist } from "./cluster.ts";
-import type { Cell, Exhibit, NodeLook, PacketLook, RunOptions, Sentence, System, Table, Task } from "./system.ts";
+import { Cluster, type ClusterClient, clusterPacket, callUntilSuccess } from "./cluster.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, LogEvent, System, Table, Task } from "./system.ts";
 
 const services = ["flight", "hotel", "car"] as const;
 type Service = (typeof services)[number];
@@ -39,7 +39,8 @@ class SagaExhibit implements Exhibit {
     this.#cluster = new Cluster(options, {
       tuning: () => ({ controller: { mergeBytes: 0 } }),
       packet: (frame) => this.packet(frame),
-      prepare: (client) => insist(client, 1, async ({ keyspace }) => await keyspace?.database.put("ready", 1)),
+      prepare: (client) =>
+        callUntilSuccess(client, 1, async ({ keyspace }) => await keyspace?.database.put("ready", 1)),
       ask: (client, what) => this.#book(client, what === "book"),
       open: (at, ports, node) => this.#openEngine(at, ports, node),
     });
@@ -49,11 +50,11 @@ class SagaExhibit implements Exhibit {
     return this.#cluster.run;
   }
 
-  get sentences(): readonly Sentence[] {
-    return this.#cluster.sentences;
+  get log(): readonly LogEvent[] {
+    return this.#cluster.log;
   }
 
-  looks(): readonly NodeLook[] {
+  nodeViews(): readonly NodeView[] {
     return this.run.nodes().map(({ node, state, instance }) => {
       const name = `n${node}`;
       if (instance === undefined || state !== "running") {
@@ -73,7 +74,7 @@ class SagaExhibit implements Exhibit {
     });
   }
 
-  packet(frame: Uint8Array): PacketLook | undefined {
+  packet(frame: Uint8Array): PacketView | undefined {
     return clusterPacket(frame, {
       request: ({ type }) =>
         type === "heartbeat" || type === "watch"
@@ -126,7 +127,7 @@ class SagaExhibit implements Exhibit {
         keepMs: KEEP_MS,
         onEvent: (event) => {
           if (event.type === "worker-lost")
-            this.#cluster.say(
+            this.#cluster.emit(
               `Node ${node} notices that another one is silent, and takes over its sagas.`,
               "ask",
               "saga-owner",
@@ -144,26 +145,26 @@ class SagaExhibit implements Exhibit {
     at: { readonly node: number; readonly number: number; readonly service: Service; readonly isPossible: boolean },
   ): Promise<void> {
     const { node, number, service, isPossible } = at;
-    const { say } = this.#cluster;
+    const { emit } = this.#cluster;
     const booked = this.#bookings[number - 1];
     if (this.#workers.get(number) !== node && this.#workers.has(number)) {
-      say(`Node ${node} goes on with trip ${number}, after the last step in the journal.`, "ask", "saga-owner");
+      emit(`Node ${node} goes on with trip ${number}, after the last step in the journal.`, "ask", "saga-owner");
     }
     this.#workers.set(number, node);
     const isRepeated = booked?.get(service) === "booked";
     if (!isRepeated) booked?.set(service, "asked");
-    say(
+    emit(
       `Node ${node} asks for the ${service} of trip ${number}${isRepeated ? " again. The service knows the request, and does nothing twice" : ""}.`,
       "data",
     );
     await sleep(ports.clock, SERVICE_MS);
     if (!isPossible) {
       booked?.set(service, "refused");
-      say(`There is no ${service} left. Trip ${number} cannot be booked as a whole.`, "no", "saga-undo");
+      emit(`There is no ${service} left. Trip ${number} cannot be booked as a whole.`, "no", "saga-undo");
       throw new Abort(`there is no ${service} left`);
     }
     booked?.set(service, "booked");
-    say(`The ${service} of trip ${number} is booked.`, "yes");
+    emit(`The ${service} of trip ${number} is booked.`, "yes");
     if (service === services.at(-1)) this.#workers.delete(number);
   }
 
@@ -176,14 +177,14 @@ class SagaExhibit implements Exhibit {
     if (booked?.get(service) !== "booked") return; // it was refused, or is cancelled
     await sleep(ports.clock, SERVICE_MS);
     booked.set(service, "cancelled");
-    this.#cluster.say(`Node ${node} cancels the ${service} of trip ${number}.`, "no", "saga-undo");
+    this.#cluster.emit(`Node ${node} cancels the ${service} of trip ${number}.`, "no", "saga-undo");
     if (service === services[0]) this.#workers.delete(number);
   }
 
   async #book(client: ClusterClient, hasCar: boolean): Promise<void> {
-    const { say } = this.#cluster;
+    const { emit } = this.#cluster;
     const number = this.#bookings.push(new Map());
-    say(`A client books trip ${number}: a flight, a hotel and a car.`, "data");
+    emit(`A client books trip ${number}: a flight, a hotel and a car.`, "data");
     const first = client.anyNode();
     for (let i = 0; i < client.nodes; i++) {
       const node = ((first - 1 + i) % client.nodes) + 1;
@@ -194,34 +195,34 @@ class SagaExhibit implements Exhibit {
       if (call.type !== "answer") continue; // to start a run again under its id starts none
       const run = call.value;
       const ended = await client.call(node, async () => await run?.result(), { timeoutMs: 600_000 });
-      if (ended.type === "answer") say(`Trip ${number} is booked, all of it.`, "yes");
-      else if (ended.type === "error") say(`Trip ${number} is off, and nothing of it is left.`, "no", "saga-undo");
-      else say(`The client no longer hears of trip ${number}. The trip goes on without it.`, "quiet", "saga-owner");
+      if (ended.type === "answer") emit(`Trip ${number} is booked, all of it.`, "yes");
+      else if (ended.type === "error") emit(`Trip ${number} is off, and nothing of it is left.`, "no", "saga-undo");
+      else emit(`The client no longer hears of trip ${number}. The trip goes on without it.`, "quiet", "saga-owner");
       return;
     }
-    say(`Nobody takes trip ${number}.`, "no");
+    emit(`Nobody takes trip ${number}.`, "no");
   }
 }
 
 // ── The tour ──
 
-const said = ({ sentences }: Exhibit, pattern: RegExp): boolean => sentences.some(({ text }) => pattern.test(text));
+const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
 
 const tasks: readonly Task[] = [
   {
     text: "Press “Book a trip”, and watch its three steps.",
-    isDone: (exhibit) => said(exhibit, /is booked, all of it/),
+    isDone: (exhibit) => logged(exhibit, /is booked, all of it/),
     lesson:
       "Each step is in the journal before the next one begins. The services belong to others, so no transaction can hold them together.",
   },
   {
     text: "Press “Book, but no car is left”.",
-    isDone: (exhibit) => said(exhibit, /nothing of it is left/),
+    isDone: (exhibit) => logged(exhibit, /nothing of it is left/),
     lesson: "The hotel and the flight were booked already, so they are cancelled, the last one first.",
   },
   {
     text: "Book again, and switch off the node that runs the trip before it is complete.",
-    isDone: (exhibit) => said(exhibit, /goes on with trip/),
+    isDone: (exhibit) => logged(exhibit, /goes on with trip/),
     lesson:
       "Another node reads the journal and goes on after the last step in it. What was under way is asked for again, with the same key, so a service can see that it is the same request.",
   },
@@ -236,7 +237,7 @@ export const sagas: System = {
   beginsAtMs: 5_000,
   speed: 200,
   hasNetwork: true,
-  asks: [
+  requests: [
     { what: "book", label: "Book a trip", key: "b" },
     { what: "fail", label: "Book, but no car is left", key: "n" },
   ],

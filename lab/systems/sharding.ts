@@ -7,14 +7,14 @@ import type { KeyRange } from "../../src/keyspace/key-range.ts";
 import type { TabletDescriptor } from "../../src/keyspace/tablet-descriptor.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
 import type { TabletAnswer, TabletRequest } from "../../src/txn/tablet-protocol.ts";
-import { askAny, Cluster, type ClusterClient, clusterPacket, insist } from "./cluster.ts";
-import type { Cell, Exhibit, NodeLook, PacketLook, RunOptions, Sentence, System, Table, Task } from "./system.ts";
+import { callAnyNode, Cluster, type ClusterClient, clusterPacket, callUntilSuccess } from "./cluster.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, LogEvent, System, Table, Task } from "./system.ts";
 
 const CITIES =
   "Accra Athens Baku Beirut Berlin Bogota Cairo Caracas Chennai Dakar Delhi Dhaka Dublin Durban Fukuoka Geneva Hanoi Harare Havana Helsinki Izmir Jakarta Kabul Karachi Kyoto Lagos Lahore Lima Lisbon London Luanda Lusaka Lyon Madrid Manila Miami Milan Minsk Mumbai Nagoya Nairobi Naples Osaka Oslo Panama Paris Perth Porto Prague Quito Rabat Riga Rome Samara Seoul Sofia Sydney Taipei Tehran Tokyo Toronto Tunis Turin Vienna Warsaw Xian Yangon Zagreb Zurich".split(
     " ",
   );
-const TOGETHER = 10;
+const GROUP_SIZE = 10;
 /** The description of a city. */
 const TEXT = "x".repeat(150);
 /** Of about a dozen cities. */
@@ -31,7 +31,11 @@ class ShardingExhibit implements Exhibit {
       tuning: () => ({ controller: { splitBytes: SPLIT_BYTES, mergeBytes: 0 } }),
       packet: (frame) => this.packet(frame),
       prepare: (client) =>
-        insist(client, 1, async ({ keyspace }) => await keyspace?.database.put(this.#left.shift() ?? "", TEXT)),
+        callUntilSuccess(
+          client,
+          1,
+          async ({ keyspace }) => await keyspace?.database.put(this.#left.shift() ?? "", TEXT),
+        ),
       ask: (client, what) => (what === "insert" ? this.#insert(client) : this.#read(client)),
       observe: (node, event) => this.#observed(node, event),
     });
@@ -41,11 +45,11 @@ class ShardingExhibit implements Exhibit {
     return this.#cluster.run;
   }
 
-  get sentences(): readonly Sentence[] {
-    return this.#cluster.sentences;
+  get log(): readonly LogEvent[] {
+    return this.#cluster.log;
   }
 
-  looks(): readonly NodeLook[] {
+  nodeViews(): readonly NodeView[] {
     return this.run.nodes().map(({ node, state, instance }) => {
       const name = `n${node}`;
       if (instance === undefined || state !== "running") {
@@ -66,8 +70,8 @@ class ShardingExhibit implements Exhibit {
     });
   }
 
-  packet(frame: Uint8Array): PacketLook | undefined {
-    return clusterPacket(frame, { request: requestLook, answer: answerLook });
+  packet(frame: Uint8Array): PacketView | undefined {
+    return clusterPacket(frame, { request: requestView, answer: responseView });
   }
 
   tables(): readonly Table[] {
@@ -104,7 +108,7 @@ class ShardingExhibit implements Exhibit {
     this.#leaders.set(tablet, node);
     const range = this.#known.find((one) => one.tablet === tablet)?.range;
     if (before === undefined || before === node || range === undefined) return;
-    this.#cluster.say(`Node ${node} leads the tablet ${rangeText(range)} now.`, "yes", "leader-starts");
+    this.#cluster.emit(`Node ${node} leads the tablet ${rangeText(range)} now.`, "yes", "leader-starts");
   }
 
   /** Nodes hear of changes one after the other. The newest map has the most tablets, or the highest epochs. */
@@ -119,7 +123,7 @@ class ShardingExhibit implements Exhibit {
       const [whole, first] = [parent, now.find((one) => one.tablet === parent?.tablet)].map((one) =>
         one === undefined ? "" : rangeText(one.range),
       );
-      this.#cluster.say(
+      this.#cluster.emit(
         `The tablet ${whole ?? ""} has become too large. It is cut into ${first ?? ""} and ${rangeText(range)}.`,
         "data",
         "split",
@@ -128,32 +132,32 @@ class ShardingExhibit implements Exhibit {
   }
 
   async #insert(client: ClusterClient): Promise<void> {
-    const { say } = this.#cluster;
+    const { emit } = this.#cluster;
     const { random } = client;
-    const cities = random.shuffle(this.#left).slice(0, TOGETHER);
-    if (cities.length === 0) return say("All cities are there.", "quiet");
-    say(`A client inserts ${cities.toSorted().join(", ")}.`, "data");
-    const call = await askAny(client, { mayRepeat: false }, async ({ keyspace }) => {
+    const cities = random.shuffle(this.#left).slice(0, GROUP_SIZE);
+    if (cities.length === 0) return emit("All cities are there.", "quiet");
+    emit(`A client inserts ${cities.toSorted().join(", ")}.`, "data");
+    const call = await callAnyNode(client, { isIdempotent: false }, async ({ keyspace }) => {
       await keyspace?.database.transaction((tx) => {
         for (const city of cities) tx.put(city, TEXT);
       });
     });
     if (call.type !== "answer")
-      return say("The client gets no answer: they are all there, or none of them.", "no", "commit-point");
+      return emit("The client gets no answer: they are all there, or none of them.", "no", "commit-point");
     for (const city of cities) this.#left.splice(this.#left.indexOf(city), 1);
-    say(`All ${cities.length} are stored, in one transaction, whatever tablets they are in.`, "yes", "commit-point");
+    emit(`All ${cities.length} are stored, in one transaction, whatever tablets they are in.`, "yes", "commit-point");
   }
 
   async #read(client: ClusterClient): Promise<void> {
-    const { say } = this.#cluster;
-    const call = await askAny(client, { mayRepeat: true }, async ({ keyspace }) => {
+    const { emit } = this.#cluster;
+    const call = await callAnyNode(client, { isIdempotent: true }, async ({ keyspace }) => {
       const found: string[] = [];
       for await (const [key] of keyspace?.database.scan() ?? []) found.push(nameOf(key));
       return found;
     });
-    if (call.type !== "answer") return say("The client cannot read now.", "no", "majority");
+    if (call.type !== "answer") return emit("The client cannot read now.", "no", "majority");
     const whole = call.value.length === CITIES.length - this.#left.length ? "None is missing." : "";
-    say(
+    emit(
       `A client reads ${call.value.length} cities in order, from ${this.#known.length} tablets. ${whole}`,
       "yes",
       "routing",
@@ -175,37 +179,37 @@ function rangeText({ from, to }: KeyRange): string {
   return last === "" ? `from ${first}` : `${first} to ${last}`;
 }
 
-function requestLook({ type }: TabletRequest): PacketLook | undefined {
+function requestView({ type }: TabletRequest): PacketView | undefined {
   if (type === "read" || type === "scan") return { tone: "ask", label: type, text: "A client wants to read here." };
   if (type === "resolve" || type === "heartbeat" || type === "watch") return undefined;
   return { tone: "data", label: type === "one-phase-commit" ? "write" : type, text: "A client wants to write here." };
 }
 
-function answerLook({ type }: TabletAnswer): PacketLook | undefined {
+function responseView({ type }: TabletAnswer): PacketView | undefined {
   if (type === "done" || type === "changed") return undefined;
   return { tone: type === "no" || type === "unavailable" ? "no" : "yes", label: type, text: `The answer: ${type}.` };
 }
 
 // ── The tour ──
 
-const said = ({ sentences }: Exhibit, pattern: RegExp): boolean => sentences.some(({ text }) => pattern.test(text));
+const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
 
 const tasks: readonly Task[] = [
   {
     text: "Press “Insert” a few times, until a tablet is cut in two.",
-    isDone: (exhibit) => said(exhibit, /is cut into/),
+    isDone: (exhibit) => logged(exhibit, /is cut into/),
     lesson:
       "Rows are kept in order, so a tablet is a range of keys. A large one is cut in the middle, and the halves may go to other nodes.",
   },
   {
     text: "Switch off a node that leads a tablet.",
-    isDone: (exhibit) => said(exhibit, /^You switched off/) && said(exhibit, /leads the tablet .* now/),
+    isDone: (exhibit) => logged(exhibit, /^You switched off/) && logged(exhibit, /leads the tablet .* now/),
     lesson:
       "Each tablet is a group with a leader of its own. Only the tablets that this node led need another one; the others notice nothing.",
   },
   {
     text: "Press “Read all”: is any city missing?",
-    isDone: (exhibit) => said(exhibit, /None is missing/),
+    isDone: (exhibit) => logged(exhibit, /None is missing/),
     lesson: "Every tablet still has two of three copies. A read over several tablets sees all of them at one moment.",
   },
 ];
@@ -219,7 +223,7 @@ export const sharding: System = {
   beginsAtMs: 5_000,
   speed: 500,
   hasNetwork: true,
-  asks: [
+  requests: [
     { what: "insert", label: "Insert", key: "i" },
     { what: "read", label: "Read all", key: "r" },
   ],

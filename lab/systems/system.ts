@@ -21,10 +21,10 @@ export interface RunOptions {
   readonly host: SimHost;
 }
 
-/** The colour of something: what it means, not how it looks. */
+/** The colour of something: what it means, not how it nodeViews. */
 export type Tone = "plain" | "ask" | "yes" | "no" | "data" | "quiet";
 
-export interface NodeLook {
+export interface NodeView {
   readonly node: number;
   readonly name: string;
   readonly state: "off" | "starting" | "paused" | "leader" | "candidate" | "follower";
@@ -36,7 +36,7 @@ export interface NodeLook {
   readonly timer: number | undefined;
 }
 
-export interface PacketLook {
+export interface PacketView {
   readonly tone: Tone;
   /** Two words at most; empty for what happens all the time, such as heartbeats. */
   readonly label: string;
@@ -45,7 +45,7 @@ export interface PacketLook {
 }
 
 /** What has happened, and the rule that it followed. */
-export interface Sentence {
+export interface LogEvent {
   readonly atMs: number;
   readonly text: string;
   readonly tone: Tone;
@@ -70,17 +70,17 @@ export interface Table {
 /** One run of a system, with what a reader sees of it at this moment. */
 export interface Exhibit {
   readonly run: Run;
-  readonly sentences: readonly Sentence[];
-  looks(): readonly NodeLook[];
+  readonly log: readonly LogEvent[];
+  nodeViews(): readonly NodeView[];
   /** Undefined: not worth a dot. */
-  packet(frame: Uint8Array): PacketLook | undefined;
+  packet(frame: Uint8Array): PacketView | undefined;
   tables(): readonly Table[];
 }
 
-/** Frames that were sent together are one dot, which looks like the most telling of them. */
-export function bestLook({ frames }: Packet, exhibit: Pick<Exhibit, "packet">): PacketLook | undefined {
-  const looks = frames.map((frame) => exhibit.packet(frame)).filter((look) => look !== undefined);
-  return looks.find(({ tone }) => tone !== "quiet") ?? looks[0];
+/** Frames that were sent together are one dot, which nodeViews like the most telling of them. */
+export function packetView({ frames }: Packet, exhibit: Pick<Exhibit, "packet">): PacketView | undefined {
+  const nodeViews = frames.map((frame) => exhibit.packet(frame)).filter((view) => view !== undefined);
+  return nodeViews.find(({ tone }) => tone !== "quiet") ?? nodeViews[0];
 }
 
 /** A thing to try. `isDone` is asked after every step, from the moment when the task before it was done. */
@@ -91,7 +91,7 @@ export interface Task {
 }
 
 /** A request of a client that a button sends. */
-export interface Ask {
+export interface ClientRequest {
   readonly what: string;
   readonly label: string;
   readonly key: string;
@@ -113,7 +113,7 @@ export interface System {
   readonly speed: Speed;
   /** False: nodes only come and go, and there is nothing between them. */
   readonly hasNetwork: boolean;
-  readonly asks: readonly Ask[];
+  readonly requests: readonly ClientRequest[];
   /** For readers who are new to it: the words and signs of its page, and what they mean. */
   readonly words?: readonly (readonly [word: string, meaning: string])[];
   tasks(size: number): readonly Task[];

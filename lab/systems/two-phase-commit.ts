@@ -14,8 +14,8 @@ import type { TabletReplica } from "../../src/node/tablets/tablet-replicas.ts";
 import { valueOf } from "../../src/txn/tablet/stored-value.ts";
 import type { TabletAnswer, TabletRequest } from "../../src/txn/tablet-protocol.ts";
 import type { TabletLink } from "../../src/txn/tablet-link.ts";
-import { askAny, Cluster, type ClusterClient, clusterPacket, insist } from "./cluster.ts";
-import type { Cell, Exhibit, NodeLook, PacketLook, RunOptions, Sentence, System, Table, Task, Tone } from "./system.ts";
+import { callAnyNode, Cluster, type ClusterClient, clusterPacket, callUntilSuccess } from "./cluster.ts";
+import type { Cell, Exhibit, NodeView, PacketView, RunOptions, LogEvent, System, Table, Task, Tone } from "./system.ts";
 
 const accounts = ["alice", "bob", "carol"] as const;
 type Account = (typeof accounts)[number];
@@ -49,11 +49,11 @@ class CommitExhibit implements Exhibit {
     return this.#cluster.run;
   }
 
-  get sentences(): readonly Sentence[] {
-    return this.#cluster.sentences;
+  get log(): readonly LogEvent[] {
+    return this.#cluster.log;
   }
 
-  looks(): readonly NodeLook[] {
+  nodeViews(): readonly NodeView[] {
     return this.run.nodes().map(({ node, state, instance }) => {
       const name = `n${node}`;
       if (instance === undefined || state !== "running") {
@@ -67,8 +67,8 @@ class CommitExhibit implements Exhibit {
     });
   }
 
-  packet(frame: Uint8Array): PacketLook | undefined {
-    return clusterPacket(frame, { request: requestLook, answer: answerLook });
+  packet(frame: Uint8Array): PacketView | undefined {
+    return clusterPacket(frame, { request: requestView, answer: responseView });
   }
 
   tables(): readonly Table[] {
@@ -88,40 +88,40 @@ class CommitExhibit implements Exhibit {
   async #transfer(client: ClusterClient): Promise<void> {
     const at = this.#transfers++;
     const [from = "alice", to = "bob"] = [accounts[at % 3], accounts[(at + 1) % 3]];
-    const { say } = this.#cluster;
+    const { emit } = this.#cluster;
     for (let i = 0; i < client.nodes; i++) {
       const node = (((at % 3) + 2 + i) % client.nodes) + 1;
-      say(`A client asks node ${node} to move ${AMOUNT} from ${from} to ${to}. Node ${node} coordinates.`, "data");
+      emit(`A client asks node ${node} to move ${AMOUNT} from ${from} to ${to}. Node ${node} coordinates.`, "data");
       this.#coordinator = node;
       const call = await client.call(node, ({ node: here }) => move(here, from, to));
       if (call.type === "refused") continue;
       if (this.#coordinator === node) this.#coordinator = 0;
       if (call.type === "answer")
-        say(`The client has its answer: ${AMOUNT} went from ${from} to ${to}.`, "yes", "commit-point");
+        emit(`The client has its answer: ${AMOUNT} went from ${from} to ${to}.`, "yes", "commit-point");
       else
-        say(
+        emit(
           "The client gets no answer. The money has moved, or it has not: both accounts will agree.",
           "no",
           "recovery",
         );
       return;
     }
-    say("Nobody answers the client. No money has moved.", "no");
+    emit("Nobody answers the client. No money has moved.", "no");
   }
 
   /** Reads all accounts at one moment. A reader that meets an open transaction has to find out how it ended. */
   async #count(client: ClusterClient): Promise<void> {
-    const { say } = this.#cluster;
-    const call = await askAny(
+    const { emit } = this.#cluster;
+    const call = await callAnyNode(
       client,
-      { mayRepeat: true },
+      { isIdempotent: true },
       async ({ keyspace }) => await keyspace?.database.getMany(accounts),
     );
-    if (call.type !== "answer") return say("A client cannot read the accounts now.", "no", "majority");
+    if (call.type !== "answer") return emit("A client cannot read the accounts now.", "no", "majority");
     const balances = (call.value ?? []).map(Number);
     const sum = balances.reduce((all, one) => all + one, 0);
     const each = balances.map((balance, i) => `${accounts[i] ?? ""} ${balance}`).join(", ");
-    say(`A client reads ${each}: ${sum} in all.`, "yes", "recovery");
+    emit(`A client reads ${each}: ${sum} in all.`, "yes", "recovery");
   }
 
   #watched(node: number, link: TabletLink): TabletLink {
@@ -141,25 +141,25 @@ class CommitExhibit implements Exhibit {
   }
 
   #asked(node: number, account: string, request: TabletRequest): void {
-    const { say } = this.#cluster;
+    const { emit } = this.#cluster;
     if (!isAccount(account)) return;
     if (request.type === "prepare") {
       const to = request.work.writes
         .map(({ value }) => (value === undefined ? "nothing" : jsonText(jsonValues.decode(value))))
         .join();
-      say(`Phase 1: node ${node} asks the tablet of ${account}: can you write ${to}?`, "ask", "prepare");
+      emit(`Phase 1: node ${node} asks the tablet of ${account}: can you write ${to}?`, "ask", "prepare");
     } else if (request.type === "decide") {
       const { decision, ifAttempt } = request;
       const who = ifAttempt === undefined ? "The coordinator" : `Node ${node}`;
-      say(
+      emit(
         `${who} writes the decision, ${decision.type}, into the log of ${account}'s tablet.`,
         "data",
         ifAttempt === undefined ? "commit-point" : "recovery",
       );
     } else if (request.type === "resolve") {
-      say(`Phase 2: node ${node} tells the tablet of ${account}: ${request.decision.type}.`, "quiet", "resolve");
+      emit(`Phase 2: node ${node} tells the tablet of ${account}: ${request.decision.type}.`, "quiet", "resolve");
     } else if (request.type === "inquire") {
-      say(
+      emit(
         `Somebody waits for a transaction whose coordinator is silent. Node ${node} asks the tablet of ${account} how it ended.`,
         "ask",
         "recovery",
@@ -168,20 +168,20 @@ class CommitExhibit implements Exhibit {
   }
 
   #answered(account: string, request: TabletRequest, answer: TabletAnswer): void {
-    const { say } = this.#cluster;
+    const { emit } = this.#cluster;
     if (!isAccount(account)) return;
     if (answer.type === "unknown" && ["prepare", "decide", "resolve"].includes(request.type)) {
-      say(`The tablet of ${account} has not answered “${request.type}” in time.`, "no", "no-reply");
+      emit(`The tablet of ${account} has not answered “${request.type}” in time.`, "no", "no-reply");
     } else if (request.type === "prepare" && answer.type === "yes") {
-      say(
+      emit(
         `The tablet of ${account} says yes. The new balance is in its log, and nobody sees it yet.`,
         "yes",
         "prepare",
       );
     } else if (request.type === "prepare" && answer.type === "no") {
-      say(`The tablet of ${account} says no: the transaction runs again.`, "no", "prepare");
+      emit(`The tablet of ${account} says no: the transaction runs again.`, "no", "prepare");
     } else if (request.type === "decide" && answer.type === "decided") {
-      say(`The decision is durable: ${answer.decision.type}. Nothing can change it any more.`, "yes", "commit-point");
+      emit(`The decision is durable: ${answer.decision.type}. Nothing can change it any more.`, "yes", "commit-point");
     }
   }
 }
@@ -219,13 +219,13 @@ function cellOf(node: AlthingNode, account: Account): Cell {
 
 /** One tablet for each account, and another leader for each tablet. */
 async function prepare(client: ClusterClient): Promise<void> {
-  await insist(client, 1, async ({ keyspace }) => {
+  await callUntilSuccess(client, 1, async ({ keyspace }) => {
     await keyspace?.database.transaction((tx) => {
       for (const account of accounts) tx.put(account, START);
     });
   });
   for (const account of accounts.slice(1)) {
-    await insist(client, 1, async (node) => {
+    await callUntilSuccess(client, 1, async (node) => {
       const key = keyOf(account);
       const held = node.keyspace?.descriptors.find(({ range }) => containsKey(range, key));
       if (held !== undefined && !equalBytes(held.range.from, key)) await node.keyspace?.admin.split(held.tablet, key);
@@ -237,12 +237,12 @@ async function prepare(client: ClusterClient): Promise<void> {
 /** Declares which node should lead the tablet of an account, and has it handed over at once. */
 async function lead(client: ClusterClient, account: Account, wanted: number): Promise<void> {
   const order = Array.from({ length: REPLICAS }, (_, i) => nodeId(((wanted - 1 + i) % client.nodes) + 1));
-  await insist(client, wanted, async (node) => {
+  await callUntilSuccess(client, wanted, async (node) => {
     const tablet = tabletOf(node, account);
     if (tablet !== undefined) await node.keyspace?.admin.move(tablet, order);
   });
   const leads = async (at: AlthingNode): Promise<boolean> => replicaOf(at, account)?.group.isReadyLeader === true;
-  for (let asked = wanted; !(await insist(client, wanted, leads)); asked++) {
+  for (let asked = wanted; !(await callUntilSuccess(client, wanted, leads)); asked++) {
     await client.call((asked % client.nodes) + 1, async ({ node }) => {
       if (await leads(node)) await replicaOf(node, account)?.group.transferLeader(nodeId(wanted));
     });
@@ -258,7 +258,7 @@ async function move({ keyspace }: AlthingNode, from: string, to: string): Promis
   });
 }
 
-function requestLook(request: TabletRequest): PacketLook | undefined {
+function requestView(request: TabletRequest): PacketView | undefined {
   const labels: Partial<Record<TabletRequest["type"], readonly [tone: Tone, text: string]>> = {
     read: ["quiet", "What is the balance?"],
     prepare: ["ask", "Can you write this?"],
@@ -271,7 +271,7 @@ function requestLook(request: TabletRequest): PacketLook | undefined {
   return { tone, label: tone === "quiet" ? "" : request.type, text };
 }
 
-function answerLook(answer: TabletAnswer): PacketLook | undefined {
+function responseView(answer: TabletAnswer): PacketView | undefined {
   if (answer.type === "yes" || answer.type === "no")
     return { tone: answer.type, label: answer.type, text: `${answer.type}.` };
   if (answer.type === "decided") return { tone: "yes", label: "decided", text: `Decided: ${answer.decision.type}.` };
@@ -280,25 +280,25 @@ function answerLook(answer: TabletAnswer): PacketLook | undefined {
 
 // ── The tour ──
 
-const said = ({ sentences }: Exhibit, pattern: RegExp): boolean => sentences.some(({ text }) => pattern.test(text));
+const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
 
 const tasks: readonly Task[] = [
   {
     text: "Press “Transfer”, and follow the two phases.",
-    isDone: (exhibit) => said(exhibit, /^The client has its answer/),
+    isDone: (exhibit) => logged(exhibit, /^The client has its answer/),
     lesson:
       "First every tablet promises that it can write. Only then is the decision made, at one place, and everybody follows it.",
   },
   {
     text: "Stop time and press “Transfer” again. Step until a tablet has said yes, and switch off the coordinator.",
     isDone: (exhibit) =>
-      said(exhibit, /^The client gets no answer/) && exhibit.run.nodes().some(({ state }) => state === "off"),
+      logged(exhibit, /^The client gets no answer/) && exhibit.run.nodes().some(({ state }) => state === "off"),
     lesson:
       "Now nobody can say how it ends: the tablets that said yes may not go back, and who could decide is gone. In the textbook, everybody waits for the coordinator.",
   },
   {
     text: "Press “Count the money”, and let time run.",
-    isDone: (exhibit) => said(exhibit, /^Somebody waits/) && said(exhibit, /^A client reads/),
+    isDone: (exhibit) => logged(exhibit, /^Somebody waits/) && logged(exhibit, /^A client reads/),
     lesson: `Here the votes and the decision are in logs with copies, so another node finds out how it ended. The sum is ${START * accounts.length}: both balances changed, or neither.`,
   },
 ];
@@ -312,7 +312,7 @@ export const twoPhaseCommit: System = {
   beginsAtMs: 6_000,
   speed: 100,
   hasNetwork: true,
-  asks: [
+  requests: [
     { what: "transfer", label: "Transfer", key: "t" },
     { what: "count", label: "Count the money", key: "m" },
   ],

@@ -275,14 +275,14 @@ function tellOfCluster({ group, coordination, keyspace }: AlthingNode, events: R
   let { leader } = group;
   const stopLeader = group.onChange(() => {
     if (group.leader === leader) return;
-    if (group.leader === undefined) events.tell("leader-lost", leader ?? 0);
-    else events.tell("leader-won", group.leader, group.term);
+    if (group.leader === undefined) events.record("leader-lost", leader ?? 0);
+    else events.record("leader-won", group.leader, group.term);
     leader = group.leader;
   });
   let tablets = keyspace?.tabletCount ?? 0;
   const stopTablets = coordination.directory.onChange(() => {
     const now = keyspace?.tabletCount ?? 0;
-    if (tablets > 0 && now !== tablets) events.tell(now > tablets ? "tablet-split" : "tablet-merged", 0);
+    if (tablets > 0 && now !== tablets) events.record(now > tablets ? "tablet-split" : "tablet-merged", 0);
     tablets = now;
   });
   return () => {

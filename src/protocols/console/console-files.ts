@@ -1,5 +1,5 @@
 /**
- * The console's own files under `/_althing/`, as `npm run console` has built them: packed once, and sent as they are.
+ * The console's own files under `/_althing/`, as `npm run console` has built them: gzipped once, and sent as they are.
  *
  * O1. A page loads nothing from elsewhere, and runs no script but its own. It may ask the nodes of its cluster.
  * O2. Names with a hash in them are kept by browsers for ever. The others are asked for each time.
@@ -15,7 +15,7 @@ import { respondText } from "../http/respond.ts";
 export const CONSOLE_PATH = "/_althing/";
 
 interface ConsoleFile {
-  readonly packed: Buffer;
+  readonly gzipped: Buffer;
   readonly type: string;
   readonly etag: string;
 }
@@ -31,15 +31,15 @@ const PAGE = "index.html.gz";
 const NOT_BUILT = "The console is not built. Build it in the clone with: npm run console\n";
 
 export class ConsoleFiles {
-  readonly #folder: string | undefined;
+  readonly #directory: string | undefined;
   /** The origins that a page at this host may ask. Never fails. */
   readonly #origins: (host: string) => Promise<readonly string[]>;
   #files: ReadonlyMap<string, ConsoleFile> = new Map();
   #builtMs = 0;
 
-  constructor(origins: (host: string) => Promise<readonly string[]>, folder?: string) {
+  constructor(origins: (host: string) => Promise<readonly string[]>, directory?: string) {
     this.#origins = origins;
-    this.#folder = folder;
+    this.#directory = directory;
   }
 
   /** False: there is no such file. */
@@ -53,7 +53,7 @@ export class ConsoleFiles {
     }
     if (!path.startsWith(CONSOLE_PATH)) return false;
     const name = path.slice(CONSOLE_PATH.length);
-    if (name === "" || name.startsWith("lab/")) this.#look(); // a link that somebody sent may be the first request
+    if (name === "" || name.startsWith("lab/")) this.#reloadIfRebuilt(); // a link that somebody sent may be the first request
     const file = this.#files.get(name === "" || name.endsWith("/") ? `${name}index.html` : name);
     if (file === undefined) {
       if (name !== "") return false;
@@ -65,22 +65,22 @@ export class ConsoleFiles {
   }
 
   /** Somebody may build the console while the node runs. */
-  #look(): void {
-    const folder = this.#folder ?? builtFolder();
-    if (folder === undefined || !existsSync(join(folder, PAGE))) return;
-    const builtMs = statSync(join(folder, PAGE)).mtimeMs;
-    if (builtMs !== this.#builtMs) this.#files = filesIn(folder);
+  #reloadIfRebuilt(): void {
+    const directory = this.#directory ?? builtDirectory();
+    if (directory === undefined || !existsSync(join(directory, PAGE))) return;
+    const builtMs = statSync(join(directory, PAGE)).mtimeMs;
+    if (builtMs !== this.#builtMs) this.#files = filesIn(directory);
     this.#builtMs = builtMs;
   }
 
   async #send(name: string, file: ConsoleFile, request: IncomingMessage, response: ServerResponse): Promise<void> {
     const isPage = name === "";
-    const isForEver = /-[\w-]{8}\.\w+$/.test(name); // O2
+    const isImmutable = /-[\w-]{8}\.\w+$/.test(name); // O2
     const origins = isPage ? await this.#origins(request.headers.host ?? "") : [];
-    const isPackable = /\bgzip\b/.test(String(request.headers["accept-encoding"] ?? ""));
+    const acceptsGzip = /\bgzip\b/.test(String(request.headers["accept-encoding"] ?? ""));
     response.setHeader("etag", file.etag);
     response.setHeader("vary", "accept-encoding");
-    response.setHeader("cache-control", isForEver ? "public, max-age=31536000, immutable" : "no-cache");
+    response.setHeader("cache-control", isImmutable ? "public, max-age=31536000, immutable" : "no-cache");
     response.setHeader("x-content-type-options", "nosniff");
     response.setHeader("referrer-policy", "no-referrer");
     response.setHeader("content-security-policy", policyFor(origins));
@@ -88,8 +88,8 @@ export class ConsoleFiles {
       response.writeHead(304).end();
       return;
     }
-    const body = isPackable ? file.packed : gunzipSync(file.packed);
-    if (isPackable) response.setHeader("content-encoding", "gzip");
+    const body = acceptsGzip ? file.gzipped : gunzipSync(file.gzipped);
+    if (acceptsGzip) response.setHeader("content-encoding", "gzip");
     response.writeHead(200, { "content-type": file.type, "content-length": body.length });
     response.end(request.method === "HEAD" ? undefined : body);
   }
@@ -109,22 +109,22 @@ function policyFor(origins: readonly string[]): string {
   ].join("; ");
 }
 
-function filesIn(folder: string): ReadonlyMap<string, ConsoleFile> {
+function filesIn(directory: string): ReadonlyMap<string, ConsoleFile> {
   const files = new Map<string, ConsoleFile>();
-  for (const entry of readdirSync(folder, { recursive: true, encoding: "utf8" })) {
-    const [, name = "", ending = ""] = /^(.+\.(\w+))\.gz$/.exec(entry.replaceAll("\\", "/")) ?? [];
-    const type = types[ending];
+  for (const entry of readdirSync(directory, { recursive: true, encoding: "utf8" })) {
+    const [, name = "", extension = ""] = /^(.+\.(\w+))\.gz$/.exec(entry.replaceAll("\\", "/")) ?? [];
+    const type = types[extension];
     if (type === undefined) continue;
-    const packed = readFileSync(join(folder, entry));
-    const etag = `"${createHash("sha256").update(packed).digest("base64url").slice(0, 16)}"`;
-    files.set(name, { packed, type, etag });
+    const gzipped = readFileSync(join(directory, entry));
+    const etag = `"${createHash("sha256").update(gzipped).digest("base64url").slice(0, 16)}"`;
+    files.set(name, { gzipped, type, etag });
   }
   return files;
 }
 
 /** `dist/console` of the package, whether this runs from its sources, its modules or its bundle. */
-function builtFolder(): string | undefined {
+function builtDirectory(): string | undefined {
   return ["../../console", "../console", "../../../dist/console"]
     .map((up) => fileURLToPath(new URL(up, import.meta.url)))
-    .find((folder) => existsSync(join(folder, PAGE)));
+    .find((directory) => existsSync(join(directory, PAGE)));
 }

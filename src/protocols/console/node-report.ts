@@ -55,8 +55,8 @@ export class NodeReport {
       return true;
     }
     const query = new URL(request.url ?? "", "http://node").searchParams;
-    this.#answer(numberOf(query.get("second")), numberOf(query.get("event"))).then(
-      (answer) => respondJson(response, 200, JSON.stringify(answer, bigintAsText)),
+    this.#report(numberOf(query.get("second")), numberOf(query.get("event"))).then(
+      (report) => respondJson(response, 200, JSON.stringify(report, bigintAsString)),
       (error: unknown) => {
         const failure = apiFailure(error, path, this.#observer);
         respondJson(response, failure.status, `${JSON.stringify(failure.body)}\n`);
@@ -71,7 +71,7 @@ export class NodeReport {
     return urls.flatMap((url) => originOf(url, host));
   }
 
-  async #answer(second: number, event: number): Promise<object> {
+  async #report(second: number, event: number): Promise<object> {
     const { id, name, cluster, version, invocation, traffic, events, dev } = this.#options;
     const [status, members] = await Promise.all([this.#options.status(), this.#options.members()]);
     return {
@@ -99,10 +99,10 @@ export class NodeReport {
   /** Of one core, since the last look that is at least half a second old. */
   #cpuNow(): number {
     const nowMs = performance.now();
-    const passedMs = nowMs - this.#usageAtMs;
-    if (passedMs < 500) return this.#cpu;
+    const elapsedMs = nowMs - this.#usageAtMs;
+    if (elapsedMs < 500) return this.#cpu;
     const { user, system } = process.cpuUsage(this.#usage);
-    this.#cpu = (user + system) / 1_000 / passedMs;
+    this.#cpu = (user + system) / 1_000 / elapsedMs;
     this.#usage = process.cpuUsage();
     this.#usageAtMs = nowMs;
     return this.#cpu;
@@ -119,4 +119,4 @@ export function originOf(url: string, host: string): readonly string[] {
 
 const numberOf = (text: string | null): number => (text !== null && /^\d{1,15}$/.test(text) ? Number(text) : 0);
 
-const bigintAsText = (_: string, value: unknown): unknown => (typeof value === "bigint" ? String(value) : value);
+const bigintAsString = (_: string, value: unknown): unknown => (typeof value === "bigint" ? String(value) : value);

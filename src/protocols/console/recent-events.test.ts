@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { EVENTS_KEPT, RecentEvents } from "./recent-events.ts";
+import { RETAINED_EVENTS, RecentEvents } from "./recent-events.ts";
 
 test("a node that was lost comes back; one that connects for the first time does not", () => {
   const events = new RecentEvents(1, () => 50);
@@ -31,16 +31,16 @@ test("the disk is told of when its state changes", () => {
 
 test("V1: the newest events are kept, and numbers rise also within a millisecond", () => {
   const events = new RecentEvents(1, () => 1_000);
-  for (let term = 1; term <= 3 * EVENTS_KEPT; term++) events.tell("leader-won", 2, term);
+  for (let term = 1; term <= 3 * RETAINED_EVENTS; term++) events.record("leader-won", 2, term);
   const kept = events.after(0);
-  expect(kept).toHaveLength(EVENTS_KEPT);
-  expect(kept.at(-1)).toMatchObject({ term: 3 * EVENTS_KEPT, node: 2 });
+  expect(kept).toHaveLength(RETAINED_EVENTS);
+  expect(kept.at(-1)).toMatchObject({ term: 3 * RETAINED_EVENTS, node: 2 });
   expect(events.after(kept.at(-2)?.number ?? 0)).toEqual([kept.at(-1)]);
 });
 
 test("thousands of splits leave room for other events (V2)", () => {
   let nowMs = 0;
   const events = new RecentEvents(1, () => nowMs);
-  for (; nowMs < 10_000; nowMs += 5) events.tell("tablet-split", 0);
+  for (; nowMs < 10_000; nowMs += 5) events.record("tablet-split", 0);
   expect(events.after(0).map(({ type }) => type)).toEqual(["node-started", "tablet-split", "tablet-split"]);
 });

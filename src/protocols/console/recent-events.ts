@@ -35,7 +35,7 @@ export interface Resources {
   readonly diskFreeBytes: number | undefined;
 }
 
-export const EVENTS_KEPT = 200;
+export const RETAINED_EVENTS = 200;
 /** V2. */
 const TABLETS_EVERY_MS = 5_000;
 
@@ -44,7 +44,7 @@ export class RecentEvents implements Observer {
   readonly #nowMs: () => number;
   #events: ClusterEvent[] = [];
   #last = 0;
-  #hadRoom = true;
+  #hadSpace = true;
   readonly #connected = new Set<number>();
   readonly #lost = new Set<number>();
   resources: Resources = { diskFreeBytes: undefined };
@@ -54,7 +54,7 @@ export class RecentEvents implements Observer {
   constructor(self: number, nowMs: () => number = Date.now) {
     this.#self = self;
     this.#nowMs = nowMs;
-    this.tell("node-started", self);
+    this.record("node-started", self);
   }
 
   /** The nodes to which a connection stands. */
@@ -67,20 +67,20 @@ export class RecentEvents implements Observer {
     switch (event.type) {
       case "peer-connected":
         this.#connected.add(peer);
-        if (this.#lost.delete(peer)) this.tell("node-back", peer);
+        if (this.#lost.delete(peer)) this.record("node-back", peer);
         return;
       case "peer-lost":
-        if (this.#connected.delete(peer)) this.tell("node-lost", peer);
+        if (this.#connected.delete(peer)) this.record("node-lost", peer);
         this.#lost.add(peer);
         return;
       case "wal-room": {
         const hasRoom = event["hasRoom"] === true;
-        if (hasRoom !== this.#hadRoom) this.tell(hasRoom ? "disk-has-room" : "disk-full", this.#self);
-        this.#hadRoom = hasRoom;
+        if (hasRoom !== this.#hadSpace) this.record(hasRoom ? "disk-has-room" : "disk-full", this.#self);
+        this.#hadSpace = hasRoom;
         return;
       }
       case "disk-stalled":
-        this.tell("disk-stalled", this.#self);
+        this.record("disk-stalled", this.#self);
         return;
       case "resources": {
         const free = event["diskFreeBytes"];
@@ -91,7 +91,7 @@ export class RecentEvents implements Observer {
     }
   }
 
-  tell(type: ClusterEventType, node: number, term?: number): void {
+  record(type: ClusterEventType, node: number, term?: number): void {
     if (type === "leader-won") this.leaderChanges++;
     const atMs = this.#nowMs();
     const isRepeated = (event: ClusterEvent): boolean => event.type === type && atMs - event.atMs < TABLETS_EVERY_MS;
@@ -104,11 +104,11 @@ export class RecentEvents implements Observer {
       node,
       ...(term === undefined ? {} : { term }),
     });
-    if (this.#events.length > 2 * EVENTS_KEPT) this.#events = this.#events.slice(-EVENTS_KEPT); // V1
+    if (this.#events.length > 2 * RETAINED_EVENTS) this.#events = this.#events.slice(-RETAINED_EVENTS); // V1
   }
 
   /** The newest events whose number is higher. */
   after(number: number): readonly ClusterEvent[] {
-    return this.#events.slice(-EVENTS_KEPT).filter((event) => event.number > number);
+    return this.#events.slice(-RETAINED_EVENTS).filter((event) => event.number > number);
   }
 }

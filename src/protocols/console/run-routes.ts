@@ -44,8 +44,8 @@ const JOBS_MAX = 200;
 /** Lines of a job's log in one answer, the newest ones. */
 const LINES_MAX = 2_000;
 const RUNS = 100;
-/** A filter may fit few runs, so a page ends after it has looked at so many. */
-const LOOKED_MAX = 1_000;
+/** A filter may fit few runs, so a page ends after it has scanned at so many. */
+const SCANNED_MAX = 1_000;
 /** Steps in one answer, the newest ones. */
 const TIMELINE_MAX = 1_000;
 /** What one request reads of a run's journal or a job's log. Both can be far larger than the memory of the node. */
@@ -162,7 +162,7 @@ async function runsFrom(
 ): Promise<SagaPage> {
   const runs: RunView[] = [];
   let from = first;
-  for (let looked = 0; looked < LOOKED_MAX; looked += RUNS) {
+  for (let scanned = 0; scanned < SCANNED_MAX; scanned += RUNS) {
     const page = await engine.list({ limit: RUNS, ...(from === undefined ? {} : { from }) });
     for (const run of page) if ((status ?? run.status) === run.status) runs.push(run);
     from = page.at(-1)?.id;

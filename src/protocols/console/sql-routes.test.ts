@@ -26,10 +26,10 @@ function call(
 const run = async (text: string): Promise<SqlOutcome> => (await call("POST", { text })) as SqlOutcome;
 
 test("statements return their rows, and the tables are those of the catalog", async () => {
-  const made = await run(
+  const created = await run(
     "create table t (id int primary key, note varchar(20)); insert into t values (1, null), (2, '<b>')",
   );
-  expect(made).toMatchObject({ failure: null, results: [{ tag: "CREATE TABLE" }, { tag: "INSERT 0 2" }] });
+  expect(created).toMatchObject({ failure: null, results: [{ tag: "CREATE TABLE" }, { tag: "INSERT 0 2" }] });
   expect((await run("select id, note from t order by id")).results).toEqual([
     {
       columns: [
@@ -40,7 +40,7 @@ test("statements return their rows, and the tables are those of the catalog", as
         ["1", null],
         ["2", "<b>"],
       ],
-      isCut: false,
+      isTruncated: false,
       tag: "SELECT 2",
     },
   ]);
@@ -64,11 +64,11 @@ test("without a majority the list of tables says so, and is no internal error", 
 
 test("Q2 an answer ends after 1,000 rows, and a change of more rows is kept", async () => {
   const read = await run("select * from generate_series(1, 5000) n");
-  expect(read.results[0]).toMatchObject({ isCut: true, tag: "" });
+  expect(read.results[0]).toMatchObject({ isTruncated: true, tag: "" });
   expect(read.results[0]?.rows.length).toBe(1_000);
   await run("create table many (n int)");
   const changed = await run("insert into many select * from generate_series(1, 1500) returning n");
-  expect(changed.results[0]).toMatchObject({ isCut: true, tag: "INSERT 0 1500" });
+  expect(changed.results[0]).toMatchObject({ isTruncated: true, tag: "INSERT 0 1500" });
   expect((await run("select count(*) from many")).results[0]?.rows).toEqual([["1500"]]);
   const long = await run("select repeat('x', 200000), repeat('x', 200000) from generate_series(1, 1000)");
   expect(long.results[0]?.rows.length).toBeLessThan(30);
@@ -88,16 +88,16 @@ test("an error has its place, what came before it is shown, and an open transact
 });
 
 test("whoever closes the page cancels the statement", async () => {
-  const ending = new AbortController();
-  const outcome = call("POST", { text: "select pg_sleep(3600)" }, { signal: ending.signal });
-  setImmediate(() => ending.abort());
+  const abort = new AbortController();
+  const outcome = call("POST", { text: "select pg_sleep(3600)" }, { signal: abort.signal });
+  setImmediate(() => abort.abort());
   expect(await outcome).toMatchObject({ failure: { sqlState: "57014" } });
 });
 
 test("Q1 nobody comes in who would need a password elsewhere", async () => {
-  const heardOf: object[] = [];
-  const refresh = async (): Promise<void> => void heardOf.push({ name: "ann" }); // this node is behind
-  const users = { refresh, list: () => heardOf, passwordVerifier: () => "SCRAM-SHA-256$…" } as unknown as Users;
+  const known: object[] = [];
+  const refresh = async (): Promise<void> => void known.push({ name: "ann" }); // this node is behind
+  const users = { refresh, list: () => known, passwordVerifier: () => "SCRAM-SHA-256$…" } as unknown as Users;
   for (const input of [{ users }, { trustsLocal: false }]) {
     await expect(call("GET", {}, input)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
     await expect(call("POST", { text: "select 1" }, input)).rejects.toMatchObject({ code: "ACCESS_DENIED" });

@@ -31,7 +31,7 @@ export interface SqlTable {
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   readonly rows: readonly (readonly (string | null)[])[];
   /** There are more rows than these. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
   /** `UPDATE 5`. Empty if the rows were not read to their end. */
   readonly tag: string;
 }
@@ -119,7 +119,7 @@ async function run(
   const from = performance.now();
   const results: SqlTable[] = [];
   const notices: string[] = [];
-  const room = { rows: ROWS_MAX, bytes: BYTES_MAX };
+  const budget = { rows: ROWS_MAX, bytes: BYTES_MAX };
   let failure: SqlFailure | null = null;
   let session: SqlSession | undefined;
   const cancel = (): void => session?.cancel();
@@ -137,7 +137,7 @@ async function run(
     });
     if (signal.aborted) return { results, notices, ms: 0, failure };
     for await (const result of session.query(text)) {
-      const table = await read(result, session, { room, mayLeave: isOneQuery(text) });
+      const table = await read(result, session, { budget, canStopEarly: isOneQuery(text) });
       results.push(table);
       if (table.tag === "") break;
     }
@@ -160,50 +160,54 @@ async function run(
  */
 const isOneQuery = (text: string): boolean => /^\s*(select|table|values)\b[^;]*;?\s*$/i.test(text);
 
-interface Reading {
+interface ReadOptions {
   /** What is left of the answer. Changes. */
-  readonly room: { rows: number; bytes: number };
-  readonly mayLeave: boolean;
+  readonly budget: { rows: number; bytes: number };
+  readonly canStopEarly: boolean;
 }
 
-async function read(result: SqlResult, session: SqlSession, reading: Reading): Promise<SqlTable> {
+async function read(result: SqlResult, session: SqlSession, options: ReadOptions): Promise<SqlTable> {
   switch (result.type) {
     case "empty":
-      return { columns: [], rows: [], isCut: false, tag: "nothing to run" };
+      return { columns: [], rows: [], isTruncated: false, tag: "nothing to run" };
     case "done":
-      return { columns: [], rows: [], isCut: false, tag: result.tag };
+      return { columns: [], rows: [], isTruncated: false, tag: result.tag };
     case "copy-in":
       return await result.fail("COPY needs a client of PostgreSQL's protocol");
     case "copy-out":
       throw new SqlError("0A000", "COPY TO STDOUT needs a client of PostgreSQL's protocol");
     case "rows":
-      return await readRows(result, session, reading);
+      return await readRows(result, session, options);
   }
 }
 
 /** Q2 */
-async function readRows(result: RowsResult, session: SqlSession, { room, mayLeave }: Reading): Promise<SqlTable> {
+async function readRows(
+  result: RowsResult,
+  session: SqlSession,
+  { budget, canStopEarly }: ReadOptions,
+): Promise<SqlTable> {
   const rows: (readonly (string | null)[])[] = [];
   const columns = result.columns.map(({ name, type, typmod }) => ({ name, type: type.nameWith(typmod) }));
-  let isCut = false;
+  let isTruncated = false;
   for (let batch = await result.next(); batch !== undefined; batch = await result.next()) {
     for (const row of batch) {
-      isCut = room.rows === 0 || room.bytes <= 0;
-      if (isCut) break;
+      isTruncated = budget.rows === 0 || budget.bytes <= 0;
+      if (isTruncated) break;
       if (session.environment.budget.isDue) await session.environment.budget.pause();
       const shown = row.map((value, i) => {
         const text = value === null ? null : (result.columns[i]?.type.textOf(value, session.environment) ?? "");
-        const short = text === null ? null : shorten(text, room.bytes > 0 ? VALUE_MAX : LATE_VALUE_MAX);
-        room.bytes -= 4 + (short?.length ?? 0);
+        const short = text === null ? null : truncate(text, budget.bytes > 0 ? VALUE_MAX : LATE_VALUE_MAX);
+        budget.bytes -= 4 + (short?.length ?? 0);
         return short;
       });
       rows.push(shown);
-      room.rows--;
+      budget.rows--;
     }
-    if (isCut && mayLeave) break;
+    if (isTruncated && canStopEarly) break;
   }
-  return { columns, rows, isCut, tag: result.end?.type === "done" ? result.end.tag : "" };
+  return { columns, rows, isTruncated, tag: result.end?.type === "done" ? result.end.tag : "" };
 }
 
-const shorten = (value: string, lengthMax: number): string =>
+const truncate = (value: string, lengthMax: number): string =>
   value.length <= lengthMax ? value : `${value.slice(0, lengthMax)} … (${value.length} characters)`;

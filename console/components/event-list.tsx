@@ -1,7 +1,7 @@
 /** What has happened in the cluster, in words. */
 import type { JSX } from "preact";
 import type { ClusterEvent, ClusterEventType } from "../../src/protocols/console/recent-events.ts";
-import { showTime } from "../data/show.ts";
+import { formatTime } from "../data/format.ts";
 
 const texts: Readonly<Record<ClusterEventType, (name: string, event: ClusterEvent) => string>> = {
   "node-started": (name) => `${name} started`,
@@ -36,7 +36,7 @@ export function EventList({ events, nameOf }: EventListProps): JSX.Element {
         .toReversed()
         .map((event) => (
           <li key={`${event.type}${event.number}`}>
-            <time>{showTime(event.atMs)}</time>
+            <time>{formatTime(event.atMs)}</time>
             <i class={`dot ${isGood(event) ? "good" : "bad"}`} />
             {texts[event.type](nameOf(event.node), event)}
           </li>

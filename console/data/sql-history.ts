@@ -4,15 +4,15 @@ const KEY = "althing-statements";
 const COUNT_MAX = 30;
 const CHARACTERS_MAX = 10_000;
 
-let kept: readonly string[] = read();
+let entries: readonly string[] = read();
 
-export const keptStatements = (): readonly string[] => kept;
+export const sqlHistory = (): readonly string[] => entries;
 
-export function keepStatement(text: string): void {
+export function addToHistory(text: string): void {
   if (text.length > CHARACTERS_MAX) return;
-  kept = [text, ...kept.filter((other) => other !== text)].slice(0, COUNT_MAX);
+  entries = [text, ...entries.filter((other) => other !== text)].slice(0, COUNT_MAX);
   try {
-    localStorage.setItem(KEY, JSON.stringify(kept));
+    localStorage.setItem(KEY, JSON.stringify(entries));
   } catch {
     // the browser keeps nothing for this page; they are there until it is closed
   }

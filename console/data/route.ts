@@ -1,30 +1,30 @@
 /** Where in the console the reader is: `#/files/photos/2024/?from=1`. Such an address can be sent to somebody. */
-import { Shared } from "./shared.ts";
+import { Observable } from "./observable.ts";
 
-export interface Place {
+export interface Route {
   readonly page: string;
   /** What follows the page, decoded. */
   readonly rest: string;
   readonly query: URLSearchParams;
 }
 
-export const place: Shared<Place> = new Shared(read());
+export const route: Observable<Route> = new Observable(read());
 
-export function watchPlace(): void {
-  addEventListener("hashchange", () => place.set(read()));
+export function watchRoute(): void {
+  addEventListener("hashchange", () => route.set(read()));
 }
 
-export function addressOf(page: string, rest = "", query: Readonly<Record<string, string>> = {}): string {
+export function hrefOf(page: string, rest = "", query: Readonly<Record<string, string>> = {}): string {
   const search = new URLSearchParams(query).toString();
   const path = rest === "" ? "" : `/${rest.split("/").map(encodeURIComponent).join("/")}`;
   return `#/${page}${path}${search === "" ? "" : `?${search}`}`;
 }
 
-export function goTo(page: string, rest = "", query: Readonly<Record<string, string>> = {}): void {
-  location.hash = addressOf(page, rest, query);
+export function navigate(page: string, rest = "", query: Readonly<Record<string, string>> = {}): void {
+  location.hash = hrefOf(page, rest, query);
 }
 
-function read(): Place {
+function read(): Route {
   const [path = "", query = ""] = location.hash.replace(/^#\/?/, "").split("?", 2);
   const slash = path.indexOf("/");
   const page = slash === -1 ? path : path.slice(0, slash);

@@ -1,15 +1,15 @@
-/** Curves over time, with the events of the cluster as lines across them. */
+/** TimeSeries over time, with the events of the cluster as lines across them. */
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { JSX } from "preact";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import type { ClusterEvent } from "../../src/protocols/console/recent-events.ts";
 import { theme } from "../data/theme.ts";
-import { useShared } from "../data/shared.ts";
-import { showClock } from "../data/show.ts";
+import { useObservable } from "../data/observable.ts";
+import { formatClock } from "../data/format.ts";
 import { isGood } from "./event-list.tsx";
 
-export interface Curve {
+export interface Series {
   readonly name: string;
   /** The name of a colour in `style.css`, without its dashes. */
   readonly color: string;
@@ -19,11 +19,11 @@ export interface Curve {
 interface ChartProps {
   readonly title: string;
   readonly x: readonly number[];
-  readonly curves: readonly Curve[];
+  readonly series: readonly Series[];
   readonly events: readonly ClusterEvent[];
-  readonly show: (value: number) => string;
+  readonly format: (value: number) => string;
   /** Half a request would make no sense on the axis. */
-  readonly isWhole?: boolean;
+  readonly isInteger?: boolean;
   /** Each line of the axis stands for ten times the one below: for values that differ that much. */
   readonly isLogarithmic?: boolean;
 }
@@ -36,35 +36,35 @@ function powersIn(min: number, max: number): number[] {
   for (let power = powerBelow(min); power <= max * 1.001; power *= 10) powers.push(power);
   return powers;
 }
-const wholeSteps = [1, 2, 5]
+const integerSteps = [1, 2, 5]
   .flatMap((step) => [0, 1, 2, 3, 4, 5].map((power) => step * 10 ** power))
   .sort((a, b) => a - b);
 
 export function Chart({
   title,
   x,
-  curves,
+  series,
   events,
-  show,
-  isWhole = false,
+  format,
+  isInteger = false,
   isLogarithmic = false,
 }: ChartProps): JSX.Element {
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(undefined);
-  const shown = useRef({ x, curves, events });
-  const colors = useShared(theme);
-  shown.current = { x, curves, events };
+  const shown = useRef({ x, series, events });
+  const colors = useObservable(theme);
+  shown.current = { x, series, events };
   const data = (): uPlot.AlignedData =>
-    [[...shown.current.x], ...shown.current.curves.map(({ values }) => [...values])] as uPlot.AlignedData;
+    [[...shown.current.x], ...shown.current.series.map(({ values }) => [...values])] as uPlot.AlignedData;
 
   // The plot is made when its width is known, and with its data, so that opening the page draws it only once.
   useLayoutEffect(() => {
-    const element = place.current;
+    const element = container.current;
     if (element === null) return undefined;
     const observer = new ResizeObserver(([entry]) => {
       const width = Math.max(Math.floor(entry?.contentRect.width ?? 0), 100);
-      const look = { title, curves, show, isWhole, isLogarithmic };
-      plot.current ??= makePlot(element, look, { width, data: data(), events: () => shown.current.events });
+      const style = { title, series, format, isInteger, isLogarithmic };
+      plot.current ??= createPlot(element, style, { width, data: data(), events: () => shown.current.events });
       if (plot.current.width !== width) plot.current.setSize({ width, height: HEIGHT });
     });
     observer.observe(element);
@@ -82,18 +82,18 @@ export function Chart({
       <figcaption>
         <h3>{title}</h3>
         <span class="legend">
-          {curves.map(({ name, color, values }) => {
+          {series.map(({ name, color, values }) => {
             const last = values.findLast((value) => value !== null);
             return (
               <span key={name}>
                 <i class={`swatch ${color}`} />
-                {name} <b>{last === undefined || last === null ? "–" : show(last)}</b>
+                {name} <b>{last === undefined || last === null ? "–" : format(last)}</b>
               </span>
             );
           })}
         </span>
       </figcaption>
-      <div ref={place} />
+      <div ref={container} />
     </figure>
   );
 }
@@ -104,9 +104,9 @@ interface Content {
   readonly events: () => readonly ClusterEvent[];
 }
 
-function makePlot(
+function createPlot(
   element: HTMLElement,
-  { title, curves, show, isWhole, isLogarithmic }: Required<Omit<ChartProps, "x" | "events">>,
+  { title, series, format, isInteger, isLogarithmic }: Required<Omit<ChartProps, "x" | "events">>,
   { width, data, events }: Content,
 ): uPlot {
   const style = getComputedStyle(document.documentElement);
@@ -130,20 +130,20 @@ function makePlot(
         : { range: (_, __, max) => [0, Math.max(max * 1.1, 0.001)] },
     },
     axes: [
-      { ...axis, size: 22, space: 70, values: (_, times) => times.map((at) => showClock(at * 1_000).slice(0, -3)) },
+      { ...axis, size: 22, space: 70, values: (_, times) => times.map((at) => formatClock(at * 1_000).slice(0, -3)) },
       {
         ...axis,
         size: 54,
         space: 32,
         values: (_, values) =>
-          values.map((value: number | null) => (value === null ? "" : value === 0 ? "0" : show(value))),
-        ...(isWhole ? { incrs: wholeSteps } : {}),
+          values.map((value: number | null) => (value === null ? "" : value === 0 ? "0" : format(value))),
+        ...(isInteger ? { incrs: integerSteps } : {}),
         ...(isLogarithmic ? { splits: (_, __, min, max) => powersIn(min, max) } : {}),
       },
     ],
     series: [
       {},
-      ...curves.map((curve) => ({
+      ...series.map((curve) => ({
         label: curve.name,
         stroke: color(curve.color),
         width: 1.5,
@@ -153,13 +153,13 @@ function makePlot(
     ],
     hooks: {
       draw: [(plot) => drawEvents(plot, events(), { good: color("good"), bad: color("bad") })],
-      setCursor: [(plot) => tell(plot, element, curves, show)],
+      setCursor: [(plot) => updateTooltip(plot, element, series, format)],
     },
   };
-  const made = new uPlot(options, data, element);
-  made.root.setAttribute("role", "img");
-  made.root.setAttribute("aria-label", title);
-  return made;
+  const plot = new uPlot(options, data, element);
+  plot.root.setAttribute("role", "img");
+  plot.root.setAttribute("aria-label", title);
+  return plot;
 }
 
 /** The others would hide the curves. The list below them has all. */
@@ -196,12 +196,17 @@ function drawEvents(
 }
 
 /** What the pointer points at, as the title of the picture. */
-function tell(plot: uPlot, element: HTMLElement, curves: readonly Curve[], show: (value: number) => string): void {
+function updateTooltip(
+  plot: uPlot,
+  element: HTMLElement,
+  series: readonly Series[],
+  format: (value: number) => string,
+): void {
   const { idx } = plot.cursor;
   const at = idx === null || idx === undefined ? undefined : plot.data[0][idx];
-  const parts = curves.map(({ name }, i) => {
+  const parts = series.map(({ name }, i) => {
     const value = plot.data[i + 1]?.[idx ?? -1];
-    return `${name} ${value === null || value === undefined ? "–" : show(value)}`;
+    return `${name} ${value === null || value === undefined ? "–" : format(value)}`;
   });
-  element.dataset["tip"] = at === undefined ? "" : `${showClock(at * 1_000)}  ${parts.join("  ")}`;
+  element.dataset["tip"] = at === undefined ? "" : `${formatClock(at * 1_000)}  ${parts.join("  ")}`;
 }

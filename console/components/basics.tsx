@@ -15,7 +15,7 @@ export function State({ tone, children }: { readonly tone: Tone; readonly childr
 }
 
 /** A sentence about something that went wrong. */
-export function Problem({ children }: { readonly children: ComponentChildren }): JSX.Element {
+export function Alert({ children }: { readonly children: ComponentChildren }): JSX.Element {
   return (
     <p class="problem" role="alert">
       {children}
@@ -45,45 +45,45 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
   );
 }
 
-interface SureButtonProps {
+interface ConfirmButtonProps {
   /** As in `Delete`. */
   readonly label: string;
   /** What exactly, for those who do not see the row. */
   readonly of: string;
   readonly isDisabled?: boolean;
-  readonly onSure: () => void;
+  readonly onConfirm: () => void;
 }
 
-const SURE_MS = 4_000;
+const CONFIRM_MS = 4_000;
 
 /** Asks once more in its own place. It takes the question back after a moment. */
-export function SureButton({ label, of, isDisabled = false, onSure }: SureButtonProps): JSX.Element {
-  const [isAsking, setAsking] = useState(false);
+export function ConfirmButton({ label, of, isDisabled = false, onConfirm }: ConfirmButtonProps): JSX.Element {
+  const [isArmed, setArmed] = useState(false);
   useEffect(() => {
-    if (!isAsking) return undefined;
-    const timer = setTimeout(() => setAsking(false), SURE_MS);
+    if (!isArmed) return undefined;
+    const timer = setTimeout(() => setArmed(false), CONFIRM_MS);
     return () => clearTimeout(timer);
-  }, [isAsking]);
+  }, [isArmed]);
   const click = (): void => {
-    setAsking(!isAsking);
-    if (isAsking) onSure();
+    setArmed(!isArmed);
+    if (isArmed) onConfirm();
   };
   return (
     <button
       type="button"
-      class={isAsking ? "small sure" : "small"}
+      class={isArmed ? "small sure" : "small"}
       disabled={isDisabled}
-      aria-label={`${isAsking ? "Yes, " : ""}${label} ${of}`}
+      aria-label={`${isArmed ? "Yes, " : ""}${label} ${of}`}
       onClick={click}
-      onBlur={() => setAsking(false)}
+      onBlur={() => setArmed(false)}
     >
-      {isAsking ? `${label}?` : label}
+      {isArmed ? `${label}?` : label}
     </button>
   );
 }
 
 /** How much of something is done. */
-export function Share({ value, label }: { readonly value: number; readonly label: string }): JSX.Element {
+export function ProgressBar({ value, label }: { readonly value: number; readonly label: string }): JSX.Element {
   const percent = Math.round(100 * Math.min(Math.max(value, 0), 1));
   return (
     <span class="share" role="progressbar" aria-valuenow={percent} aria-label={label}>

@@ -5,7 +5,7 @@
  */
 import type { Order, TimedOrder } from "../../src/sim/steered-run.ts";
 
-export interface Address {
+export interface Permalink {
   readonly system: string;
   readonly size: number;
   readonly seed: number;
@@ -14,21 +14,21 @@ export interface Address {
 }
 
 /** What the address may name. */
-export interface Known {
+export interface SystemInfo {
   readonly id: string;
   readonly sizes: readonly number[];
   readonly beginsAtMs: number;
-  readonly asks: readonly { readonly what: string }[];
+  readonly requests: readonly { readonly what: string }[];
 }
 
 /** An address that says nothing that can be shown. The message is for the reader. */
-export class BadAddress extends Error {}
+export class InvalidPermalink extends Error {}
 
 export const ORDERS_MAX = 500;
 /** A replay of so much time takes some seconds. */
 export const AT_MS_MAX = 600_000;
 
-export function formatAddress({ system, size, seed, atMs, orders }: Address): string {
+export function formatPermalink({ system, size, seed, atMs, orders }: Permalink): string {
   const parts = [`nodes=${size}`, `seed=${seed}`, `at=${Math.ceil(atMs * 1_000) / 1_000}`];
   if (orders.length > 0) parts.push(`orders=${orders.map(formatOrder).join(",")}`);
   return `#${system}?${parts.join("&")}`;
@@ -39,24 +39,24 @@ function formatOrder({ atMs, order }: TimedOrder): string {
   return [atMs, type, ...Object.values(rest).map(String)].join("-");
 }
 
-/** Throws `BadAddress`. Undefined: the address names no system, so the list of systems is shown. */
-export function parseAddress(fragment: string, systems: readonly Known[]): Address | undefined {
+/** Throws `InvalidPermalink`. Undefined: the address names no system, so the list of systems is shown. */
+export function parsePermalink(fragment: string, systems: readonly SystemInfo[]): Permalink | undefined {
   const [name = "", query = ""] = fragment.replace(/^#/, "").split("?", 2);
   if (name === "") return undefined;
   const system = systems.find(({ id }) => id === name);
-  if (system === undefined) throw new BadAddress(`There is no system “${name}” here.`);
+  if (system === undefined) throw new InvalidPermalink(`There is no system “${name}” here.`);
   const fields = new Map(query.split("&").map((part) => part.split("=", 2) as [string, string | undefined]));
   const whole = (field: string, otherwise: number, max: number): number => {
     const text = fields.get(field);
     return text === undefined ? otherwise : numberIn(text, field, max);
   };
   const size = whole("nodes", system.sizes[0] ?? 3, 99);
-  if (!system.sizes.includes(size)) throw new BadAddress(`“${name}” has no page with ${size} nodes.`);
+  if (!system.sizes.includes(size)) throw new InvalidPermalink(`“${name}” has no page with ${size} nodes.`);
   const text = fields.get("orders") ?? "";
   const orders = text === "" ? [] : text.split(",").map((one) => parseOrder(one, size, system));
-  if (orders.length > ORDERS_MAX) throw new BadAddress(`The address has more than ${ORDERS_MAX} orders.`);
+  if (orders.length > ORDERS_MAX) throw new InvalidPermalink(`The address has more than ${ORDERS_MAX} orders.`);
   if (orders.some(({ atMs }, i) => atMs < (orders[i - 1]?.atMs ?? 0))) {
-    throw new BadAddress("The orders in the address are not in the order of their times.");
+    throw new InvalidPermalink("The orders in the address are not in the order of their times.");
   }
   return {
     system: name,
@@ -69,14 +69,15 @@ export function parseAddress(fragment: string, systems: readonly Known[]): Addre
 
 function numberIn(text: string, what: string, max: number): number {
   const value = /^\d{1,10}(\.\d{1,3})?$/.test(text) ? Number(text) : Number.NaN;
-  if (!(value <= max)) throw new BadAddress(`In the address, “${what}” must be a number up to ${max}, not “${text}”.`);
+  if (!(value <= max))
+    throw new InvalidPermalink(`In the address, “${what}” must be a number up to ${max}, not “${text}”.`);
   return value;
 }
 
-function parseOrder(text: string, size: number, { asks }: Known): TimedOrder {
+function parseOrder(text: string, size: number, { requests }: SystemInfo): TimedOrder {
   const [time = "", type = "", first = "", second = "", third = ""] = text.split("-");
   const bad = (): never => {
-    throw new BadAddress(`The address has an order that nobody understands: “${text}”.`);
+    throw new InvalidPermalink(`The address has an order that nobody understands: “${text}”.`);
   };
   const node = (field: string): number => (/^\d+$/.test(field) && +field >= 1 && +field <= size ? +field : bad());
   const atMs = Math.floor(numberIn(time, "time of an order", AT_MS_MAX));
@@ -101,7 +102,7 @@ function parseOrder(text: string, size: number, { asks }: Known): TimedOrder {
       case "lose":
         return { type, packet: numberIn(first, "message", 2 ** 32) };
       case "ask":
-        return asks.some(({ what }) => what === first) ? { type, what: first } : bad();
+        return requests.some(({ what }) => what === first) ? { type, what: first } : bad();
       default:
         return bad();
     }

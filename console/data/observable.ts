@@ -1,7 +1,7 @@
 /** A value that parts of the page watch. */
 import { useEffect, useReducer } from "preact/hooks";
 
-export class Shared<T> {
+export class Observable<T> {
   #value: T;
   readonly #listeners = new Set<() => void>();
 
@@ -27,7 +27,7 @@ export class Shared<T> {
 }
 
 /** Draws the component again whenever the value changes. */
-export function useShared<T>(shared: Shared<T>): T {
+export function useObservable<T>(shared: Observable<T>): T {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
   useEffect(() => {
     const stop = shared.listen(() => redraw(undefined));

@@ -1,15 +1,15 @@
 /** What has happened, newest first. A sentence leads to its moment, and its rule to the code that keeps it. */
-import { type Place, type RuleName, rules } from "../rules.ts";
-import type { Sentence } from "../systems/system.ts";
+import { type CodeExcerpt, type RuleName, rules } from "../rules.ts";
+import type { LogEvent } from "../systems/system.ts";
 import { button, html } from "./dom.ts";
 
 const SHOWN = 60;
 
-export class Story {
+export class EventLog {
   readonly element = html("ol", { class: "story" });
   readonly #seek: (atMs: number) => void;
   readonly #showRule: (rule: RuleName) => void;
-  #sentences: readonly Sentence[] = [];
+  #log: readonly LogEvent[] = [];
   #count = 0;
 
   constructor(actions: { readonly seek: (atMs: number) => void; readonly showRule: (rule: RuleName) => void }) {
@@ -17,27 +17,27 @@ export class Story {
     this.#showRule = actions.showRule;
   }
 
-  /** `sentences` grows, or is another list after a way back. */
-  draw(sentences: readonly Sentence[], fromMs: number): void {
-    if (sentences !== this.#sentences) {
+  /** `log` grows, or is another list after a way back. */
+  draw(log: readonly LogEvent[], fromMs: number): void {
+    if (log !== this.#log) {
       this.element.replaceChildren();
-      this.#sentences = sentences;
+      this.#log = log;
       this.#count = 0;
     }
-    for (; this.#count < sentences.length; this.#count++) {
-      const sentence = sentences[this.#count];
+    for (; this.#count < log.length; this.#count++) {
+      const sentence = log[this.#count];
       if (sentence !== undefined && sentence.atMs >= fromMs) this.element.prepend(this.#item(sentence));
     }
     while (this.element.childElementCount > SHOWN) this.element.lastElementChild?.remove();
   }
 
-  #item({ atMs, text, tone, rule }: Sentence): HTMLLIElement {
+  #item({ atMs, text, tone, rule }: LogEvent): HTMLLIElement {
     const time = button(timeText(atMs), () => this.#seek(atMs), { class: "time", title: "Go to this moment" });
     const item = html("li", { class: tone }, time, html("span", {}, text));
     if (rule !== undefined) {
       item.append(
         " ",
-        button("why", () => this.#showRule(rule), { class: "why", title: rules[rule].says }),
+        button("why", () => this.#showRule(rule), { class: "why", title: rules[rule].summary }),
       );
     }
     return item;
@@ -47,22 +47,22 @@ export class Story {
 /** Shows a rule with the code that keeps it. */
 export class RuleDialog {
   readonly element = html("dialog", { class: "rule", "aria-label": "The rule and its code" });
-  readonly #places: Readonly<Record<string, Place>>;
+  readonly #excerpts: Readonly<Record<string, CodeExcerpt>>;
 
-  constructor(places: Readonly<Record<string, Place>>) {
-    this.#places = places;
+  constructor(excerpts: Readonly<Record<string, CodeExcerpt>>) {
+    this.#excerpts = excerpts;
     this.element.addEventListener("click", ({ target }) => {
       if (target === this.element) this.element.close();
     });
   }
 
   show(name: RuleName): void {
-    const place = this.#places[name];
+    const place = this.#excerpts[name];
     const lines = (place?.code ?? []).map((line, i) =>
       html("div", {}, html("span", { class: "number" }, `${(place?.line ?? 0) + i}`), `${line}\n`),
     );
     this.element.replaceChildren(
-      html("p", {}, rules[name].says),
+      html("p", {}, rules[name].summary),
       html("p", { class: "path" }, place === undefined ? "" : `${place.path}:${place.line}`),
       html("pre", { tabindex: 0 }, ...lines),
       button("Close", () => this.element.close()),

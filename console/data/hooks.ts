@@ -1,0 +1,90 @@
+/** An answer that is asked for again and again while the page is seen. */
+import { useCallback, useEffect, useRef, useState } from "preact/hooks";
+import { request, errorMessage } from "./request.ts";
+
+export interface Polled<T> {
+  /** The last answer, also while the next one fails. Undefined: there is none yet for this path. */
+  readonly value: T | undefined;
+  readonly error: string | undefined;
+  /** Asks at once, for example after a change. */
+  readonly refresh: () => void;
+}
+
+interface PollResult<T> {
+  readonly path: string;
+  readonly value: T | undefined;
+  readonly error: string | undefined;
+}
+
+export interface PollingOptions {
+  readonly intervalMs?: number;
+  /** Makes it a POST. */
+  readonly body?: unknown;
+  /** The answer for another path stays until the new one is there, so that a list does not vanish under its controls. */
+  readonly keepPrevious?: boolean;
+}
+
+export function usePolling<T>(
+  path: string,
+  { intervalMs = 2_000, body, keepPrevious = false }: PollingOptions = {},
+): Polled<T> {
+  const key = body === undefined ? path : `${path} ${JSON.stringify(body)}`;
+  const [result, setResult] = useState<PollResult<T>>({ path: key, value: undefined, error: undefined });
+  const wake = useRef<() => void>(() => undefined);
+  useEffect(() => {
+    const abort = new AbortController();
+    let timer = 0;
+    const poll = async (): Promise<void> => {
+      clearTimeout(timer);
+      if (!document.hidden) {
+        try {
+          const value = await request<T>(path, { signal: abort.signal, ...(body === undefined ? {} : { body }) });
+          if (!abort.signal.aborted) setResult({ path: key, value, error: undefined });
+        } catch (error) {
+          if (!abort.signal.aborted)
+            setResult((last) => ({
+              path: key,
+              value: last.path === key ? last.value : undefined,
+              error: errorMessage(error),
+            }));
+        }
+      }
+      clearTimeout(timer);
+      if (!abort.signal.aborted) timer = setTimeout(() => void poll(), intervalMs);
+    };
+    wake.current = () => void poll();
+    document.addEventListener("visibilitychange", wake.current, { signal: abort.signal });
+    void poll();
+    return () => {
+      abort.abort();
+      clearTimeout(timer);
+    };
+  }, [key, intervalMs]);
+  const refresh = useCallback(() => wake.current(), []);
+  const isCurrent = result.path === key;
+  return {
+    value: isCurrent || keepPrevious ? result.value : undefined,
+    error: isCurrent ? result.error : undefined,
+    refresh,
+  };
+}
+
+/** Does something that a person has asked for. `error` is what went wrong the last time. */
+export function useAction(): {
+  readonly isBusy: boolean;
+  readonly error: string | undefined;
+  readonly run: (work: () => Promise<unknown>) => void;
+} {
+  const [state, setState] = useState<{ readonly isBusy: boolean; readonly error: string | undefined }>({
+    isBusy: false,
+    error: undefined,
+  });
+  const run = useCallback((work: () => Promise<unknown>) => {
+    setState({ isBusy: true, error: undefined });
+    work().then(
+      () => setState({ isBusy: false, error: undefined }),
+      (error: unknown) => setState({ isBusy: false, error: errorMessage(error) }),
+    );
+  }, []);
+  return { ...state, run };
+}
