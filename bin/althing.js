@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 // The tsconfig.json files are not published.
 if (!existsSync(new URL("../src/cli/tsconfig.json", import.meta.url))) {
   void import("../dist/bundle/main.js");
-} else if (process.features.typescript) {
+} else if (typeof process.features.typescript === "string") {
   void import("../src/cli/main.ts");
 } else {
   process.stderr.write(
