@@ -5,6 +5,7 @@
  */
 import path from "node:path";
 import { AlthingError, type ErrorCode } from "../base/errors.ts";
+import { hasErrno, systemWords } from "../host/system-error.ts";
 import type { ExitName } from "./exit-codes.ts";
 import { hint } from "./invocation.ts";
 
@@ -107,11 +108,13 @@ export function toFailure(error: unknown): CliFailure {
   if (error instanceof CliFailure) return error;
   if (error instanceof AlthingError) {
     const trouble = folderTrouble(error);
-    const { next: ofPrograms } = error.details; // what a program should do. The command line has words of its own
-    const message = typeof ofPrograms === "string" ? error.message.replace(`; ${ofPrograms}`, "") : error.message;
+    const { next: advice, remoteCode } = error.details;
+    // Advice that is also part of the message is meant for applications. The command line replaces it with its own.
+    const message = typeof advice === "string" ? error.message.replace(`; ${advice}`, "") : error.message;
+    const next = typeof advice === "string" && message === error.message ? advice : nextOfCode()[error.code];
     return new CliFailure(trouble?.exit ?? exitOfCode[error.code], message, {
-      code: error.code,
-      next: trouble?.next ?? nextOfCode()[error.code],
+      code: typeof remoteCode === "string" ? remoteCode : error.code,
+      next: trouble?.next ?? next,
       cause: error,
     });
   }
@@ -141,15 +144,4 @@ function systemTrouble(code: string, where: string | undefined): { readonly exit
     default:
       return { exit: "failure" };
   }
-}
-
-/** The system's description of an error without the error code and the call, for example "permission denied". */
-export function systemWords(error: Error & { readonly code: string }): string {
-  if (error.code === "ENOENT") return "it does not exist"; // the system's text would also fit a missing parent folder
-  return /^[A-Z]+: ([^,]+)/.exec(error.message)?.[1] ?? error.message;
-}
-
-/** True for errors of the operating system as Node.js reports them: they have a code and a system call. */
-export function hasErrno(error: unknown): error is Error & { readonly code: string } {
-  return error instanceof Error && "code" in error && typeof error.code === "string" && "errno" in error;
 }

@@ -5,7 +5,8 @@
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import path from "node:path";
 import * as v from "valibot";
-import { CliFailure, hasErrno } from "./failure.ts";
+import { hasErrno } from "../host/system-error.ts";
+import { CliFailure } from "./failure.ts";
 
 export const DEFAULT_FOLDER = ".althing";
 export const PROFILE_FILE = "cluster.json";

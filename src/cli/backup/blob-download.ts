@@ -6,15 +6,13 @@
  */
 import { setMaxListeners } from "node:events";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { clock } from "../../client/clock.ts";
 import { HttpExchange } from "../../client/http-exchange.ts";
 import { type AccessKey, RequestSigner } from "../../client/request-signer.ts";
 import { sleep } from "../../ports/clock.ts";
 import { BLOBS_PATH, HOLD_PATH } from "../../protocols/api/blob-copy.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
-import { clock } from "../clock.ts";
-import { CliFailure, toFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
 import type { KeyspaceRows } from "./keyspace-rows.ts";
 import { eachNamedBlob, fileWith, type NamedBlob } from "./named-blobs.ts";
 import { OrderedWork } from "./ordered-work.ts";
@@ -138,14 +136,13 @@ export class BlobDownload {
 
   #demandHold(): void {
     if (this.#failure === undefined || this.#signal.aborted) return;
-    const { exit, message, code } = toFailure(this.#failure);
+    const { message, code } = this.#failure;
     const next =
       code === "ACCESS_DENIED"
-        ? `run it on a node's machine; or create an administrator's key there, and put it into the variables that ${hint("key create USER")} prints`
-        : "run it again, or name another node with --endpoints";
-    throw new CliFailure(exit, `Cannot save the contents of files: ${message.replace(/^Cannot [^:]*: /, "")}`, {
-      code,
-      next,
+        ? "run it on a node's machine, or use the access key of an administrator (althing key create USER)"
+        : "run it again, or use the endpoint of another node";
+    throw new AlthingError(code, `Cannot save the contents of files: ${message.replace(/^Cannot [^:]*: /, "")}`, {
+ details: { next },
       cause: this.#failure,
     });
   }
@@ -172,15 +169,14 @@ export class BlobDownload {
 const brokenOff = (cause?: unknown): AlthingError =>
   new AlthingError("CLOSED", "Cannot keep the contents of files: the connection to the node broke", { cause });
 
-async function lostFile(rows: KeyspaceRows, { id, cause }: BlobFailure): Promise<CliFailure> {
-  const { exit, message, code } = toFailure(cause);
+async function lostFile(rows: KeyspaceRows, { id, cause }: BlobFailure): Promise<AlthingError> {
+  const { message, code } = cause;
   const file = (await fileWith(rows, id)) ?? "a file";
   const isLost = code === "NOT_FOUND" || code === "DATA_CORRUPT";
-  return new CliFailure(exit, `Cannot save ${file}: ${message.replace(/^Cannot [^:]*: /, "")}; no backup was made`, {
-    code,
-    next: isLost
+  return new AlthingError(code, `Cannot save ${file}: ${message.replace(/^Cannot [^:]*: /, "")}; no backup was made`, {
+ details: { next: isLost
       ? "run it again; if it fails again, remove the file or store it anew"
-      : "run it again when all nodes are back",
+      : "run it again when all nodes are back", },
     cause,
   });
 }

@@ -6,14 +6,14 @@
 import type { IncomingMessage } from "node:http";
 import https from "node:https";
 import * as v from "valibot";
+import { AlthingError } from "../../base/errors.ts";
 import { type AccessKey, RequestSigner } from "../../client/request-signer.ts";
 import { http } from "../../host/node-http.ts";
 import { COPY_FAILURE, COPY_PATH } from "../../protocols/api/keyspace-copy.ts";
-import { CliFailure } from "../failure.ts";
 import { reasonOf } from "../socket-error.ts";
 
 export interface KeyspaceCopy {
-  /** Can be read once. Fails with `CliFailure` when the connection breaks, or when nothing arrives for `timeoutMs`. */
+  /** Can be read once. Fails with `AlthingError` when the connection breaks, or when nothing arrives for `timeoutMs`. */
   readonly pieces: AsyncIterable<Uint8Array>;
   /** Ends the download before its end. */
   close(): void;
@@ -30,7 +30,7 @@ interface CopyOptions {
 const refusal = v.object({ error: v.object({ code: v.string(), message: v.string() }) });
 const REFUSAL_BYTES_MAX = 64 * 1024;
 
-/** Undefined: the endpoint has no keyspace. Fails with `CliFailure`. */
+/** Undefined: the endpoint has no keyspace. Fails with `AlthingError`. */
 export async function openKeyspaceCopy(endpoint: string, options: CopyOptions): Promise<KeyspaceCopy | undefined> {
   const response = await call(endpoint, options);
   response.on("error", () => undefined); // the reader of the body gets the error
@@ -62,7 +62,7 @@ function call(endpoint: string, { signal, timeoutMs, accessKey }: CopyOptions): 
     const timer = setTimeout(() => request.destroy(silent(endpoint, timeoutMs)), timeoutMs);
     request.on("error", (error) => {
       clearTimeout(timer);
-      reject(error instanceof CliFailure ? error : brokenOff(endpoint, error));
+      reject(error instanceof AlthingError ? error : brokenOff(endpoint, error));
     });
   });
 }
@@ -81,28 +81,29 @@ async function* piecesOf(
     const failure = response.trailers[COPY_FAILURE];
     if (failure !== undefined) throw failed(decodeURIComponent(failure));
   } catch (error) {
-    throw error instanceof CliFailure ? error : brokenOff(endpoint, error);
+    throw error instanceof AlthingError ? error : brokenOff(endpoint, error);
   } finally {
     clearTimeout(timer);
   }
 }
 
-const silent = (endpoint: string, timeoutMs: number): CliFailure =>
-  new CliFailure("timeout", `Cannot copy the keyspace of ${endpoint}: no data for ${timeoutMs} ms`, {
-    code: "TIMEOUT",
-    next: "run it again, with a longer --timeout if tablets are slow to answer",
+const silent = (endpoint: string, timeoutMs: number): AlthingError =>
+  new AlthingError("TIMEOUT", `Cannot copy the keyspace of ${endpoint}: no data for ${timeoutMs} ms`, {
+    details: { next: "run it again, with a longer timeout if tablets are slow to respond" },
   });
 
-const brokenOff = (endpoint: string, cause: unknown): CliFailure =>
-  new CliFailure("unhealthy", `Cannot copy the keyspace of ${endpoint}: the connection broke (${reasonOf(cause)})`, {
-    next: "run it again",
+const brokenOff = (endpoint: string, cause: unknown): AlthingError =>
+  new AlthingError("UNREACHABLE", `Cannot copy the keyspace of ${endpoint}: the connection broke (${reasonOf(cause)})`, {
+    details: { next: "run it again" },
     cause,
   });
 
-const failed = (message: string, code?: string): CliFailure =>
-  new CliFailure("unhealthy", message, { code, next: "run it again, or name another node with --endpoints" });
+const failed = (message: string, remoteCode?: string): AlthingError =>
+  new AlthingError("UNREACHABLE", message, {
+    details: { remoteCode, next: "run it again, or use the endpoint of another node" },
+  });
 
-function refused(text: string, status: number, endpoint: string): CliFailure {
+function refused(text: string, status: number, endpoint: string): AlthingError {
   let json: unknown;
   try {
     json = JSON.parse(text);

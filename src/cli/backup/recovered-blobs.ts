@@ -5,8 +5,8 @@
 import { constants } from "node:fs";
 import { copyFile, mkdir, open, readdir, stat } from "node:fs/promises";
 import path from "node:path";
+import { hasErrno } from "../../host/system-error.ts";
 import { BLOBS_FOLDER } from "../../node/files/local-blobs.ts";
-import { hasErrno } from "../failure.ts";
 import { syncFolder } from "./snapshot-download.ts";
 
 export async function blobBytesIn(node: string): Promise<number> {

@@ -11,13 +11,12 @@
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import path from "node:path";
 import { assert } from "../../base/assert.ts";
-import { hasCode } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { AccessKey } from "../../client/request-signer.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { describeSnapshotFile, type SnapshotSummary } from "../../coordination/snapshot-file.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { kv, maintenance } from "../etcd/api.ts";
-import { CliFailure } from "../failure.ts";
 import type { GrpcClient } from "../grpc/client.ts";
 import { GrpcError } from "../grpc/status.ts";
 import {
@@ -87,13 +86,7 @@ async function download(
   await beginBackup(handle);
   const snapshot = await downloadSnapshot(client, handle, { signal, onProgress });
   if (copy === undefined) {
-    throw new CliFailure(
-      "unhealthy",
-      `Cannot keep the backup of ${client.endpoint}: this endpoint does not serve the keyspace`,
-      {
-        next: "name another node with --endpoints",
-      },
-    );
+    throw new AlthingError("UNREACHABLE", `Cannot keep the backup of ${client.endpoint}: this endpoint does not serve the keyspace`, { details: { next: "use the endpoint of another node" } });
   }
   await noteSnapshot(handle, snapshot);
   const pieces = writing(handle, copy.pieces, (bytes) => onProgress(snapshot.bytes + bytes));
@@ -119,22 +112,10 @@ async function downloadSnapshot(
   const pieces = writing(handle, blobs(client, signal), onProgress);
   const summary = await describeSnapshotFile(pieces, nodeKernels).catch((error: unknown) => {
     if (!hasCode(error, "DATA_FOREIGN")) throw error;
-    throw new CliFailure(
-      "conflict",
-      `Cannot back up ${client.endpoint}: it sent a snapshot of etcd (bbolt), not of Althing`,
-      {
-        code: error.code,
-        next: "save it with etcdctl snapshot save; althing restore reads that file",
-        cause: error,
-      },
-    );
+    throw new AlthingError("DATA_FOREIGN", `Cannot back up ${client.endpoint}: it sent a snapshot of etcd (bbolt), not of Althing`, { details: { next: "save it with etcdctl snapshot save; althing restore reads that file" }, cause: error });
   });
   if (summary.revision >= least) return summary;
-  throw new CliFailure(
-    "unhealthy",
-    `Cannot keep the snapshot of ${client.endpoint}: it ends at revision ${summary.revision}, the cluster was at ${least}`,
-    { next: "run it again, or name another node with --endpoints" },
-  );
+  throw new AlthingError("CONFLICT", `Cannot keep the snapshot of ${client.endpoint}: it ends at revision ${summary.revision}, the cluster was at ${least}`, { details: { next: "run it again, or use the endpoint of another node" } });
 }
 
 async function revisionOf(client: GrpcClient, signal: AbortSignal): Promise<number> {

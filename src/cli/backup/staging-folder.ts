@@ -11,9 +11,10 @@ import { readdir, rename, rm } from "node:fs/promises";
 import path from "node:path";
 import { hasCode } from "../../base/errors.ts";
 import { openNodeDisk } from "../../host/node-disk.ts";
+import { hasErrno } from "../../host/system-error.ts";
 import type { DiskLock } from "../../ports/disk.ts";
 import { DEV_LOCK_FILE } from "../dev/folder-lock.ts";
-import { CliFailure, hasErrno } from "../failure.ts";
+import { CliFailure } from "../failure.ts";
 import { PROFILE_FILE } from "../profile.ts";
 import { syncFolder } from "./snapshot-download.ts";
 

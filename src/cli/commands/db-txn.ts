@@ -10,12 +10,12 @@
 
 import { AlthingError } from "../../base/errors.ts";
 import type { KeyJson } from "../../protocols/api/keys-json.ts";
+import { apiClient } from "../api-client.ts";
 import type { ValueForm } from "../choices.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { showBytesOf } from "../etcd/text.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { CliFailure } from "../failure.ts";
-import { ApiClient } from "../http/api-client.ts";
+import { CliFailure, toFailure } from "../failure.ts";
 import { type ResultJson, resultsAnswer } from "../keyspace/answers.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { type ValueInput, valueBytes, valueInput } from "../keyspace/value-text.ts";
@@ -41,7 +41,7 @@ export async function dbTxn(context: CommandContext, options: DbTxnOptions): Pro
     output.note("Type one statement per line, for example put KEY VALUE. Ctrl-D runs them as one transaction");
   const lines = linesOf(new TextDecoder().decode(await readStdin(signal)));
   const statements = lines.map((line) => parseStatement(line, options.as));
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   const isolation = options.isolation === undefined ? {} : { isolation: options.isolation };
   const request = { ...isolation, statements, timeoutMs: client.transactionMs };
   const reads = statements.every(({ type }) => type === "get" || type === "scan" || type === "check");
@@ -152,12 +152,12 @@ function unquoted(typed: string, form: ValueForm): string {
 
 /** Adds the statement that an error refers to. */
 function withLine(error: unknown, lines: readonly string[]): unknown {
-  if (!(error instanceof CliFailure) || !(error.cause instanceof AlthingError)) return error;
-  const { statement } = error.cause.details;
+  if (!(error instanceof AlthingError)) return error;
+  const { statement } = error.details;
   const line = typeof statement === "number" ? lines[statement] : undefined;
   if (line === undefined) return error;
-  const { message, next, code, cause } = error;
-  return new CliFailure(error.exit, `${message} (${line.slice(0, SHOWN_MAX)}); nothing was changed`, {
+  const { exit, message, next, code, cause } = toFailure(error);
+  return new CliFailure(exit, `${message} (${line.slice(0, SHOWN_MAX)}); nothing was changed`, {
     next,
     code,
     cause,

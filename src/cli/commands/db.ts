@@ -3,12 +3,13 @@
  * separate store with etcd's data model.)
  */
 
+import { apiClient } from "../api-client.ts";
 import type { ValueForm } from "../choices.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { showBytesOf } from "../etcd/text.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { ApiClient } from "../http/api-client.ts";
+import type { ApiClient } from "../http/api-client.ts";
 import { anyAnswer, beginAnswer, type ResultJson, type RowJson, resultsAnswer } from "../keyspace/answers.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { valueBytes, valueInput } from "../keyspace/value-text.ts";
@@ -42,7 +43,7 @@ const PAGE_ROWS = 1_000;
 export async function get(context: CommandContext, typed: string, options: ValueOptions): Promise<ExitName> {
   const { output } = context;
   const key = parseKey(typed);
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   const [found] = await runAlone(client, [{ type: "get", key }], true);
   const value = found?.value ?? undefined;
   if (value === undefined) throw new CliFailure("notFound", `Cannot find the key ${typed}`, { code: "NOT_FOUND" });
@@ -65,7 +66,7 @@ export async function put(
   }
   const expected = options.if === undefined ? undefined : valueInput(new TextEncoder().encode(options.if), options.as);
   const written = valueInput(await readValue(value, context.signal), options.as);
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   const check = expected === undefined ? [] : [{ type: "check", key, value: expected }];
   const write = { type: options.create === true ? "insert" : "put", key, value: written };
   await runAlone(client, [...check, write], false);
@@ -82,7 +83,7 @@ export async function remove(
   options: DbDeleteOptions,
 ): Promise<ExitName> {
   const range = rangeOf(typed, end, options);
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   let deleted = 1;
   if (range === undefined) {
     await runAlone(client, [{ type: "delete", key: parseKey(typed) }], false);
@@ -109,7 +110,7 @@ export async function scan(
 ): Promise<ExitName> {
   const { output } = context;
   const range = typed === undefined ? everything(options) : (rangeOf(typed, end, options) ?? { from: parseKey(typed) });
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   let isFirst = true;
   await inTransaction(client, "repeatable-read", async (run) => {
     for await (const page of pages(run, range, options)) {

@@ -5,12 +5,14 @@
  */
 import { mkdir, readdir, stat } from "node:fs/promises";
 import path from "node:path";
+import { AlthingError } from "../../base/errors.ts";
 import type { FileInfo } from "../../fs/files/file-service.ts";
 import type { Files } from "../../fs/files/files.ts";
+import { hasErrno } from "../../host/system-error.ts";
 import { clock } from "../clock.ts";
 import type { CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { CliFailure, hasErrno, toFailure } from "../failure.ts";
+import { CliFailure, toFailure } from "../failure.ts";
 import { type FilesConnection, withFiles } from "../files/connection.ts";
 import { downloadFile } from "../files/download-file.ts";
 import { forEachAtOnce, Gate } from "../files/gate.ts";
@@ -47,7 +49,7 @@ class Copying {
       if (!isNew) this.#unchanged++;
       this.#context.output.record({ ...record, copied: isNew });
     } catch (error) {
-      const isOfFile = error instanceof CliFailure || (error instanceof Error && hasErrno(error));
+      const isOfFile = error instanceof CliFailure || hasErrno(error) || (error instanceof AlthingError && "localPath" in error.details);
       if (!isOfFile || this.#context.signal.aborted) throw error;
       this.#failed++;
       this.#context.output.failure(toFailure(error));

@@ -1,7 +1,7 @@
 /** `althing key create | list | remove`: the access keys with which S3 clients sign their requests. */
+import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { ApiClient } from "../http/api-client.ts";
 import type { Column } from "../table.ts";
 import { readSecret } from "../users/password.ts";
 import { doneAnswer, keyAnswer, userAnswer } from "../users/user-answers.ts";
@@ -18,7 +18,7 @@ export async function create(context: CommandContext, user: string, options: Key
   const { output } = context;
   const { id } = options;
   const given = id === undefined ? {} : { id, secret: await readSecret(context, `secret of ${id}`) };
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   const key = await client.post(`${pathOf(user)}/access-keys`, given, keyAnswer);
   output.record({ ...key });
   output.line(`AWS_ACCESS_KEY_ID=${key.id}`);
@@ -33,7 +33,7 @@ export async function list(
   options: ClientOptions,
 ): Promise<ExitName> {
   const { output } = context;
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   const users = user === undefined ? await allUsers(client) : [await client.get(pathOf(user), userAnswer)];
   const keys = users.flatMap(({ name, accessKeys }) =>
     accessKeys.map(({ id, usable }) => ({ id, user: name, usable })),
@@ -53,7 +53,7 @@ export async function list(
 
 export async function remove(context: CommandContext, id: string, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   await client.post(`access-keys/${encodeURIComponent(id)}/remove`, {}, doneAnswer);
   output.record({ id, removed: true });
   output.line(`removed ${id}`);

@@ -1,8 +1,8 @@
 /** `althing ring ls | place` and `althing member drain`: the nodes, and how many tablets they hold. */
+import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { ApiClient } from "../http/api-client.ts";
 import { hint } from "../invocation.ts";
 import { anyAnswer, nodesAnswer } from "../keyspace/answers.ts";
 import { showId } from "../show-id.ts";
@@ -27,7 +27,7 @@ const columns: readonly Column[] = [
 ];
 
 export async function ls(context: CommandContext, options: ClientOptions): Promise<ExitName> {
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   const { nodes } = await client.get("nodes", nodesAnswer);
   context.output.record({ nodes });
   const { style } = context.output;
@@ -45,7 +45,7 @@ export async function ls(context: CommandContext, options: ClientOptions): Promi
 export async function drain(context: CommandContext, id: bigint, options: DrainOptions): Promise<ExitName> {
   const { output } = context;
   const drained = options.undo !== true;
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   await client.post(`nodes/${id}/drain`, { drained }, anyAnswer, { repeatable: true });
   output.record({ id: showId(id), drained });
   output.line(drained ? `draining ${showId(id)}` : `${showId(id)} can hold tablets again`);
@@ -62,7 +62,7 @@ export async function place(context: CommandContext, id: bigint, options: PlaceO
     throw new CliFailure("usage", "Cannot place the node: give --zone or --weight");
   }
   const change = { ...(zone === undefined ? {} : { zone }), ...(weight === undefined ? {} : { weight }) };
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   await client.post(`nodes/${id}/place`, change, anyAnswer, { repeatable: true });
   context.output.record({ id: showId(id), ...change });
   context.output.line(`placed ${showId(id)}`);

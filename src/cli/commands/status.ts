@@ -2,10 +2,10 @@
  * `althing status`: calls every member, and prints one table.
  * If there is a problem, the exit code is 3, and the output names the next command.
  */
+import { AlthingError } from "../../base/errors.ts";
+import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { CliFailure } from "../failure.ts";
-import { ApiClient } from "../http/api-client.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import { judge } from "../status/advice.ts";
 import type { Advice } from "../status/judge-reports.ts";
@@ -44,10 +44,10 @@ async function tabletAdvice(
 ): Promise<readonly Advice[]> {
   if (!reports.some(({ status }) => status !== undefined && status.leader !== 0n)) return [];
   try {
-    const silent = await unavailableTablets(await ApiClient.of(context, options), options.endpoints);
+    const silent = await unavailableTablets(await apiClient(context, options), options.endpoints);
     return silent === undefined ? [] : [silent];
   } catch (error) {
-    if (!(error instanceof CliFailure)) throw error;
+    if (!(error instanceof AlthingError)) throw error;
     return []; // no keyspace here, or the endpoint is already reported
   }
 }

@@ -1,8 +1,9 @@
 /** `althing tablet ls | split | merge | move | unpin`: the ranges of the transactional keyspace. */
+import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { ApiClient } from "../http/api-client.ts";
+import type { ApiClient } from "../http/api-client.ts";
 import { anyAnswer, splitAnswer, type TabletJson, tabletsAnswer } from "../keyspace/answers.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { showBytes } from "../parse.ts";
@@ -28,7 +29,7 @@ const columns: readonly Column[] = [
 
 export async function ls(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   const { tablets } = await client.get("tablets", tabletsAnswer);
   output.record({ tablets });
   if (tablets.length === 0) {
@@ -94,7 +95,7 @@ export async function split(
   options: ClientOptions,
 ): Promise<ExitName> {
   const at = typed === undefined ? {} : { at: parseKey(typed) };
-  const client = await ApiClient.of(context, options, CHANGE_MS);
+  const client = await apiClient(context, options, CHANGE_MS);
   const { left, right } = await client.post(`tablets/${tablet}/split`, at, splitAnswer);
   context.output.record({ left, right });
   context.output.line(`split ${left}: its upper part is now tablet ${right}`);
@@ -102,7 +103,7 @@ export async function split(
 }
 
 export async function merge(context: CommandContext, tablet: number, options: ClientOptions): Promise<ExitName> {
-  const client = await ApiClient.of(context, options, CHANGE_MS);
+  const client = await apiClient(context, options, CHANGE_MS);
   await client.post(`tablets/${tablet}/merge`, {}, anyAnswer);
   context.output.record({ tablet, merged: true });
   context.output.line(`merged ${tablet} with the next tablet`);
@@ -120,7 +121,7 @@ export async function move(
 ): Promise<ExitName> {
   const to = nodes.map(Number);
   if (new Set(to).size < to.length) throw new CliFailure("usage", "Cannot move the tablet: a node is given twice");
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   if (options.force !== true) await demandCopies(client, tablet, to.length);
   await client.post(`tablets/${tablet}/move`, { to }, anyAnswer, { repeatable: true });
   context.output.record({ tablet, to });
@@ -140,7 +141,7 @@ async function demandCopies(client: ApiClient, tablet: number, copies: number): 
 }
 
 export async function unpin(context: CommandContext, tablet: number, options: ClientOptions): Promise<ExitName> {
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   await client.post(`tablets/${tablet}/unpin`, {}, anyAnswer, { repeatable: true });
   context.output.record({ tablet, pinned: false });
   context.output.line(`tablet ${tablet} is no longer pinned`);

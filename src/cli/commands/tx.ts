@@ -3,10 +3,10 @@ import { hasCode } from "../../base/errors.ts";
 import { WINDOW_US } from "../../coordination/timestamps/timestamp-window.ts";
 import { nodeOfProcess } from "../../node/tablets/gateway-process.ts";
 import { parseTransactionId, processOf } from "../../txn/transaction-id.ts";
+import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { ApiClient } from "../http/api-client.ts";
 import { hint } from "../invocation.ts";
 import { resolveAnswer, type TransactionJson, transactionAnswer, transactionsAnswer } from "../keyspace/answers.ts";
 import { showKey } from "../keyspace/key-text.ts";
@@ -28,7 +28,7 @@ const KEYS_SHOWN = 3;
 
 export async function ls(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   const { transactions } = await client.get("transactions", transactionsAnswer);
   const silent = await unavailableTablets(client, options.endpoints);
   output.record({ transactions });
@@ -106,14 +106,14 @@ const STEPS_MAX = 50;
 export async function why(context: CommandContext, typed: string, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
   const id = idOf(typed);
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   const lookUp = (transaction: string): Promise<TransactionJson> =>
     client.get(`transactions/${transaction}`, transactionAnswer);
   const steps = await waitsBehind(await lookUp(id), async (transaction) => {
     try {
       return await lookUp(transaction);
     } catch (error) {
-      if (error instanceof CliFailure && hasCode(error.cause, "NOT_FOUND")) return undefined;
+      if (hasCode(error, "NOT_FOUND")) return undefined;
       throw error;
     }
   });
@@ -167,7 +167,7 @@ function endOf({ transaction, view }: WaitStep): string {
 
 export async function resolve(context: CommandContext, typed: string, options: ClientOptions): Promise<ExitName> {
   const id = idOf(typed);
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   const { outcome } = await client.post(`transactions/${id}/resolve`, {}, resolveAnswer, { repeatable: true });
   context.output.record({ transaction: id, outcome });
   context.output.line(`${id} ${outcome === "forgotten" ? "has nothing to resolve" : `is ${outcome}`}`);

@@ -1,8 +1,9 @@
 /** `althing user create | list | show | remove | password | grant | revoke`: who may use what. */
+import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { ApiClient } from "../http/api-client.ts";
+import type { ApiClient } from "../http/api-client.ts";
 import { hint } from "../invocation.ts";
 import type { Column } from "../table.ts";
 import { readSecret } from "../users/password.ts";
@@ -27,7 +28,7 @@ export async function create(context: CommandContext, name: string, options: Use
   const { output } = context;
   const admin = options.admin === true;
   const password = options.password === true ? { password: await readSecret(context, `password of ${name}`) } : {};
-  const client = await ApiClient.of(context, options);
+  const client = await apiClient(context, options);
   await client.post("users", { name, admin, ...password }, doneAnswer);
   output.record({ name, admin });
   output.line(`created ${name}`);
@@ -38,7 +39,7 @@ export async function create(context: CommandContext, name: string, options: Use
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
-  const users = await allUsers(await ApiClient.of(context, options));
+  const users = await allUsers(await apiClient(context, options));
   output.record({ users });
   if (users.length === 0) {
     output.note(`No users yet, so S3 serves everybody on the machines of the nodes: ${hint("user create NAME")}`);
@@ -70,7 +71,7 @@ export async function allUsers(client: ApiClient): Promise<readonly UserJson[]> 
 
 export async function show(context: CommandContext, name: string, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
-  const user = await (await ApiClient.of(context, options)).get(pathOf(name), userAnswer);
+  const user = await (await apiClient(context, options)).get(pathOf(name), userAnswer);
   output.record({ ...user });
   output.line(`${user.name}${user.admin ? ", an administrator" : ""}${user.password ? ", with a password" : ""}`);
   for (const right of user.rights) output.line(`  may   ${showRight(right)}`);
@@ -81,7 +82,7 @@ export async function show(context: CommandContext, name: string, options: Clien
 
 export async function remove(context: CommandContext, name: string, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
-  await (await ApiClient.of(context, options)).post(`${pathOf(name)}/remove`, {}, doneAnswer);
+  await (await apiClient(context, options)).post(`${pathOf(name)}/remove`, {}, doneAnswer);
   output.record({ name, removed: true });
   output.line(`removed ${name}, with all access keys`);
   return "success";
@@ -90,7 +91,7 @@ export async function remove(context: CommandContext, name: string, options: Cli
 export async function password(context: CommandContext, name: string, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
   const secret = await readSecret(context, `password of ${name}`);
-  await (await ApiClient.of(context, options)).post(`${pathOf(name)}/password`, { password: secret }, doneAnswer);
+  await (await apiClient(context, options)).post(`${pathOf(name)}/password`, { password: secret }, doneAnswer);
   output.record({ name, password: true });
   output.line(`set the password of ${name}`);
   return "success";
@@ -111,7 +112,7 @@ export async function changeRights(
     });
   }
   const request = actions === "admin" ? { admin: true } : { rights: [{ actions, ...place }] };
-  const user = await (await ApiClient.of(context, options)).post(`${pathOf(name)}/${change}`, request, userAnswer);
+  const user = await (await apiClient(context, options)).post(`${pathOf(name)}/${change}`, request, userAnswer);
   output.record({ ...user });
   const rights = user.admin ? ["everything"] : user.rights.map(showRight);
   output.line(`${name} may ${rights.length === 0 ? "do nothing" : rights.join("; ")}`);

@@ -4,19 +4,16 @@
  */
 import { readFile, stat } from "node:fs/promises";
 import { BytesError } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { fromHex, SECRET_BYTES } from "../../group/peers/cluster-key.ts";
-import { CliFailure, hasErrno, systemWords } from "../failure.ts";
+import { hasErrno, systemWords } from "../../host/system-error.ts";
 
 const OTHERS = 0o007;
 const HOW_TO_MAKE = "make one with: (umask 077; openssl rand -hex 32 > FILE)";
 
 export async function readClusterSecret(file: string): Promise<Uint8Array> {
-  const refuse = (why: string, next: string, cause?: unknown): CliFailure =>
-    new CliFailure("usage", `Cannot use the cluster's secret in ${file}: ${why}`, {
-      code: "CONFIG_INVALID",
-      next,
-      cause,
-    });
+  const refuse = (why: string, next: string, cause?: unknown): AlthingError =>
+    new AlthingError("CONFIG_INVALID", `Cannot use the cluster's secret in ${file}: ${why}`, { details: { next }, cause });
   try {
     if (((await stat(file)).mode & OTHERS) !== 0) {
       throw refuse("every user of this machine has access to the file", `chmod 600 ${file}`);

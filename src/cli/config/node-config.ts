@@ -24,9 +24,9 @@ import {
 import { editDistance, suggest } from "../../base/suggest.ts";
 import { isDomainName } from "../../config/option-checks.ts";
 import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
+import { hasErrno, systemWords } from "../../host/system-error.ts";
 import { isLoopback } from "../../protocols/address.ts";
 import { splitAddress } from "../address.ts";
-import { CliFailure, hasErrno, systemWords } from "../failure.ts";
 
 export interface FirstMember {
   readonly id: number;
@@ -244,13 +244,13 @@ export async function readConfigFile(file: string): Promise<NodeConfigFile> {
         : error.code === "ENOENT"
           ? "the file does not exist"
           : systemWords(error);
-      throw new CliFailure("usage", `Cannot read the configuration ${file}: ${why}`, { cause: error });
+      throw new AlthingError("CONFIG_INVALID", `Cannot read the configuration ${file}: ${why}`, { cause: error });
     }
     try {
       content = JSON.parse(text);
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error);
-      throw new CliFailure("usage", `Cannot read the configuration ${file}: it is not JSON: ${why}`, { cause: error });
+      throw new AlthingError("CONFIG_INVALID", `Cannot read the configuration ${file}: it is not JSON: ${why}`, { cause: error });
     }
   } else if ([".ts", ".js", ".mts", ".mjs"].includes(extension)) {
     let module: unknown;
@@ -258,14 +258,14 @@ export async function readConfigFile(file: string): Promise<NodeConfigFile> {
       module = await import(pathToFileURL(path.resolve(file)).href);
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error);
-      throw new CliFailure("usage", `Cannot load the configuration ${file}: ${why}`, { cause: error });
+      throw new AlthingError("CONFIG_INVALID", `Cannot load the configuration ${file}: ${why}`, { cause: error });
     }
     const exported = (name: string): unknown =>
       typeof module === "object" && module !== null ? Reflect.get(module, name) : undefined;
     content = exported("config") ?? exported("default");
     if (content === undefined) throw invalid(`${file}: it exports neither config nor a default`);
   } else {
-    throw new CliFailure("usage", `Cannot read the configuration ${file}: it is neither .json, .ts nor .js`);
+    throw new AlthingError("CONFIG_INVALID", `Cannot read the configuration ${file}: it is neither .json, .ts nor .js`);
   }
   const config = parseNodeConfig(content, file);
   const beside = (name: string): string => path.resolve(path.dirname(file), name);
@@ -489,6 +489,6 @@ function shiftPort(text: string, by: number): string {
   return `${parts.host}:${port}`;
 }
 
-function invalid(why: string, next?: string): CliFailure {
-  return new CliFailure("usage", `Cannot use the configuration: ${why}`, { code: "CONFIG_INVALID", next });
+function invalid(why: string, next?: string): AlthingError {
+  return new AlthingError("CONFIG_INVALID", `Cannot use the configuration: ${why}`, { details: { next } });
 }

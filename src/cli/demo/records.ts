@@ -8,7 +8,7 @@ import { createReadStream, readFileSync, statSync } from "node:fs";
 import { opendir } from "node:fs/promises";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
-import { hasErrno } from "../failure.ts";
+import { hasErrno } from "../../host/system-error.ts";
 
 export interface FileRecord {
   readonly key: string;

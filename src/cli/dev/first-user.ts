@@ -5,7 +5,8 @@
  */
 import { readFile, rename, writeFile } from "node:fs/promises";
 import path from "node:path";
-import { CliFailure, hasErrno } from "../failure.ts";
+import { hasCode } from "../../base/errors.ts";
+import { hasErrno } from "../../host/system-error.ts";
 import type { ApiClient } from "../http/api-client.ts";
 import { doneAnswer, keyAnswer, type UserJson, userAnswer } from "../users/user-answers.ts";
 
@@ -36,7 +37,7 @@ async function findUser(client: ApiClient): Promise<UserJson | undefined> {
   try {
     return await client.get(`users/${NAME}`, userAnswer);
   } catch (error) {
-    if (error instanceof CliFailure && error.code === "NOT_FOUND") return undefined;
+    if (hasCode(error, "NOT_FOUND")) return undefined;
     throw error;
   }
 }

@@ -5,7 +5,8 @@ import { randomInt } from "node:crypto";
 import { readdir, readFile, readlink } from "node:fs/promises";
 import { createServer } from "node:net";
 import path from "node:path";
-import { CliFailure, hasErrno } from "../failure.ts";
+import { hasErrno } from "../../host/system-error.ts";
+import { CliFailure } from "../failure.ts";
 
 /** Undefined if a program can listen on the address, else the reason why not. */
 export async function portTrouble(host: string, port: number): Promise<"in-use" | "not-permitted" | undefined> {

@@ -1,6 +1,6 @@
 import { access } from "node:fs/promises";
 import path from "node:path";
-import { hasErrno } from "../failure.ts";
+import { hasErrno } from "../../host/system-error.ts";
 
 /**
  * The folder itself, or its nearest parent that exists, as an absolute path.

@@ -2,10 +2,10 @@
  * Keeps a lease alive: it renews the lease after each third of its time to live. Each renewal is a call of its own,
  * with one request and one response. So it has a deadline, and moves to another node when one is paused or gone.
  */
+import { messageOf } from "../../base/errors.ts";
+import { clock } from "../../client/clock.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { sleep } from "../../ports/clock.ts";
-import { clock } from "../clock.ts";
-import { callTrouble } from "../grpc/call-failure.ts";
 import type { GrpcClient } from "../grpc/client.ts";
 import { GrpcError } from "../grpc/status.ts";
 import { lease } from "./api.ts";
@@ -46,7 +46,7 @@ export async function untilLost(renewals: AsyncGenerator<number>, signal: AbortS
     for await (const seconds of renewals) if (seconds <= 0) return "the lease expired";
     return undefined;
   } catch (error) {
-    return signal.aborted ? undefined : callTrouble(error);
+    return signal.aborted ? undefined : ((error instanceof GrpcError ? error.detail : undefined) ?? messageOf(error));
   }
 }
 

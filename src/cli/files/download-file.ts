@@ -8,16 +8,16 @@
 import { createHash } from "node:crypto";
 import { constants, type FileHandle, mkdir, open, rename, rm } from "node:fs/promises";
 import path from "node:path";
+import { AlthingError } from "../../base/errors.ts";
 import type { FileInfo } from "../../fs/files/file-service.ts";
 import { PART_BYTES } from "../../fs/files/upload.ts";
-import { CliFailure } from "../failure.ts";
 import { hasSameContents } from "./file-etag.ts";
 import { forEachAtOnce } from "./gate.ts";
 import type { CopyJob } from "./upload-file.ts";
 
 const RANGES_AT_ONCE = 8;
 
-/** Returns whether anything had to be fetched. Fails with `CliFailure`, AlthingError, and errors of the file system. */
+/** Returns whether anything had to be fetched. Fails with AlthingError and errors of the file system. */
 export async function downloadFile(job: CopyJob, file: FileInfo, local: string): Promise<boolean> {
   const { progress } = job;
   const { size, etag } = file;
@@ -40,9 +40,7 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
     if ((await hasSameContents(handle, file)) === false) {
       await rm(partial, { force: true });
       const why = `what is on this disk has not the digest ${etag}`;
-      throw new CliFailure("failure", `Cannot fetch ${file.path}: ${why}; ${local} was not changed`, {
-        next: "run it again",
-      });
+      throw new AlthingError("DATA_CORRUPT", `Cannot fetch ${file.path}: ${why}; ${local} was not changed`, { details: { localPath: local, next: "run it again" } });
     }
   } finally {
     await handle.close();

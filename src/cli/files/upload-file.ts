@@ -8,18 +8,27 @@
  */
 import { createHash } from "node:crypto";
 import { type FileHandle, open } from "node:fs/promises";
+import { AlthingError } from "../../base/errors.ts";
 import type { FileInfo, FileService, UploadedPart } from "../../fs/files/file-service.ts";
 import { PART_BYTES, partBytesFor } from "../../fs/files/upload.ts";
-import { CliFailure } from "../failure.ts";
 import { contentTypeOf } from "./content-type.ts";
 import { hasSameContents, md5Of } from "./file-etag.ts";
 import { forEachAtOnce, type Gate } from "./gate.ts";
-import type { TransferProgress } from "./transfer-progress.ts";
+
+/** Receives the progress of a copy. */
+export interface CopyProgress {
+  /** Counts bytes that were transferred. */
+  moved(bytes: number): void;
+  /** Counts bytes that were already at the destination. */
+  had(bytes: number): void;
+  /** Counts a completed file. */
+  file(): void;
+}
 
 export interface CopyJob {
   readonly service: FileService;
   readonly gate: Gate;
-  readonly progress: TransferProgress;
+  readonly progress: CopyProgress;
   readonly signal: AbortSignal;
 }
 
@@ -33,7 +42,7 @@ export interface StoredFile {
 
 const PARTS_AT_ONCE = 8;
 
-/** `known` is the file that has the path now, if the caller knows it. Fails with `CliFailure`, AlthingError, and errors of the file system. */
+/** `known` is the file that has the path now, if the caller knows it. Fails with AlthingError and errors of the file system. */
 export async function uploadFile(job: CopyJob, local: string, path: string, known?: FileInfo): Promise<StoredFile> {
   const { service, gate, progress, signal } = job;
   const handle = await open(local, "r");
@@ -48,9 +57,7 @@ export async function uploadFile(job: CopyJob, local: string, path: string, know
     const checkUnchanged = async (): Promise<void> => {
       const after = await handle.stat();
       if (after.size === size && after.mtimeMs === before.mtimeMs) return;
-      throw new CliFailure("conflict", `Cannot store ${local}: it was changed meanwhile; ${path} is as before`, {
-        next: "run it again",
-      });
+      throw new AlthingError("CONFLICT", `Cannot store ${local}: it was changed meanwhile; ${path} is as before`, { details: { localPath: local, next: "run it again" } });
     };
     const contentType = contentTypeOf(local);
     const attributes = contentType === undefined ? {} : { contentType };

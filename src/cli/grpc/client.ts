@@ -6,10 +6,10 @@
  * F2. All attempts of one call share one deadline.
  */
 
+import { clock } from "../../client/clock.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { sleep } from "../../ports/clock.ts";
 import { REMOVED_TEXT } from "../../protocols/status-mapping.ts";
-import { clock } from "../clock.ts";
 import { type CallOptions, GrpcConnection, type GrpcMethod, type GrpcStream } from "./connection.ts";
 import { GrpcError } from "./status.ts";
 

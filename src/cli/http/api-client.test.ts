@@ -5,7 +5,8 @@
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
-import { CliFailure } from "../failure.ts";
+import { AlthingError } from "../../base/errors.ts";
+import { type CliFailure, toFailure } from "../failure.ts";
 import { anyAnswer, splitAnswer } from "../keyspace/answers.ts";
 import { ApiClient } from "./api-client.ts";
 
@@ -32,7 +33,7 @@ async function failureOf(call: Promise<unknown>): Promise<CliFailure> {
     () => undefined,
     (reason: unknown) => reason,
   );
-  if (error instanceof CliFailure) return error;
+  if (error instanceof AlthingError) return toFailure(error);
   throw new Error(`no failure of a command: ${String(error)}`);
 }
 

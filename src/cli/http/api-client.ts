@@ -13,14 +13,10 @@
 import https from "node:https";
 import * as v from "valibot";
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
+import { clock } from "../../client/clock.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
 import { http } from "../../host/node-http.ts";
 import { sleep } from "../../ports/clock.ts";
-import { clock } from "../clock.ts";
-import { type ClientOptions, type CommandContext, DEFAULT_TIMEOUT_MS } from "../context.ts";
-import { resolveEndpoints } from "../endpoints.ts";
-import { CliFailure, toFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
 import { reasonOf } from "../socket-error.ts";
 
 export type AnswerSchema<T> = v.GenericSchema<unknown, T>;
@@ -86,16 +82,6 @@ export class ApiClient {
     this.#signal = options.signal;
   }
 
-  /** A client of the cluster that the flags, the environment or the profile name. */
-  static async of(
-    context: CommandContext,
-    options: ClientOptions,
-    timeoutMs: number = DEFAULT_TIMEOUT_MS,
-  ): Promise<ApiClient> {
-    const { urls } = await resolveEndpoints(options.endpoints, context.env, process.cwd());
-    return new ApiClient(urls, { timeoutMs: options.timeout ?? timeoutMs, signal: context.signal });
-  }
-
   /** A client for the endpoint that answered last only: an open transaction lives on that node. */
   here(): ApiClient {
     const endpoint = this.endpoints[this.#preferred] ?? "";
@@ -127,14 +113,14 @@ export class ApiClient {
     const deadline = performance.now() + this.timeoutMs;
     const leftMs = (): number => deadline - performance.now();
     /** The error of a node that answers but cannot serve now. */
-    let refusal: CliFailure | undefined;
+    let refusal: AlthingError | undefined;
     /** F4. */
     let mayRecover = false;
     if (!this.#isAwake && this.endpoints.length > 1) await this.#findAwake(leftMs);
     for (let tried = 0; ; tried++) {
       const index = (this.#preferred + tried) % this.endpoints.length;
       const endpoint = this.endpoints[index] ?? "";
-      let failure: CliFailure;
+      let failure: AlthingError;
       try {
         // An endpoint that never answers leaves time for the others.
         const share = leftMs() / (this.endpoints.length - (tried % this.endpoints.length));
@@ -142,7 +128,7 @@ export class ApiClient {
         this.#preferred = index;
         if (answer.status === 200) return readAnswer(answer.text, schema, endpoint);
         failure = readRefusal(answer, endpoint);
-        if (!movesOn.has(failure.code ?? "")) throw failure;
+        if (!movesOn.has(failure.code)) throw failure;
         refusal = failure;
         mayRecover ||= !lacksMajority(failure);
       } catch (error) {
@@ -218,33 +204,22 @@ export class ApiClient {
     });
   }
 
-  #troubled({ progress, message }: CallTrouble, { reads = false }: Call, endpoint: string): CliFailure {
+  #troubled({ progress, message }: CallTrouble, { reads = false }: Call, endpoint: string): AlthingError {
     if (progress === "not-sent") {
       const where = this.endpoints.length === 1 ? endpoint : `any of ${this.endpoints.join(", ")}`;
-      return new CliFailure("unreachable", `Cannot reach ${where}: ${message}`, {
-        code: "UNREACHABLE",
-        next: `${hint("dev")} starts a local cluster; --endpoints HOST:PORT names another`,
-      });
+      return new AlthingError("UNREACHABLE", `Cannot reach ${where}: ${message}`);
     }
     const isLate = progress === "late";
     if (reads || isLate) {
       const more = reads ? "" : "; a change may still happen";
-      return new CliFailure(
-        isLate ? "timeout" : "failure",
-        `Cannot complete the call at ${endpoint}: ${message}${more}`,
-        {
-          code: isLate ? "TIMEOUT" : "UNREACHABLE",
-          next: isLate ? `${hint("status")}; --timeout 30s waits longer` : "run it again",
-        },
-      );
+      return new AlthingError(isLate ? "TIMEOUT" : "UNREACHABLE", `Cannot complete the call at ${endpoint}: ${message}${more}`, {
+        details: { next: isLate ? "check the status of the cluster, or use a longer timeout" : "run it again" },
+      });
     }
-    return new CliFailure(
-      "failure",
+    return new AlthingError(
+      "OUTCOME_UNKNOWN",
       `Cannot tell the outcome: ${endpoint} ${message}; the change may or may not have happened`,
-      {
-        code: "OUTCOME_UNKNOWN",
-        next: "look, and decide",
-      },
+      { details: { next: "check whether the change was applied before you retry" } },
     );
   }
 }
@@ -253,30 +228,29 @@ function readAnswer<T>(text: string, schema: AnswerSchema<T>, endpoint: string):
   const parsed = v.safeParse(schema, jsonOf(text));
   if (parsed.success) return parsed.output;
   const at = v.getDotPath(parsed.issues[0]) ?? "";
-  throw new CliFailure("failure", `Cannot read the answer of ${endpoint}: ${at} ${parsed.issues[0].message}`, {
-    next: "use the version of althing that the cluster runs",
+  throw new AlthingError("OUTCOME_UNKNOWN", `Cannot read the answer of ${endpoint}: ${at} ${parsed.issues[0].message}`, {
+    details: { next: "use the version of althing that the cluster runs" },
   });
 }
 
-function readRefusal({ status, text }: HttpAnswer, endpoint: string): CliFailure {
+function readRefusal({ status, text }: HttpAnswer, endpoint: string): AlthingError {
   const parsed = v.safeParse(errorAnswer, jsonOf(text));
   if (!parsed.success) {
     const said = text.trim();
     const isPage = said === "" || said.startsWith("<");
     const strange = isPage ? `it answers like a proxy or another server, with HTTP status ${status}` : said;
     const why = status === 404 ? "it has no keyspace: an acceptor, another server, or an older version" : strange;
-    return new CliFailure("failure", `Cannot do this at ${endpoint}: ${why.slice(0, 300)}`, {
-      next: "name another node with --endpoints",
+    return new AlthingError("OUTCOME_UNKNOWN", `Cannot do this at ${endpoint}: ${why.slice(0, 300)}`, {
+      details: { next: "use the endpoint of another node" },
     });
   }
   const { code, message, ...details } = parsed.output.error;
-  if (!isErrorCode(code)) return new CliFailure("failure", `${message} (at ${endpoint})`, { code });
-  return toFailure(new AlthingError(code, message, { details }));
+  if (isErrorCode(code)) return new AlthingError(code, message, { details });
+  return new AlthingError("OUTCOME_UNKNOWN", `${message} (at ${endpoint})`, { details: { remoteCode: code } });
 }
 
 /** F4. The node has waited for the others before it says so. */
-const lacksMajority = ({ cause }: CliFailure): boolean =>
-  cause instanceof AlthingError && cause.details["missing"] !== undefined;
+const lacksMajority = ({ details }: AlthingError): boolean => details["missing"] !== undefined;
 
 const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(errors, code);
 

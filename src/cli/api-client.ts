@@ -1,0 +1,14 @@
+/** Connects a command to the JSON API of the cluster that the flags, the environment or the profile name. */
+import { type ClientOptions, type CommandContext, DEFAULT_TIMEOUT_MS } from "./context.ts";
+import { resolveEndpoints } from "./endpoints.ts";
+import { ApiClient } from "./http/api-client.ts";
+
+/** `timeoutMs` applies if there is no `--timeout`. */
+export async function apiClient(
+  context: CommandContext,
+  options: ClientOptions,
+  timeoutMs: number = DEFAULT_TIMEOUT_MS,
+): Promise<ApiClient> {
+  const { urls } = await resolveEndpoints(options.endpoints, context.env, process.cwd());
+  return new ApiClient(urls, { timeoutMs: options.timeout ?? timeoutMs, signal: context.signal });
+}
