@@ -36,8 +36,8 @@ const quick: readonly string[] = [
 /** Other tests of the full tier: each takes more than about three seconds, or starts a system program. */
 const slow: readonly string[] = [
   "lab/lab.test.ts",
-  "src/cli/backup/{etcd-file,restored-keyspace,saved-files}.test.ts",
-  "src/cli/http/api-client.test.ts",
+  "src/backup/{etcd-file,restored-keyspace,saved-files}.test.ts",
+  "src/client/http/api-client.test.ts",
   "src/cli/simulation/kv-scenario.test.ts",
   "src/jobs/{cluster-jobs,job-journal,run-job}.test.ts",
   "src/coordination/bolt/bolt-file.test.ts",

@@ -1,7 +1,7 @@
 /** What is wrong and what to do about it, by the same rules as `althing status`. */
-import type { Advice } from "../../src/cli/status/judge-reports.ts";
-import { judgeReports } from "../../src/cli/status/judge-reports.ts";
-import type { MemberReport } from "../../src/cli/status/member-report.ts";
+import type { Advice } from "../../src/client/health/judge-reports.ts";
+import { judgeReports } from "../../src/client/health/judge-reports.ts";
+import type { MemberReport } from "../../src/client/health/member-report.ts";
 import type { ClusterView, NodeView } from "./cluster.ts";
 
 export function adviceFor({ nodes, latest }: ClusterView): readonly Advice[] {

@@ -5,7 +5,7 @@
 import { servers } from "./closed-pipe.ts";
 import { type ExitName, exitCodes } from "./exit-codes.ts";
 import { toFailure } from "./failure.ts";
-import type { GrpcClient } from "./grpc/client.ts";
+import type { GrpcClient } from "../client/grpc/client.ts";
 import { Output } from "./output.ts";
 
 export interface GlobalOptions {
@@ -53,7 +53,7 @@ export async function runCommand(
     async client(clientOptions) {
       if (opened !== undefined) return opened;
       const [{ GrpcClient }, { resolveEndpoints }] = await Promise.all([
-        import("./grpc/client.ts"),
+        import("../client/grpc/client.ts"),
         import("./endpoints.ts"),
       ]);
       const { urls } = await resolveEndpoints(clientOptions.endpoints, process.env, process.cwd());
@@ -100,6 +100,6 @@ export function createOutput(options: GlobalOptions): Output {
 /** `call-failure.ts` describes the errors of calls. It is loaded only if the command made calls. */
 async function describeFailure(error: unknown, client: GrpcClient | undefined): Promise<ReturnType<typeof toFailure>> {
   if (client === undefined) return toFailure(error);
-  const { callFailure } = await import("./grpc/call-failure.ts");
+  const { callFailure } = await import("./call-failure.ts");
   return callFailure(error, client.endpoints);
 }

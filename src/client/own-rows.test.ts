@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type EmbeddedNode, start } from "../althing.ts";
 import { fromUtf8 } from "../base/bytes.ts";
-import { openKeyspaceCopy } from "../cli/backup/keyspace-download.ts";
+import { openKeyspaceCopy } from "../backup/keyspace-download.ts";
 import { runHere } from "../cli/testing/run-here.ts";
 import { type Client, connect } from "../client.ts";
 import { collected } from "../database/testing/memory-database.ts";

@@ -2,7 +2,7 @@
  * Checks the options that an embedding program passes. Their types say the same, but JavaScript, a cast or a parsed
  * file can pass anything. A wrong limit must be refused by name before anything is opened, and not be found by an
  * assertion later.
- * Leaves  rules between fields to `node-config.ts`; files, flags and variables to `cli/config/`.
+ * Leaves  rules between fields to `node-config.ts`; files, flags and variables to `server/config/`.
  */
 import { AlthingError } from "../base/errors.ts";
 import { parseNetwork } from "../base/ip-network.ts";

@@ -88,9 +88,9 @@ export const accessMutants: readonly Mutant[] = [
   {
     name: "folders-of-a-restore-differ",
     engine: "unit",
-    invariant: "cli B5",
-    test: "src/cli/backup/restored-node.test.ts",
-    edits: [{ file: "src/cli/backup/restored-node.ts", find: "(keys ??= movedKeys(", replace: "(keys = movedKeys(" }],
+    invariant: "backup B5",
+    test: "src/backup/restored-node.test.ts",
+    edits: [{ file: "src/backup/restored-node.ts", find: "(keys ??= movedKeys(", replace: "(keys = movedKeys(" }],
     why: "the replicas of a restored cluster have different states under the same log position",
   },
 ];

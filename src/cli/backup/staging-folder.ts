@@ -16,7 +16,7 @@ import type { DiskLock } from "../../ports/disk.ts";
 import { DEV_LOCK_FILE } from "../dev/folder-lock.ts";
 import { CliFailure } from "../failure.ts";
 import { PROFILE_FILE } from "../profile.ts";
-import { syncFolder } from "./snapshot-download.ts";
+import { syncFolder } from "../../backup/snapshot-download.ts";
 
 const OWNER_FILE = `${DEV_LOCK_FILE}.owner`;
 const OWN_NAMES = new RegExp(`^(node-[0-9]+|${PROFILE_FILE.replace(".", "\\.")}(\\.new)?)$`);

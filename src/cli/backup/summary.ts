@@ -1,6 +1,6 @@
 /** A backup's summary, as text and as JSON. */
 import { showBytes } from "../parse.ts";
-import type { BackupSummary } from "./backup-file.ts";
+import type { BackupSummary } from "../../backup/backup-file.ts";
 
 export function summaryText({ revision, keys, changes, leases, bytes, keyspace, blobs }: BackupSummary): string {
   const contents = blobs === undefined || blobs.blobs === 0 ? "" : `, with ${showBytes(blobs.bytes)} of files`;

@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import path from "node:path";
-import { downloadBackup } from "../backup/snapshot-download.ts";
+import { downloadBackup } from "../../backup/snapshot-download.ts";
 import { summaryJson, summaryText } from "../backup/summary.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";

@@ -28,7 +28,7 @@ import { portHolder, portTrouble } from "../dev/port-check.ts";
 import { devRestarts } from "../dev/restarts.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { ApiClient } from "../http/api-client.ts";
+import { ApiClient } from "../../client/http/api-client.ts";
 import { clientHint, hint, hintDirectory, mainFile } from "../invocation.ts";
 import type { Output } from "../output.ts";
 import { showDuration } from "../parse.ts";

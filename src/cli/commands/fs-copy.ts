@@ -14,12 +14,14 @@ import type { CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { type FilesConnection, withFiles } from "../files/connection.ts";
-import { downloadFile } from "../files/download-file.ts";
-import { forEachAtOnce, Gate } from "../files/gate.ts";
+import { downloadFile } from "../../client/files/download-file.ts";
+import { forEachAtOnce, Gate } from "../../client/files/gate.ts";
 import { localPath, nameOf, placeInCluster } from "../files/place.ts";
 import { TransferProgress } from "../files/transfer-progress.ts";
-import { type CopyJob, uploadFile } from "../files/upload-file.ts";
+import { type CopyJob, uploadFile } from "../../client/files/upload-file.ts";
 import type { RecursiveOptions } from "./fs.ts";
+
+type Job = CopyJob & { readonly progress: TransferProgress };
 
 const FILES_AT_ONCE = 16;
 /** With parts of 8 MiB this is also the memory of a copy: 64 MiB. */
@@ -27,7 +29,7 @@ const REQUESTS_AT_ONCE = 8;
 
 /** A copy of many files: what single files have in common, and what went wrong with some of them. */
 class Copying {
-  readonly job: CopyJob;
+  readonly job: Job;
   readonly #context: CommandContext;
   readonly #done: string;
   #unchanged = 0;
@@ -49,7 +51,10 @@ class Copying {
       if (!isNew) this.#unchanged++;
       this.#context.output.record({ ...record, copied: isNew });
     } catch (error) {
-      const isOfFile = error instanceof CliFailure || hasErrno(error) || (error instanceof AlthingError && "localPath" in error.details);
+      const isOfFile =
+        error instanceof CliFailure ||
+        hasErrno(error) ||
+        (error instanceof AlthingError && "localPath" in error.details);
       if (!isOfFile || this.#context.signal.aborted) throw error;
       this.#failed++;
       this.#context.output.failure(toFailure(error));

@@ -19,7 +19,7 @@ import {
   type TxnRequestInput,
 } from "../../coordination/messages.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { kv } from "../etcd/api.ts";
+import { kv } from "../../client/etcd/api.ts";
 import { keyValueColumns, keyValueJson, keyValueRow } from "../etcd/key-values.ts";
 import { keyRange } from "../etcd/range.ts";
 import type { ExitName } from "../exit-codes.ts";

@@ -9,7 +9,7 @@ import {
   SortTarget,
 } from "../../coordination/messages.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { kv } from "../etcd/api.ts";
+import { kv } from "../../client/etcd/api.ts";
 import { keyValueColumns, keyValueJson, keyValueRow } from "../etcd/key-values.ts";
 import { keyRange, type RangeOptions } from "../etcd/range.ts";
 import { showBytesOf } from "../etcd/text.ts";

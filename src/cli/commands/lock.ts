@@ -8,11 +8,11 @@
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import type { ClientOptions, CommandContext, CommandResult } from "../context.ts";
-import { lease, lock as lockMethods } from "../etcd/api.ts";
-import { keepLease, untilLost } from "../etcd/keep-lease.ts";
+import { lease, lock as lockMethods } from "../../client/etcd/api.ts";
+import { keepLease, untilLost } from "../../client/etcd/keep-lease.ts";
 import { showBytesOf } from "../etcd/text.ts";
 import { CliFailure } from "../failure.ts";
-import { callTrouble } from "../grpc/call-failure.ts";
+import { callTrouble } from "../call-failure.ts";
 import { untilAborted } from "../stop-signal.ts";
 
 export interface LockOptions extends ClientOptions {

@@ -5,11 +5,11 @@ import { nodeDefaults } from "../../config/node-config.ts";
 import { formatQuorums, parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { formatAddress, isLoopback, parseAddress } from "../../protocols/address.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { cluster, maintenance } from "../etcd/api.ts";
+import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { hint, hintDirectory, shellWord } from "../invocation.ts";
-import { showId } from "../show-id.ts";
+import { showId } from "../../client/etcd/show-id.ts";
 import { DEFAULT_FOLDER } from "../profile.ts";
 
 export interface MemberAddOptions extends ClientOptions {

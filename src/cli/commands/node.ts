@@ -10,7 +10,7 @@ import { notifySystemd, startWatchdog } from "../../host/sd-notify.ts";
 import { RUNS_FOLDER, WORK_FOLDER } from "../../node/jobs/job-folders.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Server } from "../../server/server.ts";
-import { readClusterSecret } from "../config/cluster-secret.ts";
+import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import {
   completeSettings,
   configFromEnvironment,
@@ -19,7 +19,7 @@ import {
   parseInitialCluster,
   parseNodeConfig,
   readConfigFile,
-} from "../config/node-config.ts";
+} from "../../server/config/node-config.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import type { NodeAction, NodeEvent } from "../dev/node-events.ts";
 import { SupervisorLink } from "../dev/supervisor-link.ts";

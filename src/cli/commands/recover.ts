@@ -14,21 +14,21 @@ import { openNodeDisk } from "../../host/node-disk.ts";
 import { openNodePorts } from "../../host/node-ports.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import { SurvivingFolder, type SurvivingGroup } from "../../node/survivor/surviving-folder.ts";
+import { SurvivingFolder, type SurvivingGroup } from "../../backup/survivor/surviving-folder.ts";
 import { silentObserver } from "../../ports/observer.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { keyToJson } from "../../protocols/api/keys-json.ts";
-import { blobBytesIn, copyBlobs } from "../backup/recovered-blobs.ts";
-import { type RecoveredNode, recoverNode } from "../backup/recovered-node.ts";
+import { blobBytesIn, copyBlobs } from "../../backup/recovered-blobs.ts";
+import { type RecoveredNode, recoverNode } from "../../backup/recovered-node.ts";
 import { StagingFolder } from "../backup/staging-folder.ts";
-import { readClusterSecret } from "../config/cluster-secret.ts";
+import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { hint, shellWord } from "../invocation.ts";
 import { showKey } from "../keyspace/key-text.ts";
 import { showBytes } from "../parse.ts";
-import { showId } from "../show-id.ts";
+import { showId } from "../../client/etcd/show-id.ts";
 import type { Column } from "../table.ts";
 
 export interface RecoverOptions extends GlobalOptions {

@@ -10,12 +10,12 @@ import { type ConsensusEngine, nodeDefaults } from "../../config/node-config.ts"
 import { makeFolder } from "../../host/make-folder.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
-import { type BackupSummary, describeBackup } from "../backup/backup-file.ts";
-import { type RestoredMember, restoreNodes } from "../backup/restored-node.ts";
+import { type BackupSummary, describeBackup } from "../../backup/backup-file.ts";
+import { type RestoredMember, restoreNodes } from "../../backup/restored-node.ts";
 import { StagingFolder } from "../backup/staging-folder.ts";
 import { summaryJson, summaryText } from "../backup/summary.ts";
-import { readClusterSecret } from "../config/cluster-secret.ts";
-import { firstMembers, parseInitialCluster } from "../config/node-config.ts";
+import { readClusterSecret } from "../../server/config/cluster-secret.ts";
+import { firstMembers, parseInitialCluster } from "../../server/config/node-config.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ClusterPlan, dirFlag, HOST, planCluster, profileOf } from "../dev/plan.ts";
 import type { ExitName } from "../exit-codes.ts";

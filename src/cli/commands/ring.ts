@@ -5,7 +5,7 @@ import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
 import { anyAnswer, nodesAnswer } from "../keyspace/answers.ts";
-import { showId } from "../show-id.ts";
+import { showId } from "../../client/etcd/show-id.ts";
 import type { Column } from "../table.ts";
 
 export interface DrainOptions extends ClientOptions {

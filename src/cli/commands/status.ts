@@ -8,8 +8,8 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import { judge } from "../status/advice.ts";
-import type { Advice } from "../status/judge-reports.ts";
-import type { MemberReport } from "../status/member-report.ts";
+import type { Advice } from "../../client/health/judge-reports.ts";
+import type { MemberReport } from "../../client/health/member-report.ts";
 import { survey } from "../status/survey.ts";
 import { appliedBy, reportJson, reportRow, statusColumns } from "../status/view.ts";
 

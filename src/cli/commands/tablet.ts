@@ -3,11 +3,11 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import type { ApiClient } from "../http/api-client.ts";
+import type { ApiClient } from "../../client/http/api-client.ts";
 import { anyAnswer, splitAnswer, type TabletJson, tabletsAnswer } from "../keyspace/answers.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { showBytes } from "../parse.ts";
-import { showId } from "../show-id.ts";
+import { showId } from "../../client/etcd/show-id.ts";
 import type { Style } from "../style.ts";
 import type { Cell, Column } from "../table.ts";
 

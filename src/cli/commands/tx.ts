@@ -12,7 +12,7 @@ import { resolveAnswer, type TransactionJson, transactionAnswer, transactionsAns
 import { showKey } from "../keyspace/key-text.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import { showDuration } from "../parse.ts";
-import { showId } from "../show-id.ts";
+import { showId } from "../../client/etcd/show-id.ts";
 import type { Column } from "../table.ts";
 
 const columns: readonly Column[] = [

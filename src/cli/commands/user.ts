@@ -3,7 +3,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import type { ApiClient } from "../http/api-client.ts";
+import type { ApiClient } from "../../client/http/api-client.ts";
 import { hint } from "../invocation.ts";
 import type { Column } from "../table.ts";
 import { readSecret } from "../users/password.ts";

@@ -9,14 +9,14 @@ import { EventType, type WatchResponse } from "../../coordination/messages.ts";
 import { sleep } from "../../ports/clock.ts";
 import { clock } from "../clock.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { watch as watchMethod } from "../etcd/api.ts";
+import { watch as watchMethod } from "../../client/etcd/api.ts";
 import { keyValueJson } from "../etcd/key-values.ts";
 import { keyRange, type RangeOptions } from "../etcd/range.ts";
 import { showBytesOf } from "../etcd/text.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import type { GrpcClient } from "../grpc/client.ts";
-import { GrpcError } from "../grpc/status.ts";
+import type { GrpcClient } from "../../client/grpc/client.ts";
+import { GrpcError } from "../../client/grpc/status.ts";
 
 export interface WatchOptions extends ClientOptions, RangeOptions {
   readonly rev?: number;

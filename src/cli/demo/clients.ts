@@ -8,10 +8,10 @@
 import { Prng } from "../../base/prng.ts";
 import { sleep } from "../../ports/clock.ts";
 import { clock } from "../clock.ts";
-import { kv } from "../etcd/api.ts";
-import { GrpcClient } from "../grpc/client.ts";
-import type { GrpcMethod } from "../grpc/connection.ts";
-import { GrpcError } from "../grpc/status.ts";
+import { kv } from "../../client/etcd/api.ts";
+import { GrpcClient } from "../../client/grpc/client.ts";
+import type { GrpcMethod } from "../../client/grpc/connection.ts";
+import { GrpcError } from "../../client/grpc/status.ts";
 import type { FileRecord } from "./records.ts";
 import type { Timeline } from "./timeline.ts";
 

@@ -2,8 +2,8 @@
 
 import { sleep } from "../../ports/clock.ts";
 import { clock } from "../clock.ts";
-import { kv } from "../etcd/api.ts";
-import { GrpcClient } from "../grpc/client.ts";
+import { kv } from "../../client/etcd/api.ts";
+import { GrpcClient } from "../../client/grpc/client.ts";
 
 const PAGE = 1_000;
 const CATCH_UP_MS = 10_000;

@@ -7,7 +7,7 @@ import { readFile, rename, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { hasCode } from "../../base/errors.ts";
 import { hasErrno } from "../../host/system-error.ts";
-import type { ApiClient } from "../http/api-client.ts";
+import type { ApiClient } from "../../client/http/api-client.ts";
 import { doneAnswer, keyAnswer, type UserJson, userAnswer } from "../users/user-answers.ts";
 
 export const CREDENTIALS_FILE = "credentials";

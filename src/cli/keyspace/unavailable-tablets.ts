@@ -1,7 +1,7 @@
 /** Tablets without a leader that answers: calls on their keys wait, and answers about all tablets are incomplete. */
-import type { ApiClient } from "../http/api-client.ts";
+import type { ApiClient } from "../../client/http/api-client.ts";
 import { hintFor } from "../status/advice.ts";
-import type { Advice } from "../status/judge-reports.ts";
+import type { Advice } from "../../client/health/judge-reports.ts";
 import { tabletsAnswer } from "./answers.ts";
 
 const NAMED = 5;

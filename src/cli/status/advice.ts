@@ -1,7 +1,7 @@
 /** The problems of a cluster, with the next command for each as the reader of this terminal can run it. */
 import { hint, shellWord } from "../invocation.ts";
-import { type Advice, judgeReports } from "./judge-reports.ts";
-import type { MemberReport } from "./member-report.ts";
+import { type Advice, judgeReports } from "../../client/health/judge-reports.ts";
+import type { MemberReport } from "../../client/health/member-report.ts";
 
 /** A command for the cluster that was called. */
 export function hintFor(words: string, endpoints: string | undefined): string {

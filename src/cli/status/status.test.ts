@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { type Member, StatusResponse } from "../../coordination/messages.ts";
 import { judge } from "./advice.ts";
-import type { MemberReport } from "./member-report.ts";
+import type { MemberReport } from "../../client/health/member-report.ts";
 import { appliedBy, reportJson, reportRow, statusColumns } from "./view.ts";
 
 const member = (id: bigint, parts: Partial<Member> = {}): Member => ({

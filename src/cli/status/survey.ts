@@ -3,12 +3,12 @@
  * of members; only its endpoint leads to it.
  */
 import type { Member } from "../../coordination/messages.ts";
-import { cluster, maintenance } from "../etcd/api.ts";
+import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { CliFailure } from "../failure.ts";
-import { callTrouble } from "../grpc/call-failure.ts";
-import { GrpcClient } from "../grpc/client.ts";
-import { GrpcError } from "../grpc/status.ts";
-import { isRemoved, type MemberReport } from "./member-report.ts";
+import { callTrouble } from "../call-failure.ts";
+import { GrpcClient } from "../../client/grpc/client.ts";
+import { GrpcError } from "../../client/grpc/status.ts";
+import { isRemoved, type MemberReport } from "../../client/health/member-report.ts";
 
 interface MemberList {
   readonly members: readonly Member[];

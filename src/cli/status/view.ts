@@ -1,9 +1,9 @@
 /** A member's report as a row of the table, and as JSON. */
 import { showBytes } from "../parse.ts";
-import { showId } from "../show-id.ts";
+import { showId } from "../../client/etcd/show-id.ts";
 import { showTerm } from "../show-term.ts";
 import type { Cell, Column } from "../table.ts";
-import { isRemoved, type MemberReport } from "./member-report.ts";
+import { isRemoved, type MemberReport } from "../../client/health/member-report.ts";
 
 export const statusColumns: readonly Column[] = [
   { title: "ID" },

@@ -10,8 +10,8 @@ import path from "node:path";
 import { parseArgs } from "node:util";
 import { sleep } from "../../ports/clock.ts";
 import { clock } from "../clock.ts";
-import { cluster as clusterCalls, maintenance } from "../etcd/api.ts";
-import { GrpcClient } from "../grpc/client.ts";
+import { cluster as clusterCalls, maintenance } from "../../client/etcd/api.ts";
+import { GrpcClient } from "../../client/grpc/client.ts";
 
 const { values } = parseArgs({
   strict: false,

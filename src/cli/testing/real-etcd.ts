@@ -6,8 +6,8 @@ import path from "node:path";
 import { sleep } from "../../ports/clock.ts";
 import { clock } from "../clock.ts";
 import { freePorts } from "../dev/port-check.ts";
-import { maintenance } from "../etcd/api.ts";
-import { GrpcClient } from "../grpc/client.ts";
+import { maintenance } from "../../client/etcd/api.ts";
+import { GrpcClient } from "../../client/grpc/client.ts";
 
 export const hasEtcd: boolean = spawnSync("etcd", ["--version"]).status === 0;
 

@@ -1,6 +1,6 @@
 /** The answers of the JSON API about users, as far as commands read them. */
 import * as v from "valibot";
-import type { AnswerSchema } from "../http/api-client.ts";
+import type { AnswerSchema } from "../../client/http/api-client.ts";
 import type { RightJson } from "./right-text.ts";
 
 export interface UserJson {

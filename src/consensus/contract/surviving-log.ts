@@ -1,6 +1,6 @@
 /**
  * What a single replica can say about the log of its group, when it is the only one left. No quorum can be asked any
- * more, so nobody knows which of the last entries were committed. `node/survivor/` makes a new cluster from it.
+ * more, so nobody knows which of the last entries were committed. `backup/survivor/` makes a new cluster from it.
  *
  * U1. Every entry that may have been acknowledged, and that this replica has, is kept. So entries at the end may be among
  *     them that were never committed.

@@ -31,7 +31,7 @@ import { type BoltBucket, boltFile } from "./bolt-writer.ts";
 const Lease = message({ id: field(1, "int64"), ttl: field(2, "int53"), remainingTtl: field(3, "int53") });
 
 const REVISION_BYTES = 17;
-/** Far beyond what a cluster reaches. A restored one adds to it (B6 of `cli/backup/restored-node.ts`). */
+/** Far beyond what a cluster reaches. A restored one adds to it (B6 of `backup/restored-node.ts`). */
 const REVISION_MAX = 2n ** 50n;
 const SEPARATOR = 0x5f; // "_"
 const DELETED = 0x74; // "t"

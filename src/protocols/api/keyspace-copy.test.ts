@@ -1,6 +1,6 @@
 /**
  * The copy of a keyspace through a complete protocol server. With a real cluster:
- * `cli/backup/restored-keyspace.test.ts`.
+ * `backup/restored-keyspace.test.ts`.
  */
 import { createHash } from "node:crypto";
 import { get, type IncomingMessage } from "node:http";

@@ -1,7 +1,7 @@
 /**
  * `GET /_althing/v1/keyspace/copy`: every key with its value at one timestamp, as a stream of bytes. `althing backup`
  * saves it.
- * Leaves  reading and checking the copy to `cli/backup/keyspace-rows.ts`.
+ * Leaves  reading and checking the copy to `backup/keyspace-rows.ts`.
  * Source  Berenson et al. 1995, section 4.2 (snapshot isolation).
  *
  *     "ALTKEY01"  { u32 length, rows } …  u32 0  u53 number of rows  SHA-256 of everything before it

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { CreateBucketCommand, S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { type Credentials, firstUserKey } from "../../../../src/cli/dev/first-user.ts";
-import { ApiClient } from "../../../../src/cli/http/api-client.ts";
+import { ApiClient } from "../../../../src/client/http/api-client.ts";
 import { althingSpec } from "../althing-spec.ts";
 import { atExit } from "../at-exit.ts";
 import { Cluster } from "../cluster.ts";

@@ -1,0 +1,28 @@
+/**
+ * The metadata of a group's first checkpoint when its log begins with a restored state: the state takes the place of
+ * the first log entry, and no client has a session yet.
+ * Source  a snapshot that replaces the log before it: Ongaro 2014, section 5.1.
+ */
+import { EMPTY_BYTES } from "../base/bytes.ts";
+import { defaultLimits } from "../config/limits.ts";
+import type { LogStart } from "../consensus/contract/core.ts";
+import { RecordKind } from "../consensus/contract/record.ts";
+import { Replica } from "../group/replica.ts";
+import type { StateMachine } from "../group/state-machine.ts";
+
+export function firstCheckpointMeta<Result, Query, Answer>(
+  machine: StateMachine<Result, Query, Answer>,
+  start: LogStart,
+): Uint8Array {
+  const replica = new Replica(machine, { sessionsMax: defaultLimits.sessionsMax, listener: noListener });
+  const { index, term, chain } = start;
+  replica.apply({ kind: RecordKind.noop, index, term, chain, body: EMPTY_BYTES, bodyCrc: 0 }); // the CRC-32 of nothing
+  return replica.encodeMeta(start);
+}
+
+const noListener = {
+  sessionOpened: () => undefined,
+  executed: () => undefined,
+  outOfSequence: () => undefined,
+  noSession: () => undefined,
+};

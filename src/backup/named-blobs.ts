@@ -1,0 +1,55 @@
+/** The blobs that the files of a saved keyspace need. */
+import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
+import type { BlobId } from "../storage/blobs/blob-id.ts";
+import { blobCount } from "../fs/contents/content-blobs.ts";
+import { BlobFinder } from "../fs/objects/blob-finder.ts";
+import { FILES, NAMING } from "../fs/objects/object-keys.ts";
+import { RowReferences } from "../fs/objects/row-references.ts";
+import { containsKey, type KeyRange } from "../keyspace/key-range.ts";
+import { decodeTuple, encodeTuple, type Tuple, tupleRange } from "../keyspace/tuple.ts";
+import type { KeyspaceRows } from "./keyspace-rows.ts";
+
+export interface NamedBlob {
+  readonly id: BlobId;
+  /** A file needs so many of its bytes. It may have more, which others need. */
+  readonly bytesMin: number;
+  /** The same blob may come again. */
+  readonly isShared: boolean;
+}
+
+const naming: KeyRange = { from: encodeTuple(NAMING.from), to: encodeTuple(NAMING.to) };
+
+/** Passes the blobs to `take`, in the order of the rows. */
+export async function eachNamedBlob(
+  rows: KeyspaceRows,
+  take: (blob: NamedBlob) => Promise<void> | void,
+): Promise<void> {
+  const references = new RowReferences();
+  await eachRow(rows, naming, async (key, value) => {
+    const { extents, isShared } = references.of(key, value);
+    for (const extent of extents) {
+      const { session, first, skip = 0, byteCount } = extent;
+      for (let i = 0; i < blobCount(extent); i++) {
+        const bytesMin = Math.min(BLOB_BYTES_MAX, skip + byteCount - i * BLOB_BYTES_MAX);
+        await take({ id: { session, counter: first + i }, bytesMin, isShared });
+      }
+    }
+  });
+}
+
+/** The path of a file that needs the blob, for messages. */
+export async function fileWith(rows: KeyspaceRows, id: BlobId): Promise<string | undefined> {
+  const finder = new BlobFinder(id);
+  await eachRow(rows, tupleRange(FILES), (key, value) => finder.look(key, value));
+  return finder.path;
+}
+
+async function eachRow(
+  rows: KeyspaceRows,
+  range: KeyRange,
+  take: (key: Tuple, value: Uint8Array) => Promise<void> | void,
+): Promise<void> {
+  await rows(async (page) => {
+    for (const { key, value } of page) if (containsKey(range, key)) await take(decodeTuple(key), value);
+  });
+}

@@ -1,0 +1,58 @@
+/** Reads a part of a backup from a stream. Its bytes may come in pieces of any size. */
+import { createHash } from "node:crypto";
+import { BytesError, concatBytes, EMPTY_BYTES } from "../base/bytes.ts";
+
+/** Splits pieces of any size into parts of exact byte counts, and keeps a running digest. */
+export class PieceReader {
+  readonly #pieces: AsyncIterator<Uint8Array, unknown>;
+  readonly #hash = createHash("sha256");
+  #rest = EMPTY_BYTES;
+  #taken = 0;
+
+  constructor(pieces: AsyncIterable<Uint8Array>) {
+    this.#pieces = pieces[Symbol.asyncIterator]();
+  }
+
+  /** Fails with `BytesError` if the stream ends early. Grows with the data that arrive, so that a damaged length cannot reserve gigabytes of memory. */
+  async take(length: number): Promise<Uint8Array> {
+    const parts: Uint8Array[] = [];
+    for (let left = length; left > 0; ) {
+      if (this.#rest.length === 0 && !(await this.#next())) throw new BytesError("it ends early");
+      const part = this.#rest.subarray(0, left);
+      this.#rest = this.#rest.subarray(part.length);
+      parts.push(part);
+      left -= part.length;
+    }
+    const [first = EMPTY_BYTES] = parts;
+    const taken = parts.length === 1 ? first : concatBytes(parts);
+    this.#hash.update(taken);
+    this.#taken += length;
+    return taken;
+  }
+
+  get taken(): number {
+    return this.#taken;
+  }
+
+  /** The digest of everything taken so far. */
+  digest(): Uint8Array {
+    return this.#hash.copy().digest();
+  }
+
+  async end(): Promise<void> {
+    if (this.#rest.length > 0 || (await this.#next())) throw new BytesError("there is data after its end");
+  }
+
+  async close(): Promise<void> {
+    await this.#pieces.return?.();
+  }
+
+  async #next(): Promise<boolean> {
+    while (this.#rest.length === 0) {
+      const next = await this.#pieces.next();
+      if (next.done === true) return false;
+      this.#rest = next.value;
+    }
+    return true;
+  }
+}

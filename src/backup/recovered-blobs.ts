@@ -1,0 +1,50 @@
+/**
+ * Takes the contents of files along when a new cluster is made from the data folder of a node, because the metadata that come along name them.
+ * The old folder keeps its own: a running node changes the last segment. File systems that can share blocks copy nothing.
+ */
+import { constants } from "node:fs";
+import { copyFile, mkdir, open, readdir, stat } from "node:fs/promises";
+import path from "node:path";
+import { hasErrno } from "../host/system-error.ts";
+import { BLOBS_FOLDER } from "../node/files/local-blobs.ts";
+import { syncFolder } from "./snapshot-download.ts";
+
+export async function blobBytesIn(node: string): Promise<number> {
+  let bytes = 0;
+  for (const name of await namesIn(node)) bytes += (await stat(path.join(node, BLOBS_FOLDER, name))).size;
+  return bytes;
+}
+
+/** Everything is durable afterwards. `onProgress` gets the share that is done, from 0 to 1. */
+export async function copyBlobs(
+  from: string,
+  to: string,
+  { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (share: number) => void },
+): Promise<void> {
+  const names = await namesIn(from);
+  if (names.length === 0) return;
+  await mkdir(path.join(to, BLOBS_FOLDER), { mode: 0o700 });
+  for (const [i, name] of names.entries()) {
+    signal.throwIfAborted();
+    onProgress(i / names.length);
+    const copy = path.join(to, BLOBS_FOLDER, name);
+    await copyFile(path.join(from, BLOBS_FOLDER, name), copy, constants.COPYFILE_FICLONE);
+    const file = await open(copy, "r+");
+    try {
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  }
+  await syncFolder(path.join(to, BLOBS_FOLDER));
+  await syncFolder(to);
+}
+
+async function namesIn(node: string): Promise<readonly string[]> {
+  try {
+    return await readdir(path.join(node, BLOBS_FOLDER));
+  } catch (error) {
+    if (hasErrno(error) && error.code === "ENOENT") return []; // a node without files
+    throw error;
+  }
+}

@@ -1,0 +1,322 @@
+/**
+ * Recovers clusters that have lost two of three nodes, with simulated ports. The folder of the last one is copied at drawn
+ * moments while clients write, as if the power had failed at that moment. What the command prints, with real processes:
+ * `test/e2e/recover.test.ts`.
+ */
+import { describe, expect, test } from "vitest";
+import { fromUtf8, utf8 } from "../base/bytes.ts";
+import { AlthingError } from "../base/errors.ts";
+import { Prng } from "../base/prng.ts";
+import type { ConsensusEngine, NodeConfig } from "../config/node-config.ts";
+import { upperLayerEngines } from "../sim/testing/engines.ts";
+import { MemberAddRequest, PutRequest, RangeRequest } from "../coordination/messages.ts";
+import type { Database } from "../database/database.ts";
+import { encodeKey } from "../database/database-key.ts";
+import { AlthingNode } from "../node/node.ts";
+import { SurvivingFolder } from "./survivor/surviving-folder.ts";
+import { sleep } from "../ports/clock.ts";
+import type { DiskFile } from "../ports/disk.ts";
+import { FakeDisk, FakeNetwork, fakePorts, fakeRandom } from "../sim/testing/fake-ports.ts";
+import { configOf } from "../sim/testing/group-scenario.ts";
+import { ManualClock } from "../sim/testing/manual-clock.ts";
+import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
+import { recoverNode } from "./recovered-node.ts";
+
+const seeds = process.env["ALTHING_LONG"] === "1" ? Array.from({ length: 12 }, (_, i) => i + 1) : [1];
+/** The time is simulated, but the work is not: three nodes with all their writes. */
+const LIMIT_MS = 120_000;
+
+interface Site {
+  readonly node: AlthingNode;
+  readonly disk: FakeDisk;
+  readonly config: NodeConfig;
+}
+
+/** The folder as a killed process would leave it. */
+function copyOf(disk: FakeDisk): FakeDisk {
+  const copy = new FakeDisk();
+  for (const [path, bytes] of disk.files) copy.files.set(path, bytes.slice());
+  copy.roomBytes = 1_000_000_000;
+  return copy;
+}
+
+class World {
+  readonly clock = new ManualClock();
+  readonly network = new FakeNetwork();
+  readonly prng: Prng;
+  #starts = 0;
+
+  constructor(seed: number) {
+    this.prng = new Prng(seed);
+  }
+
+  async start(config: NodeConfig, disk: FakeDisk = copyOf(new FakeDisk())): Promise<Site> {
+    const { clock, network } = this;
+    const ports = fakePorts({
+      clock,
+      network,
+      disk,
+      random: fakeRandom(1 + 100 * this.prng.below(1000) + this.#starts++),
+    });
+    return { node: await AlthingNode.open(ports, memoryEngineOpener(ports), config), disk, config };
+  }
+
+  /** Moves time on until the promise has settled. */
+  async settled<T>(promise: Promise<T>): Promise<T> {
+    let isDone = false;
+    const end = (): void => {
+      isDone = true;
+    };
+    promise.then(end, end);
+    for (let steps = 0; !isDone && steps < 5_000; steps++) await this.clock.advance(10);
+    if (!isDone) throw new Error("nothing came for 50 s of simulated time");
+    return await promise;
+  }
+
+  async stop({ node }: Site): Promise<void> {
+    await this.settled(node.close());
+  }
+}
+
+const databaseOf = ({ node }: Site): Database => {
+  if (node.keyspace === undefined) throw new Error("a node with a keyspace");
+  return node.keyspace.database;
+};
+
+/** Opens a copy, because the folder must still be usable afterwards. */
+async function recovered(disk: FakeDisk, cluster = "althing") {
+  const from = fakePorts({ disk });
+  const survivor = await SurvivingFolder.open(from, memoryEngineOpener(from));
+  if (survivor === undefined) throw new Error("the folder of a node");
+  const target = copyOf(new FakeDisk());
+  const to = fakePorts({ disk: target, random: fakeRandom(77) });
+  try {
+    const made = await recoverNode(survivor, {
+      folder: "",
+      cluster,
+      ports: to,
+      open: async () => ({ ports: to, engines: memoryEngineOpener(to) }),
+      keepHistory: true, // to compare it
+    });
+    const { groups, lostKeys, keyspace, members } = survivor;
+    return { disk: target, made, groups, lostKeys, unfinished: keyspace.unfinished, members };
+  } finally {
+    await survivor.close();
+  }
+}
+
+async function etcdRows({ node }: Site, world: World): Promise<ReadonlyMap<string, string>> {
+  const all = RangeRequest.make({ key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });
+  const { kvs } = await world.settled(node.coordination.kv.range(all));
+  return new Map(kvs.map(({ key, value }) => [fromUtf8(key), fromUtf8(value)]));
+}
+
+describe.each(upperLayerEngines)("the last of three nodes, on %s", (consensus: ConsensusEngine) => {
+  test.each(seeds)(
+    "becomes a cluster with everything that it had, and takes new members; the lost ones are refused, seed %i",
+    async (seed) => {
+      const world = new World(seed);
+      const { prng } = world;
+      const all = await Promise.all([1, 2, 3].map((id) => world.start(configOf(id, 3, { consensus }))));
+      const [one, two, three] = all as [Site, Site, Site];
+      await world.settled(databaseOf(one).put("a pair", 0));
+      const { admin } = one.node.keyspace ?? {};
+      if (admin === undefined) throw new Error("the keyspace exists");
+      const [tablet] = await world.settled(admin.tablets());
+      if (tablet === undefined) throw new Error("the keyspace exists");
+      await world.settled(admin.split(tablet.tablet, encodeKey("split", "m", 1_000)));
+
+      // Writers, until the moment of the crash.
+      let isOver = false;
+      const acknowledged = { etcd: 0, pair: 0 };
+      const putting = (async () => {
+        for (let i = 1; !isOver; i++) {
+          await sleep(world.clock, 15);
+          const request = PutRequest.make({ key: utf8(`key ${i % 50}`), value: utf8(String(i)) });
+          await two.node.coordination.kv.put(request).then(
+            () => (acknowledged.etcd = i),
+            () => undefined,
+          );
+        }
+      })();
+      const pairing = (async () => {
+        for (let i = 1; !isOver; i++) {
+          await sleep(world.clock, 15);
+          await databaseOf(three)
+            .transaction((tx) => {
+              tx.put("a pair", i);
+              tx.put(["row", i], "x".repeat(300));
+              tx.put("z pair", i);
+            })
+            .then(
+              () => (acknowledged.pair = i),
+              () => undefined,
+            );
+        }
+      })();
+      await world.clock.advance(1_000 + prng.below(2_000));
+      const survivor = [one, two, three][prng.below(3)] ?? one;
+      // What the survivor shows at that moment is what it must bring into the new cluster.
+      const { store } = survivor.node;
+      const revision = store.revision;
+      const hash = store.hash(revision);
+      const acked = { ...acknowledged };
+      const folder = copyOf(survivor.disk);
+      isOver = true;
+      await world.settled(Promise.all([putting, pairing]));
+      for (const site of all) await world.stop(site);
+      expect(acked.etcd).toBeGreaterThan(10);
+      expect(acked.pair).toBeGreaterThan(5);
+
+      const before = copyOf(folder);
+      const result = await recovered(folder);
+      const isContent = ([name]: readonly [string, Uint8Array]): boolean => !name.startsWith("wal/");
+      expect([...folder.files].filter(isContent)).toEqual([...before.files].filter(isContent)); // Z1
+      expect(result.lostKeys).toEqual([]);
+      expect(result.members.map(({ id }) => id)).toEqual([1, 2, 3]);
+      expect(result.groups.map(({ isDamaged, isVoter }) => [isDamaged, isVoter])).toEqual([
+        [false, true],
+        [false, true],
+        [false, true],
+      ]);
+      const alone = await world.start(survivor.config, result.disk);
+      const now = await etcdRows(alone, world);
+      expect(alone.node.store.revision).toBeGreaterThanOrEqual(revision);
+      expect(alone.node.store.hash(revision)).toEqual(hash);
+      expect(now.size).toBeGreaterThan(0);
+      const database = databaseOf(alone);
+      const [a, z] = await world.settled(database.getMany<number>(["a pair", "z pair"]));
+      // A follower learns of a commit with the next message, so it may miss the last writes.
+      expect(a).toBeGreaterThanOrEqual(acked.pair - 2);
+      expect(z).toBeGreaterThanOrEqual(acked.pair - 2);
+
+      // The lost nodes come back with the old cluster's key. Nobody of them gets into the new cluster.
+      const others = all.filter((site) => site !== survivor);
+      const [back] = others;
+      if (back === undefined) throw new Error("there are others");
+      const returned = await world.start(back.config, back.disk);
+      await world.settled(database.put("a pair", -1));
+      await world.clock.advance(3_000);
+      expect(returned.node.group.leader).toBeUndefined();
+      expect(alone.node.group.members.map(({ id }) => id)).toEqual([alone.node.config.id]);
+      await world.stop(returned);
+
+      // New nodes join as the guide says, until there are three again.
+      const added: Site[] = [];
+      for (const name of ["fourth", "fifth"]) {
+        const { member } = await world.settled(
+          alone.node.coordination.cluster.add(MemberAddRequest.make({ peerUrls: [`http://n${4 + added.length}:1`] })),
+        );
+        expect(Number(member?.id)).toBe(4 + added.length);
+        added.push(await world.start({ ...configOf(Number(member?.id), 3, { consensus }), name }));
+        await world.clock.advance(3_000);
+      }
+      const voters = alone.node.group.members.filter(({ role }) => role === "voter");
+      expect(voters).toHaveLength(3);
+      await world.clock.advance(5_000);
+      const last = added.at(-1) ?? alone;
+      expect(await world.settled(databaseOf(last).get("a pair"))).toBe(-1);
+      expect((await etcdRows(last, world)).get("key 1")).toBe(now.get("key 1"));
+      for (const site of [alone, ...added]) await world.stop(site);
+    },
+    LIMIT_MS,
+  );
+});
+
+/** The disk fails at the `last` write or sync and all later ones. */
+class FailingDisk extends FakeDisk {
+  #left: number;
+
+  constructor(last: number) {
+    super();
+    this.roomBytes = 1_000_000_000;
+    this.#left = last;
+  }
+
+  override async open(name: string, options: { readonly create: boolean }): Promise<DiskFile | undefined> {
+    const file = await super.open(name, options);
+    if (file === undefined) return undefined;
+    const step = (): void => {
+      if (--this.#left < 0) throw new AlthingError("DISK_FAILED", `Cannot use ${name}: input/output error`);
+    };
+    const [writeNow, syncNow] = [file.write.bind(file), file.sync.bind(file)];
+    const write: DiskFile["write"] = async (buffers, offset) => {
+      step();
+      await writeNow(buffers, offset);
+    };
+    const sync = async (): Promise<void> => {
+      step();
+      await syncNow();
+    };
+    return Object.assign(file, { write, sync });
+  }
+}
+
+test("a recovery that fails at any write can be repeated, and the old folder stays as it was", {
+  timeout: LIMIT_MS,
+}, async () => {
+  const world = new World(6);
+  const config = configOf(1, 1);
+  const alone = await world.start(config);
+  await world.clock.advance(2_000);
+  await world.settled(alone.node.coordination.kv.put(PutRequest.make({ key: utf8("key"), value: utf8("value") })));
+  await world.settled(databaseOf(alone).put("row", 7));
+  const folder = copyOf(alone.disk);
+  await world.stop(alone);
+
+  const from = fakePorts({ disk: folder });
+  const survivor = await SurvivingFolder.open(from, memoryEngineOpener(from));
+  if (survivor === undefined) throw new Error("the folder of a node");
+  const before = copyOf(folder);
+  let failures = 0;
+  for (;;) {
+    const disk = new FailingDisk(failures);
+    const to = fakePorts({ disk });
+    const open = async () => ({ ports: to, engines: memoryEngineOpener(to) });
+    const made = recoverNode(survivor, { folder: "", cluster: "althing", ports: to, open });
+    const failed = await made.then(
+      () => undefined,
+      (error: unknown) => error,
+    );
+    if (failed === undefined) {
+      const again = await world.start(config, copyOf(disk));
+      expect(await etcdRows(again, world)).toEqual(new Map([["key", "value"]]));
+      expect(await world.settled(databaseOf(again).get("row"))).toBe(7);
+      await world.stop(again);
+      break;
+    }
+    expect(failed).toMatchObject({ code: "DISK_FAILED" });
+    expect(folder.files).toEqual(before.files);
+    failures++;
+  }
+  expect(failures).toBeGreaterThan(20);
+  await survivor.close();
+});
+
+test("a single node whose log is damaged is recovered up to the damage, and says so", {
+  timeout: LIMIT_MS,
+}, async () => {
+  const world = new World(5);
+  // No checkpoint, so that everything is in the log.
+  const config = configOf(1, 1, { limits: { dirtyBytesMax: 1024 * 1024 } });
+  const alone = await world.start(config);
+  const { kv } = alone.node.coordination;
+  await world.clock.advance(2_000);
+  for (let i = 1; i <= 20; i++) {
+    await world.settled(kv.put(PutRequest.make({ key: utf8("key"), value: utf8(`value ${i};`) })));
+  }
+  const folder = copyOf(alone.disk);
+  await world.stop(alone);
+  const [name, bytes] = [...folder.files].find(([one]) => one.startsWith("wal/")) ?? ["", new Uint8Array(0)];
+  const at = Buffer.from(bytes).indexOf("value 12;");
+  expect(at).toBeGreaterThan(0);
+  bytes[at] = 0;
+  folder.files.set(name, bytes);
+  await expect(world.start(config, copyOf(folder))).rejects.toMatchObject({ code: "GROUP_DAMAGED" });
+
+  const result = await recovered(folder);
+  expect(result.groups).toMatchObject([{ isDamaged: true }]);
+  const again = await world.start(config, result.disk);
+  expect(await etcdRows(again, world)).toEqual(new Map([["key", "value 11;"]]));
+  await world.stop(again);
+});

@@ -1,0 +1,39 @@
+/** Puts the contents of files into a restored data folder while no node runs. */
+import { slotOfBlob } from "../fs/contents/blob-nodes.ts";
+import { BLOBS_FOLDER } from "../node/files/local-blobs.ts";
+import type { Ports } from "../ports/ports.ts";
+import { BlobStore } from "../storage/blobs/blob-store.ts";
+import { OrderedWork } from "./ordered-work.ts";
+import type { SavedBlob } from "./saved-blobs.ts";
+
+/** Passes all blobs to `take`. It can be called any number of times. */
+export type SavedBlobs = (take: (blob: SavedBlob) => Promise<void> | void) => Promise<unknown>;
+
+export interface BlobFilling {
+  readonly blobs: SavedBlobs;
+  /** Whether the folder's node should have the blobs of a slot. */
+  readonly isOwner: (slot: number) => boolean;
+  /** Called with the bytes that were read so far. */
+  readonly onProgress: (bytes: number) => void;
+}
+
+/** Fails with errors of the disk, and as `blobs` does. */
+export async function fillBlobs(ports: Ports, { blobs, isOwner, onProgress }: BlobFilling): Promise<void> {
+  let store: BlobStore | undefined;
+  let bytes = 0;
+  const puts = new OrderedWork<void>(() => undefined);
+  try {
+    await blobs(async ({ id, body }) => {
+      if (body === undefined) return;
+      bytes += body.length;
+      onProgress(bytes);
+      const slot = slotOfBlob(id);
+      if (!isOwner(slot)) return;
+      store ??= await BlobStore.open(ports, { folder: BLOBS_FOLDER, hasRoomFor: () => true }); // a full disk says so
+      await puts.add(body.length, store.put({ id, slot, parts: [body] }));
+    });
+    await puts.end();
+  } finally {
+    await store?.close();
+  }
+}

@@ -1,0 +1,218 @@
+/**
+ * Backs up a keyspace with `althing backup` and restores it into new folders, with real nodes in this process: B4,
+ * D1–D3. Backups under load and with separate processes: `test/e2e/cli/cli-backup.test.ts`.
+ */
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { type ConsensusEngine, type InitialMember, nodeDefaults } from "../config/node-config.ts";
+import { Store } from "../coordination/store/store.ts";
+import type { Database } from "../database/database.ts";
+import type { Key } from "../database/database-key.ts";
+import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
+import { nodeKernels } from "../host/node-kernels.ts";
+import type { TabletDescriptor } from "../keyspace/tablet-descriptor.ts";
+import { TabletMap } from "../keyspace/tablet-map.ts";
+import { float64 } from "../keyspace/tuple.ts";
+import { silentObserver } from "../ports/observer.ts";
+import { openServer, type Server } from "../server/server.ts";
+import { upperLayerEngines } from "../sim/testing/engines.ts";
+import { ManualClock } from "../sim/testing/manual-clock.ts";
+import { freePorts } from "../cli/dev/port-check.ts";
+import { jsonLines } from "../cli/testing/run-cli.ts";
+import { runHere } from "../cli/testing/run-here.ts";
+import { describeBackup, openBackup } from "./backup-file.ts";
+import { describeKeyspace } from "./keyspace-rows.ts";
+import { restoreNodes } from "./restored-node.ts";
+
+const LIMIT_MS = 60_000;
+const ROWS = 300;
+
+interface Place {
+  readonly dir: string;
+  readonly cluster: string;
+  readonly members: readonly InitialMember[];
+  readonly consensus?: ConsensusEngine;
+}
+
+function openNode(id: number, { dir, cluster, members, consensus = "raft" }: Place): Promise<Server> {
+  const address = members.find((member) => member.id === id)?.address ?? "127.0.0.1:0";
+  return openServer({
+    node: {
+      ...nodeDefaults,
+      id,
+      name: `node-${id}`,
+      cluster,
+      consensus,
+      peerListen: address,
+      clientUrls: [],
+      initialMembers: members,
+    },
+    dir,
+    listen: "127.0.0.1:0",
+    insecure: false,
+    observer: silentObserver,
+    version: "0",
+    processMetrics: false,
+  });
+}
+
+function databaseOf({ node }: Server): Database {
+  if (node.keyspace === undefined) throw new Error("a node without a keyspace");
+  return node.keyspace.database;
+}
+
+async function rowsOf(database: Database): Promise<readonly (readonly [Key, unknown])[]> {
+  const rows: (readonly [Key, unknown])[] = [];
+  await database.snapshot(async (view) => {
+    for await (const row of view.scan()) rows.push(row);
+  });
+  return rows;
+}
+
+/** The tablets that the directory of a stopped node's folder declares. */
+async function declaredIn(folder: string): Promise<readonly TabletDescriptor[]> {
+  const engine = await lmdbOpener(folder).open("meta/engine");
+  try {
+    const store = new Store({ engine, kernels: nodeKernels, clock: new ManualClock() });
+    await store.durable.load();
+    return TabletMap.from(store.directory).descriptors;
+  } finally {
+    await engine.close();
+  }
+}
+
+describe("the keyspace of a backup", () => {
+  let folder = "";
+  let rows: readonly (readonly [Key, unknown])[] = [];
+  let saved: unknown;
+  const file = (): string => path.join(folder, "backup");
+
+  beforeAll(async () => {
+    folder = await mkdtemp(path.join(tmpdir(), "althing-round-trip-"));
+    const members = [{ id: 1, name: "node-1", address: "127.0.0.1:0", clientUrls: [] }];
+    const old = await openNode(1, { dir: path.join(folder, "old"), cluster: "old", members });
+    try {
+      const database = databaseOf(old);
+      await database.transaction(async (tx) => {
+        for (let i = 0; i < ROWS; i++) tx.put(["row", i], `${i} `.repeat(100));
+        tx.put(["odd", float64(-0), Uint8Array.of(0, 255), null], { nested: [1, "two"] });
+        tx.put(Uint8Array.of(255, 0), "");
+        tx.put("gone", 1);
+      });
+      await database.delete("gone");
+      rows = await rowsOf(database);
+      const { code, stdout, stderr } = await runHere(["backup", file(), "--json", "--endpoints", old.address]);
+      expect([code, stderr]).toEqual([0, expect.any(String)]);
+      [saved] = jsonLines(stdout);
+    } finally {
+      await old.close();
+    }
+  }, LIMIT_MS);
+  afterAll(() => rm(folder, { recursive: true, force: true }));
+
+  test("is counted and checked; a file that is cut or damaged anywhere is refused", async () => {
+    expect(rows).toHaveLength(ROWS + 2);
+    expect(saved).toMatchObject({ keyspace: { keys: ROWS + 2 } });
+    const whole = await readFile(file());
+    expect(saved).toMatchObject({ bytes: whole.length });
+    const wrong = path.join(folder, "wrong");
+    const step = Math.floor(whole.length / 40);
+    const places = [1, 8, 15, 16, 17, whole.length - 33, whole.length - 1];
+    for (let at = step; at < whole.length; at += step) places.push(at);
+    for (const at of places) {
+      await writeFile(wrong, whole.subarray(0, at));
+      await expect(describeBackup(wrong), `cut at ${at}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+      const flipped = Buffer.from(whole);
+      flipped[at] = (flipped[at] ?? 0) ^ 4;
+      await writeFile(wrong, flipped);
+      await expect(describeBackup(wrong), `flipped at ${at}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+    }
+    await writeFile(wrong, Buffer.concat([whole, Buffer.from("x")]));
+    await expect(describeBackup(wrong)).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+  });
+
+  /** Makes three folders of a new cluster; returns each folder's place and the members. */
+  async function restoreThree(
+    name: string,
+    consensus: ConsensusEngine,
+    port: number,
+  ): Promise<{
+    readonly placeOf: (id: number) => string;
+    readonly members: readonly InitialMember[];
+    readonly cuts: number;
+  }> {
+    const { digest } = await describeBackup(file());
+    const copy = (await openBackup(file())).keyspace;
+    if (copy === undefined) throw new Error("no keyspace in the backup");
+    const keyspace = await describeKeyspace(copy(), { tabletBytes: 20_000 });
+    const members = [1, 2, 3].map((id) => {
+      return { id, name: `node-${id}`, address: `127.0.0.1:${port + 2 * id - 1}`, clientUrls: [] };
+    });
+    const placeOf = (id: number): string => path.join(folder, `${name}-${id}`);
+    const placed = members.map((member) => ({ ...member, folder: placeOf(member.id) }));
+    await restoreNodes({ file: file(), digest, keyspace, cluster: "new", consensus, members: placed });
+    return { placeOf, members, cuts: keyspace.cuts.length };
+  }
+
+  test.each(upperLayerEngines)(
+    "D1, D3: a restored keyspace has several tablets on three nodes, and serves with %s",
+    async (consensus) => {
+      const { placeOf, members, cuts } = await restoreThree(consensus, consensus, await freePorts(3));
+      expect(cuts).toBeGreaterThan(3);
+      for (const { id } of members) {
+        const tablets = await declaredIn(placeOf(id));
+        expect(tablets.map(({ replicas }) => replicas.length)).toEqual(Array(cuts + 1).fill(3));
+        expect(tablets.filter(({ bootstrap }) => bootstrap !== undefined)).toEqual([]); // D3
+      }
+      const nodes = await Promise.all(
+        [1, 2, 3].map((id) => openNode(id, { dir: placeOf(id), cluster: "new", members, consensus })),
+      );
+      try {
+        for (const node of nodes) expect(await rowsOf(databaseOf(node))).toEqual(rows);
+        const [first, second] = nodes.map(databaseOf);
+        const touched: readonly Key[] = [["row", 0], ["row", ROWS - 1], Uint8Array.of(255, 0)];
+        await first?.transaction(async (tx) => {
+          expect(await tx.get(["row", 0])).toBe("0 ".repeat(100));
+          tx.put(["row", 0], "first");
+          tx.put(["row", ROWS - 1], "last");
+          tx.delete(Uint8Array.of(255, 0));
+        });
+        expect(await second?.getMany(touched)).toEqual(["first", "last", undefined]);
+      } finally {
+        await Promise.all(nodes.map((node) => node.close()));
+      }
+    },
+    LIMIT_MS,
+  );
+
+  test(
+    "D2: a folder of a second restore has no vote in a tablet, so acknowledged writes of the two others stay",
+    async () => {
+      const port = await freePorts(3);
+      const { placeOf, members } = await restoreThree("once", "raft", port);
+      const again = await restoreThree("again", "raft", port);
+      const open = (id: number, dir: string): Promise<Server> => openNode(id, { dir, cluster: "new", members });
+      const pair = await Promise.all([1, 2].map((id) => open(id, placeOf(id))));
+      try {
+        await databaseOf(pair[0] as Server).put(["row", 0], "kept");
+      } finally {
+        await Promise.all(pair.map((node) => node.close()));
+      }
+      // Each of these folders holds the backup and nothing newer.
+      const nodes = [await open(2, again.placeOf(2)), await open(3, placeOf(3))];
+      try {
+        await new Promise((resolve) => setTimeout(resolve, 3_000)); // several election timeouts
+        const groups = nodes.flatMap(({ node }) => [...(node.keyspace?.replicas ?? [])].map(({ group }) => group));
+        expect(groups.length).toBeGreaterThan(3);
+        expect(groups.filter(({ leader }) => leader !== undefined)).toEqual([]);
+        nodes.push(await open(1, placeOf(1)));
+        expect(await databaseOf(nodes[1] as Server).get(["row", 0])).toBe("kept");
+      } finally {
+        await Promise.all(nodes.map((node) => node.close()));
+      }
+    },
+    LIMIT_MS,
+  );
+});

@@ -1,0 +1,203 @@
+/**
+ * The keyspace of a restored cluster: its tablets are declared in the directory and filled while no node runs.
+ * Owns    the directory entries of restored folders, and the engine that all tablets of a node share.
+ * Leaves  the rows to `keyspace-rows.ts`; splitting and merging tablets later to their leaders.
+ * Source  a tablet that begins with data, like one half of a split: Chang et al. 2006 (Bigtable), section 5.3; ADR 15.
+ *
+ * D1. The directory names a node as a replica of a tablet only if the node holds the whole tablet. Therefore every
+ *     entry of the old cluster's tablets and machines is removed first.
+ * D2. All replicas of a tablet start equal: they have the same rows at the same timestamp, and a log that begins like
+ *     the restored log of the meta group. Its members are bound to their data folders, and its chain is derived from
+ *     the backup.
+ * D3. No tablet descriptor names bootstrap members. A bootstrap member that finds no data starts with an empty tablet.
+ *     A node that has lost its restored rows must instead get them from the other replicas.
+ */
+import { ACCESS_KEY_PREFIX, USER_PREFIX } from "../access/user-rows.ts";
+import { assert } from "../base/assert.ts";
+import { type Timestamp, timestamp } from "../base/timestamp.ts";
+import type { Configuration } from "../consensus/contract/configuration.ts";
+import type { LogStart } from "../consensus/contract/core.ts";
+import type { DirectoryUpdate } from "../coordination/directory.ts";
+import { encodeDirectoryUpdate } from "../coordination/store/command.ts";
+import { DIRECTORY_CHANGES_MAX } from "../coordination/store/directory-state.ts";
+import type { Store } from "../coordination/store/store.ts";
+import type { ApplyPoint } from "../group/state-machine.ts";
+import { containsKey, type KeyRange } from "../keyspace/key-range.ts";
+import { SharedEngine } from "../keyspace/shared-engine.ts";
+import { encodeDescriptor, type TabletDescriptor } from "../keyspace/tablet-descriptor.ts";
+import {
+  bootstrapUpdate,
+  completeSplit,
+  declareSplit,
+  nextTablet,
+  TABLET_PREFIX,
+  TabletMap,
+  tabletName,
+} from "../keyspace/tablet-map.ts";
+import { TabletStore } from "../keyspace/tablet-store.ts";
+import { defaultNodeRecord } from "../node/tablets/node-records.ts";
+import { firstSlotTable, nodesFor, SLOTS_NAME } from "../node/tablets/placement.ts";
+import type { Ports } from "../ports/ports.ts";
+import type { EngineOpener } from "../storage/engine/engine.ts";
+import { strengthByte } from "../txn/tablet/stored-value.ts";
+import { TabletMachine } from "../txn/tablet/tablet-machine.ts";
+import { firstCheckpointMeta } from "./first-checkpoint-meta.ts";
+import type { KeyspaceRows } from "./keyspace-rows.ts";
+
+/** The folder in which `node/` keeps the engine of all tablets. */
+const FOLDER = "tablets";
+const ENGINE_FOLDER = "tablets/engine";
+/** Rows go to the engine in batches of this size. */
+const BATCH_BYTES = 16 * 1024 * 1024;
+const FIRST_EPOCH = 1;
+
+/** Removes all but the users from the directory: the old cluster's machines and tablets. Returns true if there were tablets. */
+export function clearDirectory(store: Store, point: ApplyPoint): boolean {
+  const hadTablets = store.directory.list(TABLET_PREFIX).length > 0;
+  const gone = store.directory
+    .list("")
+    .filter(({ name }) => !name.startsWith(USER_PREFIX) && !name.startsWith(ACCESS_KEY_PREFIX))
+    .map(({ name }) => ({ name, bytes: undefined }));
+  changeAll(store, point, gone);
+  return hadTablets;
+}
+
+/**
+ * Declares tablets for the whole key space, cut at `cuts`, on the nodes of the configuration.
+ * The directory must have no tablets.
+ */
+export function declareTablets(
+  store: Store,
+  point: ApplyPoint,
+  { configuration, cuts }: { readonly configuration: Configuration; readonly cuts: readonly Uint8Array[] },
+): readonly TabletDescriptor[] {
+  const { directory } = store;
+  const { zone, weight } = defaultNodeRecord;
+  const table = firstSlotTable(
+    configuration.members.map(({ id }) => ({ id: String(id), zone, weight: weight / 1_000 })),
+  );
+  assert(table !== undefined, "a restored cluster has nodes");
+  let last = nextTablet(directory);
+  const everybody = configuration.members.map(({ id }) => id);
+  change(store, point, bootstrapUpdate(directory, { replicas: everybody, bootstrap: configuration }));
+  for (const cut of cuts) {
+    const next = nextTablet(directory);
+    change(store, point, declareSplit(directory, last, cut));
+    change(store, point, completeSplit(directory, last));
+    last = next;
+  }
+  const tablets = TabletMap.from(directory).descriptors.map((drafted) => ({
+    ...drafted,
+    epoch: FIRST_EPOCH,
+    replicas: nodesFor(table, drafted.tablet),
+    bootstrap: undefined, // D3
+  }));
+  changeAll(store, point, [
+    ...tablets.map((descriptor) => ({ name: tabletName(descriptor.tablet), bytes: encodeDescriptor(descriptor) })),
+    { name: SLOTS_NAME, bytes: table.snapshot() },
+  ]);
+  return tablets;
+}
+
+/** In as many updates as it takes, because no node runs. */
+export function changeAll(store: Store, point: ApplyPoint, changes: DirectoryUpdate["changes"]): void {
+  for (let at = 0; at < changes.length; at += DIRECTORY_CHANGES_MAX)
+    change(store, point, { expect: [], changes: changes.slice(at, at + DIRECTORY_CHANGES_MAX) });
+}
+
+function change(store: Store, point: ApplyPoint, update: DirectoryUpdate | undefined): void {
+  assert(update !== undefined, "D1: every update succeeds, because nobody else changes the directory");
+  const result = store.apply(encodeDirectoryUpdate(update), point);
+  assert(result.type === "directory" && result.outcome === "changed", "D1: the directory took the update", { result });
+}
+
+export interface TabletFilling {
+  readonly nodeId: number;
+  /** Makes the engines of the node's data folder. */
+  readonly engines: EngineOpener;
+  /** All declared tablets, in key order. */
+  readonly tablets: readonly TabletDescriptor[];
+  /** The start of the meta group's restored log. */
+  readonly start: LogStart;
+  readonly rows: KeyspaceRows;
+  /** The timestamp of every restored row. It is below all timestamps that the new cluster will hand out. */
+  readonly at: Timestamp;
+  /** Called with the number of keys read so far, including those of tablets on other nodes. */
+  readonly onProgress: (keys: number) => void;
+}
+
+/**
+ * Fills the tablets that have a replica on this node.
+ * Fails as `rows` does, and with errors of engine and disk.
+ */
+export async function fillTablets(ports: Ports, filling: TabletFilling): Promise<void> {
+  const { engines, tablets, rows: readRows, onProgress } = filling;
+  await ports.disk.makeFolder(FOLDER);
+  const engine = await engines.open(ENGINE_FOLDER);
+  try {
+    const share = new SharedEngine(engine);
+    const next = tablets.values();
+    let tablet = openTablet(ports, share, next.next().value, filling);
+    let keys = 0;
+    await readRows(async (rows) => {
+      for (const { key, value } of rows) {
+        while (!containsKey(tablet.range, key)) {
+          await tablet.save();
+          tablet = openTablet(ports, share, next.next().value, filling);
+        }
+        tablet.put(key, value);
+      }
+      if (tablet.unsavedBytes > BATCH_BYTES) await tablet.save();
+      keys += rows.length;
+      onProgress(keys);
+    });
+    await tablet.save();
+    assert(next.next().done === true, "D1: every tablet that is declared was filled");
+  } finally {
+    await engine.close();
+  }
+  await ports.disk.syncDirectory(FOLDER);
+}
+
+interface OpenTablet {
+  readonly range: KeyRange;
+  readonly unsavedBytes: number;
+  put(key: Uint8Array, value: Uint8Array): void;
+  save(): Promise<void>;
+}
+
+function openTablet(
+  { kernels, clock }: Ports,
+  share: SharedEngine,
+  descriptor: TabletDescriptor | undefined,
+  { nodeId, start, at }: TabletFilling,
+): OpenTablet {
+  assert(descriptor !== undefined, "D1: every key is in a tablet");
+  const { tablet, range, replicas } = descriptor;
+  const members = start.configuration.members.filter(({ id }) => replicas.includes(id));
+  if (!members.some(({ id }) => id === nodeId)) {
+    return { range, unsavedBytes: 0, put: () => undefined, save: () => Promise.resolve() };
+  }
+  const store = new TabletStore({ tablet, range, sharedEngine: share, kernels, clock });
+  store.raiseHorizon(timestamp(at - 1)); // versions before `at` are unknown, so reads below it must be refused
+  const machine = new TabletMachine({ store, children: noChildren });
+  const meta = firstCheckpointMeta(machine, { ...start, configuration: { members, outgoing: [] } }); // D2
+  return {
+    range,
+    get unsavedBytes() {
+      return store.durable.dirtyBytes();
+    },
+    put: (key, value) => store.putVersion(key, { timestamp: at, value: storedValue(value) }),
+    save: () => store.durable.checkpoint(meta),
+  };
+}
+
+/** A tablet never splits while no node runs. */
+const noChildren = { isKnown: () => false, onDurable: () => undefined };
+
+function storedValue(value: Uint8Array): Uint8Array {
+  const stored = new Uint8Array(1 + value.length);
+  stored[0] = strengthByte({ strength: "update" });
+  stored.set(value, 1);
+  return stored;
+}

@@ -1,0 +1,197 @@
+// What restored folders contain: timestamps (B2), users (B5), and nothing of the old cluster's machines (B4).
+
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { expect, test } from "vitest";
+import { SecretBox } from "../access/secret-box.ts";
+import { decodeKey, encodeKey, encodeUser } from "../access/user-rows.ts";
+import { utf8 } from "../base/bytes.ts";
+import { logIndex, nodeId, sessionId, term } from "../base/ids.ts";
+import type { DirectoryEntry } from "../coordination/directory.ts";
+import { DeleteRangeRequest, PutRequest, RangeRequest } from "../coordination/messages.ts";
+import { snapshotFile } from "../coordination/snapshot-file.ts";
+import { CommandTag, command, encodeDirectoryUpdate, TimestampReservation } from "../coordination/store/command.ts";
+import { Store } from "../coordination/store/store.ts";
+import { MapEngine } from "../coordination/testing/map-engine.ts";
+import { RESTORE_GAP_US } from "../coordination/timestamps/timestamp-window.ts";
+import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
+import { nodeKernels } from "../host/node-kernels.ts";
+import { bootstrapUpdate } from "../keyspace/tablet-map.ts";
+import { fakeRandom } from "../sim/testing/fake-ports.ts";
+import { ManualClock } from "../sim/testing/manual-clock.ts";
+import { readClusterSecret } from "../server/config/cluster-secret.ts";
+import { describeBackup } from "./backup-file.ts";
+import { REVISIONS_SKIPPED, restoreNodes } from "./restored-node.ts";
+
+const KEY = { id: "of-anna", user: "anna" };
+const POINT = { index: logIndex(1), term: term(1), session: sessionId(1), sequence: 1 };
+
+function newStore(): Store {
+  return new Store({ engine: new MapEngine(nodeKernels), kernels: nodeKernels, clock: new ManualClock() });
+}
+
+/** Writes a backup as `etcdctl` saves it: without the data of the keyspace. */
+async function save(store: Store, file: string): Promise<void> {
+  const pieces: Uint8Array[] = [];
+  for await (const piece of snapshotFile(store.snapshot().chunks(), nodeKernels)) pieces.push(piece.slice());
+  await writeFile(file, Buffer.concat(pieces));
+}
+
+/** Saves a store that has reserved timestamps up to `bound`. */
+async function backUp(file: string, bound: number): Promise<void> {
+  const store = newStore();
+  if (bound > 0) store.apply(command(CommandTag.timestamps, TimestampReservation, { term: 1, upTo: bound }), POINT);
+  await save(store, file);
+}
+
+async function storeOf(
+  folder: string,
+): Promise<{ readonly timestampBound: number; readonly directory: readonly DirectoryEntry[] }> {
+  const engine = await lmdbOpener(folder).open("meta/engine");
+  try {
+    const store = new Store({ engine, kernels: nodeKernels, clock: new ManualClock() });
+    await store.durable.load();
+    return { timestampBound: store.timestampBound, directory: store.directory.list("") };
+  } finally {
+    await engine.close();
+  }
+}
+
+test("B2: all restored folders begin at one timestamp, above those of the backup and above this machine's clock", async () => {
+  const folder = await mkdtemp(path.join(tmpdir(), "althing-restore-"));
+  try {
+    const file = path.join(folder, "backup");
+    const nowUs = Date.now() * 1_000;
+    for (const bound of [0, nowUs - 86_400_000_000, nowUs + 86_400_000_000]) {
+      await backUp(file, bound);
+      const { digest } = await describeBackup(file);
+      const members = [1, 2].map((id) => ({
+        id,
+        name: `node-${id}`,
+        address: `127.0.0.1:${7_400 + id}`,
+        clientUrls: [],
+        folder: path.join(folder, `${bound}-${id}`),
+      }));
+      await restoreNodes({ file, digest, cluster: "restored", members });
+      const bounds = await Promise.all(members.map(async (member) => (await storeOf(member.folder)).timestampBound));
+      expect(bounds[0]).toBe(bounds[1]);
+      expect(bounds[0]).toBeGreaterThanOrEqual(Math.max(bound, nowUs) + RESTORE_GAP_US);
+      expect(bounds[0]).toBeLessThan(Math.max(bound, nowUs) + RESTORE_GAP_US + 60_000_000);
+    }
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+});
+
+test("B4: a backup without the keyspace's data leaves no tablet declared, and the keyspace can be created anew", async () => {
+  const folder = await mkdtemp(path.join(tmpdir(), "althing-restore-"));
+  try {
+    const file = path.join(folder, "backup");
+    const store = newStore();
+    const first = bootstrapUpdate(store.directory, {
+      replicas: [nodeId(1)],
+      bootstrap: { members: [], outgoing: [] },
+    });
+    const machines = [
+      { name: "slots", bytes: Uint8Array.of(1) },
+      { name: "node/1", bytes: Uint8Array.of(1) },
+    ];
+    const changes = [...(first?.changes ?? []), ...machines];
+    store.apply(encodeDirectoryUpdate({ expect: [], changes }), POINT);
+    expect(store.directory.list("").map(({ name }) => name)).toContain("tablet/00000000000003e8");
+    await save(store, file);
+    const { digest } = await describeBackup(file);
+    const restored = path.join(folder, "restored");
+    const member = { id: 1, name: "node-1", address: "127.0.0.1:7401", clientUrls: [], folder: restored };
+    const made = await restoreNodes({ file, digest, cluster: "restored", members: [member] });
+    expect(made.lacksKeyspace).toBe(true);
+    const { directory } = await storeOf(restored);
+    expect(directory.map(({ name }) => name)).toEqual([]);
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+});
+
+test("B6: history has moved back, so the revisions of the old cluster count as compacted, unless somebody wants to read them", async () => {
+  const folder = await mkdtemp(path.join(tmpdir(), "althing-restore-"));
+  try {
+    const file = path.join(folder, "backup");
+    const store = newStore();
+    const put = (key: string, value: string): unknown =>
+      store.apply(command(CommandTag.put, PutRequest, { key: utf8(key), value: utf8(value) }), POINT);
+    for (const value of ["old", "new"]) put("k", value);
+    put("gone", "soon");
+    store.apply(command(CommandTag.deleteRange, DeleteRangeRequest, { key: utf8("gone") }), POINT);
+    await save(store, file);
+    const { digest, revision } = await describeBackup(file);
+    expect(revision).toBe(5);
+    for (const keepHistory of [false, true]) {
+      const restored = path.join(folder, String(keepHistory));
+      const member = { id: 1, name: "node-1", address: "127.0.0.1:7401", clientUrls: [], folder: restored };
+      await restoreNodes({ file, digest, cluster: "restored", members: [member], keepHistory });
+      const engine = await lmdbOpener(restored).open("meta/engine");
+      try {
+        const now = new Store({ engine, kernels: nodeKernels, clock: new ManualClock() });
+        await now.durable.load();
+        const read = (at: number): unknown => now.range(RangeRequest.make({ key: utf8("k"), revision: at }));
+        const found = (value: string, modRevision: number): unknown =>
+          expect.objectContaining({ kvs: [expect.objectContaining({ value: utf8(value), modRevision })] });
+        expect(read(0)).toEqual(found("new", 3)); // as it was written
+        expect(now.revision).toBe(keepHistory ? 5 : 5 + REVISIONS_SKIPPED);
+        expect(now.compactRevision).toBe(keepHistory ? -1 : now.revision); // what a watch from 6 on is told
+        if (keepHistory) expect(read(2)).toEqual(found("old", 2));
+        else expect(read(2)).toEqual(expect.objectContaining({ type: "error", error: "COMPACTED" }));
+        expect(now.mvcc.recordCount).toBe(keepHistory ? 4 : 1);
+        expect(now.hashAll()).toBeGreaterThan(0); // every record that must be there is there
+      } finally {
+        await engine.close();
+      }
+    }
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+});
+
+test("B5: users come along; their keys work if the old secret is known, and all folders have the same state", async () => {
+  const folder = await mkdtemp(path.join(tmpdir(), "althing-restore-"));
+  try {
+    const file = path.join(folder, "backup");
+    const store = newStore();
+    const oldSecret = new Uint8Array(32).fill(7);
+    const sealed = new SecretBox(nodeKernels, oldSecret).seal("secret-of-anna", KEY, fakeRandom());
+    const changes = [
+      { name: "user/anna", bytes: encodeUser({ isAdmin: true, rights: [], verifier: undefined, keys: [KEY.id] }) },
+      { name: "access-key/of-anna", bytes: encodeKey({ user: "anna", sealed }) },
+    ];
+    store.apply(encodeDirectoryUpdate({ expect: [], changes }), POINT);
+    await save(store, file);
+    const { digest } = await describeBackup(file);
+    const restore = async (
+      name: string,
+      more: object,
+    ): Promise<readonly [lost: number, secrets: readonly unknown[]]> => {
+      const members = [1, 2].map((id) => ({
+        id,
+        name: `node-${id}`,
+        address: `127.0.0.1:${7_400 + id}`,
+        clientUrls: [],
+        folder: path.join(folder, `${name}-${id}`),
+      }));
+      const { lostKeys } = await restoreNodes({ file, digest, cluster: "restored", members, ...more });
+      const [first = [], second = []] = await Promise.all(
+        members.map(async (member) => (await storeOf(member.folder)).directory),
+      );
+      expect(second).toEqual(first);
+      expect(first.map((entry) => entry.name)).toEqual(["access-key/of-anna", "user/anna"]);
+      const secret = await readClusterSecret(path.join(folder, `${name}-1`, "identity"));
+      const key = decodeKey(first[0]?.bytes ?? new Uint8Array(0));
+      return [lostKeys, [secret, oldSecret].map((one) => new SecretBox(nodeKernels, one).open(key.sealed, KEY))];
+    };
+    expect(await restore("known", { oldSecret })).toEqual([0, ["secret-of-anna", undefined]]);
+    expect(await restore("unknown", {})).toEqual([1, [undefined, "secret-of-anna"]]);
+    expect(await restore("wrong", { oldSecret: new Uint8Array(32) })).toEqual([1, [undefined, "secret-of-anna"]]);
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+});

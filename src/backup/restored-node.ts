@@ -1,0 +1,297 @@
+/**
+ * The data folders of a new cluster, made from a backup or from the folder of a last survivor (`recovered-node.ts`) while no node runs.
+ *
+ * The restored state takes the place of the first entry of the new log. Each folder gets a checkpoint at index 1, and a
+ * log whose first record says that it begins after index 1. The chain hash of that entry is derived from the backup
+ * file, so folders from two different files have two different logs, and Raft notices this at the first append.
+ *
+ * B1. One run makes all folders, with one new cluster key, and each folder lists the incarnations of all others. So a
+ *     cluster refuses a folder from another run. Without this rule a voter's folder could be replaced by a second
+ *     restore of the same file, and that voter would vote against writes that it had acknowledged before (M2 of
+ *     `group/members/membership.ts`).
+ * B2. Keys keep their revisions and leases. What belongs to the old cluster's machines is removed: members,
+ *     client sessions, alarms. Timestamps begin above every timestamp that the old cluster can have handed out
+ *     (`restoredBound`), and above the clock of this machine.
+ * B3. A folder is marked as joined before a node can run on it. A node that later finds an empty log there knows that
+ *     it has lost its data, and does not take this for a first start.
+ * B4. No tablet is declared without its data: of the old cluster's directory only the users remain.
+ * B5. All folders begin with the same state. What is drawn for it, such as the encryption of access keys, is drawn once.
+ * B6. The new cluster goes on with a revision that the old one has never reached, and everything before it counts as compacted. Example: the backup
+ *     is from revision 100, the old cluster ended at 120, and a client has seen 120. Its watch asks the new cluster for 121. If the new one went on
+ *     with 101, the watch would be silent until 121, and the client would never hear of the changes 101 to 120, nor that its own are gone. Now the
+ *     watch is cancelled as compacted, and the client reads everything again. `--bump-revision --mark-compacted` of etcd does the same.
+ */
+import { type MovedKeys, movedKeys } from "../access/moved-keys.ts";
+import { assert } from "../base/assert.ts";
+import { type Incarnation, logIndex, META_GROUP, nodeId, sessionId, term } from "../base/ids.ts";
+import { Scope } from "../base/scope.ts";
+import { timestamp } from "../base/timestamp.ts";
+import { defaultLimits } from "../config/limits.ts";
+import { type ConsensusEngine, type InitialMember, nodeDefaults } from "../config/node-config.ts";
+import type { Configuration } from "../consensus/contract/configuration.ts";
+import type { LogStart } from "../consensus/contract/core.ts";
+import { chainHash } from "../consensus/contract/record.ts";
+import { startRecord } from "../consensus/contract/start-record.ts";
+import type { Directory } from "../coordination/directory.ts";
+import { AlarmAction, AlarmRequest } from "../coordination/messages.ts";
+import { readSnapshotFile } from "../coordination/snapshot-file.ts";
+import { CommandTag, command, MemberIdRequest, TimestampsRestored } from "../coordination/store/command.ts";
+import { Store } from "../coordination/store/store.ts";
+import { type ClusterKey, drawClusterKey } from "../group/peers/cluster-key.ts";
+import type { ApplyPoint } from "../group/state-machine.ts";
+import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
+import { openNodePorts } from "../host/node-ports.ts";
+import { SlotPlacement } from "../node/files/blob-placement.ts";
+import { type Identity, keepKey, markJoined, openDataFolder } from "../node/data-folder.ts";
+import { silentObserver } from "../ports/observer.ts";
+import type { Ports } from "../ports/ports.ts";
+import type { EngineOpener } from "../storage/engine/engine.ts";
+import { Wal } from "../storage/wal/wal.ts";
+import { openBackup, rowsIn } from "./backup-file.ts";
+import { firstCheckpointMeta } from "./first-checkpoint-meta.ts";
+import type { KeyspaceRows, KeyspaceSize } from "./keyspace-rows.ts";
+import { fillBlobs, type SavedBlobs } from "./restored-blobs.ts";
+import { changeAll, clearDirectory, declareTablets, fillTablets } from "./restored-keyspace.ts";
+import { readBlobs } from "./saved-blobs.ts";
+import { rowsWithoutFiles, sizeWithoutFiles } from "./without-files.ts";
+
+/** The folders in which `node/` keeps the log and the meta group's engine. */
+const WAL_FOLDER = "wal";
+const META_FOLDER = "meta";
+const ENGINE_FOLDER = "meta/engine";
+
+/** B6. As many as a busy cluster makes in a week, as etcd's documentation advises. */
+export const REVISIONS_SKIPPED = 1_000_000_000;
+
+const FIRST = { index: logIndex(1), term: term(1) };
+
+export interface RestoredMember extends InitialMember {
+  /** The data folder to make: an absolute path. It must be missing or empty. */
+  readonly folder: string;
+}
+
+/** What the new cluster begins with. Each part is read once for every folder. */
+export interface ClusterContent {
+  /** A snapshot file of etcd's data. */
+  snapshot(): AsyncIterable<Uint8Array>;
+  /** Undefined: the content has no copy of the keyspace. */
+  readonly rows: KeyspaceRows | undefined;
+  /** The contents of the files that the keyspace names. Default: somebody else brings them. */
+  readonly blobs?: SavedBlobs | undefined;
+}
+
+/** Where a data folder is made. */
+export interface FolderSite {
+  readonly ports: Ports;
+  readonly engines: EngineOpener;
+}
+
+export interface NewClusterPlan {
+  readonly content: ClusterContent;
+  /** It tells logs that begin with different contents apart: SHA-256 of the backup, for example. */
+  readonly digest: Uint8Array;
+  /** The keyspace in the content; undefined: there is none. */
+  readonly keyspace?: Pick<KeyspaceSize, "keys" | "cuts"> | undefined;
+  /** The name of the new cluster. */
+  readonly cluster: string;
+  /** The consensus engine of the new cluster. Default: the default of every node. */
+  readonly consensus?: ConsensusEngine;
+  readonly members: readonly RestoredMember[];
+  /** The secret that the operator chose for the new cluster. Default: a random one. */
+  readonly secret?: Uint8Array | undefined;
+  /** The secret of the old cluster. Without it the access keys of S3 clients do not work in the new one. */
+  readonly oldSecret?: Uint8Array | undefined;
+  /** Without B6: old revisions can be read, and watches of the old cluster's clients may miss changes. Default false. */
+  readonly keepHistory?: boolean;
+  /** Ids up to this one were used in the old cluster. New members get higher ones. */
+  readonly usedIds?: number;
+  /** Default: on this machine's disk, with LMDB. */
+  readonly open?: (folder: string) => Promise<FolderSite>;
+  /**
+   * Called before a folder is filled, and while it is filled, with the number of keys read so far. Then come the contents of files, with their bytes.
+   */
+  readonly onProgress?: (member: RestoredMember, keys: number, fileBytes?: number) => void;
+  readonly signal?: AbortSignal;
+}
+
+export interface RestorePlan extends Omit<NewClusterPlan, "content" | "keyspace"> {
+  /** The keyspace in the file; undefined: there is none. */
+  readonly keyspace?: Pick<KeyspaceSize, "keys" | "fileKeys" | "cuts"> | undefined;
+  /** The backup file. The caller has checked it. */
+  readonly file: string;
+}
+
+export interface Restored {
+  /** True: the old cluster had a keyspace, but the backup does not contain it. */
+  readonly lacksKeyspace: boolean;
+  /** How many access keys do not work in the new cluster. */
+  readonly lostKeys: number;
+}
+
+/**
+ * Without the contents of files in the backup the new cluster has no files. Fails with errors of `openBackup`, `readSnapshotFile`, the engine and the
+ * disk. Folders made before the error remain.
+ */
+export async function restoreNodes({ file, keyspace: size, ...plan }: RestorePlan): Promise<Restored> {
+  const backup = await openBackup(file);
+  const { keyspace, blobs } = backup;
+  const rows = keyspace === undefined ? undefined : rowsIn(keyspace);
+  if (blobs !== undefined) {
+    const content = {
+      snapshot: () => backup.snapshot(),
+      rows,
+      blobs: (take: Parameters<SavedBlobs>[0]) => readBlobs(blobs(), take),
+    };
+    return await makeCluster({ ...plan, keyspace: size, content });
+  }
+  return await makeCluster({
+    ...plan,
+    keyspace: size === undefined ? undefined : sizeWithoutFiles(size),
+    content: { snapshot: () => backup.snapshot(), rows: rows === undefined ? undefined : rowsWithoutFiles(rows) },
+  });
+}
+
+/** Fails with errors of the content, the engine and the disk. Folders made before the error remain. */
+export async function makeCluster(plan: NewClusterPlan): Promise<Restored> {
+  await using scope = new Scope();
+  const { open = openSite, secret } = plan;
+  let key: ClusterKey | undefined;
+  const made: (FolderSite & { readonly member: RestoredMember; readonly identity: Identity })[] = [];
+  for (const member of plan.members) {
+    const { ports, engines } = await open(member.folder);
+    const { cluster, consensus = nodeDefaults.consensus } = plan;
+    const { identity, lock } = await openDataFolder(ports, { nodeId: member.id, cluster, consensus });
+    scope.own(lock);
+    key ??= drawClusterKey(ports.random, secret);
+    made.push({ member, ports, engines, identity: await keepKey(ports.disk, identity, key) }); // B1
+  }
+  const start: LogStart = {
+    ...FIRST,
+    chain: chainHash(0, FIRST.term, made[0]?.ports.kernels.crc32(plan.digest) ?? 0),
+    configuration: configurationOf(made.map(({ member, identity }) => ({ ...member, ...identity }))), // B1
+  };
+  const wallUs = Math.max(0, Math.floor((made[0]?.ports.clock.wallMs() ?? 0) * 1_000)); // one reading for all folders
+  let lacksKeyspace = false;
+  let keys: MovedKeys | undefined;
+  const moveKeys = (directory: Pick<Directory, "list">, ports: Ports): MovedKeys =>
+    (keys ??= movedKeys(directory, { from: plan.oldSecret, to: demandKey(key).secret }, ports)); // B5
+  for (const { member, ports, engines, identity } of made) {
+    plan.signal?.throwIfAborted();
+    plan.onProgress?.(member, 0);
+    lacksKeyspace = await restoreState({ ports, engines }, plan, { start, wallUs, member, moveKeys });
+    await beginLog(ports, start);
+    await markJoined(ports.disk, identity); // B3
+    await ports.disk.syncDirectory("");
+  }
+  return { lacksKeyspace, lostKeys: keys?.lost ?? 0 };
+}
+
+function demandKey(key: ClusterKey | undefined): ClusterKey {
+  assert(key !== undefined, "B1: the folders have a key before they have a state");
+  return key;
+}
+
+function configurationOf(members: readonly (InitialMember & { readonly incarnation: Incarnation })[]): Configuration {
+  return {
+    members: [...members]
+      .sort((a, b) => a.id - b.id)
+      .map(({ id, incarnation, name, address, clientUrls }) => ({
+        id: nodeId(id),
+        incarnation,
+        role: "voter" as const,
+        promote: false,
+        name,
+        address,
+        clientUrls,
+      })),
+    outgoing: [],
+  };
+}
+
+async function openSite(folder: string): Promise<FolderSite> {
+  return { ports: await openNodePorts({ folder, observer: silentObserver }), engines: lmdbOpener(folder) };
+}
+
+interface RestorePoint {
+  readonly start: LogStart;
+  readonly wallUs: number;
+  readonly member: RestoredMember;
+  readonly moveKeys: (directory: Pick<Directory, "list">, ports: Ports) => MovedKeys;
+}
+
+/**
+ * Writes the snapshot's state into the engine as a checkpoint at `start`, and fills the tablets. Returns true if the
+ * old cluster had tablets that the backup does not contain.
+ */
+async function restoreState(
+  { ports, engines }: FolderSite,
+  plan: NewClusterPlan,
+  { start, wallUs, member, moveKeys }: RestorePoint,
+): Promise<boolean> {
+  const { disk, kernels, clock } = ports;
+  const { content, keyspace, members, usedIds = 0 } = plan;
+  await disk.makeFolder(META_FOLDER);
+  await using scope = new Scope();
+  const engine = scope.own(await engines.open(ENGINE_FOLDER));
+  const store = new Store({ engine, kernels, clock });
+  await readSnapshotFile(content.snapshot(), kernels, (state) => store.restore(state));
+  const point = { ...FIRST, session: sessionId(0), sequence: 0 };
+  forgetMachines(store, Math.max(usedIds, ...members.map(({ id }) => id)), point);
+  const hadTablets = clearDirectory(store, point); // B4
+  changeAll(store, point, moveKeys(store.directory, ports).changes);
+  if (content.rows !== undefined && keyspace !== undefined && keyspace.keys > 0) {
+    const { cuts } = keyspace;
+    await fillTablets(ports, {
+      nodeId: member.id,
+      engines,
+      tablets: declareTablets(store, point, { configuration: start.configuration, cuts }),
+      start,
+      rows: content.rows,
+      at: timestamp(Math.max(1, store.timestampBound)), // B2: the new cluster begins above it
+      onProgress: (keys) => {
+        plan.signal?.throwIfAborted();
+        plan.onProgress?.(member, keys);
+      },
+    });
+    if (content.blobs !== undefined) {
+      const placement = new SlotPlacement(store.directory, () => []);
+      await fillBlobs(ports, {
+        blobs: content.blobs,
+        isOwner: (slot) => placement.owners(slot).some((id) => id === member.id),
+        onProgress: (bytes) => {
+          plan.signal?.throwIfAborted();
+          plan.onProgress?.(member, keyspace.keys, bytes);
+        },
+      });
+    }
+  }
+  if (plan.keepHistory !== true) store.endHistory(store.revision + REVISIONS_SKIPPED); // B6
+  store.apply(command(CommandTag.timestampsRestored, TimestampsRestored, { wallUs }), point);
+  await store.durable.checkpoint(firstCheckpointMeta(store, start));
+  await disk.syncDirectory(META_FOLDER);
+  return hadTablets && content.rows === undefined;
+}
+
+/** B2. The old members' ids stay used, so that the next new member gets another id. */
+function forgetMachines(store: Store, used: number, point: ApplyPoint): void {
+  for (const { alarm, memberId } of store.alarms) {
+    const request = { action: AlarmAction.DEACTIVATE, alarm, memberId };
+    store.apply(command(CommandTag.alarm, AlarmRequest, request), point);
+  }
+  store.apply(command(CommandTag.memberId, MemberIdRequest, { used }), point);
+}
+
+/** Writes a log with one record, which says that the log begins after `start`. */
+async function beginLog(ports: Ports, start: LogStart): Promise<void> {
+  const { wal } = await Wal.open(ports, {
+    folder: WAL_FOLDER,
+    segmentBytes: nodeDefaults.walSegmentBytes,
+    diskReserveBytes: defaultLimits.diskReserveBytes,
+  });
+  try {
+    wal.append(META_GROUP, [startRecord(start, (bytes) => ports.kernels.crc32(bytes))]);
+    await wal.flush();
+  } finally {
+    await wal.close();
+  }
+}

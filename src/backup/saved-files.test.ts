@@ -1,0 +1,193 @@
+/** Saves files with `althing backup` and restores them, with real nodes in this process. */
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { nodeDefaults } from "../config/node-config.ts";
+import { digestOf } from "../fs/files/upload.ts";
+import { nodeKernels } from "../host/node-kernels.ts";
+import { silentObserver } from "../ports/observer.ts";
+import { openServer, type Server } from "../server/server.ts";
+import { jsonLines } from "../cli/testing/run-cli.ts";
+import { runHere } from "../cli/testing/run-here.ts";
+import { describeBackup, rowsIn } from "./backup-file.ts";
+import { BlobDownload } from "./blob-download.ts";
+import { openKeyspaceCopy } from "./keyspace-download.ts";
+import { restoreNodes } from "./restored-node.ts";
+
+const LIMIT_MS = 60_000;
+const member = { id: 1, name: "node-1", address: "127.0.0.1:0", clientUrls: [] };
+const bytesOf = (length: number, seed: number): Buffer =>
+  Buffer.from(Uint8Array.from({ length }, (_, i) => (i * seed) >> 3));
+const contents: Readonly<Record<string, Uint8Array>> = {
+  "photos/small": bytesOf(10, 3),
+  "photos/2026/cat.jpg": bytesOf(70_000, 5),
+  "photos/2026/film.mp4": bytesOf(9_000_000, 7),
+  "photos/leaving": bytesOf(300_000, 13),
+};
+
+/** More than are under way at the same time. */
+const MANY = 40;
+
+function openNode(dir: string, cluster: string): Promise<Server> {
+  return openServer({
+    node: {
+      ...nodeDefaults,
+      id: 1,
+      name: "node-1",
+      cluster,
+      peerListen: member.address,
+      clientUrls: [],
+      initialMembers: [member],
+    },
+    dir,
+    listen: "127.0.0.1:0",
+    insecure: false,
+    observer: silentObserver,
+    version: "0",
+    processMetrics: false,
+  });
+}
+
+function filesOf({ files }: Server): NonNullable<Server["files"]> {
+  if (files === undefined) throw new Error("a node without files");
+  return files;
+}
+
+async function textOf(server: Server, name: string): Promise<Uint8Array> {
+  const pieces: Uint8Array[] = [];
+  for await (const piece of (await filesOf(server).open({ path: name })).bytes) pieces.push(piece);
+  return Buffer.concat(pieces);
+}
+
+/** Takes the copy of the keyspace, deletes a file, and saves the contents only then. Returns those of the deleted file. */
+async function savedAfterDeletion(server: Server): Promise<Uint8Array | undefined> {
+  const url = `http://${server.address}`;
+  const { signal } = new AbortController();
+  const blobs = await BlobDownload.open(url, { signal });
+  try {
+    const pieces: Uint8Array[] = [];
+    const copy = await openKeyspaceCopy(url, { signal, timeoutMs: LIMIT_MS });
+    for await (const piece of copy?.pieces ?? []) pieces.push(piece);
+    await filesOf(server).call("remove", { paths: ["photos/leaving"] });
+    await new Promise((resolve) => setTimeout(resolve, 3_000)); // without the hold the blobs would be gone
+    const saved: Uint8Array[] = [];
+    const rows = rowsIn(async function* () {
+      yield* pieces;
+    });
+    await blobs.save(rows, { write: async (bytes) => void saved.push(bytes), onProgress: () => undefined });
+    return saved.find(({ length }) => length === 300_000);
+  } finally {
+    blobs.close();
+  }
+}
+
+describe("the files of a backup", () => {
+  let folder = "";
+  let saved: unknown;
+  let left: Uint8Array | undefined;
+  let lost: Awaited<ReturnType<typeof runHere>>;
+  const file = (name = "backup"): string => path.join(folder, name);
+
+  beforeAll(async () => {
+    folder = await mkdtemp(path.join(tmpdir(), "althing-files-"));
+    const old = await openNode(file("old"), "old");
+    try {
+      const files = filesOf(old);
+      await files.call("create-bucket", { bucket: "photos" });
+      for (const [name, bytes] of Object.entries(contents)) {
+        await files.write({ type: "file", path: name }, bytes, digestOf(nodeKernels, bytes));
+      }
+      const tiny = bytesOf(5_000, 3);
+      const names = Array.from({ length: MANY }, (_, i) => `photos/many/${i}`);
+      await Promise.all(
+        names.map((name) => files.write({ type: "file", path: name }, tiny, digestOf(nodeKernels, tiny))),
+      );
+      await files.call("copy", { from: "photos/2026/film.mp4", to: "photos/copy.mp4" });
+      const backup = await runHere(["backup", file(), "--json", "--endpoints", old.address]);
+      expect([backup.code, backup.stderr]).toEqual([0, expect.any(String)]);
+      [saved] = jsonLines(backup.stdout);
+      left = await savedAfterDeletion(old);
+
+      const store = await old.node.files?.local.store();
+      const [blob] = [...Array(256).keys()]
+        .flatMap((part) => store?.blobsOf(part) ?? [])
+        .filter((one) => one.bodyBytes === 70_000);
+      await store?.delete(blob === undefined ? [] : [blob.id]);
+      lost = await runHere(["backup", file("lost"), "--endpoints", old.address]);
+    } finally {
+      await old.close();
+    }
+  }, LIMIT_MS);
+  afterAll(() => rm(folder, { recursive: true, force: true }));
+
+  test("V1: every blob is saved once, and damage is found", async () => {
+    expect(saved).toMatchObject({ files: { blobs: 4 + MANY, bytes: 9_370_000 + MANY * 5_000 } });
+    const whole = await readFile(file());
+    expect(saved).toMatchObject({ bytes: whole.length });
+    for (const at of [whole.length - 1, whole.length - 60, whole.length - 5_000_000]) {
+      await writeFile(file("wrong"), whole.subarray(0, at));
+      await expect(describeBackup(file("wrong")), `cut at ${at}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+      const flipped = Buffer.from(whole);
+      flipped[at] = (flipped[at] ?? 0) ^ 4;
+      await writeFile(file("wrong"), flipped);
+      await expect(describeBackup(file("wrong")), `flipped at ${at}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+    }
+  });
+
+  test("J1, F1: what is deleted during a backup is in it", () => {
+    expect(left).toEqual(contents["photos/leaving"]);
+  });
+
+  test("a blob that is lost ends the backup, with the name of its file", () => {
+    expect([lost.code, lost.stderr]).toEqual([
+      expect.any(Number),
+      expect.stringContaining("Cannot save photos/2026/cat.jpg: "),
+    ]);
+    expect(lost.code).not.toBe(0);
+  });
+
+  test(
+    "a restored cluster has them, and can be written to",
+    async () => {
+      const { digest, keyspace } = await describeBackup(file());
+      const place = { ...member, folder: file("new") };
+      await restoreNodes({ file: file(), digest, keyspace, cluster: "new", members: [place] });
+      const node = await openNode(file("new"), "new");
+      try {
+        for (const [name, bytes] of Object.entries(contents)) {
+          expect(Buffer.compare(await textOf(node, name), bytes), name).toBe(0);
+        }
+        expect(await textOf(node, "photos/copy.mp4")).toHaveLength(9_000_000);
+        const more = bytesOf(50_000, 11);
+        await filesOf(node).write({ type: "file", path: "photos/new" }, more, digestOf(nodeKernels, more));
+        expect(Buffer.compare(await textOf(node, "photos/new"), more)).toBe(0);
+      } finally {
+        await node.close();
+      }
+    },
+    LIMIT_MS,
+  );
+
+  test(
+    "without their contents a restored cluster has no files",
+    async () => {
+      const whole = await readFile(file());
+      const [snapshot, copy] = [8, 16].map((at) => Number(whole.readBigUInt64LE(at)));
+      const parts = whole.subarray(24, 24 + (snapshot ?? 0) + (copy ?? 0));
+      const earlier = Buffer.concat([Buffer.from("ALTBAK01"), whole.subarray(8, 16), parts]);
+      await writeFile(file("earlier"), earlier); // as the version before wrote it
+      const { digest, keyspace, bytes } = await describeBackup(file("earlier"));
+      expect(bytes).toBe(earlier.length);
+      const place = { ...member, folder: file("without") };
+      await restoreNodes({ file: file("earlier"), digest, keyspace, cluster: "new", members: [place] });
+      const node = await openNode(file("without"), "new");
+      try {
+        expect(await filesOf(node).call("buckets", {})).toEqual({ buckets: [] });
+      } finally {
+        await node.close();
+      }
+    },
+    LIMIT_MS,
+  );
+});

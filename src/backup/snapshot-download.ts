@@ -1,0 +1,190 @@
+/**
+ * Downloads a backup of a running cluster into a file. The data are written to a temporary file, checked as they
+ * arrive, and synced. Then the file gets its real name, so a file under that name is always complete.
+ *
+ * The copy of the keyspace is opened before the snapshot of etcd's keys is taken, so the snapshot is the newer one. A
+ * transaction in the copy may depend on an etcd key, for example on the revision of a lock. That key is then in the
+ * backup too.
+ *
+ * The contents of files come last. From before the copy until then a hold keeps the nodes from deleting any (J1 of `fs/upkeep/holds.ts`).
+ */
+import { type FileHandle, open, rename, rm } from "node:fs/promises";
+import path from "node:path";
+import { assert } from "../base/assert.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
+import type { AccessKey } from "../client/request-signer.ts";
+import { grpcCode } from "../coordination/grpc-code.ts";
+import { describeSnapshotFile, type SnapshotSummary } from "../coordination/snapshot-file.ts";
+import { nodeKernels } from "../host/node-kernels.ts";
+import { kv, maintenance } from "../client/etcd/api.ts";
+import type { GrpcClient } from "../client/grpc/client.ts";
+import { GrpcError } from "../client/grpc/status.ts";
+import {
+  type BackupSummary,
+  beginBackup,
+  fileRowsIn,
+  noteKeyspace,
+  noteSnapshot,
+  openBackup,
+  summaryOf,
+} from "./backup-file.ts";
+import { BlobDownload } from "./blob-download.ts";
+import { type KeyspaceCopy, openKeyspaceCopy } from "./keyspace-download.ts";
+import { describeKeyspace } from "./keyspace-rows.ts";
+
+export interface DownloadOptions {
+  readonly signal: AbortSignal;
+  /** For nodes on other machines, which ask for it if there are files. */
+  readonly accessKey?: AccessKey | undefined;
+  /** Called with the bytes received so far, of all parts. */
+  readonly onProgress: (bytes: number) => void;
+}
+
+/**
+ * Fails with `GrpcError` and AlthingError, with DATA_CORRUPT or DATA_FOREIGN if the received data are not a complete
+ * backup of Althing, or with an error of the file system. In each case no file remains.
+ */
+export async function downloadBackup(
+  client: GrpcClient,
+  file: string,
+  options: DownloadOptions,
+): Promise<BackupSummary> {
+  const { signal } = options;
+  let copy: KeyspaceCopy | undefined;
+  let blobs: BlobDownload | undefined;
+  const aside = `${file}.part`;
+  try {
+    await revisionOf(client, signal); // after this answer the node also knows of a keyspace that was created before
+    blobs = await BlobDownload.open(client.endpoint, options);
+    copy = await openKeyspaceCopy(client.endpoint, { ...options, timeoutMs: client.timeoutMs });
+    const handle = await open(aside, "w", 0o600); // readable by the owner only: a backup holds every value
+    let summary: BackupSummary;
+    try {
+      summary = await download(client, { file: aside, handle }, { copy, blobs }, options);
+      await handle.sync();
+    } finally {
+      await handle.close();
+    }
+    await rename(aside, file);
+    await syncFolder(path.dirname(file));
+    return summary;
+  } catch (error) {
+    await rm(aside, { force: true });
+    throw error instanceof GrpcError ? GrpcError.ofRead(error) : error;
+  } finally {
+    copy?.close();
+    blobs?.close();
+  }
+}
+
+async function download(
+  client: GrpcClient,
+  { file, handle }: { readonly file: string; readonly handle: FileHandle },
+  { copy, blobs }: { readonly copy: KeyspaceCopy | undefined; readonly blobs: BlobDownload },
+  { signal, onProgress }: DownloadOptions,
+): Promise<BackupSummary> {
+  await beginBackup(handle);
+  const snapshot = await downloadSnapshot(client, handle, { signal, onProgress });
+  if (copy === undefined) {
+    throw new AlthingError(
+      "UNREACHABLE",
+      `Cannot keep the backup of ${client.endpoint}: this endpoint does not serve the keyspace`,
+      { details: { next: "use the endpoint of another node" } },
+    );
+  }
+  await noteSnapshot(handle, snapshot);
+  const pieces = writing(handle, copy.pieces, (bytes) => onProgress(snapshot.bytes + bytes));
+  const keyspace = await describeKeyspace(pieces);
+  await noteKeyspace(handle, keyspace);
+  const { keyspace: saved } = await openBackup(file);
+  assert(saved !== undefined, "the keyspace was just written");
+  const before = snapshot.bytes + keyspace.copy.length;
+  const contents = await blobs.save(fileRowsIn(saved, keyspace), {
+    write: (bytes) => writeAll(handle, bytes),
+    onProgress: (bytes) => onProgress(before + bytes),
+  });
+  return summaryOf(snapshot, keyspace, contents);
+}
+
+async function downloadSnapshot(
+  client: GrpcClient,
+  handle: FileHandle,
+  { signal, onProgress }: DownloadOptions,
+): Promise<SnapshotSummary> {
+  // A node answers this only after it has applied every write acknowledged before, so its snapshot contains them too.
+  const least = await revisionOf(client, signal);
+  const pieces = writing(handle, blobs(client, signal), onProgress);
+  const summary = await describeSnapshotFile(pieces, nodeKernels).catch((error: unknown) => {
+    if (!hasCode(error, "DATA_FOREIGN")) throw error;
+    throw new AlthingError(
+      "DATA_FOREIGN",
+      `Cannot back up ${client.endpoint}: it sent a snapshot of etcd (bbolt), not of Althing`,
+      { details: { next: "save it with etcdctl snapshot save; althing restore reads that file" }, cause: error },
+    );
+  });
+  if (summary.revision >= least) return summary;
+  throw new AlthingError(
+    "CONFLICT",
+    `Cannot keep the snapshot of ${client.endpoint}: it ends at revision ${summary.revision}, the cluster was at ${least}`,
+    { details: { next: "run it again, or use the endpoint of another node" } },
+  );
+}
+
+async function revisionOf(client: GrpcClient, signal: AbortSignal): Promise<number> {
+  const { header } = await client.unary(kv.range, { key: Uint8Array.of(0), countOnly: true }, { signal });
+  return header?.revision ?? 0;
+}
+
+async function* blobs(client: GrpcClient, signal: AbortSignal): AsyncGenerator<Uint8Array, void, undefined> {
+  const silence = new AbortController();
+  const onAbort = (): void => silence.abort();
+  signal.addEventListener("abort", onAbort, { once: true });
+  const timer = setTimeout(onAbort, client.timeoutMs);
+  try {
+    const stream = await client.stream(maintenance.snapshot, { signal: silence.signal });
+    stream.send({ own: true });
+    stream.finish();
+    for await (const { blob } of stream) {
+      timer.refresh(); // the timeout is for each piece, because the time for the whole depends on its size
+      yield blob;
+    }
+    if (!silence.signal.aborted) return;
+    const why = signal.aborted ? "the call was cancelled" : `no data for ${client.timeoutMs} ms`;
+    throw new GrpcError(signal.aborted ? grpcCode.cancelled : grpcCode.deadlineExceeded, why, {
+      progress: "lost",
+      endpoint: client.endpoint,
+    });
+  } finally {
+    clearTimeout(timer);
+    signal.removeEventListener("abort", onAbort);
+  }
+}
+
+/** Passes the pieces on. Each is written before the next one is read. */
+async function* writing(
+  handle: FileHandle,
+  pieces: AsyncIterable<Uint8Array>,
+  onProgress: (bytes: number) => void,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  let bytes = 0;
+  for await (const piece of pieces) {
+    await writeAll(handle, piece);
+    bytes += piece.length;
+    onProgress(bytes);
+    yield piece;
+  }
+}
+
+async function writeAll(handle: FileHandle, bytes: Uint8Array): Promise<void> {
+  for (let at = 0; at < bytes.length; ) at += (await handle.write(bytes, at)).bytesWritten;
+}
+
+/** Syncs a folder, which makes the names in it durable. */
+export async function syncFolder(folder: string): Promise<void> {
+  const handle = await open(folder, "r");
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}

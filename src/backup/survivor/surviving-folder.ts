@@ -1,0 +1,236 @@
+/**
+ * Reads the data folder of a stopped node whose cluster has lost its majority for good, for `althing recover`.
+ * Owns    what each group's log and checkpoint say, with the end of the log applied in memory.
+ * Leaves  making a new cluster of it to `backup/recovered-node.ts`.
+ * Source  the plan that `cockroach debug recover` makes from the replicas that are left; etcd's `--force-new-cluster`.
+ *
+ * Z1. The folder keeps its content: it may be the only copy. Only what every start does to it is done here too, which is to
+ *     repair the end of a log that a crash has torn.
+ * Z2. Nobody knows whether the last entries of a log were committed. They are applied in memory only, because the node may
+ *     still have to join its old cluster again, if the other nodes come back after all.
+ */
+import { AlthingError } from "../../base/errors.ts";
+import { type GroupId, type LogIndex, logIndex, META_GROUP, nodeId, term } from "../../base/ids.ts";
+import { Scope } from "../../base/scope.ts";
+import { defaultLimits } from "../../config/limits.ts";
+import { type ConsensusEngine, nodeDefaults } from "../../config/node-config.ts";
+import { EMPTY_CONFIGURATION, findMember, type Member } from "../../consensus/contract/configuration.ts";
+import type { LogStart } from "../../consensus/contract/core.ts";
+import { RecordKind } from "../../consensus/contract/record.ts";
+import type { SurvivingLog, SurvivingLogReader } from "../../consensus/contract/surviving-log.ts";
+import { survivingPaxosLog } from "../../consensus/paxos/surviving-log.ts";
+import { survivingRaftLog } from "../../consensus/raft/surviving-log.ts";
+import { Store } from "../../coordination/store/store.ts";
+import { findDamage } from "../../group/recovery.ts";
+import { Replica, type ReplicaListener } from "../../group/replica.ts";
+import type { StateMachine } from "../../group/state-machine.ts";
+import { EVERY_KEY, type KeyRange } from "../../keyspace/key-range.ts";
+import { SharedEngine } from "../../keyspace/shared-engine.ts";
+import { TabletMap } from "../../keyspace/tablet-map.ts";
+import { TabletStore } from "../../keyspace/tablet-store.ts";
+import type { Ports } from "../../ports/ports.ts";
+import type { EngineOpener } from "../../storage/engine/engine.ts";
+import { Wal } from "../../storage/wal/wal.ts";
+import type { WalRecovery } from "../../storage/wal/write-ahead-log.ts";
+import { TabletMachine } from "../../txn/tablet/tablet-machine.ts";
+import { type Identity, openStoppedFolder } from "../../node/data-folder.ts";
+import { GroupRegistry, NO_PROMISES } from "../../node/group-registry.ts";
+import { readDamageMark } from "../../node/store-damage.ts";
+import { SurvivingKeyspace, type SurvivingState } from "./surviving-keyspace.ts";
+import { SurvivingTablet } from "./surviving-tablet.ts";
+
+/** The folders in which a node keeps its log and its engines. */
+const WAL_FOLDER = "wal";
+const META_FOLDER = "meta";
+const TABLETS_FOLDER = "tablets";
+
+const readers: Readonly<Record<ConsensusEngine, SurvivingLogReader>> = {
+  raft: survivingRaftLog,
+  paxos: survivingPaxosLog,
+};
+
+/** What is known of one group. */
+export interface SurvivingGroup {
+  readonly group: GroupId;
+  /** The keys of a tablet. Undefined: the group of etcd's data. */
+  readonly range: KeyRange | undefined;
+  /** Entries up to here were committed for certain. */
+  readonly committed: LogIndex;
+  /** The last entry that the node has. It is kept, as are all before it. */
+  readonly last: LogIndex;
+  /** The node has lost entries that it had acknowledged. */
+  readonly isDamaged: boolean;
+  /** False: the group had taken this node's vote away, or removed it. So others may have much that this node lacks. */
+  readonly isVoter: boolean;
+}
+
+export class SurvivingFolder {
+  readonly identity: Identity;
+  /** The members of the old cluster, as far as this node knows. */
+  readonly members: readonly Member[];
+  readonly store: Store;
+  readonly keyspace: SurvivingKeyspace;
+  /** That of etcd's data first, then the tablets by their ids. */
+  readonly groups: readonly SurvivingGroup[];
+  /** The size of all data in the engines. A copy needs about as much, or less. */
+  readonly usedBytes: number;
+  readonly #scope: Scope;
+
+  private constructor(parts: {
+    readonly identity: Identity;
+    readonly members: readonly Member[];
+    readonly store: Store;
+    readonly keyspace: SurvivingKeyspace;
+    readonly groups: readonly SurvivingGroup[];
+    readonly usedBytes: number;
+    readonly scope: Scope;
+  }) {
+    this.identity = parts.identity;
+    this.members = parts.members;
+    this.store = parts.store;
+    this.keyspace = parts.keyspace;
+    this.groups = parts.groups;
+    this.usedBytes = parts.usedBytes;
+    this.#scope = parts.scope;
+  }
+
+  /**
+   * Undefined: the folder is not that of a node. Fails with DATA_LOCKED, DATA_NEWER, DATA_FOREIGN (the node kept no data
+   * of a cluster), DATA_CORRUPT, DISK_FAILED.
+   */
+  static async open(ports: Ports, engines: EngineOpener): Promise<SurvivingFolder | undefined> {
+    await using scope = new Scope();
+    const folder = await openStoppedFolder(ports.disk);
+    if (folder === undefined) return undefined;
+    scope.own(folder.lock);
+    const { identity } = folder;
+    demandData(identity);
+    for (const name of [META_FOLDER, TABLETS_FOLDER]) {
+      const mark = await readDamageMark(ports.disk, name);
+      if (mark !== undefined) throw mark.damage;
+    }
+    const registry = await GroupRegistry.open(ports);
+    const { wal, recovery } = await Wal.open(ports, {
+      folder: WAL_FOLDER,
+      segmentBytes: nodeDefaults.walSegmentBytes,
+      diskReserveBytes: 0,
+    });
+    scope.own(wal);
+    const reader = new GroupReader(ports, identity, recovery);
+    const metaEngine = scope.own(await engines.open(`${META_FOLDER}/engine`));
+    const store = new Store({ engine: metaEngine, kernels: ports.kernels, clock: ports.clock });
+    const meta = await reader.read(store, { group: META_GROUP, log: META_GROUP, range: undefined });
+    if (store.damage !== undefined) throw store.damage;
+    const groups = [meta.found];
+    const tablets: SurvivingState[] = [];
+    let { usedBytes } = metaEngine.size();
+    if ((await ports.disk.list(TABLETS_FOLDER)).length > 0) {
+      const engine = scope.own(await engines.open(`${TABLETS_FOLDER}/engine`));
+      usedBytes += engine.size().usedBytes;
+      const share = new SharedEngine(engine);
+      for (const { tablet } of share.tablets()) {
+        const replica = registry.replica(tablet);
+        if (replica?.type === "destroyed") continue; // only its rows are left
+        const options = { tablet, range: EVERY_KEY, sharedEngine: share, kernels: ports.kernels, clock: ports.clock };
+        const surviving = new SurvivingTablet(new TabletStore(options));
+        const machine = new TabletMachine({ store: surviving, children: noChildren });
+        const { range } = surviving;
+        const { found } = await reader.read(machine, { group: tablet, log: replica?.log, range });
+        const hasPromises = replica !== undefined && replica.promises !== NO_PROMISES;
+        groups.push({ ...found, range: surviving.range, isDamaged: found.isDamaged || hasPromises });
+        tablets.push({ tablet, state: surviving.store });
+      }
+    }
+    const keyspace = new SurvivingKeyspace(tablets);
+    const { members } = meta.log.configuration;
+    return new SurvivingFolder({ identity, members, store, keyspace, groups, usedBytes, scope: scope.move() });
+  }
+
+  /** This node as the old cluster listed it. Undefined: it did not. */
+  get self(): Member | undefined {
+    return this.members.find(({ id }) => id === this.identity.nodeId);
+  }
+
+  /** The keys of the keyspace of which this node has no tablet: their values are lost with the other nodes. */
+  get lostKeys(): readonly KeyRange[] {
+    const hasKeyspace = this.groups.length > 1 || TabletMap.from(this.store.directory).isBootstrapped;
+    return hasKeyspace ? this.keyspace.missing : [];
+  }
+
+  close(): Promise<void> {
+    return this.#scope.close();
+  }
+}
+
+interface Place {
+  readonly group: GroupId;
+  /** Under which id the WAL has the group's records. Undefined: it has none. */
+  readonly log: GroupId | undefined;
+  readonly range: KeyRange | undefined;
+}
+
+class GroupReader {
+  readonly #ports: Ports;
+  readonly #identity: Identity;
+  readonly #recovery: WalRecovery;
+
+  constructor(ports: Ports, identity: Identity, recovery: WalRecovery) {
+    this.#ports = ports;
+    this.#identity = identity;
+    this.#recovery = recovery;
+  }
+
+  /** Loads the last checkpoint into the machine, and applies what the log has after it. */
+  async read<Result, Query, Answer>(
+    machine: StateMachine<Result, Query, Answer>,
+    { group, log: from, range }: Place,
+  ): Promise<{ readonly found: SurvivingGroup; readonly log: SurvivingLog }> {
+    const { nodeId: id, incarnation, consensus, joined } = this.#identity;
+    const { kernels } = this.#ports;
+    const records = (from === undefined ? undefined : this.#recovery.groups.get(from)) ?? [];
+    const damage = this.#recovery.damage.filter(({ record }) => record === undefined || record.group === from);
+    const replica = new Replica(machine, { sessionsMax: defaultLimits.sessionsMax, listener: nobody });
+    const meta = await machine.durable?.load();
+    const start: LogStart = meta === undefined ? EMPTY_LOG : replica.restoreMeta(meta).start;
+    const damagedUpTo = findDamage({ records, damage }, start);
+    const recovered = { start, records: records.filter(({ kind }) => kind !== RecordKind.lostEntries), damagedUpTo };
+    const log = readers[consensus](recovered, (bytes) => kernels.crc32(bytes));
+    for (const entry of log.entries) replica.apply(entry);
+    const member = findMember(log.configuration, nodeId(id));
+    const isBound = member?.incarnation === 0 || member?.incarnation === incarnation;
+    const isGone = joined && this.#recovery.groups.size === 0;
+    const found: SurvivingGroup = {
+      group,
+      range,
+      committed: log.committed,
+      last: logIndex(start.index + log.entries.length),
+      isDamaged: damagedUpTo !== undefined || isGone,
+      isVoter: log.configuration.members.length === 0 || (member?.role === "voter" && isBound),
+    };
+    return { found, log };
+  }
+}
+
+/** For a folder that has no checkpoint yet. Its configuration does not matter: no member of it is asked. */
+const EMPTY_LOG: LogStart = { index: logIndex(0), term: term(0), chain: 0, configuration: EMPTY_CONFIGURATION };
+
+const nobody: ReplicaListener<unknown> = {
+  sessionOpened: () => undefined,
+  executed: () => undefined,
+  outOfSequence: () => undefined,
+  noSession: () => undefined,
+};
+
+/** `SurvivingTablet` carries out splits without them. */
+const noChildren = { isKnown: () => false, onDurable: () => undefined };
+
+function demandData({ acceptor, programGroup }: Identity): void {
+  const what =
+    acceptor === true
+      ? "an acceptor, which keeps the log and no data"
+      : programGroup === true
+        ? "a program's own state machine, which only that program can read"
+        : undefined;
+  if (what === undefined) return;
+  throw new AlthingError("DATA_FOREIGN", `Cannot recover from this folder: it is that of ${what}; nothing was changed`);
+}

@@ -1,0 +1,132 @@
+/** Describes a failed call for the person at the terminal: the exit code, and what to do next. */
+import { etcdErrors } from "../coordination/etcd-error.ts";
+import { grpcCode } from "../coordination/grpc-code.ts";
+import { REMOVED_TEXT } from "../protocols/status-mapping.ts";
+import type { ExitName } from "./exit-codes.ts";
+import { CliFailure, toFailure } from "./failure.ts";
+import { hint } from "./invocation.ts";
+import { GrpcError, grpcStatusName } from "../client/grpc/status.ts";
+
+/** Why a call failed, without the endpoint, for sentences that name the endpoint themselves. */
+export function callTrouble(error: unknown): string {
+  return error instanceof GrpcError ? (error.detail ?? error.message) : toFailure(error).message;
+}
+
+export function callFailure(error: unknown, endpoints: readonly string[]): CliFailure {
+  if (!(error instanceof GrpcError)) return toFailure(error);
+  const code = grpcStatusName(error.code);
+  const where = endpoints.length === 1 ? (endpoints[0] ?? "") : `any of ${endpoints.join(", ")}`;
+  if (error.progress === "not-sent") {
+    return new CliFailure("unreachable", `Cannot reach ${where}: ${error.message}`, {
+      code,
+      next: `${hint("dev")} starts a local cluster; --endpoints HOST:PORT names another`,
+      cause: error,
+    });
+  }
+  if (error.code === grpcCode.deadlineExceeded || error.message.startsWith(etcdErrors.TIMEOUT.text)) {
+    const why = error.detail ?? error.message;
+    return new CliFailure(
+      "timeout",
+      `Cannot finish in time at ${error.endpoint}: ${why}${error.ofRead ? "" : "; a write may still happen"}`,
+      {
+        code,
+        next: `${hint("status")}; --timeout 30s waits longer`,
+        cause: error,
+      },
+    );
+  }
+  if (error.progress === "lost" && error.ofRead) {
+    return new CliFailure("failure", `Cannot complete the call at ${error.endpoint}: ${error.message}`, {
+      code,
+      next: `run it again; ${hint("status")} shows which nodes answer`,
+      cause: error,
+    });
+  }
+  if (error.progress === "lost") {
+    return new CliFailure(
+      "failure",
+      `Cannot tell the outcome: ${error.endpoint} ${error.message}; a write may or may not have happened`,
+      {
+        code: "OUTCOME_UNKNOWN",
+        next: "read the key to see whether the write happened",
+        cause: error,
+      },
+    );
+  }
+  if (error.message === "etcdserver: user name is empty") {
+    // etcd reports a missing token as an invalid argument; for the person it is a missing permission.
+    return new CliFailure("permission", `Cannot do this at ${error.endpoint}: it requires a user`, {
+      code: "UNAUTHENTICATED",
+      next: "althing has no --user yet; use etcdctl --user",
+      cause: error,
+    });
+  }
+  const why = error.detail ?? error.message;
+  const message = why.startsWith("Cannot ") ? why : `Cannot do this at ${error.endpoint}: ${why}`;
+  return new CliFailure(exitOfStatus(error), message, {
+    code,
+    next: nextOf(error.message),
+    cause: error,
+  });
+}
+
+/** The next step for a refusal, by etcd's own text. A refusal means that nothing was changed. */
+function nextOf(text: string): string | undefined {
+  switch (text) {
+    case etcdErrors.NO_LEADER.text:
+      return hint("status");
+    case REMOVED_TEXT:
+      return "name another node with --endpoints; nothing was changed";
+    case etcdErrors.COMPACTED.text:
+      return "this revision was compacted; use a later one, or none";
+    case etcdErrors.FUTURE_REVISION.text:
+      return "this revision does not exist yet; use an earlier one, or none";
+    case etcdErrors.LEASE_NOT_FOUND.text:
+      return `it expired or was revoked; ${hint("kv lease list")} shows the existing leases`;
+    case etcdErrors.LEASE_EXISTS.text:
+      return "choose another --id, or leave it out";
+    case etcdErrors.LEASE_TTL_TOO_LARGE.text:
+      return "use at most 9000000000 seconds";
+    case etcdErrors.MEMBER_NOT_FOUND.text:
+    case etcdErrors.PEER_URL_EXISTS.text:
+      return hint("member list");
+    case etcdErrors.MEMBER_NOT_LEARNER.text:
+      return `it already has a vote; ${hint("member list")} shows the learners`;
+    case etcdErrors.LEARNER_NOT_READY.text:
+      return `run it again when the learner has caught up; ${hint("status")} shows the lag`;
+    case etcdErrors.REQUEST_TOO_LARGE.text:
+      return "send less at once, or raise limits.requestBytesMax of the nodes";
+    case etcdErrors.NO_SPACE.text:
+      return "delete keys and compact, or free space on the disks of the nodes";
+    case etcdErrors.KEY_NOT_FOUND.text:
+      return "put the key with a value first";
+    default:
+      return undefined;
+  }
+}
+
+function exitOfStatus(error: GrpcError): ExitName {
+  // etcd's status codes for these two would give a script the wrong exit code.
+  if (error.message === etcdErrors.KEY_NOT_FOUND.text) return "notFound";
+  if (error.message === etcdErrors.LEASE_TTL_TOO_LARGE.text) return "usage";
+  switch (error.code) {
+    case grpcCode.cancelled:
+      return "interrupted";
+    case grpcCode.invalidArgument:
+      return "usage";
+    case grpcCode.notFound:
+      return "notFound";
+    case grpcCode.alreadyExists:
+    case grpcCode.failedPrecondition:
+    case grpcCode.aborted:
+    case grpcCode.outOfRange:
+      return "conflict";
+    case grpcCode.permissionDenied:
+    case grpcCode.unauthenticated:
+      return "permission";
+    case grpcCode.unavailable:
+      return "unhealthy";
+    default:
+      return "failure";
+  }
+}

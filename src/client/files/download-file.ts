@@ -1,0 +1,101 @@
+/**
+ * Fetches a file of the cluster, a large one in several ranges at a time, and compares what has been written with the file's etag.
+ *
+ * D1. The file appears under its name when it is complete and has the right contents. Until then it is in `.althing-….part` beside it.
+ * D2. A download that broke off goes on where it stopped. Behind the contents, the partial file has one byte for each range: 1 if the range is
+ *     there. Its name depends on the etag, so ranges of different versions are never mixed.
+ */
+import { createHash } from "node:crypto";
+import { constants, type FileHandle, mkdir, open, rename, rm } from "node:fs/promises";
+import path from "node:path";
+import { AlthingError } from "../../base/errors.ts";
+import type { FileInfo } from "../../fs/files/file-service.ts";
+import { PART_BYTES } from "../../fs/files/upload.ts";
+import { hasSameContents } from "./file-etag.ts";
+import { forEachAtOnce } from "./gate.ts";
+import type { CopyJob } from "./upload-file.ts";
+
+const RANGES_AT_ONCE = 8;
+
+/** Returns whether anything had to be fetched. Fails with AlthingError and errors of the file system. */
+export async function downloadFile(job: CopyJob, file: FileInfo, local: string): Promise<boolean> {
+  const { progress } = job;
+  const { size, etag } = file;
+  if (await isThere(local, file)) {
+    progress.had(size);
+    progress.file();
+    return false;
+  }
+  const folder = path.dirname(local);
+  await mkdir(folder, { recursive: true });
+  const id = createHash("md5")
+    .update(JSON.stringify([file.path, etag, path.basename(local)]))
+    .digest("hex")
+    .slice(0, 16);
+  const partial = path.join(folder, `.althing-${id}.part`);
+  const handle = await open(partial, constants.O_RDWR | constants.O_CREAT, 0o666);
+  try {
+    await fetchRanges(job, file, handle);
+    await handle.truncate(size);
+    if ((await hasSameContents(handle, file)) === false) {
+      await rm(partial, { force: true });
+      const why = `what is on this disk has not the digest ${etag}`;
+      throw new AlthingError("DATA_CORRUPT", `Cannot fetch ${file.path}: ${why}; ${local} was not changed`, {
+        details: { localPath: local, next: "run it again" },
+      });
+    }
+  } finally {
+    await handle.close();
+  }
+  await rename(partial, local); // D1
+  progress.file();
+  return true;
+}
+
+/** D2 */
+async function fetchRanges(
+  { service, gate, progress, signal }: CopyJob,
+  file: FileInfo,
+  handle: FileHandle,
+): Promise<void> {
+  const { path: of, size, etag } = file;
+  const marks = Buffer.alloc(Math.ceil(size / PART_BYTES));
+  if ((await handle.stat()).size === size + marks.length) await handle.read(marks, 0, marks.length, size);
+  else {
+    await handle.truncate(0);
+    await handle.truncate(size + marks.length);
+  }
+  const missing: number[] = [];
+  for (const [range, mark] of marks.entries()) {
+    if (mark === 1) progress.had(Math.min(PART_BYTES, size - range * PART_BYTES));
+    else missing.push(range);
+  }
+  await forEachAtOnce(missing, RANGES_AT_ONCE, async (range) => {
+    await gate.run(async () => {
+      let at = range * PART_BYTES;
+      const to = Math.min(at + PART_BYTES, size);
+      const { bytes } = await service.open({ path: of, from: at, to, ifMatch: etag }, { signal });
+      for await (const piece of bytes) {
+        await handle.write(piece, 0, piece.length, at);
+        at += piece.length;
+        progress.moved(piece.length);
+      }
+      await handle.write(Buffer.of(1), 0, 1, size + range);
+    });
+  });
+}
+
+async function isThere(local: string, file: FileInfo): Promise<boolean> {
+  let handle: FileHandle;
+  try {
+    handle = await open(local, "r");
+  } catch {
+    return false; // also if it cannot be read: writing it then says why
+  }
+  try {
+    const found = await handle.stat();
+    return found.isFile() && found.size === file.size && (await hasSameContents(handle, file)) === true;
+  } finally {
+    await handle.close();
+  }
+}

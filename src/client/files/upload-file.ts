@@ -1,0 +1,156 @@
+/**
+ * Stores a local file in the cluster: a small one in one request, a large one in parts, several at a time.
+ * Source  the Amazon S3 guide, "Uploading and copying objects using multipart upload".
+ *
+ * U1. An upload that broke off goes on where it stopped: its parts are still in the cluster, and those with the same MD5 as the local file are not
+ *     sent again. Nothing has to be remembered on this machine.
+ * U2. A file that changes while it is read is not stored.
+ */
+import { createHash } from "node:crypto";
+import { type FileHandle, open } from "node:fs/promises";
+import { AlthingError } from "../../base/errors.ts";
+import type { FileInfo, FileService, UploadedPart } from "../../fs/files/file-service.ts";
+import { PART_BYTES, partBytesFor } from "../../fs/files/upload.ts";
+import { contentTypeOf } from "./content-type.ts";
+import { hasSameContents, md5Of } from "./file-etag.ts";
+import { forEachAtOnce, type Gate } from "./gate.ts";
+
+/** Receives the progress of a copy. */
+export interface CopyProgress {
+  /** Counts bytes that were transferred. */
+  moved(bytes: number): void;
+  /** Counts bytes that were already at the destination. */
+  had(bytes: number): void;
+  /** Counts a completed file. */
+  file(): void;
+}
+
+export interface CopyJob {
+  readonly service: FileService;
+  readonly gate: Gate;
+  readonly progress: CopyProgress;
+  readonly signal: AbortSignal;
+}
+
+export interface StoredFile {
+  readonly path: string;
+  readonly size: number;
+  readonly etag: string;
+  /** False: the same contents were there already. */
+  readonly isNew: boolean;
+}
+
+const PARTS_AT_ONCE = 8;
+
+/** `known` is the file that has the path now, if the caller knows it. Fails with AlthingError and errors of the file system. */
+export async function uploadFile(job: CopyJob, local: string, path: string, known?: FileInfo): Promise<StoredFile> {
+  const { service, gate, progress, signal } = job;
+  const handle = await open(local, "r");
+  try {
+    const before = await handle.stat();
+    const { size } = before;
+    if (known?.size === size && (await hasSameContents(handle, known)) === true) {
+      progress.had(size);
+      progress.file();
+      return { path, size, etag: known.etag, isNew: false };
+    }
+    const checkUnchanged = async (): Promise<void> => {
+      const after = await handle.stat();
+      if (after.size === size && after.mtimeMs === before.mtimeMs) return;
+      throw new AlthingError("CONFLICT", `Cannot store ${local}: it was changed meanwhile; ${path} is as before`, {
+        details: { localPath: local, next: "run it again" },
+      });
+    };
+    const contentType = contentTypeOf(local);
+    const attributes = contentType === undefined ? {} : { contentType };
+    let etag: string;
+    if (size <= PART_BYTES) {
+      ({ etag } = await gate.run(async () => {
+        const bytes = await readRange(handle, 0, size);
+        await checkUnchanged();
+        return await service.write({ type: "file", path, ...attributes }, bytes, md5(bytes), { signal });
+      }));
+      progress.moved(size);
+    } else {
+      const { upload, parts } = await uploadParts(job, handle, path, size, attributes);
+      await checkUnchanged();
+      ({ etag } = await service.call("complete-upload", { path, upload, parts }, { signal }));
+    }
+    progress.file();
+    return { path, size, etag, isNew: true };
+  } finally {
+    await handle.close();
+  }
+}
+
+type PartRef = Pick<UploadedPart, "part" | "etag">;
+
+async function uploadParts(
+  { service, gate, progress, signal }: CopyJob,
+  handle: FileHandle,
+  path: string,
+  size: number,
+  attributes: { readonly contentType?: string },
+): Promise<{ readonly upload: string; readonly parts: readonly PartRef[] }> {
+  const partBytes = partBytesFor(size);
+  const begun = await unfinishedUpload(service, handle, path, size, signal);
+  const upload = begun?.upload ?? (await service.call("start-upload", { path, ...attributes }, { signal })).upload;
+  const parts = new Map(begun?.parts.map(({ part, etag }) => [part, etag]));
+  const missing: number[] = [];
+  for (let part = 1; (part - 1) * partBytes < size; part++) {
+    if (parts.has(part)) progress.had(Math.min(partBytes, size - (part - 1) * partBytes));
+    else missing.push(part);
+  }
+  try {
+    await forEachAtOnce(missing, PARTS_AT_ONCE, async (part) => {
+      const from = (part - 1) * partBytes;
+      await gate.run(async () => {
+        const bytes = await readRange(handle, from, Math.min(from + partBytes, size));
+        const { etag } = await service.write({ type: "part", path, upload, part }, bytes, md5(bytes), { signal });
+        parts.set(part, etag);
+        progress.moved(bytes.length);
+      });
+    });
+  } catch (error) {
+    if (parts.size === 0) await service.call("abort-upload", { path, upload }).catch(() => undefined); // there is nothing to go on with
+    throw error;
+  }
+  return { upload, parts: [...parts].map(([part, etag]) => ({ part, etag })).sort((a, b) => a.part - b.part) };
+}
+
+/** U1. An upload of the same path whose parts are all parts of this file. */
+async function unfinishedUpload(
+  service: FileService,
+  handle: FileHandle,
+  path: string,
+  size: number,
+  signal: AbortSignal,
+): Promise<{ readonly upload: string; readonly parts: readonly UploadedPart[] } | undefined> {
+  const partBytes = partBytesFor(size);
+  const { uploads } = await service.call("uploads", { path }, { signal });
+  for (const { path: of, upload } of uploads) {
+    if (of !== path) continue;
+    const { parts } = await service.call("parts", { path, upload }, { signal });
+    const isSame = async ({ part, size: bytes, etag }: UploadedPart): Promise<boolean> => {
+      const from = (part - 1) * partBytes;
+      const to = Math.min(from + partBytes, size);
+      return to - from === bytes && (await md5Of(handle, from, to)).toString("hex") === etag;
+    };
+    let same = 0;
+    for (const part of parts) if (await isSame(part)) same++;
+    if (same > 0 && same === parts.length) return { upload, parts };
+  }
+  return undefined;
+}
+
+async function readRange(handle: FileHandle, from: number, to: number): Promise<Uint8Array> {
+  const bytes = new Uint8Array(to - from);
+  for (let at = 0; at < bytes.length; ) {
+    const { bytesRead } = await handle.read(bytes, at, bytes.length - at, from + at);
+    if (bytesRead === 0) return bytes.subarray(0, at); // it has become shorter, which U2 notices
+    at += bytesRead;
+  }
+  return bytes;
+}
+
+const md5 = (bytes: Uint8Array): Uint8Array => createHash("md5").update(bytes).digest();

@@ -1,0 +1,144 @@
+/**
+ * Sends calls to whichever endpoint answers.
+ *
+ * F1. A call that may already have changed something is never sent twice. The client tries the next endpoint only after
+ *     a `not-sent` failure, after a refusal that promises that nothing was done, or for a call marked `repeatable`.
+ * F2. All attempts of one call share one deadline.
+ */
+
+import { clock } from "../clock.ts";
+import { grpcCode } from "../../coordination/grpc-code.ts";
+import { sleep } from "../../ports/clock.ts";
+import { REMOVED_TEXT } from "../../protocols/status-mapping.ts";
+import { type CallOptions, GrpcConnection, type GrpcMethod, type GrpcStream } from "./connection.ts";
+import { GrpcError } from "./status.ts";
+
+/** Refusals after which the server has done nothing. The texts are etcd's own. */
+const notDone: ReadonlySet<string> = new Set([
+  "etcdserver: no leader",
+  "etcdserver: not leader",
+  "etcdserver: server stopped",
+  "etcdserver: too many requests",
+  REMOVED_TEXT,
+]);
+
+const PAUSE_MS = 100;
+
+export class GrpcClient {
+  readonly endpoints: readonly string[];
+  readonly timeoutMs: number;
+  readonly #connections = new Map<string, GrpcConnection>();
+  /** The endpoint that answered last; the next call starts with it. */
+  #preferred = 0;
+
+  /** `endpoints` are URLs from `endpoints.ts`. `timeoutMs` limits each unary call; Infinity means no limit. */
+  constructor(endpoints: readonly string[], options: { readonly timeoutMs: number }) {
+    this.endpoints = endpoints;
+    this.timeoutMs = options.timeoutMs;
+  }
+
+  /** Fails with the last `GrpcError`, or with DEADLINE_EXCEEDED. */
+  async unary<Request, Response>(
+    method: GrpcMethod<Request, Response>,
+    request: Request,
+    options: CallOptions = {},
+  ): Promise<Response> {
+    try {
+      return await this.#anywhere(options, method.repeatable, (connection, left) =>
+        connection.unary(method, request, left),
+      );
+    } catch (error) {
+      throw method.reads && error instanceof GrpcError ? GrpcError.ofRead(error) : error;
+    }
+  }
+
+  /**
+   * Opens a stream on the first endpoint that answers. It stays there;
+   * the caller must reopen it elsewhere if it breaks.
+   */
+  async stream<Request, Response>(
+    method: GrpcMethod<Request, Response>,
+    options: { readonly signal?: AbortSignal | undefined } = {},
+  ): Promise<GrpcStream<Request, Response>> {
+    return await this.#anywhere(options, true, (connection) =>
+      Promise.resolve(connection.stream(method, { signal: options.signal })),
+    );
+  }
+
+  /** The endpoint that answered last. */
+  get endpoint(): string {
+    return this.endpoints[this.#preferred] ?? "";
+  }
+
+  /** Makes the next call start with another endpoint, because a stream on this one broke. */
+  avoid(): void {
+    this.#preferred = (this.#preferred + 1) % Math.max(1, this.endpoints.length);
+  }
+
+  close(): void {
+    for (const connection of this.#connections.values()) connection.close();
+    this.#connections.clear();
+  }
+
+  async #anywhere<T>(
+    options: CallOptions,
+    repeatable: boolean,
+    attempt: (connection: GrpcConnection, options: CallOptions) => Promise<T>,
+  ): Promise<T> {
+    const timeoutMs = options.timeoutMs ?? this.timeoutMs;
+    const deadline = performance.now() + timeoutMs;
+    const leftMs = (): number => deadline - performance.now();
+    let someoneThere = false;
+    /** An error that names its cause. It says more than that the other endpoints do not answer. */
+    let explained: GrpcError | undefined;
+    for (let tried = 0; ; tried++) {
+      const index = (this.#preferred + tried) % this.endpoints.length;
+      const endpoint = this.endpoints[index] ?? "";
+      try {
+        // An endpoint that never answers leaves time for the others.
+        const share = leftMs() / (this.endpoints.length - (tried % this.endpoints.length));
+        const connection = await this.#connect(endpoint, { timeoutMs: bound(share), signal: options.signal });
+        const result = await attempt(connection, { timeoutMs: bound(leftMs()), signal: options.signal });
+        this.#preferred = index;
+        return result;
+      } catch (error) {
+        if (!(error instanceof GrpcError) || options.signal?.aborted === true || !mayMoveOn(error, repeatable))
+          throw error;
+        if (error.detail !== undefined) explained = error;
+        // A removed node will not return, and a node that names the cause knows that waiting does not help.
+        else if (error.progress !== "not-sent" && error.message !== REMOVED_TEXT) someoneThere = true;
+        const roundOver = (tried + 1) % this.endpoints.length === 0;
+        if (!roundOver) continue;
+        // A further round makes sense only if a node answered: its cluster exists, but has no leader yet.
+        if (!someoneThere || leftMs() <= PAUSE_MS) throw explained ?? error;
+      }
+      await sleep(clock, PAUSE_MS);
+      someoneThere = false;
+      explained = undefined;
+    }
+  }
+
+  async #connect(endpoint: string, options: CallOptions): Promise<GrpcConnection> {
+    const known = this.#connections.get(endpoint);
+    if (known?.usable === true) return known;
+    const opened = await GrpcConnection.open(endpoint, options);
+    this.#connections.set(endpoint, opened);
+    return opened;
+  }
+}
+
+/** Infinity means a call without a deadline. */
+function bound(ms: number): number | undefined {
+  return ms === Number.POSITIVE_INFINITY ? undefined : Math.max(1, ms);
+}
+
+function mayMoveOn(error: GrpcError, repeatable: boolean): boolean {
+  switch (error.progress) {
+    case "not-sent":
+      return true;
+    case "answered":
+      return error.code === grpcCode.unavailable && (repeatable || notDone.has(error.message));
+    case "lost":
+      return repeatable && error.code === grpcCode.unavailable;
+  }
+}

@@ -1,0 +1,171 @@
+/**
+ * Finds problems of a cluster in the reports of its members, and names the next command for each. `althing status` and the console say the same, so
+ * nothing here needs Node.js.
+ */
+import { nodeId } from "../../base/ids.ts";
+import { namedVoters } from "../../consensus/quorum/quorum-spec.ts";
+import { quorumSystem } from "../../consensus/quorum/quorum-system.ts";
+import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
+import type { StatusResponse } from "../../coordination/messages.ts";
+import { showId } from "../etcd/show-id.ts";
+import { isRemoved, type MemberReport } from "./member-report.ts";
+
+/** How many entries a healthy follower may lag behind during writes. */
+const LAG_MAX = 5_000;
+
+export interface Advice {
+  readonly problem: string;
+  readonly next: string;
+}
+
+/** How the reader can run a command. */
+export interface Commands {
+  /** On this machine. */
+  readonly here: (words: string) => string;
+  /** For the cluster that was asked. */
+  readonly there: (words: string) => string;
+}
+
+/** The problems, the most important one first. */
+export function judgeReports(reports: readonly MemberReport[], commands: Commands): readonly Advice[] {
+  const { here: hint, there: command } = commands;
+  const advice: Advice[] = [];
+  const members = reports.filter((report) => report.isOutsider !== true && !isRemoved(report.status));
+  const answered = members.flatMap((report) =>
+    report.status === undefined ? [] : [{ ...report, status: report.status }],
+  );
+  const voters = members.filter((report) => !report.member.isLearner);
+  const votersUp = voters.filter((report) => report.status !== undefined).length;
+  const lacking = whatLacks(voters, answered.find(({ status }) => status.leader !== 0n)?.status ?? answered[0]?.status);
+  const leaderless = !answered.some(({ status }) => status.leader !== 0n);
+  if (lacking !== undefined) {
+    advice.push({
+      problem: `${votersUp} of ${voters.length} voters answer, ${lacking}: no write is possible`,
+      next: `start the nodes that do not answer; if their disks are lost for good: ${hint("recover FOLDER")} on one that is left`,
+    });
+  } else if (leaderless) {
+    advice.push({
+      problem: "no member leads",
+      next: `${command("status")}, again in a second; then look into the logs of the nodes`,
+    });
+  }
+  const canRemove = lacking === undefined && !leaderless;
+  for (const { member, status, trouble } of members) {
+    const name = nameOf(member);
+    if (status === undefined)
+      advice.push({
+        problem: `${name} does not answer: ${trouble ?? ""}`,
+        next: canRemove ? `start it, or ${command(`member remove ${showId(member.id)}`)}` : "start it",
+      });
+    for (const error of status?.errors ?? []) {
+      const text = error.trim(); // etcd's alarm text ends in a space
+      const kind = memberErrorKind(text);
+      if (kind === "no-leader" && leaderless) continue; // reported once for all members
+      if (kind === "no-majority" && lacking !== undefined) continue; // the same
+      advice.push({
+        problem: `${name} reports ${text}`,
+        next: nextOfMemberError(kind, command(`member remove ${showId(member.id)}`)),
+      });
+    }
+  }
+  const applied = Math.max(0, ...answered.map(({ status }) => status.raftIndex));
+  for (const { member, status } of answered) {
+    const lag = applied - status.raftAppliedIndex;
+    if (lag > LAG_MAX)
+      advice.push({
+        problem: `${nameOf(member)} is ${lag} entries behind`,
+        next: `${hint("doctor")} on its machine`,
+      });
+  }
+  const [own] = members.flatMap(({ status }) => status?.header?.clusterId ?? []);
+  for (const { member, status, isOutsider } of reports) {
+    if (isRemoved(status)) {
+      advice.push({
+        problem: `${nameOf(member)} was removed from the cluster (at index ${status?.removedAsOf}) and still runs`,
+        next: `stop it and delete its data folder; ${command("member add NAME --peer HOST:PORT")} makes a new member`,
+      });
+    } else if (isOutsider === true) {
+      const address = member.clientUrls[0] ?? showId(member.id);
+      const isForeign = own !== undefined && status?.header?.clusterId !== own;
+      advice.push({
+        problem: `${address} answers, but is not a member of this cluster`,
+        next: isForeign
+          ? "check --endpoints: that node belongs to another cluster"
+          : "stop that node if it was removed",
+      });
+    }
+  }
+  return advice;
+}
+
+/** A removed node often does not know its own name. */
+function nameOf({ id, name, clientUrls }: MemberReport["member"]): string {
+  if (name !== "") return name;
+  const [url] = clientUrls;
+  return url === undefined ? `member ${showId(id)}` : `member ${showId(id)} at ${url.replace(/^https?:\/\//, "")}`;
+}
+
+/** Why the answering voters are too few; undefined: they are enough for a quorum. */
+function whatLacks(voters: readonly MemberReport[], known: StatusResponse | undefined): string | undefined {
+  const up = voters.filter((report) => report.status !== undefined).map((report) => Number(report.member.id));
+  const quorums = known?.quorums ?? "";
+  if (quorums === "") {
+    const majority = Math.floor(voters.length / 2) + 1;
+    return up.length < majority ? `${majority} are needed` : undefined;
+  }
+  const spec = parseQuorums(quorums);
+  const ids = voters.map((report) => nodeId(Number(report.member.id)));
+  const verdict = quorumSystem(spec, ids, namedVoters(spec));
+  if (verdict.type === "refused") return undefined; // the members changed between two answers
+  const { system } = verdict;
+  const mask = system.voters.reduce((all, id, i) => (up.includes(id) ? all | (1 << i) : all), 0);
+  return system.isPhase2(mask) ? undefined : `and they are no phase-2 quorum of ${quorums}`;
+}
+
+type MemberErrorKind =
+  | "no-leader"
+  | "no-majority"
+  | "no-space"
+  | "corrupt"
+  | "engine"
+  | "foreign"
+  | "secret"
+  | "founding"
+  | "other";
+
+/** The kinds of text in `errors` of etcd's StatusResponse. A text is a sentence, or `memberID:N alarm:NAME`. */
+function memberErrorKind(text: string): MemberErrorKind {
+  if (text.includes("no majority")) return "no-majority";
+  if (text.includes("no leader")) return "no-leader";
+  if (/alarm:\s*NOSPACE/.test(text)) return "no-space";
+  if (/alarm:\s*CORRUPT/.test(text)) return "corrupt";
+  if (/node \d+ runs \w+, and node \d+ runs/.test(text)) return "engine";
+  if (/node \d+ (belongs to cluster \w+, and node \d+ to cluster|is of another cluster than)/.test(text))
+    return "foreign";
+  if (text.includes("a new cluster begins")) return "founding";
+  if (/secret/.test(text)) return "secret";
+  return "other";
+}
+
+function nextOfMemberError(kind: MemberErrorKind, remove: string): string {
+  switch (kind) {
+    case "no-leader":
+      return "check that this node and the leader can reach each other's peer ports";
+    case "no-majority":
+      return "check that this node reaches the peer ports of those nodes";
+    case "no-space":
+      return "delete keys and compact, or free disk space on that node";
+    case "corrupt":
+      return `${remove}, then add it again with an empty data folder`;
+    case "engine":
+      return "restart the node that differs with the others' engine and an empty data folder";
+    case "foreign":
+      return "stop the node that is not of this cluster: its data folder is from another one";
+    case "secret":
+      return "start every node with the same --cluster-secret-file, or stop the node that does not belong here";
+    case "founding":
+      return "start every node of --initial-cluster, and check that they reach each other's peer ports";
+    case "other":
+      return "read the log of that node";
+  }
+}

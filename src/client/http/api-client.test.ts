@@ -1,0 +1,164 @@
+/**
+ * The JSON API's client against servers that misbehave:
+ * which endpoint it calls, what it never sends twice, what it reports.
+ */
+import { createServer, type RequestListener, type Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import { afterEach, describe, expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
+import { type CliFailure, toFailure } from "../../cli/failure.ts";
+import { anyAnswer, splitAnswer } from "../../cli/keyspace/answers.ts";
+import { ApiClient } from "./api-client.ts";
+
+const DEAD = "http://127.0.0.1:1";
+const servers: Server[] = [];
+
+async function serve(listener: RequestListener): Promise<string> {
+  const server = createServer(listener);
+  servers.push(server);
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`; // of a server that listens
+}
+
+const answer =
+  (json: object, status = 200): RequestListener =>
+  (_, response) =>
+    response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(json));
+
+const connect = (endpoints: readonly string[], timeoutMs = 5_000): ApiClient =>
+  new ApiClient(endpoints, { timeoutMs, signal: new AbortController().signal });
+
+async function failureOf(call: Promise<unknown>): Promise<CliFailure> {
+  const error: unknown = await call.then(
+    () => undefined,
+    (reason: unknown) => reason,
+  );
+  if (error instanceof AlthingError) return toFailure(error);
+  throw new Error(`no failure of a command: ${String(error)}`);
+}
+
+afterEach(() => {
+  for (const server of servers.splice(0)) {
+    server.closeAllConnections();
+    server.close();
+  }
+});
+
+describe("ApiClient", () => {
+  test("explains that the port belongs to another kind of server", async () => {
+    const page = await serve((_, response) => response.writeHead(403).end("<html><h1>Forbidden</h1></html>"));
+    const other = /^Cannot do this at \S+: it answers like a proxy or another server, with HTTP status 403$/;
+    expect((await failureOf(connect([page]).get("tablets", anyAnswer))).message).toMatch(other);
+    const secure = connect([page.replace("http:", "https:")]);
+    expect((await failureOf(secure.get("tablets", anyAnswer))).message).toContain("does not speak TLS");
+  });
+
+  test("F1: a change whose answer is lost is reported as unknown and not sent again; a read is sent to the next endpoint", async () => {
+    let asked = 0;
+    const breaks = await serve((request, response) => {
+      if (request.url?.endsWith("/limits") === true) return answer({})(request, response); // F3
+      asked++;
+      request.socket.destroy();
+    });
+    const good = await serve(answer({ left: 1, right: 2 }));
+    const client = connect([breaks, good]);
+    expect(await failureOf(client.post("tablets/1/split", {}, splitAnswer))).toMatchObject({
+      exit: "failure",
+      code: "OUTCOME_UNKNOWN",
+      message: expect.stringMatching(/^Cannot tell the outcome: .* the change may or may not have happened$/),
+    });
+    expect(asked).toBe(1);
+    expect(await client.get("tablets", splitAnswer)).toEqual({ left: 1, right: 2 });
+    expect(asked).toBe(2);
+  });
+
+  test("F3: an endpoint that accepts calls but never answers is skipped", async () => {
+    const mute = await serve(() => undefined);
+    const good = await serve(answer({ left: 1, right: 2 }));
+    expect(await connect([mute, good], 1_500).post("tablets/1/split", {}, splitAnswer)).toEqual({ left: 1, right: 2 });
+  });
+
+  test("F1: a call marked as repeatable is sent to the next endpoint too", async () => {
+    const breaks = await serve((request) => request.socket.destroy());
+    const good = await serve(answer({}));
+    expect(await connect([breaks, good]).post("x", {}, anyAnswer, { repeatable: true })).toEqual({});
+  });
+
+  test("F2: endpoints without a leader are called until the deadline, then their own error is reported", async () => {
+    let asked = 0;
+    const leaderless = await serve((request, response) => {
+      asked++;
+      const error = { code: "GROUP_NO_LEADER", message: "Cannot read: no leader answers", retry: "safe" };
+      answer({ error }, 503)(request, response);
+    });
+    const start = performance.now();
+    const failure = await failureOf(connect([leaderless, DEAD], 2_000).post("x", {}, anyAnswer));
+    expect(failure).toMatchObject({ exit: "unhealthy", message: "Cannot read: no leader answers" });
+    expect(asked).toBeGreaterThan(1);
+    expect(performance.now() - start).toBeLessThan(30_000);
+  });
+
+  test("F2: a call is not repeated when its answer would come too late", async () => {
+    const error = { code: "GROUP_NO_LEADER", message: "Cannot write: no leader answers", retry: "safe" };
+    let asked = 0;
+    const slow = await serve((request, response) => {
+      asked++;
+      setTimeout(() => answer({ error }, 503)(request, response), 1_000);
+    });
+    const failure = await failureOf(connect([slow], 2_000).post("x", {}, anyAnswer));
+    expect({ exit: failure.exit, asked }).toEqual({ exit: "unhealthy", asked: 1 });
+  });
+
+  test("F4: a lost majority is reported at once, unless another node still hopes for a leader", async () => {
+    const asked = { lost: 0, electing: 0 };
+    const refusal = {
+      code: "GROUP_NO_LEADER",
+      message: "Cannot read: no majority: node 2 does not answer",
+      retry: "safe",
+    };
+    const lost = await serve((request, response) => {
+      asked.lost++;
+      answer({ error: { ...refusal, missing: [2] } }, 503)(request, response);
+    });
+    expect((await failureOf(connect([lost], 60_000).post("x", {}, anyAnswer))).message).toBe(refusal.message);
+    expect(asked.lost).toBe(1);
+    const electing = await serve((request, response) => {
+      const isOver = ++asked.electing > 3;
+      answer(isOver ? {} : { error: refusal }, isOver ? 200 : 503)(request, response);
+    });
+    expect(await connect([lost, electing], 60_000).post("x", {}, anyAnswer)).toEqual({});
+  });
+
+  test("F2: a call without an answer ends at the deadline, and a change may still happen", async () => {
+    const mute = await serve(() => undefined);
+    expect(await failureOf(connect([mute], 200).post("x", {}, anyAnswer))).toMatchObject({
+      exit: "timeout",
+      code: "TIMEOUT",
+      message: expect.stringContaining("a change may still happen"),
+    });
+    expect((await failureOf(connect([mute], 200).get("x", anyAnswer))).message).not.toContain("may still happen");
+  });
+
+  test("names all endpoints if none can be reached", async () => {
+    expect(await failureOf(connect([DEAD, "http://127.0.0.1:2"]).get("x", anyAnswer))).toMatchObject({
+      exit: "unreachable",
+      message: `Cannot reach any of ${DEAD}, http://127.0.0.1:2: connection refused`,
+    });
+  });
+
+  test("refuses answers that it does not understand", async () => {
+    const odd = connect([await serve(answer({ left: "1" }))]);
+    expect((await failureOf(odd.get("x", splitAnswer))).message).toMatch(/^Cannot read the answer of .*left/);
+    const page = connect([await serve((_, response) => response.writeHead(502).end("<h1>Bad gateway</h1>"))]);
+    expect((await failureOf(page.get("x", anyAnswer))).message).toContain("HTTP status 502");
+    const newer = connect([await serve(answer({ error: { code: "OF_TOMORROW", message: "Cannot do it" } }, 400))]);
+    expect(await failureOf(newer.get("x", anyAnswer))).toMatchObject({ exit: "failure", code: "OF_TOMORROW" });
+  });
+
+  test("here() stays with the endpoint that answered", async () => {
+    const good = await serve(answer({}));
+    const client = connect([DEAD, good]);
+    await client.get("x", anyAnswer);
+    expect(client.here().endpoints).toEqual([good]);
+  });
+});

@@ -1,0 +1,496 @@
+/**
+ * The configuration of one node, as people write it: in a file, in `ALTHING_*` variables, in flags. This module parses
+ * and completes it once; all other code works with `NodeSettings`.
+ *
+ * Precedence: flags, then environment, then file, then defaults. An unknown key is an error that names the most similar
+ * known key. Rules that concern several fields are in `checkSettings`.
+ */
+import { readFile } from "node:fs/promises";
+import path from "node:path";
+import { pathToFileURL } from "node:url";
+import * as v from "valibot";
+import { AlthingError } from "../../base/errors.ts";
+import { parseNetwork } from "../../base/ip-network.ts";
+import { defaultLimits, defaultTimings, type Limits, type Timings } from "../../config/limits.ts";
+import {
+  type AutoCompaction,
+  type ConsensusEngine,
+  checkNodeConfig,
+  consensusEngines,
+  type InitialMember,
+  type NodeConfig,
+  nodeDefaults,
+} from "../../config/node-config.ts";
+import { editDistance, suggest } from "../../base/suggest.ts";
+import { isDomainName } from "../../config/option-checks.ts";
+import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
+import { hasErrno, systemWords } from "../../host/system-error.ts";
+import { isLoopback } from "../../protocols/address.ts";
+import { splitAddress } from "../../base/split-address.ts";
+
+export interface FirstMember {
+  readonly id: number;
+  readonly name?: string;
+  /** `host:port` of the peer port. */
+  readonly peer: string;
+  /** `host:port` of the public port. Default: the peer port - 1. */
+  readonly client?: string;
+  /** With Paxos: it votes, and keeps the log but no copy of the data. */
+  readonly acceptor?: boolean;
+}
+
+/** What a configuration file may hold. Most fields that are not nested also have a flag or an environment variable: `docs/guide/operate.md` lists them. */
+export interface NodeConfigFile {
+  /** The node's id, from 1. No other node of the cluster may ever use the same one. */
+  readonly id?: number;
+  readonly name?: string;
+  /** The cluster's name. Nodes of another cluster are refused. */
+  readonly cluster?: string;
+  /** A file with the secret that every node of the cluster gets. A relative path starts at the configuration file. */
+  readonly clusterSecretFile?: string;
+  /** The data folder. A relative path starts at the folder of the configuration file. */
+  readonly dir?: string;
+  /** `host:port` of the public port. */
+  readonly listen?: string;
+  readonly peerListen?: string;
+  /** The public address that clients should use, if it differs from `listen`. */
+  readonly advertise?: string;
+  readonly peerAdvertise?: string;
+  /** The initial members of a new cluster, this node among them. */
+  readonly initialCluster?: readonly FirstMember[];
+  /** The node was added to a running cluster. */
+  readonly join?: boolean;
+  readonly consensus?: ConsensusEngine;
+  /**
+   * For a new cluster on Paxos: which sets of its initial members are quorums, for example `sizes:4,3`. Default:
+   * majorities.
+   */
+  readonly quorums?: string;
+  /** With Paxos: this node votes, and keeps the log but no copy of the data. Default: as the initial cluster says. */
+  readonly acceptor?: boolean;
+  /** A node with a higher priority is preferred as leader. */
+  readonly priority?: number;
+  readonly logLevel?: LogLevel;
+  /** Allow addresses beyond loopback without TLS and credentials. */
+  readonly insecure?: boolean;
+  /**
+   * Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none.
+   */
+  readonly domains?: readonly string[];
+  /**
+   * Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+   * Default: none.
+   */
+  readonly trustedProxies?: readonly string[];
+  /** So many tasks of jobs the node runs at once; 0: it runs none. Default: 1 if only this machine can reach the node, else 0. */
+  readonly jobSlots?: number;
+  readonly autoCompaction?: AutoCompaction;
+  readonly snapshotBytesPerSecond?: number;
+  readonly walSegmentBytes?: number;
+  readonly limits?: Partial<Limits>;
+  readonly timings?: Partial<Timings>;
+}
+
+export type LogLevel = "debug" | "info" | "warn" | "error";
+
+/** The complete and checked configuration: for the node itself, and for the process around it. */
+export interface NodeSettings {
+  readonly node: NodeConfig;
+  /** An absolute path. */
+  readonly dir: string;
+  /** `host:port` of the public port. */
+  readonly listen: string;
+  readonly logLevel: LogLevel;
+  readonly insecure: boolean;
+  readonly domains: readonly string[];
+  readonly trustedProxies: readonly string[];
+  readonly jobSlots: number;
+  /** `node.clusterSecret` is read from it. */
+  readonly clusterSecretFile?: string | undefined;
+}
+
+/** For a `.ts` or `.js` file: `export const config = defineConfig({ … })`, with completion in the editor. */
+export function defineConfig(config: NodeConfigFile): NodeConfigFile {
+  return config;
+}
+
+const whole = (least: number): v.GenericSchema<unknown, number> =>
+  v.pipe(
+    v.number("must be a whole number"),
+    v.safeInteger("must be a whole number"),
+    v.minValue(least, `must be a whole number from ${least}`),
+  );
+const address = v.pipe(
+  v.string(),
+  v.check((text) => splitAddress(text) !== undefined, "must be host:port, for example 127.0.0.1:7400"),
+);
+const network = v.pipe(
+  v.string(),
+  v.check((text) => parseNetwork(text) !== undefined, "must be an IP address or a network, for example 10.0.0.0/8"),
+);
+
+/** A record of numbers with defaults: every key is optional. A new limit needs no schema of its own. */
+function numbersLike<T extends object>(defaults: T): v.GenericSchema<unknown, Partial<T>> {
+  const entries = Object.fromEntries(Object.keys(defaults).map((key) => [key, v.exactOptional(whole(0))]));
+  // fromEntries loses the type of the keys; they are those of `defaults`.
+  return v.strictObject(entries) as unknown as v.GenericSchema<unknown, Partial<T>>;
+}
+
+/** Checks the notation only. Whether the quorums are safe depends on the members: see `checkNodeConfig`. */
+function demandQuorums({ dataset, addIssue }: v.RawCheckContext<string>): void {
+  if (!dataset.typed) return;
+  try {
+    parseQuorums(dataset.value);
+  } catch (error) {
+    if (!(error instanceof AlthingError)) throw error;
+    addIssue({ message: error.message });
+  }
+}
+
+const JOB_SLOTS_MAX = 64;
+
+const fileEntries = {
+  id: v.exactOptional(whole(1)),
+  name: v.exactOptional(v.pipe(v.string(), v.nonEmpty("must not be empty"), v.maxLength(128))),
+  cluster: v.exactOptional(v.pipe(v.string(), v.nonEmpty("must not be empty"), v.maxLength(128))),
+  clusterSecretFile: v.exactOptional(v.pipe(v.string(), v.nonEmpty("must not be empty"))),
+  dir: v.exactOptional(v.pipe(v.string(), v.nonEmpty("must not be empty"))),
+  listen: v.exactOptional(address),
+  peerListen: v.exactOptional(address),
+  advertise: v.exactOptional(address),
+  peerAdvertise: v.exactOptional(address),
+  initialCluster: v.exactOptional(
+    v.array(
+      v.strictObject({
+        id: whole(1),
+        name: v.exactOptional(v.string()),
+        peer: address,
+        client: v.exactOptional(address),
+        acceptor: v.exactOptional(v.boolean()),
+      }),
+    ),
+  ),
+  join: v.exactOptional(v.boolean()),
+  consensus: v.exactOptional(v.picklist(consensusEngines)),
+  quorums: v.exactOptional(v.pipe(v.string(), v.rawCheck(demandQuorums))),
+  acceptor: v.exactOptional(v.boolean()),
+  priority: v.exactOptional(v.pipe(v.number(), v.safeInteger())),
+  logLevel: v.exactOptional(v.picklist(["debug", "info", "warn", "error"])),
+  insecure: v.exactOptional(v.boolean()),
+  domains: v.exactOptional(
+    v.array(v.pipe(v.string(), v.check(isDomainName, "must be a domain, for example s3.example.com"))),
+  ),
+  trustedProxies: v.exactOptional(v.array(network)),
+  jobSlots: v.exactOptional(v.pipe(whole(0), v.maxValue(JOB_SLOTS_MAX, `must be at most ${JOB_SLOTS_MAX}`))),
+  autoCompaction: v.exactOptional(
+    v.strictObject({ mode: v.picklist(["off", "periodic", "revision"]), keep: whole(0) }),
+  ),
+  snapshotBytesPerSecond: v.exactOptional(whole(1)),
+  walSegmentBytes: v.exactOptional(whole(64 * 1024)),
+  limits: v.exactOptional(numbersLike(defaultLimits)),
+  timings: v.exactOptional(numbersLike(defaultTimings)),
+};
+
+const schema: v.GenericSchema<unknown, NodeConfigFile> = v.strictObject(fileEntries);
+
+/**
+ * Parses the content of a file, the environment or the flags. Errors name `source`, and the key as `nameOf` spells it.
+ * Without `nameOf` they also say where in the content the key is.
+ */
+export function parseNodeConfig(
+  content: unknown,
+  source: string,
+  nameOf: (key: string) => string | undefined = () => undefined,
+): NodeConfigFile {
+  // A list would pass as an object with inherited keys, `join` among them.
+  if (Array.isArray(content)) throw invalid(`${source}: the content is a list, not a configuration`);
+  const parsed = v.safeParse(schema, content);
+  if (parsed.success) return parsed.output;
+  const [issue] = parsed.issues;
+  const at = v.getDotPath(issue) ?? "";
+  // valibot reports a key that the strict object does not know as "expected never".
+  if (issue.expected === "never") {
+    const key = at.split(".").at(-1) ?? at;
+    const near = suggest(key, knownKeys(at));
+    throw invalid(`${source}: unknown key ${at}${near === undefined ? "" : ` (did you mean ${near}?)`}`);
+  }
+  const [key = "", ...below] = at.split(".");
+  const written = nameOf(key);
+  const place = written === undefined ? `${source}: ${at === "" ? "the content" : at}` : [written, ...below].join(".");
+  // A required key of a strict object is missing.
+  if (issue.type === "strict_object" && issue.received === "undefined") throw invalid(`${place} is missing`);
+  throw invalid(`${place}: ${issue.message.charAt(0).toLowerCase()}${issue.message.slice(1)}`);
+}
+
+function knownKeys(at: string): readonly string[] {
+  if (at.startsWith("limits.")) return Object.keys(defaultLimits);
+  if (at.startsWith("timings.")) return Object.keys(defaultTimings);
+  if (at.startsWith("initialCluster.")) return ["id", "name", "peer", "client", "acceptor"];
+  if (at.startsWith("autoCompaction.")) return ["mode", "keep"];
+  return Object.keys(fileEntries);
+}
+
+/** Reads a `.json`, `.ts` or `.js` file. A module exports the configuration as `config` or as its default. */
+export async function readConfigFile(file: string): Promise<NodeConfigFile> {
+  const extension = path.extname(file);
+  let content: unknown;
+  if (extension === ".json") {
+    let text: string;
+    try {
+      text = await readFile(file, "utf8");
+    } catch (error) {
+      const why = !hasErrno(error)
+        ? String(error)
+        : error.code === "ENOENT"
+          ? "the file does not exist"
+          : systemWords(error);
+      throw new AlthingError("CONFIG_INVALID", `Cannot read the configuration ${file}: ${why}`, { cause: error });
+    }
+    try {
+      content = JSON.parse(text);
+    } catch (error) {
+      const why = error instanceof Error ? error.message : String(error);
+      throw new AlthingError("CONFIG_INVALID", `Cannot read the configuration ${file}: it is not JSON: ${why}`, {
+        cause: error,
+      });
+    }
+  } else if ([".ts", ".js", ".mts", ".mjs"].includes(extension)) {
+    let module: unknown;
+    try {
+      module = await import(pathToFileURL(path.resolve(file)).href);
+    } catch (error) {
+      const why = error instanceof Error ? error.message : String(error);
+      throw new AlthingError("CONFIG_INVALID", `Cannot load the configuration ${file}: ${why}`, { cause: error });
+    }
+    const exported = (name: string): unknown =>
+      typeof module === "object" && module !== null ? Reflect.get(module, name) : undefined;
+    content = exported("config") ?? exported("default");
+    if (content === undefined) throw invalid(`${file}: it exports neither config nor a default`);
+  } else {
+    throw new AlthingError("CONFIG_INVALID", `Cannot read the configuration ${file}: it is neither .json, .ts nor .js`);
+  }
+  const config = parseNodeConfig(content, file);
+  const beside = (name: string): string => path.resolve(path.dirname(file), name);
+  const { dir, clusterSecretFile: secret } = config;
+  return {
+    ...config,
+    ...(dir === undefined ? {} : { dir: beside(dir) }),
+    ...(secret === undefined ? {} : { clusterSecretFile: beside(secret) }),
+  };
+}
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+const readList = (text: string): readonly string[] => text.split(",").map((one) => one.trim());
+
+/** The fields that a variable can set. */
+const variables: Readonly<
+  Record<string, { readonly key: keyof NodeConfigFile; readonly read: (text: string) => unknown }>
+> = {
+  ALTHING_ID: { key: "id", read: readNumber },
+  ALTHING_NAME: { key: "name", read: String },
+  ALTHING_CLUSTER: { key: "cluster", read: String },
+  ALTHING_CLUSTER_SECRET_FILE: { key: "clusterSecretFile", read: String },
+  ALTHING_DIR: { key: "dir", read: String },
+  ALTHING_LISTEN: { key: "listen", read: String },
+  ALTHING_PEER_LISTEN: { key: "peerListen", read: String },
+  ALTHING_ADVERTISE: { key: "advertise", read: String },
+  ALTHING_PEER_ADVERTISE: { key: "peerAdvertise", read: String },
+  ALTHING_INITIAL_CLUSTER: {
+    key: "initialCluster",
+    read: (text) => parseInitialCluster(text, "ALTHING_INITIAL_CLUSTER"),
+  },
+  ALTHING_JOIN: { key: "join", read: readFlag },
+  ALTHING_CONSENSUS: { key: "consensus", read: String },
+  ALTHING_QUORUMS: { key: "quorums", read: String },
+  ALTHING_ACCEPTOR: { key: "acceptor", read: readFlag },
+  ALTHING_LOG_LEVEL: { key: "logLevel", read: String },
+  ALTHING_INSECURE: { key: "insecure", read: readFlag },
+  ALTHING_DOMAINS: { key: "domains", read: readList },
+  ALTHING_TRUSTED_PROXIES: { key: "trustedProxies", read: readList },
+  ALTHING_JOB_SLOTS: { key: "jobSlots", read: readNumber },
+};
+
+/**
+ * The configuration in the `ALTHING_*` variables, and the names of variables that look like a misspelled known one.
+ * Other unknown variables are no error, unlike unknown keys in a file, because the environment may add its own:
+ * Kubernetes sets ALTHING_SERVICE_HOST for a service called althing.
+ */
+export function configFromEnvironment(env: Environment): {
+  readonly config: NodeConfigFile;
+  readonly mistyped: readonly { readonly name: string; readonly near: string }[];
+} {
+  const content: Record<string, unknown> = {};
+  const mistyped: { readonly name: string; readonly near: string }[] = [];
+  for (const [name, text] of Object.entries(env)) {
+    if (!name.startsWith("ALTHING_") || text === undefined || text === "") continue;
+    const variable = variables[name];
+    if (variable !== undefined) {
+      content[variable.key] = variable.read(text);
+    } else {
+      const near = suggest(name, Object.keys(variables));
+      if (near !== undefined && editDistance(name, near) <= 2) mistyped.push({ name, near });
+    }
+  }
+  return { config: parseNodeConfig(content, "the environment (ALTHING_*)", variableOf), mistyped };
+}
+
+function variableOf(key: string): string | undefined {
+  return Object.entries(variables).find(([, variable]) => variable.key === key)?.[0];
+}
+
+function readNumber(text: string): unknown {
+  return /^-?\d+$/.test(text) ? Number(text) : text; // the schema reports what is wrong
+}
+
+function readFlag(text: string): unknown {
+  if (["1", "true", "yes", "on"].includes(text.toLowerCase())) return true;
+  if (["0", "false", "no", "off"].includes(text.toLowerCase())) return false;
+  return text; // the schema reports what is wrong
+}
+
+/**
+ * Parses `1=10.0.0.1:7401,2=10.0.0.2:7401`. The public address may follow an `@`: `1=HOST:7401@HOST:7400`. A member
+ * that keeps no copy of the data ends in `+acceptor`.
+ */
+export function parseInitialCluster(text: string, source: string): readonly FirstMember[] {
+  return text
+    .split(",")
+    .filter((part) => part.trim() !== "")
+    .map((part) => {
+      const match = /^\s*(\d+)=([^@]+?)(?:@(.+?))?(\+acceptor)?\s*$/.exec(part);
+      const [, id, peer, client, kind] = match ?? [];
+      if (id === undefined || peer === undefined) {
+        throw invalid(`${source}: "${part.trim()}" is not ID=HOST:PEERPORT`);
+      }
+      const member = client === undefined ? { id: Number(id), peer } : { id: Number(id), peer, client };
+      return kind === undefined ? member : { ...member, acceptor: true };
+    });
+}
+
+/** Merges the layers (an earlier one wins), fills in the defaults and checks the rules that concern several fields. */
+export function completeSettings(layers: readonly NodeConfigFile[]): NodeSettings {
+  const merged = layers.reduceRight<NodeConfigFile>((below, layer) => ({ ...below, ...layer }), {});
+  const id = merged.id ?? 1;
+  const name = merged.name ?? `node-${id}`;
+  const listen = merged.listen ?? "127.0.0.1:7400";
+  const peerListen = merged.peerListen ?? shiftPort(listen, 1);
+  const advertise = merged.advertise ?? listen;
+  const peerAddress = merged.peerAdvertise ?? peerListen;
+  for (const text of [advertise, peerAddress]) {
+    if (splitAddress(text)?.port === 0) throw invalid(`${text} has no port that others could call`, "name a port");
+  }
+  if (listen === peerListen) throw invalid(`the public and the peer address are the same, ${listen}`);
+  const first = merged.initialCluster ?? [{ id, name, peer: peerAddress, client: advertise }];
+  demandDistinct(first);
+  const join = merged.join === true;
+  if (!join && !first.some((member) => member.id === id)) {
+    throw invalid(
+      `the initial cluster does not name this node, id ${id}`,
+      "add it, or use --join for a running cluster",
+    );
+  }
+  const initialMembers = first.map((member) =>
+    initialMember(member.id === id ? { name, client: advertise, ...member } : member),
+  );
+  const reach = reachOf(listen);
+  if (reach === "one address" && merged.jobSlots !== undefined && merged.jobSlots > 0) {
+    const host = "0.0.0.0";
+    throw invalid(`a node that runs jobs is reached on loopback as well, and ${listen} is not`, `listen on ${host}`);
+  }
+  const node: NodeConfig = {
+    ...nodeDefaults,
+    ...present({
+      cluster: merged.cluster,
+      consensus: merged.consensus,
+      priority: merged.priority,
+      autoCompaction: merged.autoCompaction,
+      snapshotBytesPerSecond: merged.snapshotBytesPerSecond,
+      walSegmentBytes: merged.walSegmentBytes,
+    }),
+    id,
+    name,
+    peerListen,
+    ...(merged.peerAdvertise === undefined ? {} : { peerAddress }),
+    clientUrls: [`http://${advertise}`],
+    initialMembers: join ? undefined : initialMembers,
+    acceptor: merged.acceptor ?? (!join && first.find((member) => member.id === id)?.acceptor === true),
+    ...(merged.quorums === undefined ? {} : { quorums: parseQuorums(merged.quorums) }),
+    limits: { ...defaultLimits, ...nested(layers, (layer) => layer.limits) },
+    timings: { ...defaultTimings, ...nested(layers, (layer) => layer.timings) },
+  };
+  checkNodeConfig(node);
+  return {
+    node,
+    dir: path.resolve(merged.dir ?? `.althing/node-${id}`),
+    listen,
+    logLevel: merged.logLevel ?? "info",
+    insecure: merged.insecure ?? false,
+    domains: merged.domains ?? [],
+    trustedProxies: merged.trustedProxies ?? [],
+    // Who submits a job runs code on the nodes. Others than this machine's users may do that only if the operator says so.
+    jobSlots: merged.jobSlots ?? (reach === "loopback" ? 1 : 0),
+    clusterSecretFile: merged.clusterSecretFile,
+  };
+}
+
+/** Whether this machine reaches the address on loopback, and whether others do. */
+function reachOf(listen: string): "loopback" | "everywhere" | "one address" {
+  const host = (splitAddress(listen)?.host ?? "").replace(/^\[|\]$/g, "");
+  if (isLoopback(host)) return "loopback";
+  return host === "0.0.0.0" || host === "::" ? "everywhere" : "one address";
+}
+
+function initialMember({ id, name, peer, client, acceptor }: FirstMember): InitialMember {
+  return {
+    ...(acceptor === undefined ? {} : { acceptor }),
+    id,
+    name: name ?? `node-${id}`,
+    address: peer,
+    clientUrls: [`http://${client ?? shiftPort(peer, -1)}`],
+  };
+}
+
+function demandDistinct(first: readonly FirstMember[]): void {
+  if (new Set(first.map((member) => member.peer)).size !== first.length) {
+    throw invalid("the initial cluster names a peer address twice");
+  }
+}
+
+/** The initial members of a new cluster, without a node's own settings. Throws CONFIG_INVALID. */
+export function firstMembers(first: readonly FirstMember[]): readonly InitialMember[] {
+  const { initialCluster } = parseNodeConfig({ initialCluster: first }, "the initial cluster");
+  if (initialCluster === undefined || initialCluster.length === 0) throw invalid("the initial cluster is empty");
+  if (new Set(initialCluster.map((member) => member.id)).size !== initialCluster.length) {
+    throw invalid("the initial cluster names an id twice");
+  }
+  demandDistinct(initialCluster);
+  return initialCluster.map(initialMember);
+}
+
+/** Nested records are merged key by key. */
+function nested<T extends object>(
+  layers: readonly NodeConfigFile[],
+  pick: (layer: NodeConfigFile) => T | undefined,
+): Partial<T> {
+  return layers.reduceRight<Partial<T>>((below, layer) => ({ ...below, ...pick(layer) }), {});
+}
+
+/** Removes the keys whose value is undefined, so that spreading the result keeps the defaults. */
+function present<T extends object>(values: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
+  const known = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined));
+  return known as { [K in keyof T]?: Exclude<T[K], undefined> }; // fromEntries loses the type of the keys
+}
+
+/** Port 0, which means any free port, stays 0. */
+function shiftPort(text: string, by: number): string {
+  const parts = splitAddress(text);
+  if (parts === undefined) throw invalid(`${text} is not host:port`);
+  const port = parts.port === 0 ? 0 : parts.port + by;
+  if (port < 0 || port > 65_535) throw invalid(`no port is left beside ${text}`, "name both addresses");
+  return `${parts.host}:${port}`;
+}
+
+function invalid(why: string, next?: string): AlthingError {
+  return new AlthingError("CONFIG_INVALID", `Cannot use the configuration: ${why}`, { details: { next } });
+}
