@@ -28,6 +28,7 @@ import { parseQuorums } from "./consensus/quorum/spec-text.ts";
 import { DeleteRangeRequest, PutRequest, RangeRequest } from "./coordination/messages.ts";
 import type { Database } from "./database/database.ts";
 import { startNodeWorker } from "./embedded/node-worker.ts";
+import { type PgConfig, PgSocket } from "./embedded/pg-socket.ts";
 import type { ThreadOptions } from "./embedded/served-node.ts";
 import {
   type CoordinationServices,
@@ -48,6 +49,7 @@ export type { Key } from "./database/database-key.ts";
 export type { DatabaseTransaction } from "./database/database-transaction.ts";
 export type { KeyNews, KeyWatch } from "./database/key-watch.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
+export type { PgConfig } from "./embedded/pg-socket.ts";
 export type { CoordinationServices, KeyspaceServices } from "./embedded/services.ts";
 export type { Sql, SqlRows, SqlTransactionOptions } from "./embedded/sql.ts";
 export type { SqlParameter } from "./embedded/sql-values.ts";
@@ -77,8 +79,11 @@ export type StartOptions = NodeOptions &
   );
 
 export interface NodeOptions {
-  /** `host:port` of the public port. Default `127.0.0.1:0`: a free port. */
-  readonly listen?: string;
+  /**
+   * `host:port` of the public port. Default `127.0.0.1:0`, a free port. With `false` the node has no public port, and
+   * without `cluster` it then opens no TCP port at all.
+   */
+  readonly listen?: string | false;
   /** Default: the cluster has this node only. */
   readonly cluster?: {
     /** This node's id among the members. */
@@ -181,6 +186,7 @@ export class EmbeddedNode {
   readonly keyspace: KeyspaceServices;
   readonly #node: NodeServices;
   #closing: Promise<void> | undefined;
+  #pgConnections = 0;
 
   constructor(node: NodeServices) {
     this.#node = node;
@@ -192,9 +198,23 @@ export class EmbeddedNode {
     this.kv = new KeyValue(node.coordination);
   }
 
-  /** `host:port` for etcd clients. */
+  /** `host:port` of the public port. Throws AlthingError CONFIG_INVALID with `listen: false`. */
   get address(): string {
-    return this.#node.address;
+    if (this.#node.address !== "") return this.#node.address;
+    const why = "it was started with listen: false; remove that option, or use node.pgConfig() for SQL";
+    throw new AlthingError("CONFIG_INVALID", `Cannot get the address of the node: ${why}`);
+  }
+
+  /** The URL for PostgreSQL clients that use TCP: `postgres://althing@127.0.0.1:7400/althing`. Throws as `address` does. */
+  get connectionString(): string {
+    return `postgres://althing@${this.address}/althing`;
+  }
+
+  /** Options for `new pg.Pool()` whose connections reach this node without TCP and without a password. */
+  pgConfig(options?: never): PgConfig {
+    checkNoOptions("create the pg configuration", options);
+    const stream = (): PgSocket => new PgSocket(this.#node.pg, ++this.#pgConnections);
+    return { user: "althing", database: "althing", ssl: false, allowExitOnIdle: true, stream };
   }
 
   /** Resolves with the reason if the node cannot go on, for example after a disk error. Close the node then. */
@@ -239,7 +259,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     peerListen,
     consensus: options.consensus ?? nodeDefaults.consensus,
     ...(quorums === undefined ? {} : { quorums }),
-    clientUrls: options.listen === undefined ? [] : [`http://${options.listen}`],
+    clientUrls: typeof options.listen === "string" ? [`http://${options.listen}`] : [],
     initialMembers: cluster === undefined ? [alone] : cluster.members,
     limits: { ...defaultLimits, ...options.limits },
     timings: { ...defaultTimings, ...options.timings },
@@ -250,6 +270,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     node,
     dir: options.dir,
     listen: options.listen ?? "127.0.0.1:0",
+    listensForPeers: options.listen !== false || cluster !== undefined,
     insecure: options.insecure ?? false,
     domains: options.domains,
     trustedProxies: options.trustedProxies,

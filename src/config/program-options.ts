@@ -60,7 +60,7 @@ const clusterFields = hasFields({
 const startFields = hasFields({
   dir: optional(isPath),
   memory: optional(isFlag),
-  listen: optional(isAddress),
+  listen: optional((value, at) => (value === false ? undefined : isAddress(value, at))),
   cluster: optional((value, at) => {
     clusterFields(value, at);
     demandSaid(value, "members", `${at}.members`);

@@ -4,6 +4,7 @@ import { Files } from "../fs/files/files.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { openServer, type ServerOptions } from "../server/server.ts";
+import { PgPipes } from "./pg-pipes.ts";
 import type { NodeServices } from "./services.ts";
 import { SqlSessions } from "./sql-sessions.ts";
 
@@ -17,6 +18,7 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     "a node that is embedded holds the state",
   );
   const { admin, database } = keyspace;
+  const pg = new PgPipes(server.sql, options.observer);
   return {
     address: server.address,
     failed: server.failed,
@@ -24,6 +26,7 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     db: database,
     files: new Files(files, { kernels: nodeKernels, random: new NodeRandom() }),
     sql: new SqlSessions(server.sql),
+    pg,
     keyspace: {
       tablets: () => admin.tablets(),
       tabletPage: (page) => admin.tabletPage(page),
@@ -38,6 +41,6 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
       resolve: (id) => admin.resolve(id),
     },
     status: async () => server.node.status(),
-    close: () => server.close(),
+    close: () => pg.closeAll().then(() => server.close()),
   };
 }

@@ -3,6 +3,7 @@
  */
 import { etcdCallNames, type EtcdCallName } from "./etcd-calls.ts";
 import { fileCallNames, type FileCallNames } from "./file-calls.ts";
+import { type PgCallName, pgCallNames } from "./pg-calls.ts";
 import { type SqlCallName, sqlCallNames } from "./sql-calls.ts";
 import { type StreamCallName, streamCallNames } from "./stream-calls.ts";
 import { type WatchCallName, watchCallNames } from "./watch-calls.ts";
@@ -25,6 +26,7 @@ export type NodeCallName =
   | (typeof ownNames)[number]
   | EtcdCallName
   | FileCallNames
+  | PgCallName
   | SqlCallName
   | StreamCallName
   | WatchCallName;
@@ -32,6 +34,7 @@ export const nodeCallNames: readonly NodeCallName[] = [
   ...ownNames,
   ...etcdCallNames,
   ...fileCallNames,
+  ...pgCallNames,
   ...sqlCallNames,
   ...streamCallNames,
   ...watchCallNames,

@@ -28,6 +28,7 @@ import { tellEvents } from "./event-calls.ts";
 import { fileClient } from "./file-calls.ts";
 import { type NodeCallName, nodeCallNames } from "./node-calls.ts";
 import type { NodeWorker } from "./node-worker.ts";
+import { pgClient } from "./pg-calls.ts";
 import type { KeyspaceCall, OpenedNode } from "./served-node.ts";
 import type { CoordinationServices, KeyspaceServices, NodeServices } from "./services.ts";
 import { sqlClient } from "./sql-calls.ts";
@@ -83,6 +84,7 @@ class NodeThread {
       db: this.#database(limits),
       files: new Files(fileClient(this.port, this.#streams), { kernels: nodeKernels, random: new NodeRandom() }),
       sql: sqlClient(this.port),
+      pg: pgClient(this.port),
       keyspace: this.#keyspace(),
       status: async () => decodeData<AlthingNodeStatus>(await this.port.call("status", EMPTY_BYTES)),
       close: () => this.#close(),

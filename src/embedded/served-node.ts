@@ -12,7 +12,7 @@ import { useWriteGate, type WriteGate } from "../host/lmdb/write-gate.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import type { KeyspaceAdmin } from "../node/tablets/keyspace-admin.ts";
-import { silentObserver } from "../ports/observer.ts";
+import { type Observer, silentObserver } from "../ports/observer.ts";
 import { openServer, type Server, type ServerOptions } from "../server/server.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import { type CallHandler, type CallHandlers, CallServer } from "./call-port.ts";
@@ -21,6 +21,8 @@ import { etcdHandlers } from "./etcd-calls.ts";
 import { EventQueue } from "./event-calls.ts";
 import { fileHandlers, fileItems } from "./file-calls.ts";
 import { type NodeCallName, nodeCallNames } from "./node-calls.ts";
+import { pgHandlers } from "./pg-calls.ts";
+import { PgPipes } from "./pg-pipes.ts";
 import { sqlHandlers } from "./sql-calls.ts";
 import { SqlSessions } from "./sql-sessions.ts";
 import { streamHandlers } from "./stream-calls.ts";
@@ -56,12 +58,13 @@ export function serveNode(): void {
   const { server: options, isObserved, writes } = workerData as ThreadOptions; // of `node-thread.ts`
   useWriteGate(writes);
   const events = new EventQueue();
-  const opening = openServer({ ...options, observer: isObserved ? events : silentObserver });
+  const observer = isObserved ? events : silentObserver;
+  const opening = openServer({ ...options, observer });
   opening.catch(() => events.close()); // `open` tells why
   const handlers: Partial<Record<NodeCallName, CallHandler>> = {
     open: (_, call) => {
       opening.then((server) => {
-        Object.assign(handlers, handlersOf(server, events)); // the application calls them after this answer
+        Object.assign(handlers, handlersOf(server, events, observer)); // the application calls them after this answer
         const { limits } = keyspaceOf(server).service;
         call.answer(encodeData({ address: server.address, limits } satisfies OpenedNode));
       }, call.fail);
@@ -76,7 +79,11 @@ function keyspaceOf({ node }: Server): Keyspace {
   return node.keyspace;
 }
 
-function handlersOf(server: Server, events: EventQueue): CallHandlers<Exclude<NodeCallName, "open" | "events">> {
+function handlersOf(
+  server: Server,
+  events: EventQueue,
+  observer: Observer,
+): CallHandlers<Exclude<NodeCallName, "open" | "events">> {
   const { node, files, sql } = server;
   assert(files !== undefined && sql !== undefined, "a node that is embedded holds files and tables");
   const { admin, service } = keyspaceOf(server);
@@ -86,9 +93,11 @@ function handlersOf(server: Server, events: EventQueue): CallHandlers<Exclude<No
     idleMs: IDLE_MS,
   });
   const sessions = new TransactionSessions(service, transactions);
+  const pg = new PgPipes(sql, observer);
   return {
     ...etcdHandlers(node.coordination),
     ...fileHandlers(files),
+    ...pgHandlers(pg),
     ...sqlHandlers(new SqlSessions(sql)),
     ...streamHandlers(node.coordination, (request, options) => fileItems(files, request, options)),
     ...watchHandlers(node.coordination.watches),
@@ -106,8 +115,8 @@ function handlersOf(server: Server, events: EventQueue): CallHandlers<Exclude<No
     close: (_, call) => {
       transactions.close();
       sessions.close();
-      server
-        .close()
+      pg.closeAll()
+        .then(() => server.close())
         .finally(() => events.close())
         .then(() => call.answer(EMPTY_BYTES), call.fail);
     },

@@ -9,6 +9,7 @@ import type { Files } from "../fs/files/files.ts";
 import { callOptionNames } from "../group/handle.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import type { KeyspaceAdmin } from "../node/tablets/keyspace-admin.ts";
+import type { PgTransport } from "./pg-socket.ts";
 import type { SqlService } from "./sql-service.ts";
 
 /** etcd's services as methods that take and return its messages. They fail with `EtcdError`. */
@@ -41,6 +42,7 @@ export interface NodeServices {
   readonly db: Database;
   readonly files: Files;
   readonly sql: SqlService;
+  readonly pg: PgTransport;
   readonly keyspace: KeyspaceServices;
   status(): Promise<AlthingNodeStatus>;
   close(): Promise<void>;

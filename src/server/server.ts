@@ -40,13 +40,16 @@ import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { sqlBudget } from "./sql-budget.ts";
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import { explainedStatus, type KnownTroubles, removedNodeStatus } from "../protocols/status-mapping.ts";
+import { withoutListening } from "./without-ports.ts";
 
 export interface ServerOptions {
   readonly node: NodeConfig;
   /** The data folder. It is created if it is missing. Undefined: everything is in memory, and ends with the server. */
   readonly dir: string | undefined;
-  /** `host:port` of the public port; port 0 picks a free one. */
-  readonly listen: string;
+  /** `host:port` of the public port; port 0 picks a free one. `false`: the node has no public port. */
+  readonly listen: string | false;
+  /** `false`: the node opens no peer port, because it is a cluster of one. Default true. */
+  readonly listensForPeers?: boolean;
   /** Allows addresses beyond loopback without encryption and credentials. */
   readonly insecure: boolean;
   /** As in `ProtocolServerOptions`. */
@@ -80,10 +83,14 @@ export class Server {
   readonly files: StoredFiles | undefined;
   /** Undefined on an acceptor. */
   readonly sql: SqlServer | undefined;
-  readonly #server: ProtocolServer;
+  readonly #server: ProtocolServer | undefined;
   readonly #scope: Scope;
 
-  constructor({ node, files, sql }: Pick<Server, "node" | "files" | "sql">, server: ProtocolServer, scope: Scope) {
+  constructor(
+    { node, files, sql }: Pick<Server, "node" | "files" | "sql">,
+    server: ProtocolServer | undefined,
+    scope: Scope,
+  ) {
     this.node = node;
     this.files = files;
     this.sql = sql;
@@ -91,9 +98,9 @@ export class Server {
     this.#scope = scope;
   }
 
-  /** `host:port` of the public port. */
+  /** `host:port` of the public port, or an empty string without one. */
   get address(): string {
-    return this.#server.address;
+    return this.#server?.address ?? "";
   }
 
   get peerAddress(): string {
@@ -113,7 +120,7 @@ export class Server {
 /** Fails as `AlthingNode.open` and `openProtocolServer` do. */
 export async function openServer(options: ServerOptions): Promise<Server> {
   // Both addresses are checked before anything is opened, because the peer port has no authentication either.
-  for (const address of [options.listen, options.node.peerListen]) checkReach(address, options);
+  for (const address of [options.listen, options.node.peerListen]) if (address !== false) checkReach(address, options);
   await using scope = new Scope();
   const metrics = new MetricsObserver({ processMetrics: options.processMetrics });
   const events = new RecentEvents(options.node.id);
@@ -121,7 +128,8 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const { ports: opened, engines } = await openStorage(options.dir, observer);
   const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_FOLDER));
   if (isNew && options.expectsRows === true) prepareWriterThread();
-  const ports = options.dev === undefined ? opened : { ...opened, network: options.dev.around(opened.network) };
+  const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
+  const ports = { ...opened, network: options.dev?.around(network) ?? network };
   const node = scope.own(await AlthingNode.open(ports, engines, options.node));
   const stopSampling = metrics.onCollect(() => sample(metrics, node));
   scope.defer(() => {
@@ -169,6 +177,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
       cancel: (processId, key) => sql.cancel(processId, key),
     });
   }
+  if (options.listen === false) return new Server({ node, files, sql }, undefined, scope.move());
   const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
   const server = scope.own(
     await openProtocolServer({

@@ -214,6 +214,7 @@ const withoutOptions: Probes = {
   ...probesOf("DatabaseTransaction.", { delete: ["a", unknown], "put insert": ["a", 1, unknown] }, (probe) =>
     node.db.transaction(probe),
   ),
+  ...probesOf("EmbeddedNode.", { pgConfig: [unknown] }, node),
   ...probesOf("Run.", { result: [unknown] }, run),
 };
 

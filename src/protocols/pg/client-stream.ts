@@ -8,7 +8,7 @@
  * B4. It is noticed within a second that a client has gone, also while it is not read. Then the system says nothing by itself, so it gets a harmless
  *     message now and then: whoever has gone cannot take it, and the connection ends.
  */
-import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { SqlError } from "../../sql/sql-error.ts";
 import { type ClientMessage, MessageReader } from "./client-messages.ts";
 import type { PgLoad } from "./pg-load.ts";
@@ -50,7 +50,7 @@ export interface Patience {
 export class ClientStream {
   readonly reader: MessageReader = new MessageReader();
   readonly writer: MessageWriter = new MessageWriter();
-  readonly #socket: Socket;
+  readonly #socket: Duplex;
   readonly #load: PgLoad;
   readonly #left: () => void;
   /** Of what waits for more bytes, and of what waits for room. */
@@ -68,7 +68,7 @@ export class ClientStream {
   #asking: NodeJS.Timeout | undefined;
 
   /** `left` is called once, when the client has gone or `end` was called. */
-  constructor(socket: Socket, load: PgLoad, left: () => void) {
+  constructor(socket: Duplex, load: PgLoad, left: () => void) {
     this.#socket = socket;
     this.#load = load;
     this.#left = left;

@@ -8,7 +8,7 @@
  * G3. When a client has gone, its session is closed at once. A running statement ends, and locks are free.
  * G4. Whatever goes wrong in here ends at most this connection.
  */
-import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { hasPasswords, type Users } from "../../access/users.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -83,7 +83,7 @@ export class PgConnection {
   #unheard: SqlNotification[] = [];
   #unheardBytes = 0;
 
-  constructor(socket: Socket, options: PgConnectionOptions, load: PgLoad) {
+  constructor(socket: Duplex, options: PgConnectionOptions, load: PgLoad) {
     this.#options = options;
     this.#load = load;
     this.#stream = new ClientStream(socket, load, () => void this.#session?.close()); // G3
@@ -91,6 +91,11 @@ export class PgConnection {
 
   get isAdmitted(): boolean {
     return this.#isAdmitted;
+  }
+
+  /** The client is logged in and waits for no response. */
+  get isIdle(): boolean {
+    return this.#isIdle && this.#stream.needsMore;
   }
 
   /** Resolves when the connection is closed. Never fails. */

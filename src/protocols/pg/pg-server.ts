@@ -1,11 +1,11 @@
 /** PostgreSQL's protocol on the node's port: all its connections. */
-import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { PgConnection, type PgConnectionOptions } from "./pg-connection.ts";
 import { PgLoad } from "./pg-load.ts";
 
 export class PgServer {
   readonly #options: PgConnectionOptions;
-  readonly #connections = new Map<Socket, PgConnection>();
+  readonly #connections = new Map<Duplex, PgConnection>();
   readonly #load: PgLoad;
 
   constructor(options: PgConnectionOptions) {
@@ -14,14 +14,19 @@ export class PgServer {
   }
 
   /** Takes over a connection whose first bytes were pushed back. */
-  take(socket: Socket): void {
+  take(socket: Duplex): void {
     const connection = new PgConnection(socket, this.#options, this.#load);
     this.#connections.set(socket, connection);
     void connection.serve().finally(() => this.#connections.delete(socket));
   }
 
+  /** Whether the client of this connection is logged in and waits for no response. */
+  isIdle(socket: Duplex): boolean {
+    return this.#connections.get(socket)?.isIdle === true;
+  }
+
   /** Closes a connection of this server if its client has not logged in. A session has a state, so it is always in use. */
-  closeIfIdle(socket: Socket): boolean {
+  closeIfIdle(socket: Duplex): boolean {
     if (this.#connections.get(socket)?.isAdmitted !== false) return false;
     socket.destroy();
     return true;

@@ -3,7 +3,7 @@
  * through a stream: for a message of fifty bytes this costs more than finding a row. Its option `onread` avoids all that, but cannot be given for a socket
  * that a server accepts. So this module sets what that option sets. If a version of Node.js has other fields, the socket stays as it is.
  */
-import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 
 interface Internals {
   readonly _handle?: { useUserBuffer?(buffer: Uint8Array): void } | null;
@@ -14,7 +14,7 @@ const READ_BYTES = 64 * 1024;
 let shared: Buffer | undefined;
 
 /** From now on `take` gets what would be the socket's `data` events. It has to copy the first `length` bytes at once. False: nothing has changed. */
-export function readIntoShared(socket: Socket, take: (bytes: Buffer, length: number) => void): boolean {
+export function readIntoShared(socket: Duplex, take: (bytes: Buffer, length: number) => void): boolean {
   const internals = socket as unknown as Internals; // each part is checked
   const fields = Object.getOwnPropertySymbols(socket);
   const buffer = fields.find(({ description }) => description === "kBuffer");

@@ -1,0 +1,98 @@
+/**
+ * The application's end of an in-process PostgreSQL connection: a stream that `pg` uses in place of a `net.Socket`.
+ * Leaves  the node's end to `pg-pipes.ts`.
+ *
+ * A connection that is idle when the node closes reports nothing until its next query. `pg.Pool` emits `error` when an
+ * idle connection ends, so `await using node` would otherwise crash every application that has not ended its pool.
+ */
+import { Duplex } from "node:stream";
+import { hasCode } from "../base/errors.ts";
+
+/** Options for `new pg.Pool()` and `new pg.Client()`. Add others with a spread: `{ ...node.pgConfig(), max: 4 }`. */
+export interface PgConfig {
+  readonly user: string;
+  readonly database: string;
+  /** Overrides `PGSSLMODE`: the connection never leaves the process. */
+  readonly ssl: false;
+  /** An idle pool does not keep the process alive after the node has closed. */
+  readonly allowExitOnIdle: true;
+  /** Creates one connection. */
+  readonly stream: () => Duplex;
+}
+
+/** Numbered byte streams to the node. The first call with a new number opens that connection. */
+export interface PgTransport {
+  /** Resolves when the node has accepted the bytes. Fails with CLOSED. */
+  write(connection: number, bytes: Uint8Array): Promise<void>;
+  /** The next bytes, or none at the end. Fails with CLOSED and `details.idle` if the node closed an idle connection. */
+  read(connection: number): Promise<Uint8Array>;
+  /** Rolls back the open transaction of the connection. */
+  close(connection: number): void;
+}
+
+/** The first byte of the Terminate message, which has no body. */
+const TERMINATE = 0x58;
+const TERMINATE_BYTES = 5;
+
+export class PgSocket extends Duplex {
+  readonly #transport: PgTransport;
+  readonly #id: number;
+
+  constructor(transport: PgTransport, id: number) {
+    super({ allowHalfOpen: false });
+    this.#transport = transport;
+    this.#id = id;
+  }
+
+  override _read(): void {
+    this.#transport.read(this.#id).then(
+      (bytes) => this.push(bytes.length === 0 ? null : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)),
+      (error: Error) => {
+        if (!hasCode(error, "CLOSED") || error.details["idle"] !== true) this.destroy(error);
+      },
+    );
+  }
+
+  override _writev(chunks: readonly { readonly chunk: Buffer }[], done: (error?: Error) => void): void {
+    const bytes = Buffer.concat(chunks.map(({ chunk }) => chunk));
+    const isTerminate = bytes.length === TERMINATE_BYTES && bytes[0] === TERMINATE;
+    this.#transport.write(this.#id, bytes).then(
+      () => done(),
+      (error: Error) => done(isTerminate ? undefined : error), // `pool.end()` succeeds after `node.close()`
+    );
+  }
+
+  /** The protocol has no half-open state. */
+  override _final(done: () => void): void {
+    done();
+    this.destroy();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#transport.close(this.#id);
+    done(error);
+  }
+
+  connect(): this {
+    process.nextTick(() => this.emit("connect"));
+    return this;
+  }
+
+  // `pg` also calls these methods of `net.Socket`. The stream has no TCP options and no handle of its own.
+
+  setNoDelay(): this {
+    return this;
+  }
+
+  setKeepAlive(): this {
+    return this;
+  }
+
+  ref(): this {
+    return this;
+  }
+
+  unref(): this {
+    return this;
+  }
+}

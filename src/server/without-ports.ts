@@ -1,0 +1,18 @@
+/** Support for a node that opens no TCP port: `start({ listen: false })`. */
+import type { Network } from "../ports/network.ts";
+
+const KEEP_ALIVE_MS = 2 ** 31 - 1;
+
+/**
+ * A network that accepts no connections, for a cluster of one node. A node's timers do not keep the process alive,
+ * because its listeners do; a timer takes over that duty here.
+ */
+export function withoutListening(network: Network): Network {
+  return {
+    dial: (address, options) => network.dial(address, options),
+    listen: (address) => {
+      const keepAlive = setInterval(() => undefined, KEEP_ALIVE_MS);
+      return Promise.resolve({ address, close: () => Promise.resolve(clearInterval(keepAlive)) });
+    },
+  };
+}
