@@ -73,7 +73,7 @@ export type { TimelineRow } from "./saga/timeline.ts";
 
 /**
  * Where the runs are kept: in the cluster of a node (`start` of `althing`) or of a client (`connect` of `althing/client`), in the PostgreSQL
- * database with this URL (it needs the npm package `pg`), or in a journal of your own.
+ * database with this URL, or in a journal of your own.
  */
 export type JournalSource = { readonly db: Database; readonly endpoints?: readonly string[] } | string | Journal;
 

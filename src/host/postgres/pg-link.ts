@@ -1,5 +1,5 @@
 /**
- * `ports/postgres.ts` with the npm package `pg`, which users install themselves.
+ * `ports/postgres.ts` with the npm package `pg`.
  * Owns    connections, and patience with a server that restarts.
  *
  * G1. A statement is repeated until the server has answered, or until it was away for `patienceMs`.
@@ -73,7 +73,7 @@ export class PgLink implements PostgresLink {
     this.#pool.on("error", () => undefined); // G2: of a connection that nobody uses; the next query opens another one
   }
 
-  /** Fails with AlthingError CONFIG_INVALID if the URL is none or `pg` is not installed. It does not connect yet. */
+  /** Fails with AlthingError CONFIG_INVALID if the URL is invalid. It does not connect yet. */
   static async open(url: string, { patienceMs = PATIENCE_MS }: PgLinkOptions = {}): Promise<PgLink> {
     if (!/^postgres(ql)?:\/\//.test(url)) {
       throw new AlthingError(
@@ -81,7 +81,7 @@ export class PgLink implements PostgresLink {
         "Cannot use PostgreSQL: its URL must look like postgres://user@host:5432/database",
       );
     }
-    return new PgLink(await loadDriver(), url, patienceMs);
+    return new PgLink((await import("pg")).default, url, patienceMs);
   }
 
   async query({ name, text }: SqlStatement, values: readonly unknown[]): Promise<readonly SqlRow[]> {
@@ -213,18 +213,5 @@ class Listener {
     } catch {
       again();
     }
-  }
-}
-
-async function loadDriver(): Promise<Driver> {
-  try {
-    const { default: driver } = await import("pg");
-    return driver;
-  } catch (cause) {
-    throw new AlthingError(
-      "CONFIG_INVALID",
-      "Cannot use PostgreSQL: the package pg is not installed; run npm install pg",
-      { cause },
-    );
   }
 }
