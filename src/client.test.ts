@@ -57,7 +57,7 @@ describe("connect()", () => {
 
   test("fails with the same codes as a node", async () => {
     const inserting = client.db.transaction((tx) => tx.insert("visits", 1));
-    await expect(inserting).rejects.toMatchObject({ code: "KEY_EXISTS" });
+    await expect(inserting).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
     await expect(client.db.put("k".repeat(100_000), 1)).rejects.toMatchObject({ code: "REQUEST_TOO_LARGE" });
     const thrown = new Error("mine");
     const failing = client.db.transaction((tx) => {

@@ -103,7 +103,7 @@ export async function run<R, K, V>(
 ): Promise<InlineResult>;
 /**
  * Runs the job that a file exports, in processes of this machine, as `althing job run` does. Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the
- * input, KEY_EXISTS for the output, or ABORTED. Then there is no output.
+ * input, ALREADY_EXISTS for the output, or ABORTED. Then there is no output.
  */
 export async function run(file: string | URL, options?: RunJobOptions): Promise<JobResult>;
 export async function run<R, K, V>(

@@ -40,7 +40,7 @@ export class MemoryFiles implements JobStorage {
   }
 
   async renameFolder(from: string, to: string): Promise<void> {
-    if (this.below(to).length > 0) throw new AlthingError("KEY_EXISTS", `Cannot write ${to}: it exists`);
+    if (this.below(to).length > 0) throw new AlthingError("ALREADY_EXISTS", `Cannot write ${to}: it exists`);
     if (this.below(from).length === 0) throw new AlthingError("NOT_FOUND", `Cannot rename ${from}: it is not there`);
     for (const name of this.below(from)) await this.renameFile(name, to + name.slice(from.length));
   }

@@ -58,7 +58,7 @@ describe("StoredUsers", () => {
     expect(here.passwordVerifier("anna")).not.toBe(before);
     await there.change("anna", (user) => ({ isAdmin: true, rights: user.rights }));
     expect(here.user("anna")).toEqual({ ...anna, isAdmin: true });
-    expect(await ending(here.create(anna))).toBe("KEY_EXISTS");
+    expect(await ending(here.create(anna))).toBe("ALREADY_EXISTS");
     await here.remove("anna");
     expect([there.user("anna"), await ending(there.remove("anna"))]).toEqual([undefined, "NOT_FOUND"]);
   });
@@ -96,7 +96,7 @@ describe("StoredUsers", () => {
     expect([key.secret, "chosen-secret"].some((secret) => stored.includes(secret))).toBe(false);
     await users.removeKey(key.id);
     expect([users.accessKey(key.id), users.accessKeys("anna").length]).toEqual([undefined, 1]);
-    expect(await ending(users.createKey("anna", { id: "chosen", secret: "another-secret" }))).toBe("KEY_EXISTS");
+    expect(await ending(users.createKey("anna", { id: "chosen", secret: "another-secret" }))).toBe("ALREADY_EXISTS");
     expect(await ending(users.removeKey("none"))).toBe("NOT_FOUND");
   });
 
@@ -126,11 +126,11 @@ describe("StoredUsers", () => {
     await old.createKey("anna", given);
     const users = usersOf(directory);
     expect(users.accessKey("of-anna")).toBeUndefined();
-    expect(await ending(users.createKey("bo", given))).toBe("KEY_EXISTS");
+    expect(await ending(users.createKey("bo", given))).toBe("ALREADY_EXISTS");
     await users.createKey("anna", given);
     expect(users.accessKey("of-anna")).toEqual({ ...given, user: "anna" });
     expect(users.accessKeys("anna")).toHaveLength(1);
-    expect(await ending(users.createKey("anna", given))).toBe("KEY_EXISTS");
+    expect(await ending(users.createKey("anna", given))).toBe("ALREADY_EXISTS");
   });
 
   test("U1: a user who is removed takes every key along, also one that is made meanwhile", async () => {

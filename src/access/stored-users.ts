@@ -162,7 +162,7 @@ export class StoredUsers implements Users {
     const doing = `make the user ${name}`;
     await this.#update(doing, () => {
       if (this.#record(name) !== undefined)
-        throw new AlthingError("KEY_EXISTS", `Cannot ${doing}: there is one with this name`);
+        throw new AlthingError("ALREADY_EXISTS", `Cannot ${doing}: there is one with this name`);
       return this.#replace(name, { ...user, verifier, keys: [] });
     });
   }
@@ -212,7 +212,7 @@ export class StoredUsers implements Users {
       const isOwn = record.keys.includes(id);
       if (before !== undefined && !(isOwn && this.accessKey(id) === undefined))
         // one that does not work is replaced
-        throw new AlthingError("KEY_EXISTS", `Cannot ${doing}: there is an access key ${id}`);
+        throw new AlthingError("ALREADY_EXISTS", `Cannot ${doing}: there is an access key ${id}`);
       if (!isOwn && record.keys.length >= KEYS_OF_USER_MAX) {
         const why = `a user has at most ${KEYS_OF_USER_MAX}, so remove one first`;
         throw new AlthingError("REQUEST_TOO_LARGE", `Cannot ${doing}: ${why}`);

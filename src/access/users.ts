@@ -61,7 +61,7 @@ export interface Users {
   refresh(): Promise<void>;
 
   /**
-   * Fails with KEY_EXISTS, REQUEST_INVALID, CONFLICT, and the errors of `Directory.update`. So do the methods below, or
+   * Fails with ALREADY_EXISTS, REQUEST_INVALID, CONFLICT, and the errors of `Directory.update`. So do the methods below, or
    * with NOT_FOUND. When they resolve, this node has the change; the others get it a moment later.
    */
   create(user: User & { readonly password?: string | undefined }): Promise<void>;

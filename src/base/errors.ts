@@ -24,7 +24,7 @@ export const errors = {
   NOT_FOUND: { retry: "never", text: "it does not exist" },
   CONFLICT: { retry: "safe", text: "another change of it is under way; look at it, then try again" },
   QUOTA_EXCEEDED: { retry: "never", text: "the write would exceed the quota of a bucket or folder" },
-  KEY_EXISTS: { retry: "never", text: "the key exists already" },
+  ALREADY_EXISTS: { retry: "never", text: "the key, bucket, file or user already exists" },
   CHECK_FAILED: {
     retry: "never",
     text: "a condition of the transaction is not true; the transaction has changed nothing",

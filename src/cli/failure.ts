@@ -53,7 +53,7 @@ const exitOfCode: Readonly<Record<ErrorCode, ExitName>> = {
   ACCESS_DENIED: "permission",
   NOT_FOUND: "notFound",
   CONFLICT: "conflict",
-  KEY_EXISTS: "conflict",
+  ALREADY_EXISTS: "conflict",
   CHECK_FAILED: "conflict",
   TXN_RETRY: "conflict",
   TXN_DEADLOCK: "conflict",

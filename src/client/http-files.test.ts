@@ -164,7 +164,7 @@ describe("HttpFiles", () => {
       code: "NOT_FOUND",
       details: { reason: "no-such-object" },
     });
-    await expect(files.createBucket("box")).rejects.toMatchObject({ code: "KEY_EXISTS" });
+    await expect(files.createBucket("box")).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
   });
 
   it("streams a file that is larger than what the reader has taken", async () => {

@@ -183,11 +183,11 @@ describe("errors", () => {
       [{ type: "rejected", reason: "overloaded", leader: undefined }, "TOO_MANY_REQUESTS"],
       [{ type: "rejected", reason: "too-large", leader: undefined }, "REQUEST_TOO_LARGE"],
       [{ type: "rejected", reason: "disk-full", leader: undefined }, "NO_SPACE"],
-      [{ type: "rejected", reason: "closed", leader: undefined }, "STOPPED"],
+      [{ type: "rejected", reason: "closed", leader: undefined }, "CLOSED"],
       [{ type: "unknown", reason: "timeout" }, "TIMEOUT"],
       [{ type: "unknown", reason: "no-majority", missing: [nodeId(2)] }, "TIMEOUT"],
       [{ type: "unknown", reason: "closed" }, "TIMEOUT_CONNECTION_LOST"],
-      [{ type: "unknown", reason: "aborted" }, "CANCELLED"],
+      [{ type: "unknown", reason: "aborted" }, "ABORTED"],
       [{ type: "unknown", reason: "session-expired" }, "TIMEOUT_CONNECTION_LOST"],
       [{ type: "unknown", reason: "result-lost" }, "TIMEOUT_CONNECTION_LOST"],
     ];
@@ -292,7 +292,7 @@ describe("KV", () => {
     await settle();
     const whole = RangeResponse.encode(await f.coordination.kv.range(RangeRequest.decode(all)));
     expect([...answers.keys()][0]).toBe("one key");
-    expect(answers.get("3")).toBe("CANCELLED");
+    expect(answers.get("3")).toBe("ABORTED");
     for (const i of ["0", "1", "2", "4", "5"]) expect(Buffer.compare(answers.get(i) as Uint8Array, whole), i).toBe(0);
     expect(new Set(turns).size).toBe(6);
     expect(turn).toBeGreaterThan(15); // 1.6 MB each, a slice has half a megabyte
@@ -562,7 +562,7 @@ describe("Maintenance", () => {
     const read = async () => {
       for await (const _ of stream) controller.abort();
     };
-    await expect(read()).rejects.toMatchObject({ code: "CANCELLED" });
+    await expect(read()).rejects.toMatchObject({ code: "ABORTED" });
     expect(f.engine.openSnapshots).toBe(0);
   });
 });

@@ -67,7 +67,7 @@ export class ElectionService {
   async *observe(request: LeaderRequest, options: CallOptions = {}): AsyncGenerator<LeaderResponse, void, undefined> {
     const controller = new AbortController();
     const { signal } = options;
-    const onAbort = (): void => controller.abort(new EtcdError("CANCELLED"));
+    const onAbort = (): void => controller.abort(new EtcdError("ABORTED"));
     if (signal?.aborted === true) onAbort();
     signal?.addEventListener("abort", onAbort, { once: true });
     try {

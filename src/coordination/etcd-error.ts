@@ -48,7 +48,7 @@ export const etcdErrors = {
   BAD_LEADER_TRANSFEREE: { grpc: grpcCode.failedPrecondition, text: "etcdserver: bad leader transferee" },
   NO_LEADER: { grpc: grpcCode.unavailable, text: "etcdserver: no leader" },
   LEADER_CHANGED: { grpc: grpcCode.unavailable, text: "etcdserver: leader changed" },
-  STOPPED: { grpc: grpcCode.unavailable, text: "etcdserver: server stopped" },
+  CLOSED: { grpc: grpcCode.unavailable, text: "etcdserver: server stopped" },
   /**
    * A write may have happened, or may happen later. UNAVAILABLE is etcd's code for it. Its Go client never repeats a write after
    * it, because of the text; `etcd3` for Node.js repeats every call after UNAVAILABLE, here as with etcd. The codes that it does
@@ -66,7 +66,7 @@ export const etcdErrors = {
   ELECTION_NOT_LEADER: { grpc: grpcCode.unknown, text: "election: not leader" },
   ELECTION_LEADER_MISSING: { grpc: grpcCode.unknown, text: '"leader" field must be provided' },
   LOCK_SESSION_EXPIRED: { grpc: grpcCode.unknown, text: "mutex: session is expired" },
-  CANCELLED: { grpc: grpcCode.cancelled, text: "context canceled" },
+  ABORTED: { grpc: grpcCode.cancelled, text: "context canceled" },
   /** Not an error of etcd: the bytes are not a request. gRPC servers have a text of their own for that. */
   REQUEST_MALFORMED: { grpc: grpcCode.internal, text: "grpc: error unmarshalling request" },
   /** Not an error of etcd: the command names the term of a former leader. No client ever gets this error. */

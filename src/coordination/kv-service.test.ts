@@ -86,7 +86,7 @@ test("a short list is answered while there is no room for large answers", async 
       f.coordination.kv.rangeBytes(RangeRequest.encode({ ...keys, limit }), resolve, 0, (answer) => answer === "small");
     });
   expect(await failureOf(2)).toBeUndefined();
-  expect(await failureOf(0)).toMatchObject({ code: "CANCELLED" });
+  expect(await failureOf(0)).toMatchObject({ code: "ABORTED" });
 });
 
 test("a checksum that waits for a compaction does not block the read for which the compaction waits", async () => {

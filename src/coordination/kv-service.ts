@@ -120,7 +120,7 @@ export class KvService {
       if (error !== undefined) done(error, undefined);
       else if (request.rangeEnd.length > 0) answerMany();
       else if (admit("small")) answerOne();
-      else done(new EtcdError("CANCELLED"), undefined);
+      else done(new EtcdError("ABORTED"), undefined);
     });
   }
 
@@ -384,7 +384,7 @@ export class KvService {
 function* whileWanted<T>(steps: Steps<T>, admit: Admit): Steps<T> {
   try {
     for (let slices = 0; ; slices++) {
-      if (!admit(slices <= SMALL_SLICES ? "small" : "large")) throw new EtcdError("CANCELLED");
+      if (!admit(slices <= SMALL_SLICES ? "small" : "large")) throw new EtcdError("ABORTED");
       const step = steps.next();
       if (step.done === true) return step.value;
       yield;

@@ -135,7 +135,7 @@ export class LeaseService {
       }
       const canRetry = failure.code === "NO_LEADER" || failure.code === "LEADER_CHANGED" || failure.code === "TIMEOUT";
       if (!canRetry || clock.monotonicMs() + RETRY_MS >= endMs) throw failure;
-      if (options.signal?.aborted === true) throw new EtcdError("CANCELLED", { cause: failure });
+      if (options.signal?.aborted === true) throw new EtcdError("ABORTED", { cause: failure });
       await sleep(clock, RETRY_MS);
     }
   }

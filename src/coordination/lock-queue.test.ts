@@ -328,7 +328,7 @@ describe("Election", () => {
     await campaign(f, 3, "three");
     await settle();
     expect(seen).toEqual(["one@2", "uno@4", "un@5", "two@3", "three@8"]);
-    const ended = expect(watching).rejects.toMatchObject({ code: "CANCELLED" });
+    const ended = expect(watching).rejects.toMatchObject({ code: "ABORTED" });
     controller.abort();
     await ended;
     expect(f.coordination.watches.counts.streams).toBe(0);

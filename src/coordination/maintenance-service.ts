@@ -195,7 +195,7 @@ export class MaintenanceService {
       let held: Uint8Array | undefined;
       for await (const piece of snapshotFile(exported.chunks, this.#kernels)) {
         await local.lane.pause("snapshot"); // making the next piece takes a slice
-        if (options.signal?.aborted === true) throw new EtcdError("CANCELLED");
+        if (options.signal?.aborted === true) throw new EtcdError("ABORTED");
         if (held !== undefined) {
           sent += held.length;
           // The exact size is not known before the end. Until then this is an estimate, and never 0, which means the

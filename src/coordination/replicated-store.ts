@@ -206,8 +206,8 @@ export class ReplicatedStore {
     const { signal, timeoutMs } = options;
     const controller = new AbortController();
     let late = false;
-    const onAbort = (): void => controller.abort(new EtcdError("CANCELLED"));
-    if (signal?.aborted === true) throw new EtcdError("CANCELLED");
+    const onAbort = (): void => controller.abort(new EtcdError("ABORTED"));
+    if (signal?.aborted === true) throw new EtcdError("ABORTED");
     signal?.addEventListener("abort", onAbort, { once: true });
     const timer =
       timeoutMs === undefined
@@ -220,7 +220,7 @@ export class ReplicatedStore {
       return await run(controller.signal);
     } catch (cause) {
       if (!controller.signal.aborted) throw cause;
-      throw new EtcdError(late ? "TIMEOUT" : "CANCELLED", { cause });
+      throw new EtcdError(late ? "TIMEOUT" : "ABORTED", { cause });
     } finally {
       timer?.cancel();
       signal?.removeEventListener("abort", onAbort);
@@ -258,7 +258,7 @@ export function failureOf(outcome: Exclude<Outcome<StoreResult>, { readonly type
     case "disk-full":
       return new EtcdError("NO_SPACE");
     case "closed":
-      return new EtcdError("STOPPED");
+      return new EtcdError("CLOSED");
     default:
       return unreachable(outcome);
   }
@@ -268,7 +268,7 @@ export function failureOf(outcome: Exclude<Outcome<StoreResult>, { readonly type
 const unknownOutcomes: Readonly<Record<UnknownReason, EtcdErrorCode>> = {
   timeout: "TIMEOUT",
   "no-majority": "TIMEOUT",
-  aborted: "CANCELLED",
+  aborted: "ABORTED",
   "session-expired": "TIMEOUT_CONNECTION_LOST",
   "result-lost": "TIMEOUT_CONNECTION_LOST",
   closed: "TIMEOUT_CONNECTION_LOST",
@@ -286,9 +286,9 @@ export function etcdErrorOf(error: unknown): EtcdError {
     case "GROUP_OVERLOADED":
       return new EtcdError("TOO_MANY_REQUESTS", { cause: error });
     case "ABORTED":
-      return new EtcdError("CANCELLED", { cause: error });
+      return new EtcdError("ABORTED", { cause: error });
     case "CLOSED":
-      return new EtcdError("STOPPED", { cause: error });
+      return new EtcdError("CLOSED", { cause: error });
     case "GROUP_DAMAGED":
     case "DATA_CORRUPT":
       return new EtcdError("CORRUPT", { cause: error });

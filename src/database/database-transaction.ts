@@ -115,7 +115,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
     this.#calls.write("delete", this.#keyOf("delete", key), undefined);
   }
 
-  /** Fails with AlthingError KEY_EXISTS if the key exists. The transaction can go on then. */
+  /** Fails with AlthingError ALREADY_EXISTS if the key exists. The transaction can go on then. */
   insert(key: Key, value: V, options?: never): Promise<void> {
     const step = (): TransactionStep => {
       checkNoOptions("insert", options);
@@ -129,7 +129,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
     };
     return this.#calls.call("insert", step, (answer) => {
       if (answer.type !== "exists") return;
-      throw new AlthingError("KEY_EXISTS", `Cannot insert: the key ${textOfKey(key)} exists`, { details: { key } });
+      throw new AlthingError("ALREADY_EXISTS", `Cannot insert: the key ${textOfKey(key)} exists`, { details: { key } });
     });
   }
 

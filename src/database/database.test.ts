@@ -344,7 +344,7 @@ describe("calls that the function does not await", () => {
         tx.put("b", 1);
       }),
     );
-    expect(failure).toMatchObject({ code: "KEY_EXISTS" });
+    expect(failure).toMatchObject({ code: "ALREADY_EXISTS" });
     expect(await cluster.until(cluster.db.get("b"))).toBeUndefined();
   });
 
@@ -358,7 +358,7 @@ describe("calls that the function does not await", () => {
 });
 
 describe("insert()", () => {
-  it("fails with KEY_EXISTS, also for the transaction's own writes, and the transaction goes on", async () => {
+  it("fails with ALREADY_EXISTS, also for the transaction's own writes, and the transaction goes on", async () => {
     const cluster = new MemoryCluster();
     await cluster.until(cluster.db.put("a", 0));
     const codes = await cluster.until(
@@ -372,7 +372,7 @@ describe("insert()", () => {
         return found;
       }),
     );
-    expect(codes).toEqual(["KEY_EXISTS", undefined, "KEY_EXISTS", undefined]);
+    expect(codes).toEqual(["ALREADY_EXISTS", undefined, "ALREADY_EXISTS", undefined]);
   });
 
   it("succeeds for one of two concurrent transactions", async () => {
@@ -380,7 +380,7 @@ describe("insert()", () => {
     const register = (who: string): Promise<void> => cluster.db.transaction((tx) => tx.insert("name", who));
     const ends = await cluster.until(Promise.allSettled([register("ada"), register("zoe")]));
     const failed = ends.flatMap((end) => (end.status === "rejected" ? [end.reason as unknown] : []));
-    expect(failed).toEqual([expect.objectContaining({ code: "KEY_EXISTS" })]);
+    expect(failed).toEqual([expect.objectContaining({ code: "ALREADY_EXISTS" })]);
   });
 });
 

@@ -156,7 +156,7 @@ export function etcdClient(port: Caller<EtcdCallName>): UnaryServices {
 
 /** The thread of the node has ended. etcd's clients know both cases: the server stopped, or nobody knows what happened. */
 export function inEtcdWords(error: unknown): unknown {
-  if (hasCode(error, "CLOSED")) return new EtcdError("STOPPED", { cause: error });
+  if (hasCode(error, "CLOSED")) return new EtcdError("CLOSED", { cause: error });
   if (hasCode(error, "OUTCOME_UNKNOWN")) return new EtcdError("TIMEOUT_CONNECTION_LOST", { cause: error });
   return error;
 }

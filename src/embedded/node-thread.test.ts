@@ -115,9 +115,9 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
     const abort = new AbortController();
     const waiting = failureOf(locks.lock({ name, lease: second.id }, { signal: abort.signal }));
     setTimeout(() => abort.abort(), 20);
-    expect(await waiting).toMatchObject({ code: "CANCELLED" });
+    expect(await waiting).toMatchObject({ code: "ABORTED" });
     const late = failureOf(locks.lock({ name, lease: second.id }, { signal: AbortSignal.abort() }));
-    expect(await late).toMatchObject({ code: "CANCELLED" });
+    expect(await late).toMatchObject({ code: "ABORTED" });
     expect(await failureOf(locks.lock({ name, lease: second.id }, { timeoutMs: 20 }))).toMatchObject({
       code: "TIMEOUT",
     });
@@ -190,7 +190,7 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
     await observed.next();
     const next = failureOf(observed.next());
     abort.abort();
-    expect(await next).toMatchObject({ code: "CANCELLED" });
+    expect(await next).toMatchObject({ code: "ABORTED" });
     let bytes = 0;
     for await (const { blob } of maintenance.snapshot()) bytes += blob.length;
     expect(bytes).toBeGreaterThan(1_000);
@@ -234,7 +234,7 @@ describe("a thread that dies", () => {
     expect(await lock).toMatchObject({ name: "EtcdError", code: "TIMEOUT_CONNECTION_LOST" });
     expect(await watched).toMatchObject({ code: "CLOSED" });
     expect(await transaction).toMatchObject({ code: "OUTCOME_UNKNOWN" });
-    expect(await failureOf(node.kv.put("a", "1"))).toMatchObject({ name: "EtcdError", code: "STOPPED" });
+    expect(await failureOf(node.kv.put("a", "1"))).toMatchObject({ name: "EtcdError", code: "CLOSED" });
     expect(await failureOf(node.status())).toMatchObject({ code: "CLOSED" });
     expect(events.at(-1)).toMatchObject({ type: "node-failed", level: "error", node: 1, code: "CLOSED" });
     await node.close();

@@ -23,7 +23,9 @@ test("S1 a job reads files and rows of a cluster, and writes a folder there", as
     const options = { input: "books/in", endpoints, executors: 1 };
     expect(await runJobFile(chain, { ...options, output: "books/out" })).toMatchObject({ output: "books/out" });
     expect(await node.files.text("books/out/part-00000")).toBe("2\t1\n3\t1\n");
-    await expect(runJobFile(chain, { ...options, output: "books/out" })).rejects.toMatchObject({ code: "KEY_EXISTS" });
+    await expect(runJobFile(chain, { ...options, output: "books/out" })).rejects.toMatchObject({
+      code: "ALREADY_EXISTS",
+    });
     const names: string[] = [];
     for await (const { path } of node.files.list("books")) names.push(path);
     expect(names).toEqual(["books/in/_hidden", "books/in/one.txt", "books/in/two.txt", "books/out/part-00000"]);
@@ -49,7 +51,7 @@ test("S1 a job reads files and rows of a cluster, and writes a folder there", as
         ["visit", 0],
       ]),
     ).toEqual([5, 4, { user: "u0" }]);
-    await expect(runJobFile(rows, asRows)).rejects.toMatchObject({ code: "KEY_EXISTS" });
+    await expect(runJobFile(rows, asRows)).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
   } finally {
     await node.close();
     await rm(folder, { recursive: true, force: true });

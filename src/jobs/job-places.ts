@@ -73,11 +73,11 @@ export async function outputPlace(
   return output;
 }
 
-/** Fails with KEY_EXISTS if something is there. */
+/** Fails with ALREADY_EXISTS if something is there. */
 export async function checkFree(storages: Storages, output: Place): Promise<void> {
   if (await (await storages.at(output.type)).exists(output.path))
     throw new AlthingError(
-      "KEY_EXISTS",
+      "ALREADY_EXISTS",
       `Cannot write ${output.path}: it exists, and a job replaces nothing; remove it, or name another output`,
     );
 }

@@ -71,7 +71,7 @@ export class LocalStorage implements JobStorage {
       await rename(from, to); // replaces an empty folder, and no other
     } catch (error) {
       const isThere = ["ENOTEMPTY", "EEXIST", "ENOTDIR"].includes(codeOf(error) ?? "");
-      if (isThere) throw new AlthingError("KEY_EXISTS", `Cannot write ${to}: it exists`, { cause: error });
+      if (isThere) throw new AlthingError("ALREADY_EXISTS", `Cannot write ${to}: it exists`, { cause: error });
       throw error;
     }
     await sync(dirname(to));

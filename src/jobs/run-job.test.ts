@@ -321,7 +321,7 @@ test("SPARK-28945 SPARK-29037 of two jobs with one output, one is done and one f
 test("an output that exists is left alone", async () => {
   const output = join(folder, "there");
   await writeFile(output, "mine");
-  await expect(runJobFile(oddJob, { input: oddJob, output })).rejects.toMatchObject({ code: "KEY_EXISTS" });
+  await expect(runJobFile(oddJob, { input: oddJob, output })).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
   expect(await readFile(output, "utf8")).toBe("mine");
 });
 

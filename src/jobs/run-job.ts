@@ -132,7 +132,7 @@ const MEMORY_BYTES = 64 * 1024 * 1024;
 /** A job that keeps all it reads, as a sort does, writes so many times its input: runs and output. */
 const DISK_FACTOR = 2.1;
 
-/** Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, KEY_EXISTS for the output, or ABORTED. Then there is no output, but for rows that the message names. */
+/** Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, ALREADY_EXISTS for the output, or ABORTED. Then there is no output, but for rows that the message names. */
 export async function runJobFile(program: string | StreamingCommands, options: RunJobOptions = {}): Promise<JobResult> {
   const { endpoints: named = [], memoryMb = 512, splitMb = 1, onEvent = () => undefined } = options;
   if (!(splitMb > 0))

@@ -43,7 +43,7 @@ export interface JobStorage {
   /** Copies or moves a file of this machine to the path, durably. */
   put(localFile: string, path: string): Promise<void>;
   renameFile(from: string, to: string): Promise<void>;
-  /** S1. Fails with KEY_EXISTS. */
+  /** S1. Fails with ALREADY_EXISTS. */
   renameFolder(from: string, to: string): Promise<void>;
   removeFolder(path: string): Promise<void>;
   /** Absent: it has files, and no rows. */

@@ -113,7 +113,7 @@ test("Y2 rows that have appeared are neither written again nor removed", async (
 test("Y2 a job leaves the rows of another one alone", async () => {
   const rows = new Rows();
   await rows.store([linesOf(1)], { ...plain, job: "other" });
-  await expect(rows.store([linesOf(2)])).rejects.toMatchObject({ code: "KEY_EXISTS" });
+  await expect(rows.store([linesOf(2)])).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
   await rows.withdraw();
   expect(rows.seen).toEqual(["1 null", "1 null"]);
 });

@@ -94,7 +94,7 @@ async function putBatch(tx: DatabaseTransaction<string>, target: RowTarget, batc
   if (receipt === DONE) return true;
   if (receipt !== WRITING && (await keysBelow(tx, prefix, 1)).length > 0)
     throw new AlthingError(
-      "KEY_EXISTS",
+      "ALREADY_EXISTS",
       `Cannot write keyspace:${prefix}: it has rows by now, and a job replaces nothing`,
     );
   const plain = tx.withValues(jsonValues, "programs");

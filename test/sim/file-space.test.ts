@@ -96,7 +96,7 @@ test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
     const client = async (c: SimClient<FilesNode>): Promise<void> => {
       await until(c, c.number, async ({ objects }) => {
         await objects.createBucket(BUCKET, { owner: "" }).catch((error: unknown) => {
-          if (!hasCode(error, "KEY_EXISTS")) throw error;
+          if (!hasCode(error, "ALREADY_EXISTS")) throw error;
         });
         await objects.changeBucket(BUCKET, (old) => ({ ...old, ...settings[seed % settings.length] }));
       });

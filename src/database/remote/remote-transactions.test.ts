@@ -76,7 +76,9 @@ describe("RemoteTransactions", () => {
       [1, 2],
     ]);
     expect(await cluster.until(db.getMany(["a", "b", "z"]))).toEqual([1, undefined, 2]);
-    expect(await cluster.failureOf(db.transaction((tx) => tx.insert("a", 9)))).toMatchObject({ code: "KEY_EXISTS" });
+    expect(await cluster.failureOf(db.transaction((tx) => tx.insert("a", 9)))).toMatchObject({
+      code: "ALREADY_EXISTS",
+    });
     await cluster.pass(20);
     expect(open(site)).toBe(0);
   });

@@ -210,7 +210,7 @@ export interface FileCallOptions {
 }
 
 /**
- * Methods fail with AlthingError. NOT_FOUND: there is no such bucket, file or upload. CHECK_FAILED and KEY_EXISTS: a condition is not true.
+ * Methods fail with AlthingError. NOT_FOUND: there is no such bucket, file or upload. CHECK_FAILED and ALREADY_EXISTS: a condition is not true.
  * DISK_FULL and QUOTA_EXCEEDED: there is no space. REQUEST_INVALID and REQUEST_TOO_LARGE: the request is wrong. GROUP_NO_LEADER, UNREACHABLE, TIMEOUT: the
  * cluster cannot answer now. OUTCOME_UNKNOWN: the change may have happened. ABORTED: by the signal.
  */

@@ -60,7 +60,7 @@ const TOKEN_BYTES = 16;
 const REMOVE_FILES = 1_000;
 
 /**
- * Methods fail with AlthingError: NOT_FOUND, KEY_EXISTS, CHECK_FAILED, QUOTA_EXCEEDED, DISK_FULL, REQUEST_INVALID, and the errors of a cluster
+ * Methods fail with AlthingError: NOT_FOUND, ALREADY_EXISTS, CHECK_FAILED, QUOTA_EXCEEDED, DISK_FULL, REQUEST_INVALID, and the errors of a cluster
  * that cannot answer. The guide says what to do for each.
  */
 export class Files {
@@ -78,7 +78,7 @@ export class Files {
     return (await this.#call("buckets", {}, options)).buckets;
   }
 
-  /** Fails with KEY_EXISTS. */
+  /** Fails with ALREADY_EXISTS. */
   async createBucket(bucket: string, options?: FileCallOptions): Promise<void> {
     await this.#call("create-bucket", { bucket }, options);
   }
@@ -111,7 +111,7 @@ export class Files {
 
   /**
    * Keeps a bucket or a folder as it is now, at once and whatever is in it. Its files are then read below `<path>.snapshot/<name>/`, and can be copied from
-   * there. Fails with KEY_EXISTS.
+   * there. Fails with ALREADY_EXISTS.
    */
   async snapshot(path: string, name: string, options?: FileCallOptions): Promise<void> {
     await this.#call("make-snapshot", { path, name }, options);
@@ -271,7 +271,7 @@ export class Files {
 
   /**
    * Renames a file, or a folder with everything in it, at once: nobody sees half of it. The paths of folders end in `/`. Fails with
-   * KEY_EXISTS if there is a file or folder `to`, unless `replace` is set.
+   * ALREADY_EXISTS if there is a file or folder `to`, unless `replace` is set.
    */
   async rename(
     from: string,

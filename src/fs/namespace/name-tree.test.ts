@@ -254,7 +254,7 @@ describe("T3: a folder", () => {
   test.each([
     ["a/", "a/b/", "REQUEST_INVALID"],
     ["a/", "a", "REQUEST_INVALID"],
-    ["a/", "b/", "KEY_EXISTS"],
+    ["a/", "b/", "ALREADY_EXISTS"],
     ["c/", "d/", "NOT_FOUND"],
   ])("is not renamed from %s to %s: %s", async (from, to, code) => {
     await put("a/x");

@@ -230,7 +230,7 @@ export class NameTree {
   }
 
   /**
-   * Gives a folder another path. Both end in `/`. Returns the place that may have to be pruned. Fails with NOT_FOUND; KEY_EXISTS: a folder has
+   * Gives a folder another path. Both end in `/`. Returns the place that may have to be pruned. Fails with NOT_FOUND; ALREADY_EXISTS: a folder has
    * the new path; REQUEST_INVALID: the new path is inside the folder.
    */
   async renameFolder(
@@ -258,7 +258,7 @@ export class NameTree {
     const target = splitFolder(to);
     const place = await this.#make(rows, root, { ...target, since }, (id) => this.#folderKey(id, target.name));
     if ((await rows.get(place.key)) !== undefined) {
-      throw new AlthingError("KEY_EXISTS", `Cannot rename ${from} to ${to}: there is a folder with this name`);
+      throw new AlthingError("ALREADY_EXISTS", `Cannot rename ${from} to ${to}: there is a folder with this name`);
     }
     rows.put(place.key, encodeFolder({ ...folder, since }));
     this.#keep(rows, old, key, row);

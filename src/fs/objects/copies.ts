@@ -139,6 +139,6 @@ export async function rename(
 
 function asRefusal(error: unknown): never {
   if (hasCode(error, "NOT_FOUND")) throw new Refusal("no-such-object", error.message);
-  if (hasCode(error, "KEY_EXISTS")) throw new Refusal("precondition-failed", error.message);
+  if (hasCode(error, "ALREADY_EXISTS")) throw new Refusal("precondition-failed", error.message);
   throw error;
 }

@@ -44,8 +44,8 @@ export const refusals: {
   "no-such-upload": "NOT_FOUND",
   /** The newest version says that the object is deleted. */
   "is-delete-marker": "NOT_FOUND",
-  "bucket-exists": "KEY_EXISTS",
-  "bucket-owned-by-you": "KEY_EXISTS",
+  "bucket-exists": "ALREADY_EXISTS",
+  "bucket-owned-by-you": "ALREADY_EXISTS",
   "bucket-not-empty": "CONFLICT",
   "too-many-buckets": "REQUEST_INVALID",
   "invalid-bucket-name": "REQUEST_INVALID",
@@ -117,7 +117,7 @@ export interface SnapshotInfo {
 
 /** Folders as they were. Their objects are read below `folder/.snapshot/name/`. */
 export interface SnapshotStore {
-  /** At once, whatever the folder has. Fails with KEY_EXISTS. */
+  /** At once, whatever the folder has. Fails with ALREADY_EXISTS. */
   make(bucket: string, folder: string, name: string): Promise<void>;
   /** Those of a bucket, the oldest first. */
   list(bucket: string): Promise<readonly SnapshotInfo[]>;

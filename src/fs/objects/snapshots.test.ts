@@ -166,7 +166,7 @@ describe("S1: a snapshot", () => {
       next: "in/.snapshot/two/",
     });
     const taken = snapshot(world, "in/", "one");
-    await expect(taken).rejects.toMatchObject({ code: "KEY_EXISTS" });
+    await expect(taken).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
     await expect(snapshot(world, "in/", "a/b")).rejects.toMatchObject({ code: "REQUEST_INVALID" });
     await expect(snapshot(world, "none/", "s")).rejects.toMatchObject({ code: "NOT_FOUND" });
     const copied = { bucket: "photos", key: "in/.snapshot/one/a" };

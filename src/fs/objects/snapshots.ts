@@ -93,7 +93,7 @@ export async function makeSnapshot(
   { bucket, folder, name }: { readonly bucket: string } & Pick<SnapshotInfo, "folder" | "name">,
   clock: Pick<Clock, "wallMs">,
 ): Promise<void> {
-  const refuse = (code: "REQUEST_INVALID" | "KEY_EXISTS", why: string): AlthingError =>
+  const refuse = (code: "REQUEST_INVALID" | "ALREADY_EXISTS", why: string): AlthingError =>
     new AlthingError(code, `Cannot make the snapshot ${name} of ${bucket}/${folder}: ${why}`);
   if (name === "" || name.includes("/") || !name.isWellFormed() || utf8(name).length > NAME_BYTES_MAX) {
     throw refuse("REQUEST_INVALID", `a name has 1 to ${NAME_BYTES_MAX} bytes, and no /`);
@@ -103,7 +103,7 @@ export async function makeSnapshot(
   const { snapshots = [], snapshotNumber = 0 } = row;
   const path = pathOf({ folder, name });
   const isTaken = snapshots.some((one) => pathOf(one) === path) || (await names.find(rows, row.id, path)) !== undefined;
-  if (isTaken) throw refuse("KEY_EXISTS", `there is ${path} already`);
+  if (isTaken) throw refuse("ALREADY_EXISTS", `there is ${path} already`);
   if (snapshots.length >= SNAPSHOTS_MAX) {
     throw refuse("REQUEST_INVALID", `the bucket has ${SNAPSHOTS_MAX} snapshots; remove one first`);
   }

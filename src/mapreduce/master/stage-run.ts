@@ -380,7 +380,7 @@ export class StageRun implements ExecutorUser {
       this.#step({ type: "published" });
     } catch (error) {
       const said = error instanceof Error ? error.message : String(error);
-      const why = hasCode(error, "KEY_EXISTS") ? "it exists by now, and a job replaces nothing" : said;
+      const why = hasCode(error, "ALREADY_EXISTS") ? "it exists by now, and a job replaces nothing" : said;
       this.#step({
         type: "publish-failed",
         reason: why.startsWith("Cannot") ? why : `Cannot write ${output.path}: ${why}`,
@@ -397,7 +397,7 @@ export class StageRun implements ExecutorUser {
         return;
       } catch (error) {
         if (await hasMoved()) return;
-        if (hasCode(error, "KEY_EXISTS") || tries >= triesMax) throw error;
+        if (hasCode(error, "ALREADY_EXISTS") || tries >= triesMax) throw error;
         await sleep(this.#clock, PUBLISH_PAUSE_MS);
       }
     }

@@ -31,7 +31,7 @@ export const httpStatusOfError: Readonly<Record<ErrorCode, number>> = {
   ACCESS_DENIED: 403,
   NOT_FOUND: 404,
   CONFLICT: 409,
-  KEY_EXISTS: 412,
+  ALREADY_EXISTS: 412,
   CHECK_FAILED: 412,
   TXN_RETRY: 409,
   TXN_DEADLOCK: 409,

@@ -122,7 +122,7 @@ describe("transactions/run", () => {
     expect(await check({ value: text("4") })).toMatchObject(failed);
     expect(await check({ exists: false })).toMatchObject(failed);
     expect(await attempt({ type: "check", key: text("none"), value: text("") })).toMatchObject(failed);
-    const exists = { status: 412, ...error("KEY_EXISTS", { statement: 1 }) };
+    const exists = { status: 412, ...error("ALREADY_EXISTS", { statement: 1 }) };
     expect(await attempt({ type: "insert", key: text("stock"), value: text("9") })).toMatchObject(exists);
     expect(await check({ value: text("3"), exists: true })).toMatchObject({ status: 400 });
     expect((await run(get("stock"), get("order"))).json).toMatchObject({

@@ -51,7 +51,7 @@ const codeOfError: Readonly<Record<ErrorCode, S3ErrorCode>> = {
   ACCESS_DENIED: "AccessDenied",
   NOT_FOUND: "NoSuchKey",
   CONFLICT: "ConditionalRequestConflict",
-  KEY_EXISTS: "ConditionalRequestConflict",
+  ALREADY_EXISTS: "ConditionalRequestConflict",
   CHECK_FAILED: "PreconditionFailed",
   TXN_RETRY: "ServiceUnavailable",
   TXN_DEADLOCK: "ServiceUnavailable",

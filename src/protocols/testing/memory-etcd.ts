@@ -184,7 +184,7 @@ export function memoryEtcd(): MemoryEtcd {
           }
           options?.signal?.addEventListener("abort", () => {
             watchStats.pauses = -1; // shows the test that the call was cancelled
-            reject(new EtcdError("CANCELLED"));
+            reject(new EtcdError("ABORTED"));
           });
         }),
       unlock: headerOnly(m.UnlockResponse),

@@ -85,7 +85,7 @@ export class FileNames {
   async #prepare(client: Client): Promise<void> {
     const fill = async (objects: ObjectStore): Promise<void> => {
       await objects.createBucket(bucket, { owner: "" }).catch((error: unknown) => {
-        if (!hasCode(error, "KEY_EXISTS")) throw error;
+        if (!hasCode(error, "ALREADY_EXISTS")) throw error;
       });
       for (const file of FILES) await put(objects, `new/${file}`, "");
     };

@@ -212,7 +212,7 @@ export function filesScenario(
   const use = async (c: Client): Promise<void> => {
     for (let hasBucket = false; c.number === 1 && !hasBucket; ) {
       const call = await c.call(c.anyNode(), ({ objects }) => objects.createBucket(BUCKET, { owner: "" }));
-      hasBucket = call.type === "answer" || (call.type === "error" && hasCode(call.error, "KEY_EXISTS"));
+      hasBucket = call.type === "answer" || (call.type === "error" && hasCode(call.error, "ALREADY_EXISTS"));
     }
     const busyUntilMs = c.nowMs + busyMs;
     await Promise.all([work(c, busyUntilMs), names.run(c, busyUntilMs), c.number === 1 ? claims?.run(c) : undefined]);

@@ -513,7 +513,7 @@ class MemoryFiles implements JobStorage {
 
   async renameFolder(from: string, to: string): Promise<void> {
     await this.#moment();
-    if (this.below(to).length > 0) throw new AlthingError("KEY_EXISTS", `Cannot write ${to}: it exists`);
+    if (this.below(to).length > 0) throw new AlthingError("ALREADY_EXISTS", `Cannot write ${to}: it exists`);
     if (this.below(from).length === 0) throw new AlthingError("NOT_FOUND", `Cannot rename ${from}: it is not there`);
     for (const name of this.below(from)) {
       this.#files.set(to + name.slice(from.length), this.#files.get(name) ?? { text: "", size: 0 });
