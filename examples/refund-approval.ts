@@ -8,14 +8,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline/promises";
 import { start } from "../src/althing.ts"; // in your project: "althing"
-import { Abort, openEngine, saga } from "../src/saga.ts"; // "althing/saga"
+import { openEngine, SagaAbort, saga } from "../src/saga.ts"; // "althing/saga"
 
 const refund = saga("refund", async (ctx, { cents, waitMs }: { readonly cents: number; readonly waitMs: number }) => {
   await ctx.step("set aside", () => console.log(`${cents} cents are set aside`), {
     compensate: () => console.log(`${cents} cents are free again`),
   });
-  const { ok, isLate, by } = await ctx.approve("manager", { question: `refund ${cents} cents?`, timeoutMs: waitMs });
-  if (!ok) throw new Abort(isLate ? "nobody has decided in time" : `${by ?? "the manager"} said no`);
+  const { ok, timedOut, by } = await ctx.approve("manager", { question: `refund ${cents} cents?`, timeoutMs: waitMs });
+  if (!ok) throw new SagaAbort(timedOut ? "nobody has decided in time" : `${by ?? "the manager"} said no`);
   const forward = await ctx.pivot("pay", () => console.log(`${cents} cents are paid`));
   await forward.step("letter", () => console.log("the customer gets a letter"));
   return `approved by ${by ?? "the manager"}`;

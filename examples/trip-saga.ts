@@ -3,7 +3,7 @@
 //   npm start                                                        in another terminal; press k there while the trip is booked
 //   npx althing saga run examples/trip-saga.ts --id rome   after Ctrl-C, the same command goes on where it was
 //   npx althing saga show rome
-import { Abort, saga } from "../src/saga.ts"; // in your project: "althing/saga"
+import { SagaAbort, saga } from "../src/saga.ts"; // in your project: "althing/saga"
 
 export const holiday = saga("holiday", async (ctx, pauseMs: number | undefined) => {
   for (const what of ["flight", "hotel"]) {
@@ -12,5 +12,5 @@ export const holiday = saga("holiday", async (ctx, pauseMs: number | undefined) 
     });
     await ctx.sleep(pauseMs ?? 4_000);
   }
-  await ctx.step("car", () => Promise.reject(new Abort("there is no car left")));
+  await ctx.step("car", () => Promise.reject(new SagaAbort("there is no car left")));
 });

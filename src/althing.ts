@@ -47,16 +47,16 @@ export { EtcdError } from "./coordination/etcd-error.ts";
 export type { Database } from "./database/database.ts";
 export type { Key } from "./database/database-key.ts";
 export type { DatabaseTransaction } from "./database/database-transaction.ts";
-export type { KeyNews, KeyWatch } from "./database/key-watch.ts";
+export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
 export type { PgConfig } from "./embedded/pg-socket.ts";
 export type { CoordinationServices, KeyspaceServices } from "./embedded/services.ts";
 export type { Sql, SqlRows, SqlTransactionOptions } from "./embedded/sql.ts";
 export type { SqlParameter } from "./embedded/sql-values.ts";
-export { SqlError, type SqlErrorFields } from "./sql/sql-error.ts";
-export { float64 } from "./keyspace/tuple.ts";
 export type { FileEntry, Files } from "./fs/files/files.ts";
+export { float64 } from "./keyspace/tuple.ts";
 export type { ObservedEvent, Observer } from "./ports/observer.ts";
+export { SqlError, type SqlErrorFields } from "./sql/sql-error.ts";
 
 /** The package's version; a test compares it with package.json. */
 export const version = "0.1.0";

@@ -25,7 +25,7 @@ export type { AccessKey } from "./client/request-signer.ts";
 export type { Database } from "./database/database.ts";
 export type { Key } from "./database/database-key.ts";
 export type { DatabaseTransaction } from "./database/database-transaction.ts";
-export type { KeyNews, KeyWatch } from "./database/key-watch.ts";
+export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
 export { float64 } from "./keyspace/tuple.ts";
 

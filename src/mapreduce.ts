@@ -39,9 +39,9 @@ export {
 } from "./mapreduce/aggregates.ts";
 export { bytes, type Codec, desc, f64, json, type KeyCodec, str, tuple, u32 } from "./mapreduce/codecs.ts";
 export type { Values } from "./mapreduce/engine/groups.ts";
+export { byteRecords, files, fixed, type WholeFile } from "./mapreduce/formats/binary.ts";
 export { type ByteCsvOptions, type ByteRow, byteCsv } from "./mapreduce/formats/byte-csv.ts";
 export { byteLines } from "./mapreduce/formats/byte-lines.ts";
-export { byteRecords, files, fixed, type WholeFile } from "./mapreduce/formats/binary.ts";
 export { type CsvOptions, csv } from "./mapreduce/formats/csv.ts";
 export { jsonl } from "./mapreduce/formats/jsonl.ts";
 export { lines, words } from "./mapreduce/formats/lines.ts";
@@ -77,13 +77,13 @@ const runOptions: readonly (keyof RunJobOptions)[] = [
   "s3",
   "sendKey",
   "fresh",
-  "clusterMayBeDown",
+  "clusterOptional",
   "params",
   "partitions",
   "splitMb",
   "executors",
   "memoryMb",
-  "attempts",
+  "maxAttempts",
   "taskTimeoutMs",
   "where",
   "priority",

@@ -25,7 +25,7 @@ export { ByteReader, ByteWriter, fromUtf8, utf8 } from "./base/bytes.ts";
 export { AlthingError, type ErrorCode } from "./base/errors.ts";
 export { type NodeId, nodeId } from "./base/ids.ts";
 export { type Ballot, ballotText } from "./consensus/paxos/ballot.ts";
-export { Acceptor, type AcceptorAnswer, Learner, Proposer } from "./consensus/paxos/single-decree.ts";
+export { Acceptor, type AcceptorResponse, Learner, Proposer } from "./consensus/paxos/single-decree.ts";
 export type { QuorumSpec } from "./consensus/quorum/quorum-spec.ts";
 export type { QuorumSystem, QuorumVerdict } from "./consensus/quorum/quorum-system.ts";
 export { formatQuorums, parseQuorums } from "./consensus/quorum/spec-text.ts";

@@ -5,13 +5,13 @@
  * import { createServer } from "node:http";
  * import { Pool } from "pg";
  * import * as v from "valibot";
- * import { Abort, participant, pgBarrier } from "althing/saga/participant";
+ * import { SagaAbort, participant, pgBarrier } from "althing/saga/participant";
  *
  * const body = v.object({ account: v.string(), cents: v.number() });
  * const charge = participant({ secret, body, barrier: pgBarrier(new Pool()) }, {
  *   action: async ({ body }, db) => {
  *     const { rowCount } = await db.query("update account set cents = cents - $1 where id = $2 and cents >= $1", [body.cents, body.account]);
- *     if (rowCount === 0) throw new Abort("there is not enough money");
+ *     if (rowCount === 0) throw new SagaAbort("there is not enough money");
  *   },
  *   compensate: ({ body }, db) => db.query("update account set cents = cents + $1 where id = $2", [body.cents, body.account]),
  * });
@@ -30,11 +30,11 @@ import {
   type ServiceAnswer,
 } from "./saga/participant/participant.ts";
 
-export { Abort, NotYet } from "./saga/failure.ts";
+export { RetryLater, SagaAbort } from "./saga/failure.ts";
 export type { Barrier, Passed } from "./saga/participant/barrier.ts";
 export { mysqlBarrier, mysqlBarrierTable } from "./saga/participant/mysql-barrier.ts";
-export { pgBarrier, pgBarrierTable } from "./saga/participant/pg-barrier.ts";
 export type { Handlers, ParticipantOptions, ServiceCall } from "./saga/participant/participant.ts";
+export { pgBarrier, pgBarrierTable } from "./saga/participant/pg-barrier.ts";
 
 const BODY_BYTES_MAX = 1_048_576;
 

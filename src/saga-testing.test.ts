@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { Abort, saga } from "./saga.ts";
+import { SagaAbort, saga } from "./saga.ts";
 import { crashEverywhere, memoryDatabase, rehearse } from "./saga-testing.ts";
 
 const DAY_MS = 86_400_000;
@@ -27,7 +27,7 @@ const subscription = (bank: FakeBank) =>
         compensate: ({ key }) => bank.do("refund", key),
       });
       const stop = await ctx.signal<string>("stop", { timeoutMs: 30 * DAY_MS });
-      if (stop !== undefined) throw new Abort(stop);
+      if (stop !== undefined) throw new SagaAbort(stop);
     }
     return months;
   });
@@ -36,12 +36,12 @@ describe("rehearse()", () => {
   it("lets months pass at once", async () => {
     const end = await rehearse(subscription(new FakeBank()), 12);
     expect(end).toMatchObject({ status: "completed", output: 12, reason: undefined });
-    expect(end.tookMs).toBeGreaterThanOrEqual(12 * 30 * DAY_MS);
+    expect(end.durationMs).toBeGreaterThanOrEqual(12 * 30 * DAY_MS);
   });
   it("lets somebody else send signals in the middle", async () => {
     const bank = new FakeBank();
     const end = await rehearse(subscription(bank), 12, {
-      meanwhile: async (run, wait) => {
+      interact: async (run, wait) => {
         await wait(45 * DAY_MS);
         await run.signal("stop", "too dear");
       },
@@ -63,7 +63,7 @@ describe("rehearse()", () => {
         ({ number }) => new Promise<number>((resolve) => (number === 1 ? undefined : setTimeout(resolve, 20, number))),
       ),
     );
-    expect(await rehearse(slow, undefined)).toMatchObject({ output: 2, tookMs: expect.any(Number) });
+    expect(await rehearse(slow, undefined)).toMatchObject({ output: 2, durationMs: expect.any(Number) });
   });
 });
 
@@ -71,7 +71,7 @@ describe("ctx.tx() in a rehearsal", () => {
   const booking = saga("booking", async (ctx, seats: number) => {
     const left = await ctx.tx("take", async (tx) => {
       const free = (await tx.get<number>("seats")) ?? 0;
-      if (free < seats) throw new Abort("it is full");
+      if (free < seats) throw new SagaAbort("it is full");
       tx.put("seats", free - seats);
       return free - seats;
     });

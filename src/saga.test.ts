@@ -7,9 +7,9 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { type EmbeddedNode, start } from "./althing.ts";
 import { type Client, connect } from "./client.ts";
 import { postgresFolder, sharedPostgres } from "./host/postgres/testing/postgres-server.ts";
-import { Abort, openEngine, saga } from "./saga.ts";
-import { MemoryJournal } from "./saga/journals/memory-journal.ts";
 import { whenInstalled } from "./host/postgres/testing/when-installed.ts";
+import { MemoryJournal } from "./saga/journals/memory-journal.ts";
+import { openEngine, SagaAbort, saga } from "./saga.ts";
 
 let dir: string;
 let node: EmbeddedNode;
@@ -52,7 +52,7 @@ test("a run that one program starts is executed by another, and both learn its e
     const text = await ctx.step("greet", () => `Hello ${name}`, {
       compensate: (_, { output }) => void undone.push(output ?? ""),
     });
-    if (name === "nobody") throw new Abort("there is nobody");
+    if (name === "nobody") throw new SagaAbort("there is nobody");
     return { text, id: ctx.uuid() };
   });
   await using worker = await openEngine(node, { sagas: [greet] });
@@ -110,7 +110,7 @@ whenInstalled(
           },
           { compensate: (client, { output }) => client.query("delete from invoice where id = $1", [output]) },
         );
-        if (item === "nothing") throw new Abort("it is sold out");
+        if (item === "nothing") throw new SagaAbort("it is sold out");
         await ctx.signal("paid");
         return id;
       });

@@ -3,7 +3,7 @@
  *
  * ```ts
  * import { start } from "althing";
- * import { Abort, openEngine, saga } from "althing/saga";
+ * import { SagaAbort, openEngine, saga } from "althing/saga";
  *
  * const order = saga("order", async (ctx, order: Order) => {
  *   await ctx.step("reserve", ({ key }) => stock.reserve(order, key), { compensate: ({ key }) => stock.release(order, key) });
@@ -21,9 +21,9 @@
  */
 import { AlthingError } from "./base/errors.ts";
 import type { NodeId } from "./base/ids.ts";
+import { checkKnownOptions } from "./base/known-options.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
 import type { Database } from "./database/database.ts";
-import { checkKnownOptions } from "./base/known-options.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
 import { expectRejection } from "./host/expected-rejections.ts";
 import { NodeClock } from "./host/node-clock.ts";
@@ -64,7 +64,7 @@ export type { QueueOptions, SagaEvent, Schedule, StartRunOptions } from "./saga/
 export type { Run } from "./saga/engine/run-handle.ts";
 export type { SagaEngine } from "./saga/engine/saga-engine.ts";
 export type { Entry } from "./saga/entry.ts";
-export { Abort, Cancelled, NotYet, StepFailed } from "./saga/failure.ts";
+export { Cancelled, RetryLater, SagaAbort, StepFailed } from "./saga/failure.ts";
 export type { Journal, RunView } from "./saga/journal.ts";
 export type { RunStatus } from "./saga/run/run-events.ts";
 export { type SagaOptions, saga } from "./saga/saga.ts";
@@ -96,8 +96,8 @@ export interface EngineOptions extends Partial<Omit<EngineSettings, "onAttempt" 
 
 const known = [
   "sagas",
-  "runsMax",
-  "keepMs",
+  "maxRuns",
+  "retentionMs",
   "shutdownTimeoutMs",
   "onEvent",
   "queues",
@@ -112,7 +112,7 @@ const RUNS_MAX = 10_000;
  */
 export async function openEngine(source: JournalSource, settings: EngineOptions = {}): Promise<SagaEngine> {
   checkKnownOptions("open the engine", settings, known);
-  const { sagas = [], runsMax = RUNS_MAX, keepMs = KEEP_MS, onEvent = warner() } = settings;
+  const { sagas = [], maxRuns = RUNS_MAX, retentionMs = KEEP_MS, onEvent = warner() } = settings;
   const { queues = {}, schedules = [], http = {}, shutdownTimeoutMs = SHUTDOWN_TIMEOUT_MS } = settings;
   checkKnownOptions("open the engine: http", http, ["secrets", "allowPrivate"]);
   const names = sagas.map(({ name, version }) => `${name}, version ${version}`);
@@ -120,10 +120,10 @@ export async function openEngine(source: JournalSource, settings: EngineOptions 
   if (twice !== undefined) {
     throw new AlthingError("REQUEST_INVALID", `Cannot open the engine: the saga ${twice} is there twice`);
   }
-  if (!(runsMax >= 1))
-    throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: runsMax must be a number from 1");
-  if (!(keepMs >= 0))
-    throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: keepMs must be a number from 0");
+  if (!(maxRuns >= 1))
+    throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: maxRuns must be a number from 1");
+  if (!(retentionMs >= 0))
+    throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: retentionMs must be a number from 0");
   if (!(shutdownTimeoutMs >= 0))
     throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: shutdownTimeoutMs must be a number from 0");
   checkQueues(queues);
@@ -146,7 +146,7 @@ export async function openEngine(source: JournalSource, settings: EngineOptions 
     calendar,
     services,
   };
-  const engine = new SagaEngine(ports, { sagas, runsMax, keepMs, shutdownTimeoutMs, onEvent, queues, schedules });
+  const engine = new SagaEngine(ports, { sagas, maxRuns, retentionMs, shutdownTimeoutMs, onEvent, queues, schedules });
   try {
     await engine.open();
     return engine;
@@ -210,7 +210,7 @@ function warner(): (event: SagaEvent) => void {
 /** What needs a person must be seen, also in a program that did not ask for events. */
 function warn(event: SagaEvent): void {
   if (event.type === "worker-full") {
-    const next = "others wait until some of them have ended, or for another process; runsMax changes that";
+    const next = "others wait until some of them have ended, or for another process; maxRuns changes that";
     process.emitWarning(`This process has ${event.runs} runs, and takes no more: ${next}`, "AlthingSaga");
   }
   if (event.type === "heartbeat-thread-failed") {

@@ -66,7 +66,7 @@ export {
   type TxnValue,
 } from "./sim/checkers/transaction.ts";
 export { type ExecutionOptions, executeListAppend, executeRwRegister } from "./sim/checkers/txn-executor.ts";
-export { makeStore, type StoreTransaction, type TxnStore } from "./sim/checkers/txn-stores.ts";
+export { createStore, type StoreTransaction, type TxnStore } from "./sim/checkers/txn-stores.ts";
 export {
   type Anomaly,
   type AnomalyExample,
@@ -135,7 +135,7 @@ const planOptions: readonly (keyof SimulationPlan<SimNode>)[] = [
   "keepFaults",
   "replayOptions",
   "replay",
-  "traceEntriesMax",
+  "maxTraceEntries",
   "traceMessages",
   "describeFrame",
 ];
@@ -168,7 +168,7 @@ export async function killAtEveryWrite<TNode extends SimNode>(
   scenario: SimulationScenario<TNode>,
   options: KillPointOptions,
 ): Promise<KillPointsResult> {
-  checkKnownOptions("simulate", options, ["seed", "replay", "node", "from", "step", "runsMax", "downMs", "passed"]);
+  checkKnownOptions("simulate", options, ["seed", "replay", "node", "from", "step", "maxRuns", "downMs", "onPass"]);
   return await killAtEvery(nodeHost, checkedScenario(scenario), options);
 }
 
@@ -177,7 +177,7 @@ export function simulationTests(
   test: RegisterTest,
 ): <TNode extends SimNode>(name: string, scenario: SimulationScenario<TNode>, options: SimulationTestOptions) => void {
   return (name, scenario, options) => {
-    checkKnownOptions("register the test", options, ["seeds", "firstSeed", "twice", "shrink", "timeoutMs", "passed"]);
+    checkKnownOptions("register the test", options, ["seeds", "firstSeed", "twice", "shrink", "timeoutMs", "onPass"]);
     registerSimulationTest({ test, run: simulate, environment: testEnvironment }, name, scenario, options);
   };
 }

@@ -8,7 +8,7 @@ const isBuilt = existsSync(built);
 const { connect } = (await import(
   isBuilt ? new URL("client.js", built).href : "../../src/client.ts"
 )) as typeof import("../../src/client.ts");
-const { Abort, openEngine, saga } = (await import(
+const { SagaAbort, openEngine, saga } = (await import(
   isBuilt ? built.href : "../../src/saga.ts"
 )) as typeof import("../../src/saga.ts");
 
@@ -22,7 +22,7 @@ export async function openAlthing({ url, isHanging, stepped, woken, hanging }: P
   const undo = saga("undo", async (ctx) => {
     const compensate = (): void => void undone.set(ctx.run, (undone.get(ctx.run) ?? 0) + 1);
     for (let i = 0; i < 5; i++) await ctx.step(STEP, () => i, { compensate });
-    throw new Abort("it is full");
+    throw new SagaAbort("it is full");
   });
   const fan = saga("fan", async (ctx, count: number) => {
     const items = Array.from({ length: count }, (_, i) => i);

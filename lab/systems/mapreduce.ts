@@ -9,10 +9,10 @@ import { JobWorker } from "../../src/mapreduce/cluster/job-worker.ts";
 import { WorkBoard } from "../../src/mapreduce/cluster/work-board.ts";
 import type { AlthingNode } from "../../src/node/node.ts";
 import type { Ports } from "../../src/ports/ports.ts";
-import { callAnyNode, Cluster, type ClusterClient, clusterPacket, callUntilSuccess } from "./cluster.ts";
+import { Cluster, type ClusterClient, callAnyNode, callUntilSuccess, clusterPacket } from "./cluster.ts";
 import { MemoryFiles } from "./memory-files.ts";
-import type { Cell, Exhibit, NodeView, PacketView, RunOptions, LogEvent, System, Table, Task } from "./system.ts";
-import { REDUCES, type WorkedTask, WordProcesses, type WordWorld } from "./word-count.ts";
+import type { Cell, Exhibit, LogEvent, NodeView, PacketView, RunOptions, System, Table, Task } from "./system.ts";
+import { REDUCES, WordProcesses, type WordWorld, type WorkedTask } from "./word-count.ts";
 
 const TEXTS = [
   "the raven and the raven and the crow",
@@ -169,7 +169,7 @@ class JobExhibit implements Exhibit, WordWorld {
         warn: (why) => ports.observer.observe({ type: "job-worker-failed", level: "warn", why }),
         openProcesses: () => Promise.resolve(new WordProcesses(this, node, ports.clock)),
       },
-      { node: `${node}`, slots: 2, timings: { ...jobTimings, idleMs: DAY_MS }, keepMs: DAY_MS },
+      { node: `${node}`, slots: 2, timings: { ...jobTimings, idleMs: DAY_MS }, retentionMs: DAY_MS },
     );
     void worker.run();
     return {
@@ -242,7 +242,7 @@ function headerOf(id: string, nowMs: number): JobHeader {
     partitions: null,
     splitBytes: FILE_BYTES,
     memoryMb: 1,
-    attemptsMax: 10,
+    maxAttempts: 10,
     silenceMs: DAY_MS,
     priority: 1,
     compress: false,

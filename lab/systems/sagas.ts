@@ -10,11 +10,11 @@ import type { Ports } from "../../src/ports/ports.ts";
 import type { Saga } from "../../src/saga/context.ts";
 import { KEEP_MS } from "../../src/saga/engine/engine-options.ts";
 import { SagaEngine } from "../../src/saga/engine/saga-engine.ts";
-import { Abort } from "../../src/saga/failure.ts";
+import { SagaAbort } from "../../src/saga/failure.ts";
 import { DatabaseJournal } from "../../src/saga/journals/database-journal.ts";
 import { saga } from "../../src/saga/saga.ts";
-import { Cluster, type ClusterClient, clusterPacket, callUntilSuccess } from "./cluster.ts";
-import type { Cell, Exhibit, NodeView, PacketView, RunOptions, LogEvent, System, Table, Task } from "./system.ts";
+import { Cluster, type ClusterClient, callUntilSuccess, clusterPacket } from "./cluster.ts";
+import type { Cell, Exhibit, LogEvent, NodeView, PacketView, RunOptions, System, Table, Task } from "./system.ts";
 
 const services = ["flight", "hotel", "car"] as const;
 type Service = (typeof services)[number];
@@ -123,8 +123,8 @@ class SagaExhibit implements Exhibit {
       { journal: new DatabaseJournal(database), clock: ports.clock, random: ports.random },
       {
         sagas: [trip],
-        runsMax: 100,
-        keepMs: KEEP_MS,
+        maxRuns: 100,
+        retentionMs: KEEP_MS,
         onEvent: (event) => {
           if (event.type === "worker-lost")
             this.#cluster.emit(
@@ -161,7 +161,7 @@ class SagaExhibit implements Exhibit {
     if (!isPossible) {
       booked?.set(service, "refused");
       emit(`There is no ${service} left. Trip ${number} cannot be booked as a whole.`, "no", "saga-undo");
-      throw new Abort(`there is no ${service} left`);
+      throw new SagaAbort(`there is no ${service} left`);
     }
     booked?.set(service, "booked");
     emit(`The ${service} of trip ${number} is booked.`, "yes");

@@ -6,6 +6,31 @@
 import { AlthingError } from "./errors.ts";
 import { suggest } from "./suggest.ts";
 
+/** Other names for an option that are too different for `suggest` to find. */
+const synonyms = new Map<string, string>([
+  ["attempts", "maxAttempts"],
+  ["attemptsMax", "maxAttempts"],
+  ["clusterMayBeDown", "clusterOptional"],
+  ["eventsMax", "maxEvents"],
+  ["isReadOnly", "readOnly"],
+  ["keepMs", "retentionMs"],
+  ["meanwhile", "interact"],
+  ["missedMs", "catchupWindowMs"],
+  ["operationsMax", "maxOperations"],
+  ["operationsMin", "minOperations"],
+  ["passed", "onPass"],
+  ["pauseMs", "initialDelayMs"],
+  ["pauseMsMax", "maxDelayMs"],
+  ["realMsMax", "maxDurationMs"],
+  ["retries", "maxAttempts"],
+  ["runsMax", "maxRuns"],
+  ["stepsMax", "maxSteps"],
+  ["traceEntriesMax", "maxTraceEntries"],
+  ["workMax", "maxWork"],
+  ["writesPerKeyMax", "maxWritesPerKey"],
+  ["zonesMin", "minZones"],
+]);
+
 /**
  * Throws `AlthingError` REQUEST_INVALID if `options` is not an object, or has a property that is not in `known`.
  * `undefined` counts as no options. `action` completes the message "Cannot …", as in "scan a range".
@@ -17,7 +42,7 @@ export function checkKnownOptions(action: string, options: unknown, known: reado
   }
   for (const name in options) {
     if (known.includes(name)) continue;
-    const near = suggest(name, known);
+    const near = suggest(synonyms.get(name) ?? name, known);
     const hint = near === undefined ? `. The options are: ${known.join(", ")}` : ` (did you mean ${near}?)`;
     throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: there is no option ${name}${hint}`, {
       details: { option: name },

@@ -7,8 +7,8 @@ import { runHere } from "../cli/testing/run-here.ts";
 import { type Client, connect } from "../client.ts";
 import { collected } from "../database/testing/memory-database.ts";
 import { jsonValues } from "../database/value-codec.ts";
-import { openEngine, saga } from "../saga.ts";
 import { KeyspaceStorage } from "../jobs/keyspace-storage.ts";
+import { openEngine, saga } from "../saga.ts";
 import type { AccessKey } from "./request-signer.ts";
 
 let node: EmbeddedNode;
@@ -75,7 +75,7 @@ test("O1 programs, the HTTP API, jobs and the command line see only their own ro
   expect(await runHere(["db", "delete", "--prefix", "[]", "--endpoints", url])).toMatchObject({ code: 0 });
   expect(await collected(node.db.scan())).toEqual([]);
   expect(await node.files.text("photos/small")).toBe("secret");
-  expect(await run.look()).toMatchObject({ status: "completed" });
+  expect(await run.status()).toMatchObject({ status: "completed" });
 });
 
 test("O2 the door of sagas and jobs does not lead to files", async () => {

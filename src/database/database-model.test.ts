@@ -173,7 +173,7 @@ describe("MemoryTransactions", () => {
         await db.put("seats", 7);
         tx.put("seats", seats + 1);
       },
-      { retries: 0 },
+      { maxAttempts: 1 },
     );
     await expect(work).rejects.toMatchObject({ code: "TXN_RETRY" });
     expect(await db.get("seats")).toBe(7);

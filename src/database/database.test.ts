@@ -187,7 +187,7 @@ describe("transaction()", () => {
           await db.put("a", runs);
           tx.put("b", 1);
         },
-        { retries: 3 },
+        { maxAttempts: 4 },
       ),
     );
     expect(failure).toMatchObject({ code: "TXN_RETRY", retry: "safe", details: { why: "changed" } });
@@ -197,7 +197,7 @@ describe("transaction()", () => {
 
 describe("waiting for locks", () => {
   /** Two transactions that lock the same two keys in opposite order. */
-  async function cross(cluster: MemoryCluster, retries: number): Promise<readonly PromiseSettledResult<void>[]> {
+  async function cross(cluster: MemoryCluster, maxAttempts: number): Promise<readonly PromiseSettledResult<void>[]> {
     const met = [gate(), gate()];
     const both = ["a", "z"].map((first, i) =>
       cluster.db.transaction(
@@ -208,7 +208,7 @@ describe("waiting for locks", () => {
           await tx.get(first === "a" ? "z" : "a", { lock: "update" });
           tx.put(first, i);
         },
-        { retries },
+        { maxAttempts },
       ),
     );
     return await cluster.until(Promise.allSettled(both));
@@ -216,12 +216,12 @@ describe("waiting for locks", () => {
 
   it("ends after a deadlock: one transaction is aborted and runs again", async () => {
     const cluster = new MemoryCluster(["Pm"]);
-    expect((await cross(cluster, 5)).map(({ status }) => status)).toEqual(["fulfilled", "fulfilled"]);
+    expect((await cross(cluster, 6)).map(({ status }) => status)).toEqual(["fulfilled", "fulfilled"]);
     expect(cluster.link.clock.monotonicMs()).toBeLessThan(2_000);
   });
 
   it("ends with TXN_DEADLOCK if that transaction may not run again", async () => {
-    const ends = await cross(new MemoryCluster(["Pm"]), 0);
+    const ends = await cross(new MemoryCluster(["Pm"]), 1);
     const failed = ends.flatMap((end) => (end.status === "rejected" ? [end.reason as unknown] : []));
     expect(failed).toEqual([expect.objectContaining({ code: "TXN_DEADLOCK", retry: "safe" })]);
   });
@@ -559,7 +559,7 @@ describe("the caller's deadline", () => {
           await db.put("a", tx.run);
           tx.put("b", 1);
         },
-        { timeoutMs: 300, retries: 1_000 },
+        { timeoutMs: 300, maxAttempts: 1_000 },
       ),
     );
     expect(failure).toMatchObject({ code: "TXN_TIMEOUT" });
@@ -608,7 +608,7 @@ describe("wrong arguments", () => {
 
   it("wrong options are refused", async () => {
     const { db } = new MemoryCluster();
-    const given = [{ isolation: "chaos" as "serializable" }, { retries: Number.NaN }, { timeoutMs: -1 }];
+    const given = [{ isolation: "chaos" as "serializable" }, { maxAttempts: Number.NaN }, { timeoutMs: -1 }];
     for (const options of given) {
       await expect(db.transaction(() => undefined, options)).rejects.toMatchObject({ code: "REQUEST_INVALID" });
     }

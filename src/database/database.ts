@@ -10,12 +10,12 @@ import type { TransactionService } from "../txn/transaction-service.ts";
 import type { CallerOptions } from "./caller-deadline.ts";
 import { kindOf } from "./database-errors.ts";
 import { encodeSpan, type Key } from "./database-key.ts";
+import { DatabaseTransaction, type Entry, type Reader, type ScanOptions } from "./database-transaction.ts";
 import { type Guard, GuardedWrites } from "./guarded-writes.ts";
 import { GuessedReads } from "./guessed-reads.ts";
 import { KeyUpdates } from "./key-updates.ts";
-import { type KeyNews, KeyWatch } from "./key-watch.ts";
+import { type KeyChange, KeyWatch } from "./key-watch.ts";
 import { keyIn, partsIn, type Reach } from "./own-rows.ts";
-import { DatabaseTransaction, type Entry, type Reader, type ScanOptions } from "./database-transaction.ts";
 import { checkSize, TransactionCalls } from "./transaction-calls.ts";
 import { type RunOptions, type RunPorts, TransactionRunner } from "./transaction-runner.ts";
 import { decodeValue, encodeValue, type JsonCompatible, jsonValues, type ValueCodec } from "./value-codec.ts";
@@ -32,7 +32,7 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
    */
   transaction<R>(
     work: (tx: DatabaseTransaction<V>) => R | Promise<R>,
-    options?: Omit<RunOptions, "isReadOnly" | "isSingleRead">,
+    options?: Omit<RunOptions, "readOnly" | "isSingleRead">,
   ): Promise<R>;
   /**
    * All reads in `work` see the database at one point in time. They take no locks, so other transactions do not wait
@@ -52,7 +52,7 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
    * Tells when keys change, for programs that would read them again and again: `await watch.add(keys)`, read them, and read again after news. Close
    * it when you need it no more.
    */
-  watch(hear: (news: KeyNews) => void): KeyWatch;
+  watch(listener: (change: KeyChange) => void): KeyWatch;
   /** For writes that are allowed only while a certain row does not change. Each of them is one call. */
   guarded(guard: Guard<V>): GuardedWrites<V>;
   /** For Althing's own parts: transactions that follow one another, and usually need not ask for what they read. */
@@ -61,7 +61,7 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
   withValues<T>(codec: ValueCodec<T>, reach?: Reach): Database<T>;
 }
 
-const SNAPSHOT = { isolation: "repeatable-read", isReadOnly: true } as const;
+const SNAPSHOT = { isolation: "repeatable-read", readOnly: true } as const;
 const SINGLE_READ = { ...SNAPSHOT, isSingleRead: true } as const;
 
 export function openDatabase(service: TransactionService, ports: RunPorts): Database {
@@ -84,8 +84,8 @@ class RunnerDatabase<V> implements Database<V> {
     this.#reach = reach;
   }
 
-  watch(hear: (news: KeyNews) => void): KeyWatch {
-    return new KeyWatch(this.#runner.service, this.#ports, hear, this.#reach);
+  watch(listener: (change: KeyChange) => void): KeyWatch {
+    return new KeyWatch(this.#runner.service, this.#ports, listener, this.#reach);
   }
 
   guarded(guard: Guard<V>): GuardedWrites<V> {
@@ -102,7 +102,7 @@ class RunnerDatabase<V> implements Database<V> {
 
   async transaction<R>(
     work: (tx: DatabaseTransaction<V>) => R | Promise<R>,
-    options: Omit<RunOptions, "isReadOnly" | "isSingleRead"> = {},
+    options: Omit<RunOptions, "readOnly" | "isSingleRead"> = {},
   ): Promise<R> {
     if (typeof work !== "function") {
       throw new AlthingError("REQUEST_INVALID", `Cannot run a transaction: it must be a function, not ${kindOf(work)}`);
@@ -129,7 +129,7 @@ class RunnerDatabase<V> implements Database<V> {
     const isSingleRead =
       isOnePage(options, pageRowsMax) &&
       partsIn(this.#reach, encodeSpan("scan", options ?? {}, keyBytesMax)).length < 2;
-    const how = { level: "repeatable-read", run: 1, isReadOnly: true, isSingleRead } as const;
+    const how = { level: "repeatable-read", run: 1, readOnly: true, isSingleRead } as const;
     const calls = new TransactionCalls(this.#runner.service, how);
     return thenEnd(new DatabaseTransaction(calls, this.#codec, this.#reach).scan<K, T>(options), () => calls.giveUp());
   }

@@ -61,7 +61,7 @@ export class GuardedWrites<V> {
   async #writeAtOnce(work: (tx: DatabaseTransaction<V>) => void, at: Timestamp): Promise<boolean> {
     const { service } = this.#runner;
     const readBefore = { at, keys: this.#keys };
-    const calls = new TransactionCalls(service, { level: "serializable", run: 1, isReadOnly: false, readBefore });
+    const calls = new TransactionCalls(service, { level: "serializable", run: 1, readOnly: false, readBefore });
     try {
       work(new DatabaseTransaction(calls, this.#codec, this.#reach));
       await calls.commit();

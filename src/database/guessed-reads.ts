@@ -103,7 +103,7 @@ export class GuessedReads<V> {
   }
 }
 
-const FIRST_RUN = { level: "serializable", run: 1, isReadOnly: false } as const;
+const FIRST_RUN = { level: "serializable", run: 1, readOnly: false } as const;
 const WRONG: TransactionOutcome = { type: "retry", why: "changed" };
 
 /** The reads and writes of one run, and whether they fit what was known `before`. */

@@ -180,7 +180,7 @@ async function pageAt(
   what: { readonly range: KeyRange; readonly limit: number },
   at: Timestamp | undefined,
 ): Promise<Page> {
-  const calls = new TransactionCalls(service, { level: "read-committed", run: 1, isReadOnly: true });
+  const calls = new TransactionCalls(service, { level: "read-committed", run: 1, readOnly: true });
   try {
     // The first statement takes a new timestamp. Only then a scan may name an older one.
     const first = calls.call(

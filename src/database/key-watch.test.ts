@@ -1,7 +1,7 @@
 /** Watches over real leaders of tablets in memory: transactions over several of them, and messages that are lost. */
 import { describe, expect, it } from "vitest";
 import { Prng } from "../base/prng.ts";
-import type { KeyNews, KeyWatch } from "./key-watch.ts";
+import type { KeyChange, KeyWatch } from "./key-watch.ts";
 import { REST_MS, WATCHED_KEYS_MAX } from "./key-watch.ts";
 import { MemoryCluster } from "./testing/memory-database.ts";
 
@@ -11,7 +11,7 @@ const UNAVAILABLE = { type: "unavailable", why: "a test" } as const;
 /** A program that reads a key only after news of it, or when nothing is watched. */
 class Follower {
   readonly seen = new Map<string, unknown>();
-  readonly news: KeyNews[] = [];
+  readonly news: KeyChange[] = [];
   readonly watch: KeyWatch;
   readonly #cluster: MemoryCluster;
   #reading: Promise<void> = Promise.resolve();
@@ -71,7 +71,7 @@ describe("KeyWatch", () => {
 
   it("N2: tells a change at once, and once", async () => {
     const cluster = new MemoryCluster(["g"]);
-    const news: KeyNews[] = [];
+    const news: KeyChange[] = [];
     const watch = cluster.db.watch((told) => void news.push(told));
     expect(await cluster.until(watch.add(["a", "h"]))).toBe(true);
     await cluster.pass(12_000);
@@ -103,7 +103,7 @@ describe("KeyWatch", () => {
 
   it("says when nobody can tell, rests, and can be used again", async () => {
     const cluster = new MemoryCluster();
-    const news: KeyNews[] = [];
+    const news: KeyChange[] = [];
     const watch = cluster.db.watch((told) => void news.push(told));
     cluster.link.onSend = ({ type }) => (type === "watch" ? UNAVAILABLE : undefined);
     expect(await cluster.until(watch.add(["a"]))).toBe(true);

@@ -14,8 +14,9 @@
  *     somebody else    a = "new", at 70
  *     the call         arrives only now, and names 50: the tablet finds the version 70 and answers at once
  */
-import type { Timestamp } from "../base/timestamp.ts";
+
 import { AlthingError } from "../base/errors.ts";
+import type { Timestamp } from "../base/timestamp.ts";
 import type { Timer } from "../ports/clock.ts";
 import { keyName } from "../txn/key-name.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
@@ -23,7 +24,7 @@ import type { Key } from "./database-key.ts";
 import { keyIn, type Reach } from "./own-rows.ts";
 import type { RunPorts } from "./transaction-runner.ts";
 
-export type KeyNews =
+export type KeyChange =
   | { readonly type: "changed"; readonly key: Key }
   /** No key is watched any more: the cluster does not answer, or its nodes are of an earlier version. */
   | { readonly type: "lost" };
@@ -51,7 +52,7 @@ const NO_KEYS = { from: Uint8Array.of(0), to: Uint8Array.of(0, 0) } as const;
 export class KeyWatch {
   readonly #service: TransactionService;
   readonly #ports: RunPorts;
-  readonly #hear: (news: KeyNews) => void;
+  readonly #listener: (change: KeyChange) => void;
   readonly #reach: Reach;
   readonly #watcher: number;
   readonly #keys = new Map<string, Watched>();
@@ -64,10 +65,15 @@ export class KeyWatch {
   #restsUntilMs = 0;
   #isClosed = false;
 
-  constructor(service: TransactionService, ports: RunPorts, hear: (news: KeyNews) => void, reach: Reach = "programs") {
+  constructor(
+    service: TransactionService,
+    ports: RunPorts,
+    listener: (change: KeyChange) => void,
+    reach: Reach = "programs",
+  ) {
     this.#service = service;
     this.#ports = ports;
-    this.#hear = hear;
+    this.#listener = listener;
     this.#reach = reach;
     this.#watcher = ports.random.below(2 ** 40);
   }
@@ -156,13 +162,13 @@ export class KeyWatch {
   #tell(name: string): void {
     const watched = this.#keys.get(name);
     if (!this.#keys.delete(name) || watched === undefined) return;
-    this.#hear({ type: "changed", key: watched.key });
+    this.#listener({ type: "changed", key: watched.key });
   }
 
   #lose(): void {
     this.#keys.clear();
     this.#failures = 0;
     this.#restsUntilMs = this.#ports.clock.monotonicMs() + REST_MS;
-    this.#hear({ type: "lost" });
+    this.#listener({ type: "lost" });
   }
 }

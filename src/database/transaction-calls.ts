@@ -38,7 +38,7 @@ const ignore = (): void => undefined;
 export interface CallsOptions extends Pick<PlainTransactionOptions, "level" | "readBefore"> {
   /** 1 for the first run. */
   readonly run: number;
-  readonly isReadOnly: boolean;
+  readonly readOnly: boolean;
   readonly isSingleRead?: boolean;
 }
 
@@ -76,13 +76,13 @@ export class TransactionCalls {
   #unseen: { readonly error: unknown } | undefined;
 
   constructor(service: TransactionService, options: CallsOptions) {
-    const { level, run, isReadOnly, isSingleRead = false, readBefore } = options;
+    const { level, run, readOnly, isSingleRead = false, readBefore } = options;
     this.run = run;
     this.limits = service.limits;
     const more = isSingleRead ? { isSingleRead } : readBefore === undefined ? {} : { readBefore };
     this.#plain = service.begin({ level, ...more });
     this.#isOptimistic = level !== "read-committed";
-    this.#isReadOnly = isReadOnly;
+    this.#isReadOnly = readOnly;
   }
 
   /** Fails with AlthingError REQUEST_INVALID, REQUEST_TOO_LARGE, or the failure of the transaction. */

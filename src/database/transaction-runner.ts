@@ -20,11 +20,11 @@
  * commit before B again and again, until B has no retries left.
  */
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { Random } from "../ports/random.ts";
 import type { PlainWrite, TransactionService } from "../txn/transaction-service.ts";
 import { CallerDeadline, type CallerOptions } from "./caller-deadline.ts";
-import { checkKnownOptions } from "../base/known-options.ts";
 import { errorOf } from "./database-errors.ts";
 import { type IsolationOption, isolationLevelOf } from "./isolation-level.ts";
 import { TransactionCalls } from "./transaction-calls.ts";
@@ -37,15 +37,15 @@ export interface RunPorts {
 export interface RunOptions extends CallerOptions {
   /** Default `serializable`: as if transactions ran one after the other. */
   readonly isolation?: IsolationOption;
-  /** How often the function may run again after conflicts. Default 20. */
-  readonly retries?: number;
+  /** The maximum number of attempts, including the first one. Default 21. */
+  readonly maxAttempts?: number;
   /** Writes are refused. */
-  readonly isReadOnly?: boolean;
+  readonly readOnly?: boolean;
   /** The function makes one call, a read without a lock. */
   readonly isSingleRead?: boolean;
 }
 
-const RETRIES_MAX = 20;
+const MAX_ATTEMPTS = 21;
 /** The longest pause before the second run. It doubles with each run, up to `PAUSE_MS_MAX`. */
 const PAUSE_MS = 2;
 const PAUSE_MS_MAX = 500;
@@ -99,12 +99,12 @@ export class TransactionRunner {
     caller: CallerDeadline | undefined,
     lockFirst: readonly Uint8Array[] = [],
   ): Promise<R> {
-    const { isolation, retries = RETRIES_MAX, isReadOnly = false, isSingleRead = false } = options;
+    const { isolation, maxAttempts = MAX_ATTEMPTS, readOnly = false, isSingleRead = false } = options;
     const level = isolation === undefined ? "serializable" : isolationLevelOf(isolation);
     const startMs = this.#ports.clock.monotonicMs();
     let contended = lockFirst;
     for (let run = 1; ; run++) {
-      const calls = new TransactionCalls(this.service, { level, run, isReadOnly, isSingleRead });
+      const calls = new TransactionCalls(this.service, { level, run, readOnly, isSingleRead });
       const attempt = async (): Promise<R> => {
         if (contended.length > 0) await calls.lockFirst(contended); // U3
         return await work(calls);
@@ -115,7 +115,7 @@ export class TransactionRunner {
         const failure = calls.failureBehind(error);
         calls.giveUp();
         const isOver = caller?.end !== undefined || failure === undefined;
-        if (isOver || !this.#mayRun(failure, run, startMs, retries)) throw error; // U2
+        if (isOver || !this.#mayRun(failure, run, startMs, maxAttempts)) throw error; // U2
         const next = calls.contended();
         if (next.length > 0) contended = next;
       }
@@ -124,9 +124,9 @@ export class TransactionRunner {
   }
 
   /** U1 */
-  #mayRun(failure: AlthingError, run: number, startMs: number, retries: number): boolean {
+  #mayRun(failure: AlthingError, run: number, startMs: number, maxAttempts: number): boolean {
     const tookMs = this.#ports.clock.monotonicMs() - startMs;
-    return mayRunAgain(failure) && run <= retries && tookMs < RETRYING_MS;
+    return mayRunAgain(failure) && run < maxAttempts && tookMs < RETRYING_MS;
   }
 
   #pause(run: number): Promise<void> {
@@ -164,17 +164,17 @@ async function commitWithin<R>(caller: CallerDeadline, calls: TransactionCalls, 
 
 const known = [
   "isolation",
-  "retries",
+  "maxAttempts",
   "timeoutMs",
   "signal",
-  "isReadOnly",
+  "readOnly",
   "isSingleRead",
 ] as const satisfies readonly (keyof RunOptions)[];
 
 function checkRunOptions(options: RunOptions): void {
   checkKnownOptions("run the transaction", options, known);
-  const { retries, timeoutMs } = options;
-  if (retries !== undefined && !(retries >= 0)) throw invalid("retries must be a number from 0");
+  const { maxAttempts, timeoutMs } = options;
+  if (maxAttempts !== undefined && !(maxAttempts >= 1)) throw invalid("maxAttempts must be at least 1");
   if (timeoutMs !== undefined && !(timeoutMs >= 0)) throw invalid("timeoutMs must be a number from 0");
 }
 

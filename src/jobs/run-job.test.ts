@@ -13,8 +13,8 @@ import { claimFolder, machine } from "./abandoned-folders.ts";
 import { LocalStorage } from "./local-storage.ts";
 import { recordStarts } from "./record-starts.ts";
 import { type JobRunEvent, type RunJobOptions, runJobFile } from "./run-job.ts";
-import { Storages } from "./storages.ts";
 import { splitCommand } from "./shipped-commands.ts";
+import { Storages } from "./storages.ts";
 
 const oddJob = fileURLToPath(new URL("./testing/odd-job.ts", import.meta.url));
 const chainJob = fileURLToPath(new URL("./testing/chain-job.ts", import.meta.url));
@@ -147,7 +147,7 @@ test(
         "THROW",
         /^Cannot map the record at 5 of .*THROW\.txt: a word that I do not like \(.*odd-job\.ts:\d+:\d+\)\. The record is "THROW"/,
       ],
-      ["LEAVE", /was ended with exit code 8/, { attempts: 1, params: { late: "1", mark: syntax } }],
+      ["LEAVE", /was ended with exit code 8/, { maxAttempts: 1, params: { late: "1", mark: syntax } }],
       [
         "EDIT",
         /^Cannot start another process for the job: its file has changed/,
@@ -157,22 +157,22 @@ test(
       [
         "EXIT",
         /^Cannot finish a task: Its process was ended with exit code 7 \(map-00000, 2 times\)/,
-        { attempts: 2, params: { late: "1" } },
+        { maxAttempts: 2, params: { late: "1" } },
       ],
       [
         "EXIT",
         /^Cannot finish a task: Its process was ended with exit code 7 \(sampling the keys, 2 times\)/,
-        { attempts: 2 },
+        { maxAttempts: 2 },
       ],
       [
         "LOOP",
         /^Cannot finish a task: It has not finished a record for 2 s/,
-        { taskTimeoutMs: 2_000, attempts: 1, params: { late: "1" } },
+        { taskTimeoutMs: 2_000, maxAttempts: 1, params: { late: "1" } },
       ],
       [
         "GROW",
         /^Cannot finish a task: It needs more than 64 MiB of memory/,
-        { memoryMb: 64, attempts: 1, params: { late: "1" } },
+        { memoryMb: 64, maxAttempts: 1, params: { late: "1" } },
       ],
       [
         "CHANGE",
@@ -221,7 +221,7 @@ test("programs get and print lines as under Hadoop Streaming", async () => {
   expect(await readFile(join(`${output}-3`, "part-00000"), "utf8")).toBe("a\t2\nb\t1\nc\t1\n");
   const failing = runJobFile(
     { mapper: "sh -c 'exit 3'", reducer: undefined, folder },
-    { input, output: `${output}-2`, attempts: 1 },
+    { input, output: `${output}-2`, maxAttempts: 1 },
   );
   await expect(failing).rejects.toThrow(/^Cannot finish sh -c 'exit 3': it has ended with exit code 3/);
   const text = runJobFile({ mapper: input, reducer: undefined, folder }, { input, output: `${output}-4` });

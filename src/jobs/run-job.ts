@@ -10,12 +10,12 @@ import { availableParallelism, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { assert } from "../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
+import type { AccessKey } from "../client/request-signer.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import type { Counters } from "../mapreduce/engine/task.ts";
 import type { Place } from "../mapreduce/job-storage.ts";
 import type { JobOutcome } from "../mapreduce/master/job-events.ts";
 import { defaultJobRules } from "../mapreduce/master/job-machine.ts";
-import { claimFolder, isKept } from "./abandoned-folders.ts";
 import {
   askExecutor,
   InputHold,
@@ -26,7 +26,7 @@ import {
 import { namedPlaceOf, type StagePlan, type StageProgress, StageRun } from "../mapreduce/master/stage-run.ts";
 import type { StageDescription } from "../mapreduce/master/task-messages.ts";
 import { receiptOf, storeRows, withdrawRows } from "../mapreduce/row-output.ts";
-import type { AccessKey } from "../client/request-signer.ts";
+import { claimFolder, isKept } from "./abandoned-folders.ts";
 import { RunsFolder } from "./cluster/runs-folder.ts";
 import { WORK } from "./executor-messages.ts";
 import { ExecutorPool } from "./executor-pool.ts";
@@ -56,7 +56,7 @@ export interface RunJobOptions {
   /** Do not go on with the tasks of a run that was killed: for functions that read what has changed since, and that is neither input nor side file. */
   readonly fresh?: boolean;
   /** It is no error if the cluster does not run, as long as no path needs it. */
-  readonly clusterMayBeDown?: boolean;
+  readonly clusterOptional?: boolean;
   readonly params?: Readonly<Record<string, string>>;
   /** The number of reduce tasks, and so of output files, if the job does not say it. */
   readonly partitions?: number;
@@ -67,7 +67,7 @@ export interface RunJobOptions {
   /** For the objects of a task, in MiB. Default 512. */
   readonly memoryMb?: number;
   /** So often a task is tried whose process dies. Default 4. */
-  readonly attempts?: number;
+  readonly maxAttempts?: number;
   /** A task that finishes no record for so long is stopped. Default 120,000. */
   readonly taskTimeoutMs?: number;
   /**
@@ -141,7 +141,7 @@ export async function runJobFile(program: string | StreamingCommands, options: R
   const folder = await mkdtemp(join(tmpdir(), TEMPORARY));
   await claimFolder(folder, TEMPORARY);
   const access = { urls: endpoints, accessKey: options.accessKey, s3: options.s3 };
-  const storages = new Storages(access, options.clusterMayBeDown);
+  const storages = new Storages(access, options.clusterOptional);
   const stuck = new AbortController();
   const signal = AbortSignal.any([stuck.signal, ...(options.signal === undefined ? [] : [options.signal])]);
   const pool = new ExecutorPool({
@@ -183,7 +183,7 @@ class JobRun {
       splitBytes: options.splitMb === undefined ? undefined : options.splitMb * 2 ** 20,
       params: options.params ?? {},
       memoryBytes: MEMORY_BYTES,
-      attemptsMax: options.attempts ?? defaultJobRules.attemptsMax,
+      maxAttempts: options.maxAttempts ?? defaultJobRules.maxAttempts,
       silenceMs: options.taskTimeoutMs ?? defaultJobRules.silenceMs,
       signal: options.signal,
     };
@@ -408,7 +408,7 @@ class JobRun {
   async #stage(plan: StagePlan & PlannedStage, journal: JobJournal): Promise<Counters> {
     const { stage, description, output, splits, inputBytes } = plan;
     const { onEvent = () => undefined, signal } = this.#options;
-    const { executorCount, params, attemptsMax, silenceMs } = this.#planning;
+    const { executorCount, params, maxAttempts, silenceMs } = this.#planning;
     const { bavail, bsize } = await statfs(this.#folder);
     const run = new StageRun(
       plan,
@@ -419,7 +419,7 @@ class JobRun {
         runsAt: "here",
         compress: this.#options.compress === true || bavail * bsize < DISK_FACTOR * inputBytes,
         log: journal.logOf(stage),
-        rules: { ...defaultJobRules, attemptsMax, silenceMs, badRecordsMax: description.badRecordsMax },
+        rules: { ...defaultJobRules, maxAttempts, silenceMs, badRecordsMax: description.badRecordsMax },
         onRetry: (task, reason) => onEvent({ type: "retry", task, reason }),
         onWarning: (text) => onEvent({ type: "warning", text }),
         discard: (attempt) => void new RunsFolder(this.#folder).remove(WORK, attempt),

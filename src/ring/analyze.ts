@@ -60,7 +60,7 @@ export interface Analysis {
 
 /** Fails with `bad-setting`, `not-enough-nodes` or `not-enough-zones`. */
 export function analyze(placement: Placement, options: AnalyzeOptions = {}): Analysis {
-  checkKnownOptions("analyze the placement", options, ["keys", "replicas", "before", "spread", "zonesMin"]);
+  checkKnownOptions("analyze the placement", options, ["keys", "replicas", "before", "spread", "minZones"]);
   const keys = checkWhole("keys", options.keys ?? 65_536, 1, 2 ** 24);
   const replicas = options.replicas ?? (placement instanceof SlotTable ? placement.replicas : 1);
   const { nodes } = placement;

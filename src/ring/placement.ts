@@ -30,10 +30,10 @@ export interface SpreadOptions {
    */
   readonly spread?: "zone" | "none";
   /** The least number of zones for the copies; with fewer the call fails with `not-enough-zones`. Default 1. */
-  readonly zonesMin?: number;
+  readonly minZones?: number;
 }
 
-const spreadOptions: readonly (keyof SpreadOptions)[] = ["spread", "zonesMin"];
+const spreadOptions: readonly (keyof SpreadOptions)[] = ["spread", "minZones"];
 
 export interface Placement {
   readonly type: PlacementType;
@@ -70,7 +70,7 @@ export function chooseN(placement: Placement, key: Key, n: number, options: Spre
 /** The same for a hash, as indexes. */
 export function chooseIndexes(placement: Placement, hash: number, n: number, options: SpreadOptions = {}): number[] {
   const { nodes } = placement;
-  const { spread = "zone", zonesMin = 1 } = options;
+  const { spread = "zone", minZones = 1 } = options;
   if (!Number.isSafeInteger(n) || n < 1) {
     throw new PlacementError("bad-setting", `Cannot choose ${n} nodes: it must be a whole number from 1`, { n });
   }
@@ -80,13 +80,13 @@ export function chooseIndexes(placement: Placement, hash: number, n: number, opt
   }
   const zoneSizes = countZones(nodes);
   const zonesPossible = spread === "zone" ? Math.min(n, zoneSizes.size) : zoneSizes.size;
-  if (zonesPossible < zonesMin) {
-    const message = `Cannot spread ${n} copies over ${zonesMin} zones: at most ${zonesPossible} are possible`;
-    throw new PlacementError("not-enough-zones", message, { n, zones: zoneSizes.size, zonesMin });
+  if (zonesPossible < minZones) {
+    const message = `Cannot spread ${n} copies over ${minZones} zones: at most ${zonesPossible} are possible`;
+    throw new PlacementError("not-enough-zones", message, { n, zones: zoneSizes.size, minZones });
   }
   const chosen =
     spread === "none" || zoneSizes.size === 1 ? firstN(placement, hash, n) : spreadN(placement, hash, n, zoneSizes);
-  if (zonesMin > 1 && spread === "none") checkZonesOf(chosen, nodes, zonesMin);
+  if (minZones > 1 && spread === "none") checkZonesOf(chosen, nodes, minZones);
   return chosen;
 }
 
@@ -120,11 +120,11 @@ function spreadN(placement: Placement, hash: number, n: number, zoneSizes: Reado
   return chosen;
 }
 
-function checkZonesOf(chosen: readonly number[], nodes: readonly RingNode[], zonesMin: number): void {
+function checkZonesOf(chosen: readonly number[], nodes: readonly RingNode[], minZones: number): void {
   const zones = new Set(chosen.map((index) => (nodes[index] as RingNode).zone));
-  if (zones.size >= zonesMin) return;
-  const message = `Cannot keep ${zonesMin} zones without spreading: the key's nodes are in ${zones.size}`;
-  throw new PlacementError("not-enough-zones", message, { zonesMin });
+  if (zones.size >= minZones) return;
+  const message = `Cannot keep ${minZones} zones without spreading: the key's nodes are in ${zones.size}`;
+  throw new PlacementError("not-enough-zones", message, { minZones });
 }
 
 /** The number of nodes in each zone. */

@@ -144,8 +144,8 @@ describe.each(kinds)("$name", ({ make, hasWeights, isMonotone, ignoresOrder, pea
     refuses("not-enough-nodes", () => placement.getN("key", 6));
     refuses("bad-setting", () => placement.getN("key", 0));
     refuses("bad-setting", () => placement.getN("key", 1.5));
-    refuses("not-enough-zones", () => placement.getN("key", 3, { zonesMin: 3 }));
-    refuses("not-enough-zones", () => placement.getN("key", 1, { zonesMin: 2 }));
+    refuses("not-enough-zones", () => placement.getN("key", 3, { minZones: 3 }));
+    refuses("not-enough-zones", () => placement.getN("key", 1, { minZones: 2 }));
     expect(owners(placement)).toEqual(before);
   });
 
@@ -275,7 +275,7 @@ describe("getN()", () => {
     const plain = keys.map((key) => ring.getN(key, 2, { spread: "none" }).toSorted().join());
     expect(new Set(plain)).toEqual(new Set(["a,b", "a,c", "b,c"]));
     const key = keys[plain.indexOf("a,b")] ?? "";
-    refuses("not-enough-zones", () => ring.getN(key, 2, { spread: "none", zonesMin: 2 }));
+    refuses("not-enough-zones", () => ring.getN(key, 2, { spread: "none", minZones: 2 }));
     expect(ring.getN(key, 2)).toContain("c");
   });
 });

@@ -4,12 +4,12 @@
  * that stays on its node costs −1, any other 0. The flow grows along shortest paths (Busacker & Gowen 1960; potentials
  * as in Edmonds & Karp 1972, section 2).
  *
- *     slot ──zonesMin──▶ up ───────1──────▶ (slot, zone) ──1──▶ node ──quota──▶ end
- *         └──replicas − zonesMin──▶ down ──┘
+ *     slot ──minZones──▶ up ───────1──────▶ (slot, zone) ──1──▶ node ──quota──▶ end
+ *         └──replicas − minZones──▶ down ──┘
  *
- * At most one copy per zone passes through `up`. So a slot with all its copies is in at least `zonesMin` zones.
+ * At most one copy per zone passes through `up`. So a slot with all its copies is in at least `minZones` zones.
  *
- * Example: slot 7 is on node a in zone x and on node b in zone y, `zonesMin` is 2, and node c joins in zone x. c can
+ * Example: slot 7 is on node a in zone x and on node b in zone y, `minZones` is 2, and node c joins in zone x. c can
  * take a's copy directly. It cannot take b's copy, because both copies would then be in x. A path that must also move a
  * third copy to make room is called a detour.
  *
@@ -25,7 +25,7 @@ import { mix } from "./key-hash.ts";
 export interface FlowProblem {
   readonly slots: number;
   readonly replicas: number;
-  readonly zonesMin: number;
+  readonly minZones: number;
   /** The zone number of each node, from 0. */
   readonly zoneOf: Uint16Array;
   readonly zoneCount: number;
@@ -206,15 +206,15 @@ export class SlotFlow {
   }
 
   #zoneAdmits(slot: number, zone: number): boolean {
-    const { replicas, zonesMin, zoneCount } = this.#problem;
-    const overUp = this.#via[slot * zoneCount + zone] !== UP && (this.#upUsed[slot] as number) < zonesMin;
-    return overUp || (this.#downUsed[slot] as number) < replicas - zonesMin;
+    const { replicas, minZones, zoneCount } = this.#problem;
+    const overUp = this.#via[slot * zoneCount + zone] !== UP && (this.#upUsed[slot] as number) < minZones;
+    return overUp || (this.#downUsed[slot] as number) < replicas - minZones;
   }
 
   #place(slot: number, node: number): void {
-    const { zonesMin, zoneCount, zoneOf } = this.#problem;
+    const { minZones, zoneCount, zoneOf } = this.#problem;
     const pair = slot * zoneCount + (zoneOf[node] as number);
-    if (this.#via[pair] !== UP && (this.#upUsed[slot] as number) < zonesMin) {
+    if (this.#via[pair] !== UP && (this.#upUsed[slot] as number) < minZones) {
       this.#via[pair] = UP;
       this.#upUsed[slot] = (this.#upUsed[slot] as number) + 1;
     } else {
@@ -379,11 +379,11 @@ export class SlotFlow {
     reachOf: (vertex: number) => number,
     visit: (to: number, reach: number) => void,
   ): void {
-    const { replicas, zonesMin, zoneCount, zoneOf } = this.#problem;
+    const { replicas, minZones, zoneCount, zoneOf } = this.#problem;
     if (vertex < this.#upAt) {
       const slot = vertex;
-      if ((this.#upUsed[slot] as number) < zonesMin) visit(this.#upAt + slot, reach);
-      if ((this.#downUsed[slot] as number) < replicas - zonesMin) visit(this.#downAt + slot, reach);
+      if ((this.#upUsed[slot] as number) < minZones) visit(this.#upAt + slot, reach);
+      if ((this.#downUsed[slot] as number) < replicas - minZones) visit(this.#downAt + slot, reach);
     } else if (vertex < this.#downAt) {
       const slot = vertex - this.#upAt;
       if ((this.#upUsed[slot] as number) > 0) visit(slot, reach);
@@ -395,7 +395,7 @@ export class SlotFlow {
       if ((this.#downUsed[slot] as number) > 0) visit(slot, reach);
       for (let zone = 0; zone < zoneCount; zone++) {
         const pair = slot * zoneCount + zone;
-        if ((this.#down[pair] as number) < replicas - zonesMin) visit(this.#pairAt + pair, reach);
+        if ((this.#down[pair] as number) < replicas - minZones) visit(this.#pairAt + pair, reach);
       }
     } else if (vertex < this.#nodeAt) {
       const pair = vertex - this.#pairAt;

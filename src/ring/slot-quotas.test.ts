@@ -12,7 +12,7 @@ function boundsOf(nodes: readonly RingNode[], quotas: Float64Array, rules: Quota
   return Array.from({ length: 2 ** zones.length - 1 }, (_, set) => {
     const members = zones.filter((_zone, bit) => (((set + 1) >> bit) & 1) === 1);
     const load = nodes.reduce((sum, { zone }, i) => sum + (members.includes(zone) ? (quotas[i] ?? 0) : 0), 0);
-    return { members, load, bound: rules.slots * (members.length + rules.replicas - rules.zonesMin) };
+    return { members, load, bound: rules.slots * (members.length + rules.replicas - rules.minZones) };
   });
 }
 
@@ -28,8 +28,8 @@ describe("fairQuotas()", () => {
     fc.assert(
       fc.property(nodeList, whole, whole, (nodes, a, b) => {
         const replicas = 1 + (a % Math.min(nodes.length, 6));
-        const zonesMin = 1 + (b % Math.min(replicas, new Set(nodes.map(({ zone }) => zone)).size));
-        const rules = { slots: 64, replicas, zonesMin };
+        const minZones = 1 + (b % Math.min(replicas, new Set(nodes.map(({ zone }) => zone)).size));
+        const rules = { slots: 64, replicas, minZones };
         const quotas = fairQuotas(nodes, rules);
         const total = quotas.reduce((sum, quota) => sum + quota, 0);
         expect(total).toBeCloseTo(rules.slots * replicas, 6);

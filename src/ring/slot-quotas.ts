@@ -1,8 +1,8 @@
 /**
  * How many replicas each node should hold: as evenly by weight as the rules allow. The rules for `slots` slots of
- * `replicas` copies in at least `zonesMin` zones are:
+ * `replicas` copies in at least `minZones` zones are:
  * - a node holds a slot at most once;
- * - a set of j zones holds at most slots · (j + replicas − zonesMin) copies, because every slot must be in zonesMin
+ * - a set of j zones holds at most slots · (j + replicas − minZones) copies, because every slot must be in minZones
  *   zones.
  *
  * The second rule is submodular in the set of zones. So the fairest shares (lexicographically best, Fujishige 1980) can
@@ -16,7 +16,7 @@ import type { RingNode } from "./ring-node.ts";
 export interface QuotaRules {
   readonly slots: number;
   readonly replicas: number;
-  readonly zonesMin: number;
+  readonly minZones: number;
 }
 
 /** Sums have at most 65 535 terms, each exact to about 1e-16 of its size. */
@@ -30,7 +30,7 @@ export function fairQuotas(nodes: readonly RingNode[], rules: QuotaRules): Float
     if (members === undefined) zones.set(zone, [index]);
     else members.push(index);
   }
-  assert(zones.size >= rules.zonesMin && nodes.length >= rules.replicas, "quotas need enough zones and nodes");
+  assert(zones.size >= rules.minZones && nodes.length >= rules.replicas, "quotas need enough zones and nodes");
   const quotas = new Float64Array(nodes.length);
   const fill = (members: readonly (readonly number[])[], total: number, spare: number): void => {
     const inside = members.flat();
@@ -56,7 +56,7 @@ export function fairQuotas(nodes: readonly RingNode[], rules: QuotaRules): Float
     fill(parts.slice(0, cut), bound, spare);
     fill(parts.slice(cut), total - bound, 0);
   };
-  fill([...zones.values()], rules.slots * rules.replicas, rules.replicas - rules.zonesMin);
+  fill([...zones.values()], rules.slots * rules.replicas, rules.replicas - rules.minZones);
   return quotas;
 }
 

@@ -16,14 +16,14 @@ const LONG = process.env["ALTHING_LONG"] === "1";
 
 /** Checks T1 and T2. */
 function checkRules(table: SlotTable): void {
-  const { nodes, slots, replicas, zonesMin } = table;
-  const quotas = fairQuotas(nodes, { slots, replicas, zonesMin });
+  const { nodes, slots, replicas, minZones } = table;
+  const quotas = fairQuotas(nodes, { slots, replicas, minZones });
   const held = nodes.map(() => 0);
   const first = nodes.map(() => 0);
   for (let slot = 0; slot < slots; slot++) {
     const owners = table.owners(slot);
     expect(new Set(owners).size).toBe(replicas);
-    expect(new Set(owners.map((node) => nodes[node]?.zone)).size).toBeGreaterThanOrEqual(zonesMin);
+    expect(new Set(owners.map((node) => nodes[node]?.zone)).size).toBeGreaterThanOrEqual(minZones);
     for (const node of owners) held[node] = (held[node] ?? 0) + 1;
     first[owners[0] ?? 0] = (first[owners[0] ?? 0] ?? 0) + 1;
   }
@@ -38,9 +38,9 @@ function checkRules(table: SlotTable): void {
 
 /** The least number of copies that must move from a table to the next list of nodes, computed by the oracle. */
 function leastMoves(old: SlotTable, next: SlotTable): number {
-  const { nodes, slots, replicas, zonesMin } = next;
+  const { nodes, slots, replicas, minZones } = next;
   const zones = [...new Set(nodes.map(({ zone }) => zone))];
-  const bounds = [...fairQuotas(nodes, { slots, replicas, zonesMin })].map(quotaBounds);
+  const bounds = [...fairQuotas(nodes, { slots, replicas, minZones })].map(quotaBounds);
   const before = Array.from({ length: slots }, (_, slot) =>
     old
       .ownerIds(slot)
@@ -50,7 +50,7 @@ function leastMoves(old: SlotTable, next: SlotTable): number {
   const kept = mostKept({
     slots,
     replicas,
-    zonesMin,
+    minZones,
     zoneOf: nodes.map(({ zone }) => zones.indexOf(zone)),
     floors: bounds.map(({ floor }) => floor),
     ceilings: bounds.map(({ ceil }) => ceil),
@@ -76,8 +76,8 @@ function playHistory(seed: number): { readonly moved: number; readonly least: nu
   });
   const replicas = random.between(1, Math.min(4, nodes.length));
   const zones = new Set(nodes.map(({ zone }) => zone)).size;
-  const zonesMin = random.chance(0.3) ? { zonesMin: random.between(1, Math.min(zones, replicas)) } : {};
-  let table = new SlotTable({ nodes, replicas, slots: 2 ** random.between(2, 5), seed, ...zonesMin });
+  const minZones = random.chance(0.3) ? { minZones: random.between(1, Math.min(zones, replicas)) } : {};
+  let table = new SlotTable({ nodes, replicas, slots: 2 ** random.between(2, 5), seed, ...minZones });
   checkRules(table);
   let moved = 0;
   let least = 0;
@@ -180,21 +180,21 @@ describe("SlotTable", () => {
   });
 
   it("spreads over two zones if two are required, and over one if there is only one", () => {
-    const two = new SlotTable({ nodes: someNodes(9, 3), slots: 64, zonesMin: 2 });
+    const two = new SlotTable({ nodes: someNodes(9, 3), slots: 64, minZones: 2 });
     checkRules(two);
     const one = new SlotTable({ nodes: someNodes(9), slots: 64 });
-    expect(one.zonesMin).toBe(1);
+    expect(one.minZones).toBe(1);
     checkRules(one);
     const lost = new SlotTable({ nodes: someNodes(6, 3), slots: 64 });
     const plan = lost.next({ type: "remove", id: "node-2" }, { type: "remove", id: "node-5" });
-    expect(plan.table.zonesMin).toBe(2);
+    expect(plan.table.minZones).toBe(2);
     checkRules(plan.table);
   });
 
   it("T1: holds if every node has its own zone, and with as many zones as memory allows", () => {
     const alone = Array.from({ length: 12 }, (_, i) => ({ id: `n${i}`, zone: `z${i}`, weight: 1 + (i % 3) }));
     const table = new SlotTable({ nodes: alone, slots: 64 });
-    expect(table.zonesMin).toBe(3);
+    expect(table.minZones).toBe(3);
     checkRules(table);
     const plan = table.next({ type: "add", node: { id: "x", zone: "z3" } }); // now two nodes are in one zone
     checkRules(plan.table);
@@ -207,16 +207,16 @@ describe("SlotTable", () => {
     ["bad-setting", { slots: 100 }],
     ["bad-setting", { slots: 1 }],
     ["bad-setting", { replicas: 0 }],
-    ["bad-setting", { zonesMin: 4 }],
+    ["bad-setting", { minZones: 4 }],
     ["bad-setting", { seed: -1 }],
     ["not-enough-nodes", { replicas: 10 }],
-    ["not-enough-zones", { zonesMin: 3 }],
+    ["not-enough-zones", { minZones: 3 }],
   ] as const)("refuses with %s: %j", (reason, options) => {
     expect(() => new SlotTable({ nodes: someNodes(9, 2), ...options })).toThrow(expect.objectContaining({ reason }));
   });
 
   it("refuses a change that would leave too few nodes or zones, and does not change", () => {
-    const table = new SlotTable({ nodes: someNodes(3, 3), slots: 16, zonesMin: 3 });
+    const table = new SlotTable({ nodes: someNodes(3, 3), slots: 16, minZones: 3 });
     const before = table.snapshot().slice();
     const refused = (reason: string, ...changes: NodeChange[]): void => {
       expect(() => table.next(...changes)).toThrow(expect.objectContaining({ reason }));
@@ -236,7 +236,7 @@ describe("mostKept()", () => {
     for (let seed = 1; seed <= 40; seed++) {
       const random = new Prng(seed);
       const zoneOf = Array.from({ length: 4 }, () => random.below(2));
-      const zonesMin = new Set(zoneOf).size === 2 && random.chance(0.5) ? 2 : 1;
+      const minZones = new Set(zoneOf).size === 2 && random.chance(0.5) ? 2 : 1;
       if (Math.max(...zoneOf) === 1 && !zoneOf.includes(0)) zoneOf[0] = 0;
       const pairs = [
         [0, 1],
@@ -245,7 +245,7 @@ describe("mostKept()", () => {
         [1, 2],
         [1, 3],
         [2, 3],
-      ].filter((pair) => new Set(pair.map((node) => zoneOf[node])).size >= zonesMin);
+      ].filter((pair) => new Set(pair.map((node) => zoneOf[node])).size >= minZones);
       const before = Array.from({ length: 3 }, () => random.pick([[0, 1], [0, 2], [1, 3], [2, 3], [3], []]));
       const floors = Array.from({ length: 4 }, () => random.below(3));
       const ceilings = floors.map((floor) => floor + random.below(3));
@@ -264,7 +264,7 @@ describe("mostKept()", () => {
           }
         }
       }
-      const found = mostKept({ slots: 3, replicas: 2, zonesMin, zoneOf, floors, ceilings, before });
+      const found = mostKept({ slots: 3, replicas: 2, minZones, zoneOf, floors, ceilings, before });
       const isPossible = best !== undefined;
       if (isPossible) expect(found, `seed ${seed}`).toBe(best);
     }

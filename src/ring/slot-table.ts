@@ -4,7 +4,7 @@
  * moves as few copies as possible. Use it for stored data: a lookup is one read, loads are even to one slot, zones are
  * guaranteed, and a change comes with a list of moves.
  *
- * T1. A slot has `replicas` different nodes in at least `zonesMin` zones.
+ * T1. A slot has `replicas` different nodes in at least `minZones` zones.
  * T2. A node holds its fair quota (`slot-quotas.ts`), rounded down or up. With r replicas it is first for 1/r of that,
  *     also rounded.
  * T3. Of all tables that satisfy T1 and T2, the next table needs the fewest moves.
@@ -31,7 +31,7 @@ export interface SlotTableOptions {
   /** The number of copies of a slot, from 1 to 16. Default 3. */
   readonly replicas?: number;
   /** The least number of zones for a slot's copies. Default: as many as possible, recomputed after each change. */
-  readonly zonesMin?: number;
+  readonly minZones?: number;
   /** Default 0. */
   readonly seed?: number;
 }
@@ -58,7 +58,7 @@ interface Settings {
   readonly slots: number;
   readonly replicas: number;
   /** 0: as many as possible. */
-  readonly zonesMin: number;
+  readonly minZones: number;
   readonly seed: number;
 }
 
@@ -68,7 +68,7 @@ export class SlotTable implements Placement {
   readonly slots: number;
   readonly replicas: number;
   /** T1: the least number of zones of each slot. */
-  readonly zonesMin: number;
+  readonly minZones: number;
   readonly seed: number;
   readonly #settings: Settings;
   readonly #owners: Uint16Array;
@@ -78,7 +78,7 @@ export class SlotTable implements Placement {
 
   /** Fails with `bad-node`, `bad-weight`, `bad-setting`, `not-enough-nodes` or `not-enough-zones`. */
   constructor(options: SlotTableOptions, owners?: Uint16Array) {
-    checkKnownOptions("create the placement", options, ["nodes", "slots", "replicas", "zonesMin", "seed"]);
+    checkKnownOptions("create the placement", options, ["nodes", "slots", "replicas", "minZones", "seed"]);
     this.nodes = checkNodes(options.nodes);
     this.#settings = checkSettings(options, this.nodes);
     const { slots, replicas, seed } = this.#settings;
@@ -86,9 +86,9 @@ export class SlotTable implements Placement {
     this.replicas = replicas;
     this.#replicas = replicas;
     this.seed = seed;
-    this.zonesMin = zonesWanted(this.#settings, this.nodes);
+    this.minZones = zonesWanted(this.#settings, this.nodes);
     this.#shift = Math.clz32(slots - 1);
-    this.#owners = owners ?? computeOwners(this.nodes, this.#settings, this.zonesMin);
+    this.#owners = owners ?? computeOwners(this.nodes, this.#settings, this.minZones);
   }
 
   static from(snapshot: Uint8Array): SlotTable {
@@ -98,9 +98,9 @@ export class SlotTable implements Placement {
     const slots = numberOf(parts, "slots");
     const replicas = numberOf(parts, "replicas");
     if (owners.length !== slots * replicas) throw damaged("its table has another size");
-    const zonesMin = numberOf(parts, "zonesMin");
+    const minZones = numberOf(parts, "zonesMin");
     const options = { nodes: parts.nodes, slots, replicas, seed: numberOf(parts, "seed") };
-    return new SlotTable(zonesMin === 0 ? options : { ...options, zonesMin }, owners);
+    return new SlotTable(minZones === 0 ? options : { ...options, minZones }, owners);
   }
 
   hash(key: Key): number {
@@ -157,8 +157,8 @@ export class SlotTable implements Placement {
   /** The same for a complete new list of nodes. */
   nextFor(specs: readonly NodeSpec[]): SlotPlan {
     const nodes = checkNodes(specs);
-    const { slots, replicas, zonesMin, seed } = this.#settings;
-    const options = { nodes, slots, replicas, seed, ...(zonesMin === 0 ? {} : { zonesMin }) };
+    const { slots, replicas, minZones, seed } = this.#settings;
+    const options = { nodes, slots, replicas, seed, ...(minZones === 0 ? {} : { minZones }) };
     const settings = checkSettings(options, nodes);
     const indexes = new Map(nodes.map(({ id }, index) => [id, index]));
     const renumbered = this.nodes.map(({ id }) => indexes.get(id) ?? NOBODY);
@@ -170,7 +170,9 @@ export class SlotTable implements Placement {
 
   snapshot(): Uint8Array {
     const { type, nodes } = this;
-    return encodeSnapshot({ type, nodes, settings: { ...this.#settings }, tables: { owners: this.#owners } });
+    const { slots, replicas, minZones, seed } = this.#settings;
+    const settings = { slots, replicas, zonesMin: minZones, seed }; // the names are part of the snapshot format
+    return encodeSnapshot({ type, nodes, settings, tables: { owners: this.#owners } });
   }
 }
 
@@ -190,27 +192,27 @@ function checkSettings(options: SlotTableOptions, nodes: readonly RingNode[]): S
     const message = `Cannot place ${slots} slots over ${zones} zones: the product must not exceed ${PAIRS_MAX}`;
     throw new PlacementError("bad-setting", message, { slots, zones });
   }
-  if (options.zonesMin === undefined) return { slots, replicas, zonesMin: 0, seed };
-  const zonesMin = checkWhole("zonesMin", options.zonesMin, 1, replicas);
-  if (zonesMin > zones) {
-    const message = `Cannot spread every slot over ${zonesMin} zones: there are ${zones}`;
-    throw new PlacementError("not-enough-zones", message, { zonesMin, zones });
+  if (options.minZones === undefined) return { slots, replicas, minZones: 0, seed };
+  const minZones = checkWhole("minZones", options.minZones, 1, replicas);
+  if (minZones > zones) {
+    const message = `Cannot spread every slot over ${minZones} zones: there are ${zones}`;
+    throw new PlacementError("not-enough-zones", message, { minZones, zones });
   }
-  return { slots, replicas, zonesMin, seed };
+  return { slots, replicas, minZones, seed };
 }
 
 function zonesWanted(settings: Settings, nodes: readonly RingNode[]): number {
-  return settings.zonesMin === 0 ? Math.min(settings.replicas, countZones(nodes).size) : settings.zonesMin;
+  return settings.minZones === 0 ? Math.min(settings.replicas, countZones(nodes).size) : settings.minZones;
 }
 
 function computeOwners(
   nodes: readonly RingNode[],
   settings: Settings,
-  zonesMin: number,
+  minZones: number,
   before?: Uint16Array,
 ): Uint16Array {
   const { slots, replicas, seed } = settings;
-  const bounds = [...fairQuotas(nodes, { slots, replicas, zonesMin })].map(quotaBounds);
+  const bounds = [...fairQuotas(nodes, { slots, replicas, minZones })].map(quotaBounds);
   // If every node has its own zone, different nodes are in different zones. Then a single zone for all gives the same
   // rule.
   const isApart = countZones(nodes).size === nodes.length;
@@ -219,7 +221,7 @@ function computeOwners(
   const owners = new SlotFlow({
     slots,
     replicas,
-    zonesMin: isApart ? 1 : zonesMin,
+    minZones: isApart ? 1 : minZones,
     zoneOf: Uint16Array.from(nodes, ({ zone }) => Math.max(0, zones.indexOf(zone))),
     zoneCount: Math.max(1, zones.length),
     floors: Uint32Array.from(bounds, ({ floor }) => floor),

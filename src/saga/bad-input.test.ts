@@ -1,7 +1,7 @@
 /** What is wrong is said, and keeps no other run of the process waiting. */
 import { describe, expect, it } from "vitest";
 import type { SagaContext } from "./context.ts";
-import { Abort } from "./failure.ts";
+import { SagaAbort } from "./failure.ts";
 import { Participants } from "./http/participants.ts";
 import { saga } from "./saga.ts";
 import { type JournalKind, journalKinds, SagaRig } from "./testing/saga-rig.ts";
@@ -22,7 +22,7 @@ const parked = (why: string) => ({ code: "SAGA_PARKED", message: expect.stringCo
 
 describe.each(journalKinds)("the %s journal takes", (kind) => {
   it("a reason that was cut in the middle of a character", async () => {
-    const { failure } = await begin(() => Promise.reject(new Abort("no 😀".slice(0, 4))), kind);
+    const { failure } = await begin(() => Promise.reject(new SagaAbort("no 😀".slice(0, 4))), kind);
     expect(await failure()).toMatchObject({ code: "SAGA_ABORTED" });
   });
 
@@ -93,11 +93,11 @@ describe("parks a run at once, because no other attempt would help", () => {
 });
 
 it("a service that never answers makes its run stuck, and somebody is told once", async () => {
-  const options = { timeoutMs: 100, retry: { pauseMsMax: 100 } };
+  const options = { timeoutMs: 100, retry: { maxDelayMs: 100 } };
   const { rig, run, failure } = await begin((ctx) => ctx.http("ask", "https://bank.example/", options));
   await rig.clock.advance(5_000);
   const why = expect.stringContaining('the step "ask" failed 10 times: no answer within 100 ms');
-  expect(await rig.until(run.look())).toMatchObject({ status: "stuck", note: why });
+  expect(await rig.until(run.status())).toMatchObject({ status: "stuck", note: why });
   expect(rig.events).toEqual([{ type: "run-stuck", run: run.id, saga: "tested", why }]);
   await rig.until(run.cancel());
   expect(await failure()).toMatchObject({ code: "SAGA_ABORTED" });
@@ -106,10 +106,10 @@ it("a service that never answers makes its run stuck, and somebody is told once"
 it("a run is no longer stuck when its step has succeeded", async () => {
   const { rig, run } = await begin(async (ctx) => {
     const ask = ({ number }: { readonly number: number }) => (number < 12 ? Promise.reject(new Error("no")) : 1);
-    await ctx.step("ask", ask, { retry: { pauseMsMax: 100 } });
+    await ctx.step("ask", ask, { retry: { maxDelayMs: 100 } });
     await ctx.signal("never");
   });
   await rig.clock.advance(5_000);
   expect(rig.events).toMatchObject([{ type: "run-stuck" }]);
-  expect(await rig.until(run.look())).toMatchObject({ status: "running", note: undefined });
+  expect(await rig.until(run.status())).toMatchObject({ status: "running", note: undefined });
 });

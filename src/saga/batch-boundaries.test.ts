@@ -125,7 +125,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
       await ctx.step("work", () => void done.push(ctx.run));
     });
     const timings = { leaseMs: 3_000, beatMs: 500, trustMs: 2_400, surveyMs: 250, forgetMs: 4_000 };
-    const settings = { queues: { q: { concurrency: 3 } }, keepMs: 0, timings };
+    const settings = { queues: { q: { concurrency: 3 } }, retentionMs: 0, timings };
     const client = await rig.engine([]);
     const first = await rig.engine([work], settings);
     const ids = idsOf(5);

@@ -1,7 +1,7 @@
 /** What users of other engines for durable functions have reported, each as a test of ours. The names are those of the reports on GitHub. */
 import { expect, it } from "vitest";
 import { attemptScope } from "../host/attempt-scope.ts";
-import { Abort } from "./failure.ts";
+import { SagaAbort } from "./failure.ts";
 import type { Journal } from "./journal.ts";
 import { saga } from "./saga.ts";
 import { SagaRig } from "./testing/saga-rig.ts";
@@ -63,7 +63,7 @@ it("an upgrade strands no waiting run, and neither does a changed line of code (
   await rig.until(first.close());
   const onlyNew = await rig.engine([next]);
   await rig.clock.advance(5_000);
-  expect(await rig.until(onlyNew.run(run.id).look())).toMatchObject({ status: "parked", owner: "" });
+  expect(await rig.until(onlyNew.run(run.id).status())).toMatchObject({ status: "parked", owner: "" });
   const both = await rig.engine([edited, next]);
   await rig.until(both.run(run.id).signal("paid", "yes"));
   expect(await rig.until(both.run(run.id).result())).toBe("yes");
@@ -138,7 +138,7 @@ it("undoing needs no code besides the steps' own (temporal-contract 413)", async
     for (const name of ["flight", "hotel", "car"]) {
       await ctx.step(name, () => void left.add(name), { compensate: () => void left.delete(name) });
     }
-    throw new Abort("the customer is ill");
+    throw new SagaAbort("the customer is ill");
   });
   const engine = await rig.engine([trip]);
   const run = await rig.until(engine.start(trip, undefined));
@@ -178,7 +178,7 @@ it("a thousand who wait for results ask one question at a time (dbos-transact-ts
 it("somebody is told when the attempts of a step are over, and why (restate 5079)", async () => {
   const rig = new SagaRig();
   const call = saga("call", (ctx) =>
-    ctx.step("call", () => Promise.reject(new Error("503")), { retry: { attemptsMax: 3 } }),
+    ctx.step("call", () => Promise.reject(new Error("503")), { retry: { maxAttempts: 3 } }),
   );
   const engine = await rig.engine([call]);
   const run = await rig.until(engine.start(call, undefined));
@@ -199,7 +199,7 @@ it("a step that waits for its own run is told so, and the run is parked (restate
   });
 });
 
-it("no more runs are in memory than `runsMax`, and those that have ended leave (temporalio/sdk-typescript 2227)", async () => {
+it("no more runs are in memory than `maxRuns`, and those that have ended leave (temporalio/sdk-typescript 2227)", async () => {
   const rig = new SagaRig();
   let now = 0;
   let most = 0;
@@ -208,7 +208,7 @@ it("no more runs are in memory than `runsMax`, and those that have ended leave (
     await ctx.sleep(200);
     now--;
   });
-  const engine = await rig.engine([work], { runsMax: 5 });
+  const engine = await rig.engine([work], { maxRuns: 5 });
   const runs = [];
   for (let i = 0; i < 40; i++) runs.push(await rig.until(engine.start(work, undefined)));
   for (const run of runs) await rig.until(run.result());

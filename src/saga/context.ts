@@ -21,10 +21,10 @@ export interface Attempt {
 
 export interface RetryOptions {
   /** Attempts at most; after the last one the step throws `StepFailed`. Default: no limit. */
-  readonly attemptsMax?: number;
-  /** The pause after the first attempt. It doubles with each attempt, up to `pauseMsMax`. Default 100 and 30,000. */
-  readonly pauseMs?: number;
-  readonly pauseMsMax?: number;
+  readonly maxAttempts?: number;
+  /** The pause after the first attempt. It doubles with each attempt, up to `maxDelayMs`. Default 100 and 30,000. */
+  readonly initialDelayMs?: number;
+  readonly maxDelayMs?: number;
 }
 
 /** What is known of the step that a compensation has to undo. */
@@ -38,7 +38,7 @@ export interface Undo<T, I> {
 }
 
 export interface ForwardOptions {
-  readonly retry?: Omit<RetryOptions, "attemptsMax">;
+  readonly retry?: Omit<RetryOptions, "maxAttempts">;
   /** An attempt that takes longer counts as failed, and is made again. Default 60,000. */
   readonly timeoutMs?: number;
 }
@@ -102,7 +102,7 @@ export interface HttpOptions<T, I> extends Omit<StepOptions<T, I>, "compensate">
 }
 
 export interface LockOptions {
-  /** After this time the saga fails with `Abort`. Default: it waits without end. */
+  /** After this time the saga fails with `SagaAbort`. Default: it waits without end. */
   readonly timeoutMs?: number;
 }
 
@@ -116,7 +116,7 @@ export interface ApprovalOptions {
 export interface Approval {
   readonly ok: boolean;
   /** Nobody has answered in time. */
-  readonly isLate: boolean;
+  readonly timedOut: boolean;
   readonly by: string | undefined;
   readonly note: string | undefined;
 }
@@ -171,7 +171,7 @@ export interface CommonContext {
 export interface SagaContext<I = unknown> extends CommonContext {
   /**
    * Does something that has an effect. The result is durable before the next step begins, and after a crash it is not done again. It is
-   * repeated if it throws anything but `Abort`. A result is plain data: JSON values, `Date`, `bigint` and bytes.
+   * repeated if it throws anything but `SagaAbort`. A result is plain data: JSON values, `Date`, `bigint` and bytes.
    */
   step<T>(name: string, action: Action<T>, options?: StepOptions<T, I>): Promise<T>;
   /**

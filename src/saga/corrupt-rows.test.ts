@@ -54,7 +54,7 @@ async function populated(kind: JournalKind) {
 /** Resolves with the events of the next worker. */
 async function survive({ rig, client }: Awaited<ReturnType<typeof populated>>): Promise<readonly SagaEvent[]> {
   rig.events.length = 0;
-  const engine = await rig.engine([order], { ...settings, keepMs: 0 });
+  const engine = await rig.engine([order], { ...settings, retentionMs: 0 });
   await rig.until(engine.start(order, "new", { id: "good-new", queue: "q" }));
   for (const id of ["good-1", "good-2", "good-new"]) {
     for (const name of ["first", "end"]) await rig.until(client.run(id).signal(name));

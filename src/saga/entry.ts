@@ -36,7 +36,7 @@ export type Entry =
       readonly isPivot?: true;
       readonly isChild?: true;
       /** Of its retry rule, if it has a limit. Crash recovery needs it before the replay. */
-      readonly attemptsMax?: number;
+      readonly maxAttempts?: number;
     }
   | { readonly type: "sleep"; readonly path: string; readonly untilMs: number }
   /** `question`: what a person is asked. */
@@ -114,7 +114,7 @@ const isFailure = objectOf({
 const flag = optional(oneOf(true));
 const retry = { path: isString, attempt: isCount, dueMs: isNumber, why: isString };
 const shapes: Readonly<Record<Entry["type"], Shape>> = {
-  step: { path: isString, owes: flag, isPivot: flag, isChild: flag, attemptsMax: optional(isNumber) },
+  step: { path: isString, owes: flag, isPivot: flag, isChild: flag, maxAttempts: optional(isNumber) },
   sleep: { path: isString, untilMs: isNumber },
   signal: { path: isString, untilMs: optional(isNumber) },
   value: { path: isString },

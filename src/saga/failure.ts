@@ -12,29 +12,29 @@ import { type JsonCompatible, jsonText } from "../database/value-codec.ts";
  * compensated.
  *
  * ```ts
- * if (!answer.ok) throw new Abort("the card was declined", { code: answer.code });
+ * if (!answer.ok) throw new SagaAbort("the card was declined", { code: answer.code });
  * ```
  */
-export class Abort extends Error {
+export class SagaAbort extends Error {
   readonly details: JsonCompatible | undefined;
 
   constructor(reason: string, details?: JsonCompatible) {
     super(reason);
-    this.name = "Abort";
+    this.name = "SagaAbort";
     this.details = details;
   }
 }
 
 /**
  * It cannot be done yet, and nobody is to blame: "the warehouse opens at eight". The step is tried again after `afterMs`, however often, and such
- * attempts do not count against `retry.attemptsMax`.
+ * attempts do not count against `retry.maxAttempts`.
  */
-export class NotYet extends Error {
+export class RetryLater extends Error {
   readonly afterMs: number;
 
   constructor(reason: string, afterMs: number) {
     super(reason);
-    this.name = "NotYet";
+    this.name = "RetryLater";
     this.afterMs = afterMs;
   }
 }
@@ -42,7 +42,7 @@ export class NotYet extends Error {
 /** A step has done what no other attempt can repair: the program must be changed. */
 export class Mistake extends Error {}
 
-/** A step has failed as often as its `retry.attemptsMax` allows. If the saga does not catch it, it is compensated. */
+/** A step has failed as often as its `retry.maxAttempts` allows. If the saga does not catch it, it is compensated. */
 export class StepFailed extends Error {
   constructor(message: string) {
     super(message);
@@ -83,12 +83,12 @@ const CAUSES_MAX = 16;
 /** Characters of JSON. They are written several times, and a write that is too large would keep all runs of the process waiting. */
 const DETAILS_MAX = 100_000;
 
-/** What an action or a compensation has thrown. Everything but `Abort` may work next time. */
+/** What an action or a compensation has thrown. Everything but `SagaAbort` may work next time. */
 export function failureOfAttempt(error: unknown): Failure {
   const abort = abortIn(error);
   if (abort !== undefined) return abort;
   if (error instanceof Mistake) return { type: "bug", message: error.message };
-  const isLater = error instanceof NotYet && error.afterMs >= 0 && Number.isFinite(error.afterMs);
+  const isLater = error instanceof RetryLater && error.afterMs >= 0 && Number.isFinite(error.afterMs);
   return { type: "transient", ...textsOf(error), ...(isLater ? { afterMs: error.afterMs } : {}) };
 }
 
@@ -123,7 +123,7 @@ function failureOfAll({ errors, name }: AggregateError, level: number): Failure 
 export function errorOf(failure: Failure): Error {
   switch (failure.type) {
     case "abort":
-      return new Abort(failure.message, failure.details);
+      return new SagaAbort(failure.message, failure.details);
     case "cancelled":
       return new Cancelled(failure.message);
     case "step-failed":
@@ -135,7 +135,7 @@ export function errorOf(failure: Failure): Error {
 }
 
 function abortIn(error: unknown): Failure | undefined {
-  if (!(error instanceof Abort)) return undefined;
+  if (!(error instanceof SagaAbort)) return undefined;
   const { details } = error;
   return { type: "abort", ...textsOf(error), ...(details === undefined ? {} : { details: plain(details) }) };
 }

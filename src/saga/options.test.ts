@@ -1,8 +1,8 @@
 /** Every function that takes options rejects those it does not know, and does nothing. */
 import { expect, it } from "vitest";
+import { openEngine } from "../saga.ts";
 import { mysqlBarrier, participant, pgBarrier } from "../saga-participant.ts";
 import { rehearse } from "../saga-testing.ts";
-import { openEngine } from "../saga.ts";
 import type { SagaContext } from "./context.ts";
 import type { SagaEngine } from "./engine/saga-engine.ts";
 import { MemoryJournal } from "./journals/memory-journal.ts";
@@ -37,11 +37,27 @@ it.each<[string, (ctx: SagaContext) => Promise<unknown>, string?]>([
   expect(reason).toContain(why);
 });
 
+it.each([
+  ["attemptsMax", "maxAttempts"],
+  ["pauseMs", "initialDelayMs"],
+  ["pauseMsMax", "maxDelayMs"],
+])("retry.%s is rejected with the hint %s", (given, hint) => {
+  const steps = [{ name: "a", action: nothing, retry: { [given]: 1 } }];
+  expect(() => saga("a", steps)).toThrow(`there is no option ${given} (did you mean ${hint}?)`);
+});
+
+it("a step with maxAttempts aborts its run after the last attempt", async () => {
+  let attempts = 0;
+  const fail = (): Promise<never> => Promise.reject(new Error(`attempt ${++attempts}`));
+  const limited = saga("limited", (ctx) => ctx.step("a", fail, { retry: { maxAttempts: 3 } }));
+  expect([(await rehearse(limited, undefined)).status, attempts]).toEqual(["aborted", 3]);
+});
+
 it("a step after the pivot rejects a limit of attempts, which it would ignore", async () => {
   const order = saga("order", async (ctx) => {
-    await (await ctx.pivot("pay", nothing)).step("mail", nothing, { retry: { attemptsMax: 1 } as never });
+    await (await ctx.pivot("pay", nothing)).step("mail", nothing, { retry: { maxAttempts: 1 } as never });
   });
-  expect((await rehearse(order, undefined)).reason).toContain("remove retry.attemptsMax");
+  expect((await rehearse(order, undefined)).reason).toContain("remove retry.maxAttempts");
 });
 
 const open = (options: Parameters<typeof openEngine>[1]) => openEngine(new MemoryJournal(), options);

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { crashEverywhere } from "../saga-testing.ts";
-import { Abort } from "./failure.ts";
+import { SagaAbort } from "./failure.ts";
 import { decodePayload, encodePayload, isSamePayload } from "./payload.ts";
 import { saga } from "./saga.ts";
 
@@ -71,11 +71,11 @@ it("a Date is a Date in inputs, results, signals, checkpoints and compensations,
       if (dates.length > 1) return dates;
       const hold = async (c: typeof ctx): Promise<void> => {
         await c.step("hold", () => new Date(9), { compensate: (_, { output }) => undone.add(output?.getTime()) });
-        throw new Abort("no");
+        throw new SagaAbort("no");
       };
       await ctx.scope("attempt", hold).catch(() => undefined);
       return await ctx.checkpoint([...dates, await ctx.tx("read", () => new Date(2)), await ctx.signal<Date>("at")]);
     });
-    const end = await rehearse(dated, [new Date(1)], { meanwhile: (run) => run.signal("at", new Date(3)) });
+    const end = await rehearse(dated, [new Date(1)], { interact: (run) => run.signal("at", new Date(3)) });
     expect([end.output, [...undone]]).toEqual([[1, 2, 3].map((ms) => new Date(ms)), [9]]);
   }));

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { attemptScope } from "../host/attempt-scope.ts";
 import type { Saga, StandardSchema } from "./context.ts";
-import { Abort } from "./failure.ts";
+import { SagaAbort } from "./failure.ts";
 import type { Journal } from "./journal.ts";
 import { saga } from "./saga.ts";
 import { SagaRig } from "./testing/saga-rig.ts";
@@ -61,7 +61,7 @@ it("a compensation that fails is repeated without end, and after ten attempts so
   while (attempts < 10) await rig.clock.advance(100);
   await rig.clock.advance(100);
   const why = expect.stringContaining('the compensation of "flight" failed 10 times: the airline is closed');
-  expect(await rig.until(run.look())).toMatchObject({ status: "stuck", note: why });
+  expect(await rig.until(run.status())).toMatchObject({ status: "stuck", note: why });
   expect(rig.events).toContainEqual({ type: "run-stuck", run: run.id, saga: "trip", why });
   expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_ABORTED" });
   expect(attempts).toBe(12);
@@ -120,21 +120,21 @@ describe("a run that is paused", () => {
     await rig.clock.advance(1_000);
     await rig.until(run.resume());
     await rig.clock.advance(1_000);
-    expect(await rig.until(run.look())).toMatchObject({ status: "running" });
+    expect(await rig.until(run.status())).toMatchObject({ status: "running" });
   });
 });
 
-it("ended runs are deleted after `keepMs`, and others stay", async () => {
+it("ended runs are deleted after `retentionMs`, and others stay", async () => {
   const rig = new SagaRig();
   const wait = saga("wait", (ctx, ms: number) => ctx.sleep(ms));
-  const engine = await rig.engine([wait], { keepMs: 60_000 });
+  const engine = await rig.engine([wait], { retentionMs: 60_000 });
   const short = await rig.until(engine.start(wait, 10));
   const long = await rig.until(engine.start(wait, 3_600_000));
   await rig.clock.advance(30_000);
-  expect(await rig.until(short.look())).toMatchObject({ status: "completed" });
+  expect(await rig.until(short.status())).toMatchObject({ status: "completed" });
   await rig.clock.advance(200_000);
-  expect(await rig.failureOf(short.look())).toMatchObject({ code: "NOT_FOUND" });
-  expect(await rig.until(long.look())).toMatchObject({ status: "running" });
+  expect(await rig.failureOf(short.status())).toMatchObject({ code: "NOT_FOUND" });
+  expect(await rig.until(long.status())).toMatchObject({ status: "running" });
 });
 
 describe("what no journal can hold does not keep the other runs of the process waiting", () => {
@@ -150,7 +150,9 @@ describe("what no journal can hold does not keep the other runs of the process w
   };
   it("when the details of an abort are endless", async () => {
     const page = { page: "x".repeat(9_000_000) };
-    const { rig, run } = await open(saga("bad", (ctx) => ctx.step("no", () => Promise.reject(new Abort("no", page)))));
+    const { rig, run } = await open(
+      saga("bad", (ctx) => ctx.step("no", () => Promise.reject(new SagaAbort("no", page)))),
+    );
     expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_ABORTED", details: { reason: "no" } });
   });
   it("when the id of a child of a child of a child becomes too long", async () => {
@@ -166,7 +168,7 @@ describe("what no journal can hold does not keep the other runs of the process w
 it("a process that can take no more runs says so once", async () => {
   const rig = new SagaRig();
   const wait = saga("wait", (ctx) => ctx.signal("end"));
-  const engine = await rig.engine([wait], { runsMax: 2 });
+  const engine = await rig.engine([wait], { maxRuns: 2 });
   const runs = [];
   for (let i = 0; i < 3; i++) runs.push(await rig.until(engine.start(wait, undefined)));
   await rig.clock.advance(5_000);
@@ -188,7 +190,7 @@ it("a run does not begin with a wrong input, or under the id of another saga's r
     code: "REQUEST_INVALID",
     message: "Cannot start the saga count: its input is wrong: it must be a number",
   });
-  expect(await rig.failureOf(engine.run("c").look())).toMatchObject({ code: "NOT_FOUND" });
+  expect(await rig.failureOf(engine.run("c").status())).toMatchObject({ code: "NOT_FOUND" });
   await rig.until((await rig.until(engine.start(count, 7, { id: "c" }))).result());
   expect(await rig.failureOf(engine.start(other, undefined, { id: "c" }))).toMatchObject({ code: "CONFLICT" });
 });
@@ -219,7 +221,7 @@ describe("a step that begins another step", () => {
 it("whoever waits for a run that no process has room for hears why, once", async () => {
   const rig = new SagaRig();
   const known = saga("known", (ctx) => ctx.signal("never"));
-  const engine = await rig.engine([known], { runsMax: 1 });
+  const engine = await rig.engine([known], { maxRuns: 1 });
   await rig.until(engine.start(known, undefined));
   const run = await rig.until(engine.start(known, undefined));
   run.result().catch(() => undefined); // when the test ends

@@ -1,7 +1,7 @@
 /** Two rare things at a time: a run changes its process while it fails, is cancelled, is stuck, or has signals waiting. */
 import { describe, expect, it } from "vitest";
 import type { SagaContext } from "./context.ts";
-import { Abort } from "./failure.ts";
+import { SagaAbort } from "./failure.ts";
 import { type AnySaga, saga } from "./saga.ts";
 import { journalKinds, SagaRig } from "./testing/saga-rig.ts";
 
@@ -18,7 +18,7 @@ async function begin(sagas: readonly [AnySaga, ...AnySaga[]], rig = new SagaRig(
     engine = await rig.engine(sagas);
     await rig.clock.advance(1_000);
   };
-  const status = async (id = "r") => (await rig.until(client.run(id).look())).status;
+  const status = async (id = "r") => (await rig.until(client.run(id).status())).status;
   return { rig, run, restart, status };
 }
 
@@ -41,7 +41,7 @@ describe("P3: a map with more items than its concurrency", () => {
   });
 
   it("is replayed to its end, although its first item has failed", async () => {
-    const late = (c: SagaContext) => c.sleep(300).then(() => Promise.reject(new Abort("no")));
+    const late = (c: SagaContext) => c.sleep(300).then(() => Promise.reject(new SagaAbort("no")));
     const trip = saga("trip", async (ctx) => {
       await mapOf(ctx, [], late).catch(() => undefined);
       return await ctx.signal("end");
@@ -88,7 +88,7 @@ it("what a race inside of a failed all() has to undo is undone before the saga g
   };
   const trip = saga("trip", async (ctx) => {
     const courier = (c: SagaContext) => c.race({ slow, fast: (inner) => inner.sleep(10) });
-    const check = (c: SagaContext) => c.sleep(50).then(() => Promise.reject(new Abort("no")));
+    const check = (c: SagaContext) => c.sleep(50).then(() => Promise.reject(new SagaAbort("no")));
     await ctx.all({ courier, check }).catch(() => ctx.step("plan b", () => done.push("plan b")));
   });
   await begin([trip], rig);
@@ -165,7 +165,7 @@ it("a run is no longer stuck when another process has made the compensation", as
   const trip = saga("trip", async (ctx) => {
     const byTrain = async (c: SagaContext): Promise<void> => {
       await c.step("train", () => 1, { compensate: () => (isOpen ? undefined : closed()) });
-      throw new Abort("no");
+      throw new SagaAbort("no");
     };
     await ctx.scope("by train", byTrain).catch(() => ctx.signal("never"));
   });
@@ -177,7 +177,7 @@ it("a run is no longer stuck when another process has made the compensation", as
 
 it("a run that was paused while it compensated says so again when it is resumed", async () => {
   const trip = saga("trip", async (ctx) => {
-    await ctx.step("flight", () => Promise.reject(new Abort("no")), { compensate: closed });
+    await ctx.step("flight", () => Promise.reject(new SagaAbort("no")), { compensate: closed });
   });
   const { rig, run, restart, status } = await begin([trip]);
   await rig.until(run.pause());
@@ -205,7 +205,7 @@ describe("S5: a pivot", () => {
     const pay = () => new Promise<void>((resolve) => void rig.clock.timer(300, resolve));
     const order = saga("order", async (ctx) => {
       await ctx.step("hold", () => 1, { compensate: () => void undone.push("hold") });
-      await Promise.all([ctx.pivot("pay", pay), ctx.step("check", () => Promise.reject(new Abort("no")))]);
+      await Promise.all([ctx.pivot("pay", pay), ctx.step("check", () => Promise.reject(new SagaAbort("no")))]);
     });
     const { status } = await begin([order], rig);
     expect([await status(), undone]).toEqual(["parked", []]);

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import type { Attempt } from "./context.ts";
-import { Abort } from "./failure.ts";
+import { SagaAbort } from "./failure.ts";
 import { type BranchOp, branchHeaders } from "./http/branch-protocol.ts";
 import { stepKey, UNDO_SUFFIX } from "./journal.ts";
 import { answerOf } from "./participant/participant.ts";
@@ -26,7 +26,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     const order = saga("order", async (ctx) => {
       await ctx.step("zahlung €", call, { compensate: call });
       await ctx.child("inner", inner, undefined, { compensate: call });
-      throw new Abort("no");
+      throw new SagaAbort("no");
     });
     const engine = await rig.engine([order, inner]);
     for (let round = 0; round < 2; round++) {

@@ -1,6 +1,6 @@
 /** Sagas as their authors see them. Crashes: `test/sim/sagas.test.ts`. */
 import { describe, expect, it } from "vitest";
-import { Abort, Cancelled } from "./failure.ts";
+import { Cancelled, SagaAbort } from "./failure.ts";
 import { saga } from "./saga.ts";
 import { journalKinds, SagaRig, withoutInstance } from "./testing/saga-rig.ts";
 
@@ -36,7 +36,7 @@ describe.each(journalKinds)("a saga on the %s journal", (kind) => {
           name,
           () => {
             done.push(name);
-            if (name === "car") throw new Abort("no car is left", { city: "Reykjavik" });
+            if (name === "car") throw new SagaAbort("no car is left", { city: "Reykjavik" });
             return `${name}-1`;
           },
           { compensate: (_, { output, reason }) => void done.push(`undo ${name} ${output ?? "?"}: ${reason}`) },
@@ -162,7 +162,7 @@ it("waits for a result although the journal cannot be read for a while, and not 
 describe("ctx.child()", () => {
   const pay = saga("pay", async (ctx, cents: number) => {
     await ctx.step("charge", () => undefined, { compensate: () => undefined });
-    if (cents > 100) throw new Abort("too much");
+    if (cents > 100) throw new SagaAbort("too much");
     await ctx.signal("paid");
     return { cents };
   });
@@ -185,7 +185,7 @@ describe("ctx.child()", () => {
     await rig.clock.advance(1_000);
     await rig.until(left.cancel());
     expect(await rig.failureOf(left.result())).toMatchObject({ code: "SAGA_ABORTED" });
-    expect(await rig.until(engine.run("left/pay").look())).toMatchObject({ status: "aborted" });
+    expect(await rig.until(engine.run("left/pay").status())).toMatchObject({ status: "aborted" });
   });
   it("goes on to wait in another process", async () => {
     const rig = new SagaRig();
@@ -239,7 +239,7 @@ describe.each(journalKinds)("old runs on the %s journal", (kind) => {
     expect(await rig.until(journal.forget(rig.clock.wallMs() - 10_000, 1))).toBe(false);
     expect(await rig.until(engine.list())).toHaveLength(2);
     while (await rig.until(journal.forget(rig.clock.wallMs() + 10_000, 1))); // in pieces of one row
-    expect(await rig.failureOf(old.look())).toMatchObject({ code: "NOT_FOUND" });
+    expect(await rig.failureOf(old.status())).toMatchObject({ code: "NOT_FOUND" });
     expect(await rig.until(old.entries())).toEqual([]);
     expect((await rig.until(engine.list())).map(({ id }) => id)).toEqual([young.id]);
 

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { Abort } from "./failure.ts";
+import { SagaAbort } from "./failure.ts";
 import { saga } from "./saga.ts";
 import { SagaRig, withoutInstance } from "./testing/saga-rig.ts";
 
@@ -21,7 +21,7 @@ it("a list of steps is a saga with the results of all, and compensates in revers
     {
       name: "ship",
       action: ({ key }, { input, results }) => {
-        if (!input.isSafe) throw new Abort("the road is closed");
+        if (!input.isSafe) throw new SagaAbort("the road is closed");
         return [results["reserve"], withoutInstance(key)];
       },
     },

@@ -1,14 +1,14 @@
 /** Each status of a run × how its worker ends × what the run holds or waits for: a lock, a timer, a deadline. */
 import { describe, expect, it } from "vitest";
 import type { SagaContext } from "./context.ts";
-import { Abort } from "./failure.ts";
+import { SagaAbort } from "./failure.ts";
 import type { RunStatus } from "./run/run-events.ts";
 import { saga } from "./saga.ts";
 import { type JournalKind, journalKinds, SagaRig } from "./testing/saga-rig.ts";
 
 const DUE_MS = 30_000;
 const TAKEOVER_AT_MS = 12_000;
-const retry = { pauseMs: 10, pauseMsMax: 500 };
+const retry = { initialDelayMs: 10, maxDelayMs: 500 };
 const statuses = ["running", "stuck", "paused", "parked", "compensating", "queued", "completed", "aborted"] as const;
 type Ending = "crash" | "shutdown";
 
@@ -28,7 +28,7 @@ async function takenOver(
     await ctx.step("hold", () => 1, { compensate: status === "compensating" ? failing : () => undefined });
     if (status === "stuck") await ctx.step("flaky", failing, { retry });
     if (status === "parked" && !isRepaired) throw new TypeError("a bug");
-    if (status === "compensating" || status === "aborted") throw new Abort("no");
+    if (status === "compensating" || status === "aborted") throw new SagaAbort("no");
     if (status !== "completed") await other;
   });
   const rival = saga("rival", (ctx) => ctx.lock("kunde ü"));
@@ -44,7 +44,7 @@ async function takenOver(
   await rig.clock.advance(1_000);
   if (status === "paused") await rig.until(run.pause());
   await rig.clock.advance(TAKEOVER_AT_MS - elapsedMs());
-  const look = () => rig.until(run.look());
+  const look = () => rig.until(run.status());
   expect((await look()).status).toBe(status);
   if (ending === "crash") first.kill();
   else await rig.until(first.close());
@@ -79,7 +79,7 @@ it.each(cases.filter(([kind, , ending]) => isLong || kind === "memory" || ending
     const holds = !["queued", "completed", "aborted"].includes(given[1]);
     const other = await rig.until(client.start(rival, undefined));
     await rig.clock.advance(3_000);
-    expect((await rig.until(other.look())).status).toBe(holds ? "running" : "completed");
+    expect((await rig.until(other.status())).status).toBe(holds ? "running" : "completed");
     if (!holds) return;
     await rig.until(run.signal("end"));
     repair();

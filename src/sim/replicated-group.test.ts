@@ -89,7 +89,7 @@ describe("replicatedGroup()", () => {
 
   it("describes the messages between nodes, without heartbeats", async () => {
     const { trace } = await simulate(
-      () => sums(false, { traceMessages: true, faults: "none", traceEntriesMax: 100_000 }),
+      () => sums(false, { traceMessages: true, faults: "none", maxTraceEntries: 100_000 }),
       {
         seed: 1,
       },

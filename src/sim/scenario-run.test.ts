@@ -78,9 +78,9 @@ describe("simulate()", () => {
 
   it("respects the limits for shrinking, and says that fewer faults may be enough", async () => {
     const { seed, faults } = await firstFailure(false);
-    const cut = await failureOf(simulate(() => counterPlan("sync"), { seed, shrink: { runsMax: 2 } }));
+    const cut = await failureOf(simulate(() => counterPlan("sync"), { seed, shrink: { maxRuns: 2 } }));
     if (cut.faults.length < faults.length) expect(cut.message).toContain("fewer may be enough");
-    const none = await failureOf(simulate(() => counterPlan("sync"), { seed, shrink: { runsMax: 0 } }));
+    const none = await failureOf(simulate(() => counterPlan("sync"), { seed, shrink: { maxRuns: 0 } }));
     expect(none.faults).toEqual(faults);
   });
 
@@ -113,7 +113,7 @@ describe("killAtEveryWrite()", () => {
     const killed: number[] = [];
     const { writes, runs } = await killAtEveryWrite(() => counterPlan("nothing", calm), {
       seed: 2,
-      passed: (write, { trace }) => {
+      onPass: (write, { trace }) => {
         killed.push(write);
         expect(trace.counts.get("killed"), `write ${write}`).toBe(1);
       },

@@ -78,7 +78,7 @@ export interface SimulationPlan<TNode extends SimNode> {
   /** Returns the whole replay command, for runs other than `althing sim`. */
   readonly replay?: (key: ReplayKey) => string;
   /** How many of the newest events the trace keeps. Default 2,000. */
-  readonly traceEntriesMax?: number;
+  readonly maxTraceEntries?: number;
   /** Also traces messages between nodes, calls of clients and their answers. This does not change the run. */
   readonly traceMessages?: boolean;
   /** Describes a message in the trace; undefined leaves it out. Default: its size. */
@@ -161,7 +161,7 @@ class Simulation<TNode extends SimNode> {
   constructor(scenario: Scenario<TNode>) {
     this.#scenario = scenario;
     const nodes = scenario.nodes ?? 3;
-    this.#trace = new Trace(scenario.traceEntriesMax);
+    this.#trace = new Trace(scenario.maxTraceEntries);
     const world = new World(scenario.seed, scenario.host);
     this.#world = world;
     // A seed gives the same run only as long as the order of these forks stays the same.

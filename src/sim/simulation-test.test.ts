@@ -43,12 +43,12 @@ const vitestContext = { task: { file: { filepath: "a.test.ts" } } };
 describe("registerSimulationTest()", () => {
   it("registers one test that runs every seed, the first ones twice", async () => {
     const seeds: number[] = [];
-    const passed: SimulationTestOptions["passed"] = ({ seed }) => seeds.push(seed);
-    const test = register("nothing", { seeds: 3, firstSeed: 5, timeoutMs: 777, passed });
+    const onPass: SimulationTestOptions["onPass"] = ({ seed }) => seeds.push(seed);
+    const test = register("nothing", { seeds: 3, firstSeed: 5, timeoutMs: 777, onPass });
     expect([test.name, test.timeout]).toEqual(["counts", 777]);
     await test.body(vitestContext);
     expect(seeds).toEqual([5, 6, 7]);
-    await register("nothing", { seeds: [9, 4], passed }).body({});
+    await register("nothing", { seeds: [9, 4], onPass }).body({});
     expect(seeds.slice(3)).toEqual([9, 4]);
   });
 
@@ -76,7 +76,7 @@ describe("registerSimulationTest()", () => {
     const seen: number[] = [];
     const options: SimulationTestOptions = {
       seeds: 100,
-      passed: (result) => seen.push(result.seed, result.faults.length),
+      onPass: (result) => seen.push(result.seed, result.faults.length),
     };
     await expect(register("sync", options, { seed }).body({})).rejects.toThrow(`Seed ${seed} failed`);
     await register("sync", options, { seed, faults: "none" }).body({});

@@ -28,7 +28,7 @@ export interface SimulationTestOptions {
   /** The limit in real milliseconds for all seeds and the shrinking. Default 120,000. */
   readonly timeoutMs?: number;
   /** Called after each seed that passed. `result.trace.counts` shows which paths were reached. */
-  readonly passed?: (result: SimulationResult) => void;
+  readonly onPass?: (result: SimulationResult) => void;
 }
 
 /** What the adapter needs from the process in which it runs. */
@@ -55,7 +55,7 @@ export function registerSimulationTest<TNode extends SimNode>(
   scenario: SimulationScenario<TNode>,
   options: SimulationTestOptions,
 ): void {
-  const { timeoutMs = TIMEOUT_MS, twice = 1, shrink = true, passed } = options;
+  const { timeoutMs = TIMEOUT_MS, twice = 1, shrink = true, onPass } = options;
   void parts.test(name, { timeout: timeoutMs }, async (context) => {
     const environment = parts.environment();
     const file = fileOf(context);
@@ -63,14 +63,14 @@ export function registerSimulationTest<TNode extends SimNode>(
     const asked = askedRun(environment.replay);
     if (asked !== undefined) {
       const result = await parts.run(scenario, { ...asked, shrink, replay });
-      passed?.(result);
+      onPass?.(result);
       return;
     }
     const seeds = seedsOf(options);
     assert(seeds.length > 0, "a simulation test has seeds", { name });
     for (const [i, seed] of seeds.entries()) {
       const result = await parts.run(scenario, { seed, twice: i < twice, shrink, replay });
-      passed?.(result);
+      onPass?.(result);
     }
   });
 }

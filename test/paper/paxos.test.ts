@@ -23,7 +23,7 @@ import {
 import { paxosWith, recoverPaxos } from "../../src/consensus/paxos/core-factory.ts";
 import { decodePaxosMessage, type PaxosMessage } from "../../src/consensus/paxos/messages.ts";
 import type { QuorumsOf } from "../../src/consensus/paxos/replica.ts";
-import { Acceptor, type AcceptorAnswer, Learner, Proposer } from "../../src/consensus/paxos/single-decree.ts";
+import { Acceptor, type AcceptorResponse, Learner, Proposer } from "../../src/consensus/paxos/single-decree.ts";
 import type { QuorumSpec } from "../../src/consensus/quorum/quorum-spec.ts";
 import { quorumSystem } from "../../src/consensus/quorum/quorum-system.ts";
 import { Cluster, type Fact, type Flight } from "../scenario/cluster.ts";
@@ -31,7 +31,7 @@ import { paxosAdapter, paxosAdapterWith } from "../scenario/paxos-adapter.ts";
 import { member } from "../scenario/script.ts";
 
 const at = (round: number, node = 1, era = 0): Ballot => ballotOf({ era, round, node });
-const acceptedOf = (answer: AcceptorAnswer<string>): unknown =>
+const acceptedOf = (answer: AcceptorResponse<string>): unknown =>
   answer.type === "promise" ? answer.accepted : undefined;
 
 type Has = (id: NodeId) => boolean;

@@ -263,7 +263,7 @@ it("a task that says nothing more is stopped, although what it said last is stil
   const world = new JobNodes(1);
   world.start("1");
   world.onOrder = ({ type }) => (type === "map" ? "hangs" : undefined);
-  await world.submit("a", 1, null, { attemptsMax: 1 });
+  await world.submit("a", 1, null, { maxAttempts: 1 });
   const { state } = await world.ended("a");
   expect(state).toMatchObject({ status: "failed" });
   expect(state.reason).toContain("has not finished a record for 2 s");
@@ -276,7 +276,7 @@ it("J7 a small job is done although two of three nodes have a full disk", async 
       if (node !== good) world.fullNodes.add(node);
       world.start(node, 3);
     }
-    await world.submit("a", 2, null, { attemptsMax: 4 });
+    await world.submit("a", 2, null, { maxAttempts: 4 });
     expect((await world.ended("a")).state, good).toMatchObject({ status: "done" });
   }
 });

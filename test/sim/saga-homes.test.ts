@@ -65,7 +65,7 @@ async function startProgram(ports: Ports, number: number, nodes: number, effects
   const home = new NodeHome(nodeId(number), services, clock, () => undefined);
   const engine = new SagaEngine(
     { journal: new DatabaseJournal(keyspace.database, home), clock, random },
-    { sagas: [count], runsMax: 100, keepMs: KEEP_MS, onEvent: () => undefined },
+    { sagas: [count], maxRuns: 100, retentionMs: KEEP_MS, onEvent: () => undefined },
   );
   const opened = engine.open();
   opened.catch(() => undefined); // whoever starts a run hears of it

@@ -1,6 +1,7 @@
 /** `althing job`: runs a MapReduce job, and shows how far it is. */
-import { type JobRunEvent, runJobFile } from "../../jobs/run-job.ts";
+
 import type { StreamingCommands } from "../../jobs/executor-messages.ts";
+import { type JobRunEvent, runJobFile } from "../../jobs/run-job.ts";
 import type { S3Access } from "../../jobs/s3-storage.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
@@ -48,7 +49,7 @@ export async function run(
   const result = await runJobFile(programOf(file, options), {
     params: Object.fromEntries(param.map(paramOf)),
     endpoints: source === "the default" ? [] : urls,
-    clusterMayBeDown: named === undefined,
+    clusterOptional: named === undefined,
     s3: s3AccessOf(env),
     memoryMb: memory,
     signal,

@@ -31,7 +31,7 @@ export function ringPlan(context: CommandContext, options: RingPlanOptions): Pro
     changes: parseChanges(options),
     ...(options.slots === undefined ? {} : { slots: options.slots }),
     ...(options.replicas === undefined ? {} : { replicas: options.replicas }),
-    ...(options.zones === undefined ? {} : { zonesMin: options.zones }),
+    ...(options.zones === undefined ? {} : { minZones: options.zones }),
     ...(options.seed === undefined ? {} : { seed: options.seed }),
   });
   const isTable = options.algorithm === "slot-table";

@@ -1,10 +1,10 @@
 /** `althing saga start`, `run`, `fork`, `export` and `replay`: runs that begin at the command line, and programs that are tried with old ones. */
 import { readFile } from "node:fs/promises";
-import type { AnySaga } from "../../saga/saga.ts";
-import { saga as define } from "../../saga/saga.ts";
+import { hasCode } from "../../base/errors.ts";
 import { afterMicrotasks } from "../../ports/clock.ts";
 import { type ExportedRun, replayRun } from "../../saga/rehearsal/replay.ts";
-import { hasCode } from "../../base/errors.ts";
+import type { AnySaga } from "../../saga/saga.ts";
+import { saga as define } from "../../saga/saga.ts";
 import { clock } from "../clock.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
@@ -111,7 +111,7 @@ export async function exportRuns(
 ): Promise<ExitName> {
   return await withSagas(context, options, async (engine) => {
     for await (const { id: run } of chosenRuns(engine, id, options)) {
-      const { saga, version, input, seed, createdMs } = await engine.run(run).look();
+      const { saga, version, input, seed, createdMs } = await engine.run(run).status();
       const entries = await engine.run(run).entries();
       const exported: ExportedRun = { run, saga, version, input, seed, createdMs, entries };
       if (context.output.json) context.output.record({ ...exported });

@@ -6,15 +6,15 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Client, connect } from "../../client.ts";
 import { defaultLimits } from "../../config/limits.ts";
-import { silentObserver } from "../../ports/observer.ts";
 import { postgresFolder, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
-import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
+import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
+import { silentObserver } from "../../ports/observer.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
-import { Abort, openEngine, type SagaEngine, saga } from "../../saga.ts";
+import { openEngine, SagaAbort, type SagaEngine, saga } from "../../saga.ts";
+import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
 import { type CliResult, jsonLines, startCli } from "../testing/run-cli.ts";
 import { runHere } from "../testing/run-here.ts";
-import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 
 let keyspace: MemoryKeyspace;
 let server: ProtocolServer;
@@ -25,7 +25,7 @@ const trip = saga("trip", async (ctx) => {
   await ctx.step("flight", () => "A1", { compensate: () => Promise.reject(new Error("the airline is closed")) });
   await ctx.step("hotel", () => "B2", { compensate: () => undefined });
   const answer = await ctx.signal<string>("approval");
-  if (answer !== "yes") throw new Abort(`the answer was ${answer}`);
+  if (answer !== "yes") throw new SagaAbort(`the answer was ${answer}`);
   return answer;
 });
 
@@ -177,7 +177,7 @@ test("the trip of the README stops at Ctrl-C, and the same command goes on where
   await expect.poll(async () => (await engine.run("rome").timeline()).length, { timeout: 60_000 }).toBe(2);
   first.child.kill("SIGINT");
   expect((await first.done).code).toBe(130);
-  expect(await engine.run("rome").look()).toMatchObject({ status: "parked", owner: "" });
+  expect(await engine.run("rome").status()).toMatchObject({ status: "parked", owner: "" });
   await engine.run("rome").cancel();
   expect(await startCli(command).done).toMatchObject({ code: 1, stdout: "the flight is given back\n" });
 }, 180_000);

@@ -8,10 +8,10 @@ import type { TimelineRow } from "../../saga/timeline.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
+import { showTime } from "../parse.ts";
 import { chosenRuns, jsonOrText, type RunFilter } from "../sagas/chosen-runs.ts";
 import { withSagas } from "../sagas/connection.ts";
 import type { Column } from "../table.ts";
-import { showTime } from "../parse.ts";
 
 export interface SagaLsOptions extends ClientOptions {
   readonly status?: RunStatus;
@@ -89,7 +89,7 @@ export async function show(context: CommandContext, id: string, options: ClientO
   const { output } = context;
   return await withSagas(context, options, async (engine) => {
     const run = engine.run(id);
-    const view = await run.look();
+    const view = await run.status();
     const rows = await run.timeline();
     output.record({ ...recordOf(view), steps: rows });
     const note = noteOf(view);

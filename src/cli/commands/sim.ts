@@ -113,7 +113,7 @@ async function runSeed(
       ...(options.consensus === undefined ? {} : { consensus: options.consensus }),
     });
     operations = () => run.operations();
-    return wantsFiles ? { ...run.scenario, traceMessages: true, traceEntriesMax: TRACE_ENTRIES_MAX } : run.scenario;
+    return wantsFiles ? { ...run.scenario, traceMessages: true, maxTraceEntries: TRACE_ENTRIES_MAX } : run.scenario;
   };
   const replay = (key: ReplayKey): string => hint(`sim --seed ${key.seed}${replayOptions(options, key)}`);
   const how: SimulateOptions = {

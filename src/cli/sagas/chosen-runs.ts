@@ -24,7 +24,7 @@ export async function* chosenRuns(
     );
   }
   if (id !== undefined) {
-    yield await engine.run(id).look();
+    yield await engine.run(id).status();
     return;
   }
   for (let from: string | undefined; ; ) {

@@ -1,21 +1,21 @@
 /** An engine of the command line: it sees and changes all runs of the cluster, and executes sagas only if it gets some. */
 import { Deferred } from "../../base/deferred.ts";
-import { attemptScope } from "../../host/attempt-scope.ts";
-import { expectRejection } from "../../host/expected-rejections.ts";
-import { NodeOutbound } from "../../host/outbound/node-outbound.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
 import { type JournalAddress, standbyHeartbeat } from "../../client/sagas/standby-heartbeat.ts";
 import { openDatabase } from "../../database/database.ts";
+import { attemptScope } from "../../host/attempt-scope.ts";
+import { expectRejection } from "../../host/expected-rejections.ts";
 import { NodeRandom } from "../../host/node-random.ts";
+import { NodeOutbound } from "../../host/outbound/node-outbound.ts";
 import { PgLink } from "../../host/postgres/pg-link.ts";
 import type { Random } from "../../ports/random.ts";
 import { KEEP_MS, type SagaEvent } from "../../saga/engine/engine-options.ts";
 import { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import { Participants } from "../../saga/http/participants.ts";
+import type { Journal } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { PostgresJournal } from "../../saga/journals/postgres/postgres-journal.ts";
 import { prepareTables } from "../../saga/journals/postgres/tables.ts";
-import type { Journal } from "../../saga/journal.ts";
 import type { AnySaga } from "../../saga/saga.ts";
 import { clock } from "../clock.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -45,7 +45,7 @@ export async function withSagas(
   const standby = sagas.length === 0 ? undefined : standbyHeartbeat(address, onEvent);
   const engine = new SagaEngine(
     { journal, standby, clock, random, services: { participants, attempts: attemptScope, expectRejection } },
-    { sagas, runsMax: RUNS_MAX, keepMs: KEEP_MS, onEvent },
+    { sagas, maxRuns: RUNS_MAX, retentionMs: KEEP_MS, onEvent },
   );
   // Ctrl-C ends the wait for a result. Closing the engine gives its runs free.
   const stopped = new Deferred<never>();

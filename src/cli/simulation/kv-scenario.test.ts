@@ -61,7 +61,7 @@ describe.each(upperLayerEngines)("kvRun() on %s", (consensus) => {
     const { runs, writes } = await killAtEveryWrite(nodeHost, plan, {
       seed: 1,
       step: 19,
-      passed: (_, { trace }) => {
+      onPass: (_, { trace }) => {
         kills += trace.counts.get("killed") ?? 0;
       },
     });

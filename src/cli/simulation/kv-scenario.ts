@@ -140,7 +140,7 @@ function isWhole(number: number, { node }: KvSimNode): boolean {
 }
 
 function checkHistory(history: History<KvInput, KvOutput>): void {
-  const verdict = checkLinearizability(kvModel, history.operations(), { stepsMax: STEPS_MAX });
+  const verdict = checkLinearizability(kvModel, history.operations(), { maxSteps: STEPS_MAX });
   if (verdict.type === "violation") {
     const { partition, stuck, order } = verdict;
     const before = order.slice(-ORDER_SHOWN).map(showOperation).join("; ");

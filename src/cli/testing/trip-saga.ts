@@ -1,9 +1,9 @@
 /** A file with sagas, as people give it to `althing saga run`. */
-import { Abort, saga } from "../../saga.ts";
+import { SagaAbort, saga } from "../../saga.ts";
 
 export const greet = saga("greet", (ctx, name: string) => ctx.step("greet", () => `Hello ${name}`));
 
-export const refuse = saga("refuse", () => Promise.reject(new Abort("not today")));
+export const refuse = saga("refuse", () => Promise.reject(new SagaAbort("not today")));
 
 /** Like `trip` of the tests, without its hotel. */
 export const shorter = saga("trip", async (ctx) => {

@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import { type Ballot, ballotOf, NO_BALLOT } from "./ballot.ts";
-import { Acceptor, type AcceptorAnswer, highestAccepted, Learner, mayAnswer, Proposer } from "./single-decree.ts";
+import { Acceptor, type AcceptorResponse, highestAccepted, Learner, mayAnswer, Proposer } from "./single-decree.ts";
 
 fc.configureGlobal({ seed: 2001 });
 
@@ -53,7 +53,7 @@ describe("Acceptor, §2.2: every relation of promised, accepted and asked ballot
 });
 
 describe("Proposer, §2.2", () => {
-  const promise = (asked: Ballot, at?: Ballot, value = ""): AcceptorAnswer<string> => ({
+  const promise = (asked: Ballot, at?: Ballot, value = ""): AcceptorResponse<string> => ({
     type: "promise",
     ballot: asked,
     accepted: at === undefined ? undefined : { ballot: at, value },
@@ -88,7 +88,7 @@ test("highestAccepted() of no reports is undefined", () => {
 });
 
 describe("Learner, §2.3", () => {
-  const accepted = (at: Ballot, value: string): AcceptorAnswer<string> => ({ type: "accepted", ballot: at, value });
+  const accepted = (at: Ballot, value: string): AcceptorResponse<string> => ({ type: "accepted", ballot: at, value });
 
   test("knows the value when a quorum has accepted it under one ballot, not under two", () => {
     const learner = new Learner<string>(two);

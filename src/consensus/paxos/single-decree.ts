@@ -41,7 +41,7 @@ export function highestAccepted<Accepted extends { readonly ballot: Ballot }>(
   return best;
 }
 
-export type AcceptorAnswer<Value> =
+export type AcceptorResponse<Value> =
   | { readonly type: "promise"; readonly ballot: Ballot; readonly accepted: AcceptedValue<Value> | undefined }
   | { readonly type: "accepted"; readonly ballot: Ballot; readonly value: Value }
   | { readonly type: "refused"; readonly ballot: Ballot; readonly promised: Ballot };
@@ -58,13 +58,13 @@ export class Acceptor<Value> {
     return this.#accepted;
   }
 
-  prepare(ballot: Ballot): AcceptorAnswer<Value> {
+  prepare(ballot: Ballot): AcceptorResponse<Value> {
     if (!mayAnswer(this.#promised, ballot)) return { type: "refused", ballot, promised: this.#promised };
     this.#promised = ballot;
     return { type: "promise", ballot, accepted: this.#accepted };
   }
 
-  accept(ballot: Ballot, value: Value): AcceptorAnswer<Value> {
+  accept(ballot: Ballot, value: Value): AcceptorResponse<Value> {
     if (!mayAnswer(this.#promised, ballot)) return { type: "refused", ballot, promised: this.#promised };
     this.#promised = ballot;
     this.#accepted = { ballot, value };
@@ -88,7 +88,7 @@ export class Proposer<Value> {
   }
 
   /** Adds a promise. When there are enough, returns once the value that all acceptors are asked to accept. */
-  promised(from: NodeId, answer: AcceptorAnswer<Value>): { readonly value: Value } | undefined {
+  promised(from: NodeId, answer: AcceptorResponse<Value>): { readonly value: Value } | undefined {
     if (answer.type !== "promise" || answer.ballot !== this.ballot || this.#proposed !== undefined) return undefined;
     assert(
       answer.accepted === undefined || answer.accepted.ballot < this.ballot,
@@ -119,7 +119,7 @@ export class Learner<Value> {
     return this.#chosen;
   }
 
-  accepted(from: NodeId, answer: AcceptorAnswer<Value>): void {
+  accepted(from: NodeId, answer: AcceptorResponse<Value>): void {
     if (answer.type !== "accepted") return;
     let votes = this.#votes.get(answer.ballot);
     if (votes === undefined) this.#votes.set(answer.ballot, (votes = { value: answer.value, by: new Set() }));

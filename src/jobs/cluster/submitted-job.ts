@@ -1,10 +1,14 @@
 /** A job that runs on the nodes of a cluster, as its submitter sees it. */
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+
 import { randomBytes } from "node:crypto";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { AlthingError, hasCode } from "../../base/errors.ts";
+import { urlsOf } from "../../client/endpoint-url.ts";
+import { fieldOf } from "../../client/node-answer.ts";
+import { openRemoteTransactions } from "../../client/remote-database.ts";
 import { openDatabase } from "../../database/database.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
 import { NodeClock } from "../../host/node-clock.ts";
@@ -15,11 +19,8 @@ import { problemIn } from "../../mapreduce/cluster/row-schemas.ts";
 import type { JobStorage, Place } from "../../mapreduce/job-storage.ts";
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
-import { urlsOf } from "../../client/endpoint-url.ts";
-import { fieldOf } from "../../client/node-answer.ts";
-import { openRemoteTransactions } from "../../client/remote-database.ts";
-import type { JobResult, JobRunEvent, RunJobOptions } from "../run-job.ts";
 import { type JobInputs, lastAsRows } from "../job-places.ts";
+import type { JobResult, JobRunEvent, RunJobOptions } from "../run-job.ts";
 import type { S3Access } from "../s3-storage.ts";
 import { hashOf } from "../shipped-program.ts";
 
@@ -90,7 +91,7 @@ export async function submitJob(
   { stages, inputs, output, program, s3 }: JobToSubmit,
   options: RunJobOptions,
 ): Promise<string> {
-  const { params = {}, partitions, splitMb, memoryMb = 512, attempts, taskTimeoutMs } = options;
+  const { params = {}, partitions, splitMb, memoryMb = 512, maxAttempts, taskTimeoutMs } = options;
   const { priority = 1, compress = false, pointer } = options;
   if (!(priority >= 1 && priority <= PRIORITY_MAX))
     throw new AlthingError("REQUEST_INVALID", `Cannot submit the job: its priority must be from 1 to ${PRIORITY_MAX}`);
@@ -117,7 +118,7 @@ export async function submitJob(
     partitions: partitions ?? null,
     ...(splitMb === undefined ? {} : { splitBytes: splitMb * 2 ** 20 }),
     memoryMb,
-    attemptsMax: attempts ?? defaultJobRules.attemptsMax,
+    maxAttempts: maxAttempts ?? defaultJobRules.maxAttempts,
     silenceMs: taskTimeoutMs ?? defaultJobRules.silenceMs,
     priority,
     compress,

@@ -5,6 +5,7 @@
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { openRemoteTransactions } from "../../client/remote-database.ts";
 import { openDatabase } from "../../database/database.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
@@ -15,7 +16,6 @@ import { jobTimings } from "../../mapreduce/cluster/job-timings.ts";
 import { JobWorker } from "../../mapreduce/cluster/job-worker.ts";
 import { WorkBoard } from "../../mapreduce/cluster/work-board.ts";
 import type { JobStorage, Place } from "../../mapreduce/job-storage.ts";
-import { openRemoteTransactions } from "../../client/remote-database.ts";
 import { ExecutorPool } from "../executor-pool.ts";
 import type { S3Access } from "../s3-storage.ts";
 import { unpackProgram } from "../shipped-program.ts";
@@ -65,7 +65,7 @@ async function work({ node, slots, url, folder, runsFolder, reserveBytes }: Work
   };
   const worker = new JobWorker(
     { board: new WorkBoard(db), book, clock, random, storages: { at }, runs, warn, openProcesses },
-    { node, slots, timings: jobTimings, keepMs: KEEP_MS },
+    { node, slots, timings: jobTimings, retentionMs: KEEP_MS },
   );
   process.on("disconnect", () => {
     worker.close();

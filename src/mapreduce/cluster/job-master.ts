@@ -205,7 +205,7 @@ export class JobMaster implements Executors {
   async #open(stage: number, planned: PlannedStage, output: Place, log: StageLog): Promise<StageRun> {
     const { header } = this.#claimed;
     const { storages, clock, tell, timings } = this.#ports;
-    const { attemptsMax, silenceMs, params, staging } = header;
+    const { maxAttempts, silenceMs, params, staging } = header;
     const description = header.stages[stage];
     assert(description !== undefined, "a stage has a description", { stage });
     return new StageRun(
@@ -221,7 +221,7 @@ export class JobMaster implements Executors {
         params,
         rules: {
           ...defaultJobRules,
-          attemptsMax,
+          maxAttempts,
           silenceMs,
           badRecordsMax: description.badRecordsMax,
           elsewhereMs: timings.leaseMs,
@@ -264,14 +264,14 @@ export class JobMaster implements Executors {
   }
 
   get #planning(): PlannerOptions {
-    const { partitions, splitBytes, params, attemptsMax, silenceMs } = this.#claimed.header;
+    const { partitions, splitBytes, params, maxAttempts, silenceMs } = this.#claimed.header;
     return {
       executorCount: Math.max(SLOTS_MIN, this.#ports.slots()),
       partitions: partitions ?? undefined,
       splitBytes,
       params,
       memoryBytes: MEMORY_BYTES,
-      attemptsMax,
+      maxAttempts,
       silenceMs,
       signal: this.#cancel.signal,
     };

@@ -55,7 +55,7 @@ export interface JobHeader {
   /** So much input for each map. Absent: what suits the input. */
   readonly splitBytes?: number;
   readonly memoryMb: number;
-  readonly attemptsMax: number;
+  readonly maxAttempts: number;
   readonly silenceMs: number;
   /** Its weight when jobs share slots, from 1. */
   readonly priority: number;

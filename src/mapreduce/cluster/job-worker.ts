@@ -51,7 +51,7 @@ export interface WorkerSettings {
   readonly slots: number;
   readonly timings: JobTimings;
   /** How long jobs are remembered after their end. */
-  readonly keepMs: number;
+  readonly retentionMs: number;
 }
 
 interface JobLines {
@@ -415,7 +415,7 @@ export class JobWorker {
     }
     this.#forgetMs = nowMs + FORGET_MS;
     const wallMs = Math.floor(clock.wallMs());
-    while (await book.forget(wallMs - this.#settings.keepMs));
+    while (await book.forget(wallMs - this.#settings.retentionMs));
     for (const { id, staging } of await book.abandoned(wallMs - ABANDONED_MS)) {
       await this.#removeStaging("cluster", staging);
       await book.forgetUpload(id);

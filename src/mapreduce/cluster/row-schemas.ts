@@ -114,7 +114,7 @@ const values: Readonly<Record<ValueKind, v.GenericSchema>> = {
     partitions: v.nullable(partitions),
     splitBytes: v.optional(v.pipe(number, v.minValue(1))),
     memoryMb: positive,
-    attemptsMax: positive,
+    maxAttempts: positive,
     silenceMs: positive,
     priority: positive,
     compress: flag,

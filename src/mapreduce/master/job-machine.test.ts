@@ -223,7 +223,7 @@ const seeds = process.env["ALTHING_LONG"] === "1" ? 10_000 : 300;
 test("J1 J2 J3 J4 J6 one output of one attempt each, whatever dies", () => {
   const seen = { masterDeaths: 0, lostOutputs: 0, lostDisks: 0, backups: 0, adopted: 0, done: 0 };
   for (let seed = 0; seed < seeds; seed++) {
-    const world = new World(seed, { ...defaultJobRules, attemptsMax: 1_000, silenceMs: 3_000, backupAfterMs: 300 });
+    const world = new World(seed, { ...defaultJobRules, maxAttempts: 1_000, silenceMs: 3_000, backupAfterMs: 300 });
     try {
       world.run();
       if (world.outcome?.type !== "done") {
@@ -277,7 +277,7 @@ const outcomeOf = (effects: readonly JobEffect[]): JobOutcome | undefined =>
   effects.flatMap((effect) => (effect.type === "end" ? [effect.outcome] : []))[0];
 
 test("J5 a task that fails again and again ends the job, and an error of the user's code at once", () => {
-  const { machine, attempt } = begun({ attemptsMax: 2 });
+  const { machine, attempt } = begun({ maxAttempts: 2 });
   const again = machine.step({ type: "attempt-failed", attempt, reason: "no space", isFinal: false, nowMs: 1 });
   const second = again.find((effect) => effect.type === "start")?.attempt ?? "";
   expect(
@@ -300,7 +300,7 @@ test("J5 a task that fails again and again ends the job, and an error of the use
 test("J5 a map whose output is lost again and again ends the job, and an old report of a lost disk does nothing", () => {
   const machine = new JobMachine([...one, { key: "reduce-0", phase: "reduce", nodes: [] }], {
     ...defaultJobRules,
-    attemptsMax: 2,
+    maxAttempts: 2,
   });
   machine.open([]);
   let effects = machine.step({ type: "executor-joined", executor: "a", node: "n", nowMs: 0 });
@@ -360,7 +360,7 @@ test("J4 the tasks of a job that has failed are stopped", () => {
 });
 
 test("an attempt that says nothing is stopped", () => {
-  const { machine, attempt } = begun({ silenceMs: 1_000, attemptsMax: 1 });
+  const { machine, attempt } = begun({ silenceMs: 1_000, maxAttempts: 1 });
   machine.step({ type: "progress", attempt, fraction: 0.1, nowMs: 900 });
   expect(machine.step({ type: "tick", nowMs: 1_800 })).toEqual([]);
   const effects = machine.step({ type: "tick", nowMs: 1_900 });

@@ -8,7 +8,7 @@
  *     the reduces that have read the old one run again too.
  * J3. Only winners are published, when each task has one, and nothing is published after the job has failed or was cancelled.
  * J4. When a job ends, no attempt is running, and only what was published is left.
- * J5. A task that has failed, or whose output was lost, `attemptsMax` times ends the job.
+ * J5. A task that has failed, or whose output was lost, `maxAttempts` times ends the job.
  * J6. A new master goes on with the attempts of the one before, but with no reduce that began before winners were revoked: J2 would break.
  * J7. A task does not go back to a node on which it has failed, nor does a backup go to the node of the slow attempt, while the job has executors elsewhere.
  *
@@ -20,7 +20,7 @@ import { addCounters, counterNames } from "../engine/task.ts";
 import type { JobEffect, JobEntry, JobEvent, JobOutcome, RunningTask, TaskSpec, Winner } from "./job-events.ts";
 
 export interface JobRules {
-  readonly attemptsMax: number;
+  readonly maxAttempts: number;
   /** An attempt that reports nothing for so long is stopped. */
   readonly silenceMs: number;
   /** A node on which so many attempts have failed gets no more, if there are others. */
@@ -33,7 +33,7 @@ export interface JobRules {
 }
 
 export const defaultJobRules: JobRules = {
-  attemptsMax: 4,
+  maxAttempts: 4,
   silenceMs: 120_000,
   nodeFailuresMax: 3,
   elsewhereMs: 0,
@@ -259,7 +259,7 @@ export class JobMachine {
     if (lost.length === 0) return;
     for (const node of new Set(lost.map((task) => task.winner?.node ?? ""))) this.#blame(node);
     for (const task of lost) task.failures++;
-    const often = lost.find((task) => task.failures >= this.#rules.attemptsMax);
+    const often = lost.find((task) => task.failures >= this.#rules.maxAttempts);
     if (often !== undefined) {
       const { key } = often.spec;
       // J5: a disk that forgets, or two nodes that cannot reach each other, would keep the job going for ever.
@@ -304,7 +304,7 @@ export class JobMachine {
     this.#blame(node);
     this.#effects.push({ type: "discard", attempt: attempt.name });
     if (isFinal) this.#end({ type: "failed", reason });
-    else if (task.failures >= this.#rules.attemptsMax) {
+    else if (task.failures >= this.#rules.maxAttempts) {
       const times = task.failures === 1 ? "" : `, ${task.failures} times`;
       this.#end({ type: "failed", reason: `${reason} (${task.spec.key}${times})` }); // J5
     }

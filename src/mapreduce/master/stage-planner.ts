@@ -35,7 +35,7 @@ export interface PlannerOptions {
   readonly splitBytes: number | undefined;
   readonly params: Readonly<Record<string, string>>;
   readonly memoryBytes: number;
-  readonly attemptsMax: number;
+  readonly maxAttempts: number;
   /** An executor that reports nothing for so long is stopped. */
   readonly silenceMs: number;
   readonly signal: AbortSignal | undefined;
@@ -240,8 +240,8 @@ async function insist(
     const answer = await askExecutor(ports, order, options);
     if (answer.type === "ready") continue;
     if (answer.type !== "lost") return answer;
-    if (answer.reason === undefined || tries++ < options.attemptsMax) continue; // without a reason it was called away
-    const times = `${doing}, ${options.attemptsMax} times`;
+    if (answer.reason === undefined || tries++ < options.maxAttempts) continue; // without a reason it was called away
+    const times = `${doing}, ${options.maxAttempts} times`;
     throw new AlthingError("JOB_FAILED", `Cannot finish a task: ${answer.reason} (${times})`);
   }
 }

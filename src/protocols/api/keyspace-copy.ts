@@ -146,7 +146,7 @@ type Row = readonly [key: Uint8Array, value: Uint8Array];
 
 /** No page is empty. */
 async function* pagesOf(service: KeyspaceSource["service"]): AsyncGenerator<readonly Row[], void, undefined> {
-  const calls = new TransactionCalls(service, { level: "repeatable-read", run: 1, isReadOnly: true });
+  const calls = new TransactionCalls(service, { level: "repeatable-read", run: 1, readOnly: true });
   try {
     let limit = PAGE_ROWS;
     let range: KeyRange | undefined = { from: EMPTY_BYTES, to: undefined };

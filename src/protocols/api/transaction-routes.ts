@@ -32,7 +32,7 @@ class JsonTransaction implements OpenTransaction<Ending> {
   committing: Promise<JsonObject> | undefined;
 
   constructor(service: TransactionService, level: IsolationLevel) {
-    this.calls = new TransactionCalls(service, { level, run: 1, isReadOnly: false });
+    this.calls = new TransactionCalls(service, { level, run: 1, readOnly: false });
     this.runner = new StatementRunner(this.calls, level);
   }
 

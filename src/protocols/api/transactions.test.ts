@@ -358,7 +358,7 @@ describe("transactions of both protocols on one node", () => {
 
   it("O1: share the limit: one that ends in one protocol makes room in the other", async () => {
     const client = await connect(server.address);
-    const once = { retries: 0 };
+    const once = { maxAttempts: 1 };
     const message = expect.stringContaining("3 are open on this node, which is its limit") as string;
     const handles = [await begin(), await begin()];
     const third = await openByClient();

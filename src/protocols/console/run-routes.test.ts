@@ -35,7 +35,7 @@ test("garbage in a row of a saga fails at most the request that reads it", async
     await ctx.step("reserve", () => "größe", { compensate: () => undefined });
     await ctx.sleep(3_600_000);
   });
-  const settings = { sagas: [order], runsMax: 10, keepMs: KEEP_MS, onEvent: () => undefined };
+  const settings = { sagas: [order], maxRuns: 10, retentionMs: KEEP_MS, onEvent: () => undefined };
   const engine = new SagaEngine({ journal: new DatabaseJournal(cluster.db), ...ports }, settings);
   await cluster.until(engine.open());
   await cluster.until(engine.start(order, undefined, { id: "é" }));

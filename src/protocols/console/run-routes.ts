@@ -6,13 +6,13 @@ import { NodeRandom } from "../../host/node-random.ts";
 import { JobBook, unknownJob } from "../../mapreduce/cluster/job-book.ts";
 import { type JobSummary, type JobView, outputOf } from "../../mapreduce/cluster/job-rows.ts";
 import type { Ports } from "../../ports/ports.ts";
+import type { Run } from "../../saga/engine/run-handle.ts";
+import { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import { decodeEntries } from "../../saga/entry.ts";
 import type { RunView } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { rowValues } from "../../saga/journals/journal-rows.ts";
 import { readNewestEntries } from "../../saga/journals/run-histories.ts";
-import { SagaEngine } from "../../saga/engine/saga-engine.ts";
-import type { Run } from "../../saga/engine/run-handle.ts";
 import type { RunStatus } from "../../saga/run/run-events.ts";
 import { type TimelineRow, timelineOf } from "../../saga/timeline.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
@@ -109,7 +109,7 @@ function sagaRoutes(db: Database, ports: Pick<Ports, "clock" | "random">): reado
   const engine = (): SagaEngine =>
     (opened ??= new SagaEngine(
       { journal: new DatabaseJournal(db), ...ports },
-      { sagas: [], runsMax: 1, keepMs: Number.POSITIVE_INFINITY, onEvent: () => undefined },
+      { sagas: [], maxRuns: 1, retentionMs: Number.POSITIVE_INFINITY, onEvent: () => undefined },
     ));
   const change = <T>(path: string, schema: Schema<T>, work: (run: Run, given: T) => Promise<void>): ApiRoute => ({
     method: "POST",
@@ -136,7 +136,7 @@ function sagaRoutes(db: Database, ports: Pick<Ports, "clock" | "random">): reado
         parseRequest(none, call.input, "look at the run");
         const id = nameOf(call);
         const [view, newest] = await Promise.all([
-          engine().run(id).look(),
+          engine().run(id).status(),
           db.withValues(rowValues, "own").snapshot((snapshot) => readNewestEntries(snapshot, id, READ_LIMITS)),
         ]);
         const timeline = timelineOf(newest.entries.flatMap(decodeEntries));

@@ -7,7 +7,7 @@
 export interface MovementProblem {
   readonly slots: number;
   readonly replicas: number;
-  readonly zonesMin: number;
+  readonly minZones: number;
   readonly zoneOf: readonly number[];
   readonly floors: readonly number[];
   readonly ceilings: readonly number[];
@@ -17,7 +17,7 @@ export interface MovementProblem {
 
 /** The highest number of copies that can stay; undefined: no table is possible. */
 export function mostKept(problem: MovementProblem): number | undefined {
-  const { slots, replicas, zonesMin, zoneOf, floors, ceilings, before } = problem;
+  const { slots, replicas, minZones, zoneOf, floors, ceilings, before } = problem;
   const zoneCount = Math.max(...zoneOf) + 1;
   const reward = slots * replicas + 1;
   const network = new Network();
@@ -33,12 +33,12 @@ export function mostKept(problem: MovementProblem): number | undefined {
     const up = network.vertex();
     const down = network.vertex();
     network.edge(source, own, replicas, 0);
-    network.edge(own, up, zonesMin, 0);
-    network.edge(own, down, replicas - zonesMin, 0);
+    network.edge(own, up, minZones, 0);
+    network.edge(own, down, replicas - minZones, 0);
     for (let zone = 0; zone < zoneCount; zone++) {
       const pair = network.vertex();
       network.edge(up, pair, 1, 0);
-      network.edge(down, pair, replicas - zonesMin, 0);
+      network.edge(down, pair, replicas - minZones, 0);
       for (const [i, node] of nodes.entries()) {
         if (zoneOf[i] === zone) network.edge(pair, node, 1, before[slot]?.includes(i) === true ? -1 : 0);
       }

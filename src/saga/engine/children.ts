@@ -6,7 +6,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { type ErrorCode, hasCode } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
-import { Abort, Mistake } from "../failure.ts";
+import { Mistake, SagaAbort } from "../failure.ts";
 import type { ChildId } from "../run/live-run.ts";
 import { cancelled, type Outcome } from "../run/outcome.ts";
 import type { AnySaga } from "../saga.ts";
@@ -56,7 +56,7 @@ export class Children {
     } catch (error) {
       if (isHopeless(error)) throw new Mistake(error.message);
       if (!hasCode(error, "SAGA_ABORTED")) throw error; // parked: tried again, which waits again
-      throw new Abort(`${saga.name}: ${String(error.details["reason"])}`);
+      throw new SagaAbort(`${saga.name}: ${String(error.details["reason"])}`);
     } finally {
       signal.removeEventListener("abort", stop);
     }

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { sleep } from "../../ports/clock.ts";
 import type { SagaContext } from "../context.ts";
-import { Abort } from "../failure.ts";
+import { SagaAbort } from "../failure.ts";
 import { type AnySaga, saga } from "../saga.ts";
 import { intercepted, type JournalKind, journalKinds, SagaRig, withoutInstance } from "../testing/saga-rig.ts";
 import type { EngineSettings } from "./engine-options.ts";
@@ -38,7 +38,7 @@ async function supervised(
 }
 
 const named = (name: string): AnySaga => saga(name, () => Promise.resolve());
-const statusOf = async (engine: SagaEngine, id: string) => (await engine.run(id).look()).status;
+const statusOf = async (engine: SagaEngine, id: string) => (await engine.run(id).status()).status;
 
 const poisons: readonly (readonly [
   string,
@@ -47,7 +47,7 @@ const poisons: readonly (readonly [
 ])[] = [
   ['the step "größe"', (ctx, crash) => ctx.step("größe", crash), 5],
   ['the step "slow"', (ctx, crash, rig) => ctx.step("slow", () => sleep(rig.clock, 2_000).then(crash)), 5],
-  ['the step "twice"', (ctx, crash) => ctx.step("twice", crash, { retry: { attemptsMax: 2 } }), 3],
+  ['the step "twice"', (ctx, crash) => ctx.step("twice", crash, { retry: { maxAttempts: 2 } }), 3],
   [
     'the step "retried"',
     (ctx, crash) => ctx.step("retried", ({ number }) => (number > 1 ? crash() : Promise.reject(new Error("no")))),
@@ -55,7 +55,7 @@ const poisons: readonly (readonly [
   ],
   [
     'the compensation of "undo"',
-    (ctx, crash) => ctx.step("undo", () => Promise.reject(new Abort("no")), { compensate: crash }),
+    (ctx, crash) => ctx.step("undo", () => Promise.reject(new SagaAbort("no")), { compensate: crash }),
     5,
   ],
   ["the saga function", (_, crash) => crash(), 5],
@@ -68,7 +68,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     let isRepaired = false;
     const world = await supervised(kind, (crash, rig) => [
       saga("poison", (ctx) => poison(ctx, () => (isRepaired ? Promise.resolve(undefined as never) : crash()), rig)),
-      saga("busy", (ctx) => ctx.step("work", () => sleep(rig.clock, 3_000), { retry: { attemptsMax: 1 } })),
+      saga("busy", (ctx) => ctx.step("work", () => sleep(rig.clock, 3_000), { retry: { maxAttempts: 1 } })),
       saga("idle", (ctx) => ctx.signal("end")),
     ]);
     const { rig, client } = world;
@@ -105,7 +105,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
       await rig.clock.advance(300);
       await rig.until(world.engine.close());
     }
-    const { owner, crashes } = await rig.until(run.look());
+    const { owner, crashes } = await rig.until(run.status());
     expect([owner, crashes, rig.events]).toEqual(["", undefined, []]);
   });
 
@@ -121,12 +121,12 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
       await ctx.lock("kunde ü");
       await ctx.map([1, 2], (c) => c.step("book", call, { compensate: call }));
       if (depth === 0) await ctx.child("inner", order, 1);
-      await ctx.step("last", call, { compensate: call, retry: { attemptsMax: 1 } });
-      if (depth === 0) throw new Abort("no");
+      await ctx.step("last", call, { compensate: call, retry: { maxAttempts: 1 } });
+      if (depth === 0) throw new SagaAbort("no");
     });
     const slow = intercepted((name, write) => (name === "write" ? sleep(rig.clock, 7).then(write) : write()));
     const run = await rig.until((await rig.engine([])).start(order, 0, { id: "r" }));
-    for (let round = 0; (await rig.until(run.look())).status !== "aborted"; round++) {
+    for (let round = 0; (await rig.until(run.status())).status !== "aborted"; round++) {
       const engine = await rig.engine([order], {}, slow);
       await rig.clock.advance(round * 3);
       await rig.until(Promise.all([engine.close(), engine.close()]), 1_000);
@@ -191,12 +191,12 @@ const lateCrashes: readonly (readonly [string, number, Late])[] = [
   [
     "in the pause after its timeout",
     3_000,
-    (ctx, crash) => ctx.step("spät", crash, { timeoutMs: 100, retry: { pauseMs: 20_000 } }),
+    (ctx, crash) => ctx.step("spät", crash, { timeoutMs: 100, retry: { initialDelayMs: 20_000 } }),
   ],
   [
     "after the timeout of its compensation",
     5_000,
-    (ctx, crash) => ctx.step("spät", () => Promise.reject(new Abort("no")), { compensate: crash, timeoutMs: 100 }),
+    (ctx, crash) => ctx.step("spät", () => Promise.reject(new SagaAbort("no")), { compensate: crash, timeoutMs: 100 }),
   ],
 ];
 
@@ -213,7 +213,7 @@ it.each(lateCrashes)("O6: a step that crashes %s is parked, and one that only ha
   expect(world.crashes).toBeLessThanOrEqual(12); // the change to "stuck" restarts the count once
   await rig.clock.advance(300_000);
   expect(rig.events.filter(({ type }) => type === "run-parked")).toMatchObject([{ run: "p" }]);
-  const { crashes, isolation } = await hanging.look();
+  const { crashes, isolation } = await hanging.status();
   expect([crashes, isolation]).toEqual([undefined, undefined]);
 });
 
@@ -230,7 +230,7 @@ it("a run that survives each crash is never parked, however many there are", asy
     void crash?.();
   }
   await world.rig.clock.advance(2_000);
-  const { status, crashes, isolation } = await run.look();
+  const { status, crashes, isolation } = await run.status();
   expect([world.crashes, status, crashes, isolation]).toEqual([10, "running", undefined, undefined]);
 });
 
@@ -270,7 +270,7 @@ it("a step does not use up its attempts while it waits for the journal", async (
   );
   const once = saga("once", async (ctx) => {
     await ctx.sleep(5_000);
-    return await ctx.step("once", () => "done", { timeoutMs: 100, retry: { attemptsMax: 1 } });
+    return await ctx.step("once", () => "done", { timeoutMs: 100, retry: { maxAttempts: 1 } });
   });
   const run = await rig.until((await rig.engine([once], {}, away)).start(once, undefined));
   awayUntilMs = rig.clock.monotonicMs() + 9_000;

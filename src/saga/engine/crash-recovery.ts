@@ -75,9 +75,9 @@ export class CrashRecovery {
       if (level === 1) void this.#survival(run, retryDueMs(entries), CHECK_MS).then(() => this.#host.record(run, 0));
       return;
     }
-    const { steps, attemptsMax } = inFlight(entries);
+    const { steps, maxAttempts } = inFlight(entries);
     if (crashes > 0 && isolation >= ALONE && isolation !== OVERLAPPED) return run.park(noteOf(steps));
-    const next = level >= EXCLUSIVE ? EXCLUSIVE : Math.min(attemptsMax <= level ? ALONE : level, ALONE);
+    const next = level >= EXCLUSIVE ? EXCLUSIVE : Math.min(maxAttempts <= level ? ALONE : level, ALONE);
     this.#waiting[Math.min(next, ALONE) - 2]?.push({ run, level: next, retryMs: retryDueMs(entries) });
     this.#admit();
   }
@@ -171,20 +171,20 @@ export class CrashRecovery {
   }
 }
 
-/** What a replay would attempt first, and the lowest `retry.attemptsMax` among those steps. */
-function inFlight(all: readonly Entry[]): { readonly steps: readonly string[]; readonly attemptsMax: number } {
+/** What a replay would attempt first, and the lowest `retry.maxAttempts` among those steps. */
+function inFlight(all: readonly Entry[]): { readonly steps: readonly string[]; readonly maxAttempts: number } {
   const { entries } = beginningOf(all, undefined);
   const record = new RunRecord();
   for (const entry of entries) record.apply(entry);
   const undone = record.owed.findLast(({ owes, path }) => owes && record.isUndone(path));
   const steps = undone === undefined ? [] : [`the compensation of ${quote(undone.path)}`];
-  let attemptsMax = Number.POSITIVE_INFINITY;
+  let maxAttempts = Number.POSITIVE_INFINITY;
   for (const entry of record.unwinding === undefined ? entries : []) {
     if (entry.type !== "step" || record.operations.get(entry.path)?.outcome !== undefined) continue;
     steps.push(`the step ${quote(entry.path)}`);
-    attemptsMax = Math.min(attemptsMax, entry.attemptsMax ?? attemptsMax);
+    maxAttempts = Math.min(maxAttempts, entry.maxAttempts ?? maxAttempts);
   }
-  return { steps, attemptsMax };
+  return { steps, maxAttempts };
 }
 
 /**

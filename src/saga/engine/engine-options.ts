@@ -26,7 +26,7 @@ export type SagaEvent =
   | { readonly type: "schedule-failed"; readonly run: string; readonly saga: string; readonly why: string }
   /** This process was silent for too long. Others go on with its runs; it begins anew. */
   | { readonly type: "worker-ended"; readonly runs: number }
-  /** This process has as many runs as `runsMax` allows. It takes no others until some of them have ended. */
+  /** This process has as many runs as `maxRuns` allows. It takes no others until some of them have ended. */
   | { readonly type: "worker-full"; readonly runs: number }
   /** Another process is silent, and its runs are taken over. */
   | { readonly type: "worker-lost"; readonly worker: string }
@@ -61,7 +61,7 @@ export interface Schedule {
   readonly input?: unknown;
   readonly queue?: string;
   /** How long ago a time may be that was missed and is made up for. Default 60,000: as long as a restart takes. */
-  readonly missedMs?: number;
+  readonly catchupWindowMs?: number;
 }
 
 /** Sends a worker's heartbeats from another thread while they are overdue. */
@@ -90,9 +90,9 @@ export interface EngineSettings {
   /** Sagas that this process executes. With none it can still start runs, look at them and signal them. */
   readonly sagas: readonly AnySaga[];
   /** Runs in memory at the same time. More of them wait in the journal. Default 10,000. */
-  readonly runsMax: number;
+  readonly maxRuns: number;
   /** How long ended runs are kept. Default a week. */
-  readonly keepMs: number;
+  readonly retentionMs: number;
   /** How long `close()` waits for the attempts in flight, before it aborts them. Default 10,000. */
   readonly shutdownTimeoutMs?: number;
   readonly onEvent: (event: SagaEvent) => void;

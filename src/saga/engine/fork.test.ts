@@ -45,7 +45,7 @@ describe.each(journalKinds)("a fork on the %s journal", (kind) => {
     expect(await rig.until(engine.run("b").result())).toBe("done");
     for (const id of ["a", "b"]) {
       expect(await rig.failureOf(engine.fork("a", { id, before: "one" }))).toMatchObject({ code: "CONFLICT" });
-      expect(await rig.until(engine.run(id).look())).toMatchObject({ status: "completed" });
+      expect(await rig.until(engine.run(id).status())).toMatchObject({ status: "completed" });
     }
     const twice = [1, 2].map(() => engine.fork("a", { id: "c", before: "one" }).then(() => "made", String));
     expect((await rig.until(Promise.all(twice))).toSorted()).toEqual([

@@ -1,6 +1,6 @@
 /** Locks and queues of several processes. What each journal must do for them: `journals/shared-rows.test.ts`. */
 import { describe, expect, it } from "vitest";
-import { Abort } from "../failure.ts";
+import { SagaAbort } from "../failure.ts";
 import type { Journal } from "../journal.ts";
 import { saga } from "../saga.ts";
 import { journalKinds, SagaRig } from "../testing/saga-rig.ts";
@@ -15,7 +15,7 @@ describe("ctx.lock()", () => {
       await ctx.lock("customer");
       await ctx.step("work", () => void done.push(name), { compensate: () => void done.push(`undo ${name}`) });
       await ctx.sleep(500);
-      if (name === "b") throw new Abort("no");
+      if (name === "b") throw new SagaAbort("no");
     });
     const engines = [await rig.engine([change]), await rig.engine([change])];
     const runs = [];
@@ -80,7 +80,7 @@ describe("ctx.lock()", () => {
     const engine = await rig.engine([child, parent, hasty]);
     await rig.until(engine.start(parent, undefined, { id: "p" }));
     await rig.clock.advance(1_000);
-    expect(await rig.until(engine.run("p/child").look())).toMatchObject({ status: "completed" });
+    expect(await rig.until(engine.run("p/child").status())).toMatchObject({ status: "completed" });
     const late = await rig.until(engine.start(hasty, undefined));
     expect(await rig.failureOf(late.result())).toMatchObject({
       details: { reason: "x was locked by the run p for too long" },
@@ -176,7 +176,7 @@ describe("a queue", () => {
     await rig.until(starter.start(work, undefined, { id: "1", queue: "one" }));
     await rig.until(starter.start(work, undefined, { id: "2", queue: "one" }));
     await rig.clock.advance(1_000);
-    expect(await rig.until(starter.run("1").look())).toMatchObject({ status: "queued" });
+    expect(await rig.until(starter.run("1").status())).toMatchObject({ status: "queued" });
     const engine = await rig.engine([work], { queues });
     await rig.clock.advance(2_000);
     expect((await rig.until(engine.list())).map(({ status }) => status)).toEqual(["running", "queued"]);
@@ -225,7 +225,7 @@ describe.each(journalKinds)("a run of a queue that was paused, on the %s journal
   it("U1: keeps its place if it is resumed at once", async () => {
     const { rig, engine, statuses } = await open();
     await rig.until(engine.run("1").pause());
-    while ((await rig.until(engine.run("1").look())).status !== "paused") await rig.clock.advance(1);
+    while ((await rig.until(engine.run("1").status())).status !== "paused") await rig.clock.advance(1);
     await rig.until(engine.run("1").resume());
     expect((await statuses()).filter((status) => status === "running")).toHaveLength(1);
   });

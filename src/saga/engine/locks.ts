@@ -11,7 +11,7 @@
  */
 import { Deferred } from "../../base/deferred.ts";
 import type { Timer } from "../../ports/clock.ts";
-import { Abort, Cancelled } from "../failure.ts";
+import { Cancelled, SagaAbort } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import type { LockService, LockWait } from "../run/run-services.ts";
 import { enterLine, headOf, leaveLine, type Share, type SharedRows } from "../shared-rows.ts";
@@ -73,7 +73,7 @@ export class Locks implements LockService {
       await waiting.entered.promise;
     } catch (error) {
       // If another process goes on with the run, it keeps its place.
-      if (error instanceof Abort || error instanceof Cancelled) await this.#giveUp(owner, name, step);
+      if (error instanceof SagaAbort || error instanceof Cancelled) await this.#giveUp(owner, name, step);
       throw error;
     } finally {
       this.#waiting.delete(waiting);
@@ -150,7 +150,9 @@ export class Locks implements LockService {
       const holder = heads.get(one.name);
       if (holder === one.owner) one.entered.resolve();
       else if (one.untilMs !== undefined && nowMs >= one.untilMs) {
-        one.entered.reject(new Abort(`${one.name} was locked by the run ${holder ?? "of another order"} for too long`));
+        one.entered.reject(
+          new SagaAbort(`${one.name} was locked by the run ${holder ?? "of another order"} for too long`),
+        );
       }
     }
   }
@@ -161,7 +163,9 @@ export class Locks implements LockService {
       if (!this.#waiting.delete(one)) continue;
       this.#waiting.add(one); // the next time it is the turn of others
       if (!(await this.#share((rows) => isVictim(rows, one.owner)))) continue;
-      one.entered.reject(new Abort(`it and another run waited for each other's locks; the last one was ${one.name}`));
+      one.entered.reject(
+        new SagaAbort(`it and another run waited for each other's locks; the last one was ${one.name}`),
+      );
     }
   }
 

@@ -61,7 +61,7 @@ describe.each(journalKinds)("on the %s journal, a run that is cancelled", (kind)
       const { rig, done, run, cancelMeanwhile } = await open(kind, fault);
       await rig.until(run.pause());
       await cancelMeanwhile();
-      expect(await rig.until(run.look())).toMatchObject({ status: "aborted" });
+      expect(await rig.until(run.status())).toMatchObject({ status: "aborted" });
       expect(done).toEqual(["hold", "release"]);
     },
   );
@@ -69,7 +69,7 @@ describe.each(journalKinds)("on the %s journal, a run that is cancelled", (kind)
     const { rig, done, run, cancelMeanwhile } = await open(kind, "dies");
     await rig.until(run.signal("bug"));
     await cancelMeanwhile();
-    expect(await rig.until(run.look())).toMatchObject({ status: "aborted" });
+    expect(await rig.until(run.status())).toMatchObject({ status: "aborted" });
     expect(done).toEqual(["hold", "release"]);
   });
 });

@@ -55,7 +55,7 @@ async function waitingFor(ids: readonly string[]) {
   await cluster.until(owner.join("owner"));
   await cluster.until(owner.write("owner", ids.map(begun)));
   const ports = { journal: new DatabaseJournal(cluster.db), clock: cluster.link.clock, random: fakeRandom(1) };
-  const client = new SagaEngine(ports, { sagas: [], runsMax: 1, keepMs: 1, onEvent: () => undefined });
+  const client = new SagaEngine(ports, { sagas: [], maxRuns: 1, retentionMs: 1, onEvent: () => undefined });
   await cluster.until(client.open());
   const requestsWithin = async (ms: number): Promise<ReadonlySet<string>> => {
     const types = new Set<string>();

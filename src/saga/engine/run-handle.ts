@@ -29,12 +29,12 @@ export interface RunAccess {
   sentMs(): number;
 }
 
-export interface ApprovalAnswer {
+export interface ApprovalDecision {
   readonly by?: string;
   readonly note?: string;
 }
 
-const answerOptions = ["by", "note"] as const satisfies readonly (keyof ApprovalAnswer)[];
+const answerOptions = ["by", "note"] as const satisfies readonly (keyof ApprovalDecision)[];
 
 export class Run<O = unknown> {
   readonly id: string;
@@ -89,13 +89,13 @@ export class Run<O = unknown> {
   }
 
   /** Says yes to `ctx.approve(name)`. Fails as `signal` does. */
-  async approve(name: string, answer: ApprovalAnswer = {}): Promise<void> {
+  async approve(name: string, answer: ApprovalDecision = {}): Promise<void> {
     checkKnownOptions(`approve ${name}`, answer, answerOptions);
     await this.signal(name, { ...answer, ok: true });
   }
 
   /** Says no to `ctx.approve(name)`. */
-  async reject(name: string, answer: ApprovalAnswer = {}): Promise<void> {
+  async reject(name: string, answer: ApprovalDecision = {}): Promise<void> {
     checkKnownOptions(`reject ${name}`, answer, answerOptions);
     await this.signal(name, { ...answer, ok: false });
   }
@@ -121,7 +121,7 @@ export class Run<O = unknown> {
 
   /** Does not wait for the next attempt of a step or of a compensation that fails. A run that is parked goes on. Fails as `signal` does. */
   async retry(): Promise<void> {
-    const { status } = await this.look();
+    const { status } = await this.status();
     if (status === "parked") await this.resume();
     else await this.#send("retry", "now", undefined, undefined);
   }
@@ -163,7 +163,7 @@ export class Run<O = unknown> {
   }
 
   /** Fails with AlthingError NOT_FOUND. */
-  async look(): Promise<RunView> {
+  async status(): Promise<RunView> {
     const stored = await this.#stored();
     const [shown = stored] = await asShown(this.#access.journal, [stored]);
     return shown;

@@ -105,13 +105,13 @@ export class SagaEngine {
   }
 
   async #checkedSchedules(): Promise<readonly Schedule[]> {
-    const { schedules = [], keepMs, onEvent } = this.#settings;
+    const { schedules = [], retentionMs, onEvent } = this.#settings;
     const { calendar } = this.#ports;
     if (calendar === undefined || schedules.length === 0) return [];
     const start = (saga: AnySaga, input: unknown, options: StartRunOptions) =>
       this.#startChecked(saga, input, options, false);
     this.#schedules = new Schedules(this.#ports, calendar, start, onEvent);
-    this.#schedules.check(schedules, keepMs);
+    this.#schedules.check(schedules, retentionMs);
     for (const { saga, input } of schedules) this.#json(saga.name, await checkedInput(saga, input));
     return schedules;
   }
@@ -164,7 +164,7 @@ export class SagaEngine {
       return new Run<O>(id, this.#access, isHere ? this.#results.of(id) : undefined);
     }
     const run = new Run<O>(id, this.#access);
-    const other = await run.look();
+    const other = await run.status();
     const isSameSaga = other.saga === saga.name;
     if (isSameSaga && (!comparesInput || isSamePayload(other.input, header.input))) return run;
     const what = isSameSaga ? "with another input" : `of ${other.saga}`;
@@ -191,7 +191,7 @@ export class SagaEngine {
     return this.run(id);
   }
 
-  /** Runs in the order of their ids, from after `from`. Inputs and results that are long may be missing: `run(id).look()` has them. */
+  /** Runs in the order of their ids, from after `from`. Inputs and results that are long may be missing: `run(id).status()` has them. */
   async list(options: { readonly from?: string; readonly limit?: number } = {}): Promise<readonly RunView[]> {
     checkKnownOptions("list runs", options, ["from", "limit"]);
     const { limit = 100 } = options;

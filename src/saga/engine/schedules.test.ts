@@ -10,7 +10,7 @@ const report = saga("report", (ctx, to: string) => ctx.step("send", () => to));
 it("D1, D2: each time gives one run, with two processes, and after a short absence", async () => {
   const rig = new SagaRig();
   const cron = "*/20 * * * * *";
-  const schedules = [{ id: "often", cron, saga: report, input: "boss", missedMs: 30_000 }];
+  const schedules = [{ id: "often", cron, saga: report, input: "boss", catchupWindowMs: 30_000 }];
   const open = () => rig.engine([report], { schedules });
   const expected: string[] = [];
   const due = (fromMs: number): void => {
@@ -40,8 +40,8 @@ it("D1, D2: each time gives one run, with two processes, and after a short absen
 });
 
 it("D1: refuses to make up for times whose runs may have been deleted", async () => {
-  const schedules = [{ id: "monthly", cron: "0 8 1 * *", saga: report, missedMs: 30 * 86_400_000 }];
-  const open = (keepMs: number) => new SagaRig().engine([report], { schedules, keepMs });
+  const schedules = [{ id: "monthly", cron: "0 8 1 * *", saga: report, catchupWindowMs: 30 * 86_400_000 }];
+  const open = (retentionMs: number) => new SagaRig().engine([report], { schedules, retentionMs });
   await expect(open(7 * 86_400_000)).rejects.toMatchObject({ code: "REQUEST_INVALID" });
   await (await open(30 * 86_400_000)).close();
 });
@@ -65,7 +65,7 @@ describe("a schedule whose input is wrong", () => {
     const validate = (value: unknown) => (isOpen ? { issues: [{ message: "no" }] } : { value: value as string });
     const schema: StandardSchema<string> = { "~standard": { version: 1, vendor: "test", validate } };
     const strict = saga("strict", { input: schema }, () => Promise.resolve());
-    const schedules = [{ id: "x", cron: everySecond, saga: strict, input: "x", missedMs: 0 }];
+    const schedules = [{ id: "x", cron: everySecond, saga: strict, input: "x", catchupWindowMs: 0 }];
     const engine = await rig.engine([strict], { schedules });
     isOpen = true;
     await rig.clock.advance(5_000);

@@ -3,7 +3,7 @@
  * Source  the rules for ids in `saga-engine.ts`: starting twice under one id is starting once.
  *
  * D1. Each time that is due gives one run, however many processes have the schedule.
- * D2. Times at which no process was there are made up for, if they are not longer ago than `missedMs`. Ended runs are kept for at least as long,
+ * D2. Times at which no process was there are made up for, if they are not longer ago than `catchupWindowMs`. Ended runs are kept for at least as long,
  *     because nobody knows of a deleted run that it has been (D1).
  * D3. A run that cannot be started, whoever tries it, is reported and left out. Only failures that pass are tried again.
  */
@@ -43,17 +43,17 @@ export class Schedules {
   }
 
   /** Fails with AlthingError REQUEST_INVALID for a wrong pattern, or if runs are not kept for long enough. */
-  check(schedules: readonly Schedule[], keepMs: number): void {
+  check(schedules: readonly Schedule[], retentionMs: number): void {
     const ids = new Set<string>();
     for (const schedule of schedules) {
-      const { id, queue, missedMs = MISSED_MS } = schedule;
+      const { id, queue, catchupWindowMs = MISSED_MS } = schedule;
       const doing = `use the schedule ${id}`;
-      checkKnownOptions(doing, schedule, ["id", "cron", "timeZone", "saga", "input", "queue", "missedMs"]);
+      checkKnownOptions(doing, schedule, ["id", "cron", "timeZone", "saga", "input", "queue", "catchupWindowMs"]);
       if (queue !== undefined) checkName(doing, queue);
       if (ids.has(id)) throw new AlthingError("REQUEST_INVALID", `Cannot ${doing}: another schedule has the same id`);
       ids.add(id);
-      if (missedMs <= keepMs) continue;
-      const next = `missedMs is ${missedMs}, so keepMs must not be less`;
+      if (catchupWindowMs <= retentionMs) continue;
+      const next = `catchupWindowMs is ${catchupWindowMs}, so retentionMs must not be less`;
       throw new AlthingError(
         "REQUEST_INVALID",
         `Cannot use the schedule ${id}: it would begin deleted runs again; ${next}`,
@@ -71,8 +71,8 @@ export class Schedules {
     for (const timer of this.#timers.values()) timer.cancel();
   }
 
-  #next({ cron, timeZone = "UTC", missedMs = MISSED_MS }: Schedule, afterMs: number): number | undefined {
-    return this.#calendar.next(cron, timeZone, Math.max(afterMs, this.#ports.clock.wallMs() - missedMs)); // D2
+  #next({ cron, timeZone = "UTC", catchupWindowMs = MISSED_MS }: Schedule, afterMs: number): number | undefined {
+    return this.#calendar.next(cron, timeZone, Math.max(afterMs, this.#ports.clock.wallMs() - catchupWindowMs)); // D2
   }
 
   #wait(schedule: Schedule, afterMs: number): void {

@@ -19,7 +19,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     await rig.clock.advance(100);
     old.kill();
     await rig.clock.advance(15_000);
-    expect(await rig.until(run.look())).toMatchObject(parked(onlySecond));
+    expect(await rig.until(run.status())).toMatchObject(parked(onlySecond));
     expect(await rig.until(next.list())).toMatchObject([parked(onlySecond)]);
     const told = { type: "run-unserved", run: run.id, why: expect.stringContaining(onlySecond) };
     expect(rig.events, "once, although nobody waits for it").toMatchObject([{ type: "worker-lost" }, told]);
@@ -33,10 +33,10 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
 
   it("a run is not parked while a process with its version has no room", async () => {
     const rig = new SagaRig(kind);
-    const engine = await rig.engine([first], { runsMax: 1 });
+    const engine = await rig.engine([first], { maxRuns: 1 });
     await rig.until(engine.start(first, undefined));
     const run = await rig.until(engine.start(first, undefined));
-    expect(await rig.until(run.look())).toMatchObject({ status: "running", owner: "" });
+    expect(await rig.until(run.status())).toMatchObject({ status: "running", owner: "" });
   });
 });
 
@@ -81,5 +81,5 @@ it("a run that was cancelled or paused without a process is so when one comes", 
   await rig.until(Promise.all([one.cancel(), other.pause()]));
   await rig.engine([first]);
   expect(await rig.failureOf(one.result())).toMatchObject({ code: "SAGA_ABORTED" });
-  expect(await rig.until(other.look())).toMatchObject({ status: "paused" });
+  expect(await rig.until(other.status())).toMatchObject({ status: "paused" });
 });

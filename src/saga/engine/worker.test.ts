@@ -106,7 +106,7 @@ describe.each(journalKinds)("a write that parks a run is repeated, on the %s jou
     const run = other.run("r");
     await rig.until(run.resume());
     await rig.clock.advance(6_000);
-    expect(await rig.until(run.look())).toMatchObject({ status: "running" });
+    expect(await rig.until(run.status())).toMatchObject({ status: "running" });
     await rig.until(run.signal("go", "on"));
     expect(await rig.until(run.result())).toBe("on");
   });

@@ -32,11 +32,11 @@ import { BatchWriter, type RunBeginning } from "./batch-writer.ts";
 import { deliverAll, historyOf } from "./claimed-run.ts";
 import { CrashRecovery } from "./crash-recovery.ts";
 import {
+  type BatchSizes,
   type EnginePorts,
   type EngineSettings,
-  type BatchSizes,
-  sizesOf,
   SHUTDOWN_TIMEOUT_MS,
+  sizesOf,
   type WorkerTimings,
   workerTimings,
 } from "./engine-options.ts";
@@ -147,7 +147,7 @@ export class Worker implements RunHost {
   }
 
   get hasRoom(): boolean {
-    return this.#runs.size < this.#settings.runsMax && !this.#isDraining;
+    return this.#runs.size < this.#settings.maxRuns && !this.#isDraining;
   }
 
   get #isAttempting(): boolean {
@@ -332,7 +332,7 @@ export class Worker implements RunHost {
     await Promise.all([...this.#mail].slice(0, this.#sizes.page).map((run) => this.#fetchMail(run)));
     // A run that is here and free at the same time was started a second time, which will be refused, or has just been parked (O4).
     const others = free.filter((run) => !this.#runs.has(run) && !this.#rests.isDue(run));
-    for (const run of others.slice(0, this.#settings.runsMax - this.#runs.size)) this.#claiming.add(run);
+    for (const run of others.slice(0, this.#settings.maxRuns - this.#runs.size)) this.#claiming.add(run);
     if (this.#claiming.size > 0) await this.#claim([...this.#claiming]);
     await this.#takeOver(workers);
     // Nobody tells when there is room again, or when a run that is here and free has left.
@@ -345,9 +345,9 @@ export class Worker implements RunHost {
   /** Once, until a tenth of its room is free again: runs that wait for a month would keep others waiting, and nobody would know. */
   #tellWhenFull(): void {
     if (this.#isDraining) return;
-    const { runsMax, onEvent } = this.#settings;
+    const { maxRuns, onEvent } = this.#settings;
     if (!this.hasRoom && !this.#isFull) onEvent({ type: "worker-full", runs: this.#runs.size });
-    this.#isFull = !this.hasRoom || (this.#isFull && this.#runs.size > 0.9 * runsMax);
+    this.#isFull = !this.hasRoom || (this.#isFull && this.#runs.size > 0.9 * maxRuns);
   }
 
   async #fetchMail(id: string): Promise<void> {
@@ -431,7 +431,7 @@ export class Worker implements RunHost {
     const delayMs = this.#timings.forgetMs * (0.5 + this.random.unit());
     this.#forgetTimer = this.clock.timer(delayMs, () => {
       const forget = async (): Promise<void> => {
-        const beforeMs = Math.floor(this.clock.wallMs()) - this.#settings.keepMs;
+        const beforeMs = Math.floor(this.clock.wallMs()) - this.#settings.retentionMs;
         while (!this.#isOver && (await this.#ports.journal.forget(beforeMs, this.#sizes.page)));
       };
       const looked = this.#guard("look for runs without a process", () => this.#alarm.look());

@@ -14,7 +14,7 @@
  * |---|---|
  * | 2xx | done; the body is the result |
  * | 202 | accepted, not done. With `Location`: ask there. Otherwise: ask again |
- * | 409 | the business says no. The step fails with `Abort` |
+ * | 409 | the business says no. The step fails with `SagaAbort` |
  * | 425, or 503 with `Retry-After` | not yet. Ask again after that time, however often |
  * | anything else, or nothing | nobody knows. Ask again, after longer and longer pauses |
  */

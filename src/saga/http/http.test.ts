@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import type { OutboundRequest } from "../../ports/outbound.ts";
 import { crashEverywhere, rehearse } from "../../saga-testing.ts";
-import { Abort, NotYet } from "../failure.ts";
+import { RetryLater, SagaAbort } from "../failure.ts";
 import { answerOf, type Handlers } from "../participant/participant.ts";
 import { MemoryBarrier } from "../participant/testing/memory-barrier.ts";
 import type { ServiceReply } from "../rehearsal/rehearse.ts";
@@ -41,7 +41,7 @@ it("a service with the barrier does each effect once, wherever the saga's proces
         served(request, barrier, {
           action: ({ branch, body }, db) => {
             db.push(`${branch} ${JSON.stringify(body)}`);
-            if (branch === "ship") throw new Abort("we do not deliver there", { zip: "000" });
+            if (branch === "ship") throw new SagaAbort("we do not deliver there", { zip: "000" });
             return { id: `r${db.length}` };
           },
           compensate: ({ branch, body }, db) => void db.push(`undo ${branch} ${JSON.stringify(body)}`),
@@ -74,7 +74,7 @@ it("a request has the headers of its branch, and its answer is the result", asyn
 
 const MINUTE_MS = 60_000;
 
-it.each<readonly [string, readonly ServiceReply[], tookMs: number, asked: readonly string[]]>([
+it.each<readonly [string, readonly ServiceReply[], durationMs: number, asked: readonly string[]]>([
   [
     "425 keeps its interval",
     Array<ServiceReply>(8).fill({ status: 425, headers: { "retry-after": "60" } }),
@@ -103,9 +103,9 @@ it.each<readonly [string, readonly ServiceReply[], tookMs: number, asked: readon
     1_000,
     ["GET /jobs/7", "POST /go"],
   ],
-])("%s", async (_, replies, tookMs, asked) => {
+])("%s", async (_, replies, durationMs, asked) => {
   const seen: string[] = [];
-  const go = saga("go", (ctx) => ctx.http("go", `${shop}/go`, { retry: { attemptsMax: 3 } }));
+  const go = saga("go", (ctx) => ctx.http("go", `${shop}/go`, { retry: { maxAttempts: 3 } }));
   const end = await rehearse(go, undefined, {
     services: ({ method, url }) => {
       seen.push(`${method} ${url.slice(shop.length)}`);
@@ -113,8 +113,8 @@ it.each<readonly [string, readonly ServiceReply[], tookMs: number, asked: readon
     },
   });
   expect(end).toMatchObject({ status: "completed", output: "done" });
-  expect(end.tookMs).toBeGreaterThanOrEqual(tookMs);
-  expect(end.tookMs).toBeLessThan(tookMs + 2_000);
+  expect(end.durationMs).toBeGreaterThanOrEqual(durationMs);
+  expect(end.durationMs).toBeLessThan(durationMs + 2_000);
   if (asked.length > 0) expect(seen.slice(1)).toEqual(asked);
 });
 
@@ -133,12 +133,12 @@ it("a step may say when it wants to be tried again, however often", async () => 
     ctx.step(
       "ask",
       () => {
-        if (left-- > 0) throw new NotYet("it opens at eight", MINUTE_MS);
+        if (left-- > 0) throw new RetryLater("it opens at eight", MINUTE_MS);
       },
-      { retry: { attemptsMax: 1 } },
+      { retry: { maxAttempts: 1 } },
     ),
   );
-  expect(await rehearse(open, undefined)).toMatchObject({ status: "completed", tookMs: 20 * MINUTE_MS });
+  expect(await rehearse(open, undefined)).toMatchObject({ status: "completed", durationMs: 20 * MINUTE_MS });
 });
 
 it("H1, H2: a signature is right for one request and for a short time", () => {

@@ -11,7 +11,7 @@ import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Outbound, OutboundAnswer } from "../../ports/outbound.ts";
 import type { Attempt } from "../context.ts";
-import { Abort, Mistake, NotYet } from "../failure.ts";
+import { Mistake, RetryLater, SagaAbort } from "../failure.ts";
 import { type Branch, branchHeaders, readAnswer } from "./branch-protocol.ts";
 import { signed } from "./signature.ts";
 
@@ -49,19 +49,19 @@ export class Participants {
       const answer = await this.#send(branch, attempt, isPoll ? asking(request, poll ?? "") : request);
       if (isPoll && (answer.status === 404 || answer.status === 410)) {
         poll = undefined; // it is forgotten there: the request itself is repeated
-        throw new NotYet("it does not know the request any more", 0);
+        throw new RetryLater("it does not know the request any more", 0);
       }
       const read = readAnswer(answer);
       switch (read.type) {
         case "done":
           return read.value;
         case "no":
-          throw new Abort(read.reason, read.details);
+          throw new SagaAbort(read.reason, read.details);
         case "unknown":
           throw new Error(read.reason);
         case "later":
           if (read.poll !== undefined) poll = pollOf(read.poll, url);
-          throw new NotYet(`it answered ${answer.status}: not yet`, read.afterMs);
+          throw new RetryLater(`it answered ${answer.status}: not yet`, read.afterMs);
       }
     };
   }

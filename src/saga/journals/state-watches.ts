@@ -4,7 +4,7 @@
  * Leaves  waiting to `database/key-watch.ts`, reading the run to `engine/results.ts`.
  */
 import type { Database } from "../../database/database.ts";
-import { type KeyNews, type KeyWatch, WATCHED_KEYS_MAX } from "../../database/key-watch.ts";
+import { type KeyChange, type KeyWatch, WATCHED_KEYS_MAX } from "../../database/key-watch.ts";
 import type { JournalNews } from "../journal.ts";
 import { key, lastOf } from "./journal-rows.ts";
 
@@ -55,7 +55,7 @@ export class StateWatches {
     return part;
   }
 
-  #told(runs: Set<string>, news: KeyNews): void {
+  #told(runs: Set<string>, news: KeyChange): void {
     if (news.type === "lost") {
       runs.clear();
       return this.#hear({ type: "gap" });

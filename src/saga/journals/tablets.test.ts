@@ -24,7 +24,7 @@ async function requestsOf(program: AnySaga, boundaries: readonly Key[]): Promise
   const cluster = new MemoryCluster(boundaries.map(first));
   const { link } = cluster;
   const journal = new DatabaseJournal(cluster.db);
-  const settings = { sagas: [program], runsMax: 10, keepMs: 1_000_000, onEvent: () => undefined };
+  const settings = { sagas: [program], maxRuns: 10, retentionMs: 1_000_000, onEvent: () => undefined };
   const engine = new SagaEngine({ journal, clock: link.clock, random: fakeRandom(1) }, settings);
   await cluster.until(engine.open());
   const requests: Record<string, number> = {};

@@ -8,7 +8,7 @@
 import { fromUtf8 } from "../../base/bytes.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { StandardSchema } from "../context.ts";
-import { Abort, NotYet } from "../failure.ts";
+import { RetryLater, SagaAbort } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import { type SignedRequest, signatureFault } from "../http/signature.ts";
 import { UNDO_SUFFIX } from "../journal.ts";
@@ -32,7 +32,7 @@ export interface ParticipantOptions<C, B = unknown> {
   readonly onError?: (error: unknown) => void;
 }
 
-/** `db`: the connection whose transaction also writes the barrier. What a handler returns is the result of the step; `Abort` says no. */
+/** `db`: the connection whose transaction also writes the barrier. What a handler returns is the result of the step; `SagaAbort` says no. */
 export interface Handlers<C, B = unknown> {
   readonly action: (call: ServiceCall<B>, db: C) => unknown;
   readonly compensate?: (call: ServiceCall<B>, db: C) => unknown;
@@ -71,8 +71,8 @@ export async function answerOf<C, B>(
     const value = passed.type === "empty" ? undefined : passed.value;
     return value === undefined ? { status: 204, headers: {}, body: "" } : json(200, value as JsonCompatible);
   } catch (error) {
-    if (error instanceof Abort) return json(409, { reason: error.message, details: error.details ?? null });
-    if (error instanceof NotYet) {
+    if (error instanceof SagaAbort) return json(409, { reason: error.message, details: error.details ?? null });
+    if (error instanceof RetryLater) {
       const answer = failed(425, error.message);
       return { ...answer, headers: { ...answer.headers, "retry-after": String(Math.ceil(error.afterMs / 1_000)) } };
     }

@@ -34,8 +34,8 @@ export interface RehearsalOptions<O> {
   readonly services?: (request: OutboundRequest) => ServiceReply | Promise<ServiceReply>;
   /** The database of `ctx.tx`, made by `memoryDatabase`. Default: an empty one. */
   readonly db?: Database;
-  /** What somebody else does meanwhile: signals, a cancellation. `wait` waits in virtual time. */
-  readonly meanwhile?: (run: Run<O>, wait: (ms: number) => Promise<void>) => Promise<void>;
+  /** What somebody else does interact: signals, a cancellation. `wait` waits in virtual time. */
+  readonly interact?: (run: Run<O>, wait: (ms: number) => Promise<void>) => Promise<void>;
 }
 
 export interface ServiceReply {
@@ -53,7 +53,7 @@ export interface Rehearsal<O> {
   readonly reason: string | undefined;
   readonly entries: readonly Entry[];
   /** How long it took in virtual time. */
-  readonly tookMs: number;
+  readonly durationMs: number;
   /** How many points it has passed at which the process could die. */
   readonly points: number;
 }
@@ -83,7 +83,7 @@ export async function rehearse<I, O>(
   options: RehearsalOptions<O>,
   real: RealTime,
 ): Promise<Rehearsal<O>> {
-  checkKnownOptions("rehearse a saga", options, ["crash", "replay", "services", "db", "meanwhile"]);
+  checkKnownOptions("rehearse a saga", options, ["crash", "replay", "services", "db", "interact"]);
   return await new Stage(saga, options, real).play(input);
 }
 
@@ -109,15 +109,15 @@ class Stage<I, O> {
     this.#clock = new VirtualClock(real.afterMicrotasks);
     this.#db = options.db ?? real.newDatabase();
     const ports = { journal: this.#sending(), clock: this.#clock, random: this.#random };
-    this.#audience = new SagaEngine(ports, { sagas: [], runsMax: 1, keepMs: YEAR_MS, onEvent: () => undefined });
+    this.#audience = new SagaEngine(ports, { sagas: [], maxRuns: 1, retentionMs: YEAR_MS, onEvent: () => undefined });
   }
 
   async play(input: I): Promise<Rehearsal<O>> {
     const run = await this.#audience.start(this.#saga, input, { id: "rehearsal" });
     this.#enter();
     const wait = (ms: number): Promise<void> => new Promise((resolve) => void this.#clock.timer(ms, resolve));
-    const { meanwhile = () => Promise.resolve() } = this.#options;
-    meanwhile(run, wait).catch((error: unknown) => {
+    const { interact = () => Promise.resolve() } = this.#options;
+    interact(run, wait).catch((error: unknown) => {
       this.#failure = error instanceof Error ? error : new Error(String(error));
     });
     const view = await this.#untilEnd(run);
@@ -128,7 +128,7 @@ class Stage<I, O> {
       output: status === "completed" ? decodePayload<O>(data) : undefined,
       reason: status === "completed" ? undefined : note,
       entries: (await this.#journal.entries(run.id)).flatMap(decodeEntries),
-      tookMs: this.#clock.monotonicMs(),
+      durationMs: this.#clock.monotonicMs(),
       points: this.#points,
     };
   }
@@ -137,7 +137,7 @@ class Stage<I, O> {
     for (let jumps = 0; jumps < JUMPS_MAX; jumps++) {
       await this.#settle();
       if (this.#failure !== undefined) throw this.#failure;
-      const view = await run.look();
+      const view = await run.status();
       if (hasEnded(view.status) || view.status === "parked") return view;
       this.#clock.jump();
     }
@@ -165,8 +165,8 @@ class Stage<I, O> {
     const ports = { journal: this.#mortal(worker), clock: this.#clock, random: this.#random, services };
     const engine = new SagaEngine(ports, {
       sagas: [this.#saga],
-      runsMax: 1,
-      keepMs: YEAR_MS,
+      maxRuns: 1,
+      retentionMs: YEAR_MS,
       timings,
       onEvent: () => undefined,
       onAttempt: (at) => {

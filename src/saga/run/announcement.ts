@@ -7,7 +7,7 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
   switch (call.type) {
     case "step": {
       const { owes, role } = call;
-      const { attemptsMax } = call.retry;
+      const { maxAttempts } = call.retry;
       const isPivot = role === "pivot";
       const isChild = role === "child";
       return {
@@ -16,7 +16,7 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
         ...(owes ? { owes } : {}),
         ...(isPivot ? { isPivot } : {}),
         ...(isChild ? { isChild } : {}),
-        ...(Number.isFinite(attemptsMax) ? { attemptsMax } : {}),
+        ...(Number.isFinite(maxAttempts) ? { maxAttempts } : {}),
       };
     }
     case "sleep":

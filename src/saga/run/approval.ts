@@ -3,11 +3,11 @@ import type { Approval } from "../context.ts";
 
 /** `undefined`: nobody answered in time. A plain `true` counts too, because somebody may type it into `althing saga signal`. */
 export function approvalOf(answer: unknown): Approval {
-  if (answer === undefined) return { ok: false, isLate: true, by: undefined, note: undefined };
+  if (answer === undefined) return { ok: false, timedOut: true, by: undefined, note: undefined };
   const given: object = typeof answer === "object" && answer !== null ? answer : { ok: answer };
   const textOf = (name: string): string | undefined => {
     const value: unknown = Reflect.get(given, name);
     return typeof value === "string" ? value : undefined;
   };
-  return { ok: Reflect.get(given, "ok") === true, isLate: false, by: textOf("by"), note: textOf("note") };
+  return { ok: Reflect.get(given, "ok") === true, timedOut: false, by: textOf("by"), note: textOf("note") };
 }

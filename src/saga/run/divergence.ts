@@ -29,6 +29,6 @@ export function whatCannotBeUndone(path: string): string {
 }
 
 export function whatWasThrown({ name = "an error", message }: Failure, isAfterPivot: boolean): string {
-  const where = isAfterPivot ? "after its pivot it can only go forward" : "a program fails by Abort or by a step";
+  const where = isAfterPivot ? "after its pivot it can only go forward" : "a program fails by SagaAbort or by a step";
   return `${where}, and it threw ${name}: ${message}`;
 }

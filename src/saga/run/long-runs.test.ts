@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { crashEverywhere, rehearse } from "../../saga-testing.ts";
 import type { SagaContext } from "../context.ts";
-import { Abort } from "../failure.ts";
+import { SagaAbort } from "../failure.ts";
 import { saga } from "../saga.ts";
 import { SagaRig, withoutInstance } from "../testing/saga-rig.ts";
 
@@ -37,7 +37,7 @@ describe("ctx.checkpoint()", () => {
 
   it("C2: a signal that came before it is received after it, and none twice", async () => {
     const end = await rehearse(subscription(new Set()), first, {
-      meanwhile: async (run, wait) => {
+      interact: async (run, wait) => {
         await wait(1_000);
         await run.signal("word", "one", { id: "1" });
         await run.signal("word", "two", { id: "2" });
@@ -45,7 +45,7 @@ describe("ctx.checkpoint()", () => {
     });
     expect(end.output).toEqual(["one", "two"]);
     const repeated = await rehearse(subscription(new Set()), first, {
-      meanwhile: async (run, wait) => {
+      interact: async (run, wait) => {
         await wait(1_000);
         await run.signal("word", "one", { id: "1" });
         await wait(1_000);
@@ -121,17 +121,17 @@ describe("ctx.patched()", () => {
 
 describe("ctx.approve()", () => {
   const payout = saga("payout", async (ctx, cents: number) => {
-    const { ok, isLate, by } = await ctx.approve("manager", {
+    const { ok, timedOut, by } = await ctx.approve("manager", {
       question: `pay out ${cents} cents?`,
       timeoutMs: 2 * DAY_MS,
     });
-    if (!ok) throw new Abort(isLate ? "nobody has decided" : `${by ?? "somebody"} said no`);
+    if (!ok) throw new SagaAbort(timedOut ? "nobody has decided" : `${by ?? "somebody"} said no`);
     return by;
   });
   it("waits for a person, and not for ever", async () => {
     const answered = (ok: boolean) =>
       rehearse(payout, 5, {
-        meanwhile: async (run, wait) => {
+        interact: async (run, wait) => {
           await wait(DAY_MS);
           expect(await run.timeline()).toMatchObject([{ path: "manager", why: "pay out 5 cents?" }]);
           await (ok ? run.approve("manager", { by: "Ann" }) : run.reject("manager", { by: "Ann" }));
@@ -140,7 +140,7 @@ describe("ctx.approve()", () => {
     expect(await answered(true)).toMatchObject({ status: "completed", output: "Ann" });
     expect(await answered(false)).toMatchObject({ status: "aborted", reason: "Ann said no" });
     const late = await rehearse(payout, 5);
-    expect(late).toMatchObject({ status: "aborted", reason: "nobody has decided", tookMs: 2 * DAY_MS });
+    expect(late).toMatchObject({ status: "aborted", reason: "nobody has decided", durationMs: 2 * DAY_MS });
   });
 });
 
@@ -157,16 +157,16 @@ describe("what a person can do to a run", () => {
       failures.set(what, left - 1);
       if (left > 0) throw new Error("503");
     };
-    const retry = { pauseMs: HOUR_MS, pauseMsMax: HOUR_MS };
+    const retry = { initialDelayMs: HOUR_MS, maxDelayMs: HOUR_MS };
     const slow = saga("slow", async (ctx) => {
       await ctx.all({
         call: (c) => c.step("call", () => fail("call"), { compensate: () => fail("undo"), retry }),
         nap: (c) => c.sleep(20_000),
       });
-      throw new Abort("no");
+      throw new SagaAbort("no");
     });
     const end = await rehearse(slow, undefined, {
-      meanwhile: async (run, wait) => {
+      interact: async (run, wait) => {
         for (let i = 0; i < 3; i++) {
           await wait(1_000);
           await run.retry();
@@ -174,8 +174,8 @@ describe("what a person can do to a run", () => {
       },
     });
     expect(end).toMatchObject({ status: "aborted", reason: "no" });
-    expect(end.tookMs).toBeGreaterThanOrEqual(20_000);
-    expect(end.tookMs).toBeLessThan(60_000);
+    expect(end.durationMs).toBeGreaterThanOrEqual(20_000);
+    expect(end.durationMs).toBeLessThan(60_000);
   });
 
   it("cancel() also undoes a run that was paused, and pause() begins nothing new", async () => {
@@ -186,16 +186,16 @@ describe("what a person can do to a run", () => {
       await ctx.step("ship", () => void done.push("ship"));
     });
     const end = await rehearse(order, undefined, {
-      meanwhile: async (run, wait) => {
+      interact: async (run, wait) => {
         await wait(1_000);
         await run.pause("stocktaking");
         await wait(HOUR_MS);
-        expect(await run.look()).toMatchObject({ status: "paused", note: "stocktaking" });
+        expect(await run.status()).toMatchObject({ status: "paused", note: "stocktaking" });
         await run.cancel("the customer left");
       },
     });
     expect(end).toMatchObject({ status: "aborted", reason: "the customer left" });
-    expect(end.tookMs).toBeLessThan(2 * HOUR_MS);
+    expect(end.durationMs).toBeLessThan(2 * HOUR_MS);
     expect(done).toEqual(["reserve", "release"]);
   });
 });

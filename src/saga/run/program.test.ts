@@ -1,7 +1,7 @@
 /** Branches, save-points and the pivot; and that each of them survives a replay in every state. */
 import { describe, expect, it } from "vitest";
 import type { SagaContext } from "../context.ts";
-import { Abort, StepFailed } from "../failure.ts";
+import { SagaAbort, StepFailed } from "../failure.ts";
 import { saga } from "../saga.ts";
 import { SagaRig } from "../testing/saga-rig.ts";
 
@@ -27,7 +27,7 @@ async function told(program: Program, turnMs = Number.POSITIVE_INFINITY): Promis
   const run = await rig.until(engine.start(tested, undefined, { id: "r" }));
   const client = await rig.engine([]);
   for (let turn = 0; turn < 200; turn++) {
-    const { status, data, note } = await rig.until(client.run(run.id).look());
+    const { status, data, note } = await rig.until(client.run(run.id).status());
     if (status === "completed") return { status, end: data === undefined ? undefined : JSON.parse(data), done };
     if (status === "aborted" || status === "parked") return { status, end: note, done };
     await rig.clock.advance(Math.min(turnMs, 60_000));
@@ -57,7 +57,7 @@ describe("all()", () => {
       const compensate = (): Promise<void> => did("undo a");
       await ctx.step("a", () => did("a"), { compensate });
       await ctx.all({
-        no: (c) => c.step("no", () => did("no", 20).then(() => Promise.reject(new Abort("no")))),
+        no: (c) => c.step("no", () => did("no", 20).then(() => Promise.reject(new SagaAbort("no")))),
         slow: (c) => c.step("slow", () => did("slow", 500), { compensate: () => did("undo slow") }),
         late: async (c) => {
           await c.sleep(5_000);
@@ -106,10 +106,10 @@ describe("any()", () => {
   it("passes over failures, and fails when all do", async () => {
     const program: Program = async (ctx, did) => {
       const found = await ctx.any({
-        down: (c) => c.step("ask", () => did("down").then(() => Promise.reject(new Abort("down")))),
+        down: (c) => c.step("ask", () => did("down").then(() => Promise.reject(new SagaAbort("down")))),
         up: (c) => c.step("ask", () => did("up", 50).then(() => "answer")),
       });
-      await ctx.any({ one: () => Promise.reject(new Abort("x")), two: () => Promise.reject(new Abort("y")) });
+      await ctx.any({ one: () => Promise.reject(new SagaAbort("x")), two: () => Promise.reject(new SagaAbort("y")) });
       return found;
     };
     expect(await told(program)).toMatchObject({ status: "aborted", end: "no branch succeeded (one: x; two: y)" });
@@ -145,7 +145,7 @@ describe("scope()", () => {
         await ctx.scope("try", async (c) => {
           await c.step("b", () => did("b"), { compensate: () => did("undo b") });
           await c.step("c", () => did("c"), { compensate: () => did("undo c") });
-          throw new Abort("no");
+          throw new SagaAbort("no");
         });
       } catch {
         return await ctx.step("other", () => did("other").then(() => "other way"));
@@ -165,7 +165,7 @@ describe("pivot()", () => {
       const forward = await ctx.pivot("charge", () => did("charge").then(() => "receipt"));
       await forward.step("ship", async () => {
         await did("ship");
-        if (fails-- > 0) throw new Abort("not today");
+        if (fails-- > 0) throw new SagaAbort("not today");
       });
       return forward.output;
     };
@@ -178,7 +178,7 @@ describe("pivot()", () => {
   it("compensates when it says no itself", async () => {
     const program: Program = async (ctx, did) => {
       await ctx.step("hold", () => did("hold"), { compensate: () => did("release") });
-      await ctx.pivot("charge", () => Promise.reject(new Abort("declined")));
+      await ctx.pivot("charge", () => Promise.reject(new SagaAbort("declined")));
     };
     expect(await told(program)).toEqual({ status: "aborted", end: "declined", done: ["hold", "release"] });
   });
@@ -189,7 +189,7 @@ describe("step()", () => {
     const program: Program = async (ctx, did) => {
       try {
         await ctx.step("flaky", () => did("try").then(() => Promise.reject(new Error("503"))), {
-          retry: { attemptsMax: 3, pauseMs: 1_000 },
+          retry: { maxAttempts: 3, initialDelayMs: 1_000 },
         });
       } catch (error) {
         return error instanceof StepFailed ? error.message : "another error";
@@ -323,7 +323,7 @@ it("a step of a save-point whose compensation the program has lost can be skippe
       const compensate = () => new Promise<never>(() => undefined); // the process ends before it has an answer
       const attempt = ctx.scope("try", async (c) => {
         await c.step("hold", () => "9", isWhole ? { compensate } : {});
-        throw new Abort("no");
+        throw new SagaAbort("no");
       });
       return await attempt.catch(() => "went on");
     });
@@ -345,7 +345,7 @@ describe("a replay of another program", () => {
     const of = (steps: readonly string[], isFirst: boolean) =>
       saga("changed", async (ctx) => {
         for (const name of steps) await ctx.step(name, () => name, { compensate: () => undefined });
-        if (isFirst && isUndone) throw new Abort("no");
+        if (isFirst && isUndone) throw new SagaAbort("no");
         if (isFirst) await ctx.sleep(60_000);
       });
     const first = await rig.engine([of(names, true)]);

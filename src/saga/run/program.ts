@@ -12,8 +12,8 @@
  */
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { Sha256 } from "../../base/sha256.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { Sha256 } from "../../base/sha256.ts";
 import type {
   Action,
   Approval,
@@ -37,7 +37,7 @@ import type {
   Undo,
 } from "../context.ts";
 import type { JsonValue } from "../entry.ts";
-import { Abort, failureOfProgram } from "../failure.ts";
+import { failureOfProgram, SagaAbort } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
 import { decodePayload } from "../payload.ts";
@@ -77,7 +77,7 @@ export interface ProgramHost extends TxHost {
   again(input: unknown): Promise<never>;
   /** Attempts of a step that a service does over HTTP. */
   service(branch: Omit<Branch, "run">, request: ServiceRequest): (attempt: Attempt) => Promise<unknown>;
-  /** Resolves when the run has the lock. Fails with `Abort` after `untilMs`. */
+  /** Resolves when the run has the lock. Fails with `SagaAbort` after `untilMs`. */
   lock(name: string, attempt: Attempt, untilMs: number | undefined): Promise<void>;
   /** A promise that the program received has just been rejected. */
   rejected(error: unknown): void;
@@ -312,7 +312,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
     const reasons = failures
       .map((failed) => (failed.isOk ? "" : `${failed.branch}: ${messageOf(failed.error)}`))
       .sort();
-    throw new Abort(`no branch succeeded (${reasons.join("; ")})`);
+    throw new SagaAbort(`no branch succeeded (${reasons.join("; ")})`);
   }
 
   async #race<B extends Branches<SagaContext<I>>>(branches: B): Promise<First<B>> {
@@ -350,8 +350,8 @@ export class Scope<I = unknown> implements SagaContext<I> {
       if (compensate !== undefined && this.#host.hasPivoted) {
         throw invalid(doing, "after the pivot nothing is compensated; use the context that pivot() returned");
       }
-      if (options.retry?.attemptsMax !== undefined && this.#host.hasPivoted) {
-        throw invalid(doing, "after the pivot a step is retried until it succeeds; remove retry.attemptsMax");
+      if (options.retry?.maxAttempts !== undefined && this.#host.hasPivoted) {
+        throw invalid(doing, "after the pivot a step is retried until it succeeds; remove retry.maxAttempts");
       }
       const call: Call = { type: "step", owes: compensate !== undefined, role, retry: retryOf(doing, options) };
       // The journal gives back what the step returned, so the compensation's types are right.

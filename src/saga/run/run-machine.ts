@@ -219,7 +219,7 @@ export class RunMachine {
     switch (call.type) {
       case "step":
         if (leftMs === undefined) this.#enqueue(operation);
-        else this.#ledger.wait(operation, Math.min(leftMs, call.retry.pauseMsMax));
+        else this.#ledger.wait(operation, Math.min(leftMs, call.retry.maxDelayMs));
         return;
       case "sleep":
         expire(call.forMs);
@@ -289,7 +289,7 @@ export class RunMachine {
     const { path } = operation;
     const { afterMs } = failure;
     const number = operation.failures + (afterMs === undefined ? 1 : 0); // "not yet" is no failure
-    const isTooMany = afterMs === undefined && number >= retry.attemptsMax;
+    const isTooMany = afterMs === undefined && number >= retry.maxAttempts;
     const isLast = !this.#record.hasPivoted && (failure.type === "abort" || isTooMany); // S5
     if (failure.type === "bug") this.#park(`the step ${quote(path)}: ${failure.message}`);
     else if (isLast) {

@@ -21,7 +21,7 @@ export interface LockWait {
 }
 
 export interface LockService {
-  /** Resolves when the run has the lock. Fails with `Abort` after `untilMs`, or to end a deadlock. */
+  /** Resolves when the run has the lock. Fails with `SagaAbort` after `untilMs`, or to end a deadlock. */
   acquire(name: string, run: string, wait: LockWait): Promise<void>;
   /** The run has ended. */
   release(run: string): void;

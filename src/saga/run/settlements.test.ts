@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { crashEverywhere, rehearse } from "../../saga-testing.ts";
 import type { SagaContext } from "../context.ts";
-import { Abort } from "../failure.ts";
+import { SagaAbort } from "../failure.ts";
 import { saga } from "../saga.ts";
 import { SagaRig } from "../testing/saga-rig.ts";
 
@@ -41,7 +41,9 @@ const operations: Readonly<Record<string, (ctx: SagaContext, name: string, ms: n
   sleep: (ctx, _, ms) => ctx.sleep(ms),
   child: (ctx, name, ms) => ctx.child(name, child, ms),
   "retried step": (ctx, name, ms) =>
-    ctx.step(name, ({ number }) => (number === 1 ? Promise.reject(new Error("no")) : 1), { retry: { pauseMs: ms } }),
+    ctx.step(name, ({ number }) => (number === 1 ? Promise.reject(new Error("no")) : 1), {
+      retry: { initialDelayMs: ms },
+    }),
   signal: (ctx, name, ms) => (ms > 1_000 ? ctx.signal("zahlung €") : ctx.signal(name, { timeoutMs: ms })),
   "ctx.race": (ctx, name, ms) =>
     ctx.scope(name, (outer) =>
@@ -86,9 +88,9 @@ it.each([
 );
 
 it("L3: Promise.all rejects with the same error in the replay", async () => {
-  const fail = (ctx: SagaContext, ms: number) => ctx.sleep(ms).then(() => Promise.reject(new Abort(`after ${ms}`)));
+  const fail = (ctx: SagaContext, ms: number) => ctx.sleep(ms).then(() => Promise.reject(new SagaAbort(`after ${ms}`)));
   const program: Program = (ctx) => Promise.all([fail(ctx, 900), fail(ctx, 100)]).catch(String);
-  expect(await replayed(program)).toEqual(["Abort: after 100", "Abort: after 100"]);
+  expect(await replayed(program)).toEqual(["SagaAbort: after 100", "SagaAbort: after 100"]);
 });
 
 describe("what became due while no process was running", () => {
@@ -124,11 +126,12 @@ describe("a changed function that makes the same calls", () => {
 
 describe("a Promise.any whose promises all reject", () => {
   const fail = (ctx: SagaContext, name: string, error: Error) =>
-    ctx.step(name, () => Promise.reject(error), { retry: { attemptsMax: 1 } });
-  const aborts: Program = (ctx) => Promise.any([fail(ctx, "ä", new Abort("voll")), fail(ctx, "ö", new Error("weg"))]);
+    ctx.step(name, () => Promise.reject(error), { retry: { maxAttempts: 1 } });
+  const aborts: Program = (ctx) =>
+    Promise.any([fail(ctx, "ä", new SagaAbort("voll")), fail(ctx, "ö", new Error("weg"))]);
   it.each<[string, string, Program]>([
     ["with failed steps", "aborted", aborts],
-    ["inside another one", "aborted", (ctx) => Promise.any([aborts(ctx), fail(ctx, "ü", new Abort("no"))])],
+    ["inside another one", "aborted", (ctx) => Promise.any([aborts(ctx), fail(ctx, "ü", new SagaAbort("no"))])],
     ["inside ctx.any", "aborted", (ctx) => ctx.any({ a: aborts, b: aborts })],
     ["with a bug", "parked", (ctx) => Promise.any([aborts(ctx), Promise.reject(new TypeError("typo"))])],
     ["without promises", "parked", () => Promise.any([])],

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
 import { crashEverywhere, memoryDatabase, rehearse } from "../../saga-testing.ts";
 import type { SagaContext } from "../context.ts";
-import { Abort } from "../failure.ts";
+import { SagaAbort } from "../failure.ts";
 import { saga } from "../saga.ts";
 import { intercepted, SagaRig } from "../testing/saga-rig.ts";
 import type { Transaction } from "./tx-step.ts";
@@ -20,13 +20,13 @@ const debit = (ctx: SagaContext, before = (): unknown => undefined) =>
       await before();
       return await log(tx, "10 €");
     },
-    { compensate: ({ tx }, { output }) => log(tx, `undo ${output}`), timeoutMs: 1_000, retry: { attemptsMax: 1 } },
+    { compensate: ({ tx }, { output }) => log(tx, `undo ${output}`), timeoutMs: 1_000, retry: { maxAttempts: 1 } },
   );
 
 it("the work and its compensation commit once, wherever the process dies", () =>
   crashEverywhere(async (crashing) => {
     const db = memoryDatabase();
-    const order = saga("order", (ctx) => debit(ctx).then(() => Promise.reject(new Abort("no"))));
+    const order = saga("order", (ctx) => debit(ctx).then(() => Promise.reject(new SagaAbort("no"))));
     expect((await crashing(order, undefined, { db })).status).toBe("aborted");
     expect(await db.get("log")).toEqual(["10 €", "undo 10 €"]);
   }));
@@ -35,7 +35,7 @@ it("a compensation is not repeated because of what it returns", async () => {
   let calls = 0;
   const compensate = () => (++calls === 1 ? new Map() : undefined);
   await rehearse(
-    saga("order", (ctx) => ctx.step("no", () => Promise.reject(new Abort("no")), { compensate })),
+    saga("order", (ctx) => ctx.step("no", () => Promise.reject(new SagaAbort("no")), { compensate })),
     undefined,
   );
   expect(calls).toBe(1);
@@ -75,7 +75,7 @@ it("Q3: work that is still in flight when the run has been compensated commits n
 it("a run under the id of a deleted one does its own work", async () => {
   const rig = new SagaRig("database");
   const order = saga("order", (ctx) => debit(ctx));
-  const engine = await rig.engine([order], { keepMs: 0 });
+  const engine = await rig.engine([order], { retentionMs: 0 });
   for (let round = 0; round < 2; round++) {
     await rig.until((await rig.until(engine.start(order, undefined, { id: "r" }))).result());
     await rig.clock.advance(10);

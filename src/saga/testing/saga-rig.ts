@@ -136,7 +136,7 @@ export class SagaRig {
       services: this.services,
     };
     const onEvent = (event: SagaEvent): void => void this.events.push(event);
-    return new SagaEngine(ports, { sagas, runsMax: 1_000, keepMs: KEEP_MS, onEvent, ...settings });
+    return new SagaEngine(ports, { sagas, maxRuns: 1_000, retentionMs: KEEP_MS, onEvent, ...settings });
   }
 
   /** Lets time pass until `work` has ended. */

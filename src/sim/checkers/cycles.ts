@@ -67,7 +67,7 @@ export interface CycleOptions {
   /** Searches only for cycles of these names. */
   readonly wants: (name: AnomalyName) => boolean;
   /** The highest number of edges to visit for one name. */
-  readonly workMax: number;
+  readonly maxWork: number;
   /** The highest number of cycles to return for one name. Each is the shortest one found in its component. */
   readonly examplesMax: number;
 }
@@ -142,7 +142,7 @@ class CycleSearch {
   }
 
   #isOverBudget(): boolean {
-    return this.#work > this.#options.workMax;
+    return this.#work > this.#options.maxWork;
   }
 
   #shortestIn(query: Query, component: readonly number[]): Cycle | undefined {
@@ -184,7 +184,7 @@ class CycleSearch {
       for (const place of edge) {
         const node = Math.floor(place / WALKS);
         for (let i = offsets[node] as number; i < (offsets[node + 1] as number); i++) {
-          if (++this.#work > this.#options.workMax) return undefined;
+          if (++this.#work > this.#options.maxWork) return undefined;
           const target = targets[i] as number;
           if (this.#componentOf[target] !== component) continue;
           const kinds = labels((masks[i] as number) & query.rest);

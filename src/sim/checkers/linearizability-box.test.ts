@@ -13,7 +13,7 @@ describe("checkLinearizability() with five values that are written again and aga
 
   it("returns unknown for 32 clients, not ok, if its steps are limited", () => {
     const operations = busyHistory(new Prng(1), 10_000, 32, 0.05, 5);
-    const result = checkLinearizability(registerModel, operations, { stepsMax: 200_000 });
+    const result = checkLinearizability(registerModel, operations, { maxSteps: 200_000 });
     expect(result).toMatchObject({ type: "unknown", why: "steps", partition: "x" });
   });
 });
@@ -22,7 +22,7 @@ describe("checkLinearizability() with limits", () => {
   it("distinguishes an interrupted search from a result", () => {
     // Sixty concurrent clients with repeated values: there are too many orders to try them all.
     const stuck = busyHistory(new Prng(2), 5_000, 60, 0.05, 4);
-    expect(checkLinearizability(registerModel, stuck, { stepsMax: 1_000 })).toMatchObject({
+    expect(checkLinearizability(registerModel, stuck, { maxSteps: 1_000 })).toMatchObject({
       type: "unknown",
       why: "steps",
     });

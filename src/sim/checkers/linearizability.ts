@@ -55,7 +55,7 @@ export type Verdict<Input, Output> =
 
 export interface CheckOptions {
   /** The limit on calls of `step` for all partitions together. Default 20 million, about ten seconds. */
-  readonly stepsMax?: number;
+  readonly maxSteps?: number;
   /**
    * Called from time to time; true ends the search. Use it for a time limit, because only the host can measure time.
    */
@@ -75,7 +75,7 @@ export function checkLinearizability<State, Input, Output>(
   operations: readonly Operation<Input, Output>[],
   options: CheckOptions = {},
 ): Verdict<Input, Output> {
-  checkKnownOptions("check the history", options, ["stepsMax", "isOver"]);
+  checkKnownOptions("check the history", options, ["maxSteps", "isOver"]);
   const partitions = new Map<string, Operation<Input, Output>[]>();
   for (const operation of operations) {
     const name = model.partition?.(operation.input) ?? "";
@@ -83,7 +83,7 @@ export function checkLinearizability<State, Input, Output>(
     if (part === undefined) partitions.set(name, [operation]);
     else part.push(operation);
   }
-  const budget = budgetOf(options.stepsMax ?? STEPS_MAX, options.isOver);
+  const budget = budgetOf(options.maxSteps ?? STEPS_MAX, options.isOver);
   let unknown: Verdict<Input, Output> | undefined;
   for (const [partition, part] of partitions) {
     const core = contradiction(model, part);

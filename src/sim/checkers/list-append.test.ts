@@ -129,11 +129,11 @@ describe("checkListAppend() on known histories", () => {
   });
 
   it("returns unknown, not ok, if its work is limited", () => {
-    const verdict = checkListAppend(appends(["rx ay1", "ry ax1"]), { workMax: 0 });
+    const verdict = checkListAppend(appends(["rx ay1", "ry ax1"]), { maxWork: 0 });
     expect(verdict).toMatchObject({ type: "unknown" });
     if (verdict.type === "unknown") expect(verdict.unsearched).toContain("G2-item");
     // No component, so there is nothing to search.
-    expect(checkListAppend(appends(["ax1", "rx1"]), { workMax: 0 }).type).toBe("ok");
+    expect(checkListAppend(appends(["ax1", "rx1"]), { maxWork: 0 }).type).toBe("ok");
   });
 
   it("finds a transaction's own appends separated or reversed", () => {

@@ -37,7 +37,7 @@ export function checkListAppend(
   transactions: readonly Transaction<AppendOp>[],
   options: TxnCheckOptions = {},
 ): TxnVerdict {
-  checkKnownOptions("check the history", options, ["level", "workMax"]);
+  checkKnownOptions("check the history", options, ["level", "maxWork"]);
   return new ListAppendCheck(transactions).run(options);
 }
 

@@ -111,7 +111,7 @@ describe("checkRwRegister() on known histories", () => {
   });
 
   it("returns unknown, not ok, if its work is limited", () => {
-    expect(checkRwRegister(registers(["rx wy1", "ry wx1"]), { workMax: 0 }).type).toBe("unknown");
+    expect(checkRwRegister(registers(["rx wy1", "ry wx1"]), { maxWork: 0 }).type).toBe("unknown");
   });
 
   it("gives the reason for each step of a cycle", () => {

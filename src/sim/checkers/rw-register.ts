@@ -51,7 +51,7 @@ export function checkRwRegister(
   transactions: readonly Transaction<RegisterOp>[],
   options: TxnCheckOptions & { readonly sources?: VersionSources } = {},
 ): TxnVerdict {
-  checkKnownOptions("check the history", options, ["level", "workMax", "sources"]);
+  checkKnownOptions("check the history", options, ["level", "maxWork", "sources"]);
   return new RwRegisterCheck(transactions, options.sources ?? {}).run(options);
 }
 

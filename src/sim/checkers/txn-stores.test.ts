@@ -5,7 +5,7 @@ import { checkListAppend } from "./list-append.ts";
 import { checkRwRegister } from "./rw-register.ts";
 import { runLists, runRegisters } from "./testing/store-runs.ts";
 import { executeListAppend } from "./txn-executor.ts";
-import { makeStore } from "./txn-stores.ts";
+import { createStore } from "./txn-stores.ts";
 import type { TxnVerdict } from "./txn-verdict.ts";
 import { TxnWorkload } from "./txn-workload.ts";
 
@@ -44,7 +44,7 @@ function judgeStore(level: Level, check: (seed: number, promised?: Level) => Txn
   expect(strongestLevelLeft(seen)).toBe(level);
 }
 
-describe("makeStore()", () => {
+describe("createStore()", () => {
   it.each(levels)("provides exactly %s, according to lists", (level) => {
     judgeStore(level, (seed, promised = "strict-serializable") =>
       checkListAppend(runLists(level, seed, 150), { level: promised }),
@@ -82,7 +82,7 @@ describe("executeListAppend()", () => {
   it("about half of the transactions with a lost answer take effect, and no aborted one", () => {
     const options = { seed: 1, transactions: 2_000, clients: 4, abortChance: 0.2, unknownChance: 0.2 };
     const workload = new TxnWorkload({ seed: 1, readChance: 0.7 });
-    const history = executeListAppend(makeStore("strict-serializable", 1), workload, options);
+    const history = executeListAppend(createStore("strict-serializable", 1), workload, options);
     const seen = new Set<string>();
     for (const { operations, outcome } of history) {
       if (outcome !== "committed") continue;
@@ -103,7 +103,7 @@ describe("executeListAppend()", () => {
 
 describe("TxnWorkload", () => {
   it("writes no value twice to a key, and replaces a key after its last write", () => {
-    const workload = new TxnWorkload({ seed: 9, keys: 2, writesPerKeyMax: 5, operationsMin: 2, operationsMax: 3 });
+    const workload = new TxnWorkload({ seed: 9, keys: 2, maxWritesPerKey: 5, minOperations: 2, maxOperations: 3 });
     const writes = new Map<string, number[]>();
     for (let i = 0; i < 500; i++) {
       const plan = workload.next();
@@ -118,6 +118,6 @@ describe("TxnWorkload", () => {
 
   it("refuses impossible counts", () => {
     expect(() => new TxnWorkload({ seed: 1, keys: 0 })).toThrow("Cannot make a workload");
-    expect(() => new TxnWorkload({ seed: 1, operationsMin: 3, operationsMax: 2 })).toThrow("Cannot make a workload");
+    expect(() => new TxnWorkload({ seed: 1, minOperations: 3, maxOperations: 2 })).toThrow("Cannot make a workload");
   });
 });

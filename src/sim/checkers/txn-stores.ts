@@ -44,7 +44,7 @@ export interface TxnStore {
  * Makes a store that provides this level. With overlapping clients it also shows that it provides no stronger one. The
  * seed decides how old the states are from which a "serializable" store reads; the other levels use no randomness.
  */
-export function makeStore(level: Level, seed: number): TxnStore {
+export function createStore(level: Level, seed: number): TxnStore {
   const prng = new Prng(seed);
   const state = new CommittedState();
   const locks: Locks = new Map();

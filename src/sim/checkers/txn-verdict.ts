@@ -52,7 +52,7 @@ export interface TxnCheckOptions {
   /** The level that the store promises. Only anomalies that it forbids are searched. Default strict-serializable. */
   readonly level?: Level;
   /** The highest number of edges to visit for one kind of cycle. Default 30 million, a few seconds. */
-  readonly workMax?: number;
+  readonly maxWork?: number;
 }
 
 const WORK_MAX = 30_000_000;
@@ -102,7 +102,7 @@ export function judge(judgement: Judgement, options: TxnCheckOptions): TxnVerdic
   }
   const { found, unsearched } = findCycles(edges.graph(transactions.length), {
     wants: (name) => forbids(level, name),
-    workMax: options.workMax ?? WORK_MAX,
+    maxWork: options.maxWork ?? WORK_MAX,
     examplesMax: EXAMPLES_MAX,
   });
   const examples = new Map<AnomalyName, AnomalyExample[]>();

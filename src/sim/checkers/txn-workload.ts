@@ -16,10 +16,10 @@ export interface WorkloadOptions {
   /** The number of keys in use at one time. Default 5. */
   readonly keys?: number;
   /** After so many writes a key is replaced by a new one. Default 32. */
-  readonly writesPerKeyMax?: number;
+  readonly maxWritesPerKey?: number;
   /** Default 1 to 4. */
-  readonly operationsMin?: number;
-  readonly operationsMax?: number;
+  readonly minOperations?: number;
+  readonly maxOperations?: number;
   /** The share of reads among the operations. Default 0.5. */
   readonly readChance?: number;
   /** The probability that an operation uses the same key as the previous one. Default 0: only by chance. */
@@ -37,18 +37,18 @@ export class TxnWorkload {
     checkKnownOptions("create the workload", options, [
       "seed",
       "keys",
-      "writesPerKeyMax",
-      "operationsMin",
-      "operationsMax",
+      "maxWritesPerKey",
+      "minOperations",
+      "maxOperations",
       "readChance",
       "repeatChance",
     ]);
-    const perTransaction = { operationsMin: 1, operationsMax: 4, readChance: 0.5, repeatChance: 0 };
-    this.#options = { keys: 5, writesPerKeyMax: 32, ...perTransaction, ...options };
-    const { keys, writesPerKeyMax, operationsMin, operationsMax } = this.#options;
-    if (keys < 1 || writesPerKeyMax < 1 || operationsMin < 1 || operationsMax < operationsMin) {
+    const perTransaction = { minOperations: 1, maxOperations: 4, readChance: 0.5, repeatChance: 0 };
+    this.#options = { keys: 5, maxWritesPerKey: 32, ...perTransaction, ...options };
+    const { keys, maxWritesPerKey, minOperations, maxOperations } = this.#options;
+    if (keys < 1 || maxWritesPerKey < 1 || minOperations < 1 || maxOperations < minOperations) {
       throw new RangeError(
-        "Cannot make a workload: every count must be at least 1, and operationsMin not above operationsMax",
+        "Cannot make a workload: every count must be at least 1, and minOperations not above maxOperations",
       );
     }
     this.#prng = new Prng(options.seed);
@@ -56,8 +56,8 @@ export class TxnWorkload {
   }
 
   next(): readonly PlannedOp[] {
-    const { operationsMin, operationsMax, readChance, repeatChance } = this.#options;
-    const count = this.#prng.between(operationsMin, operationsMax);
+    const { minOperations, maxOperations, readChance, repeatChance } = this.#options;
+    const count = this.#prng.between(minOperations, maxOperations);
     let at: number | undefined;
     return Array.from({ length: count }, (): PlannedOp => {
       const isRepeated = at !== undefined && repeatChance > 0 && this.#prng.chance(repeatChance);
@@ -66,7 +66,7 @@ export class TxnWorkload {
       if (this.#prng.chance(readChance)) return { type: "read", key: place.key };
       const { key } = place;
       const value = ++place.written;
-      if (value >= this.#options.writesPerKeyMax) this.#keys[at] = this.#newKey();
+      if (value >= this.#options.maxWritesPerKey) this.#keys[at] = this.#newKey();
       return { type: "write", key, value };
     });
   }

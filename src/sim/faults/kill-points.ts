@@ -16,11 +16,11 @@ export interface KillPointOptions extends Pick<SimulateOptions, "seed" | "replay
   readonly from?: number;
   readonly step?: number;
   /** The highest number of runs. Default: one for each change. */
-  readonly runsMax?: number;
+  readonly maxRuns?: number;
   /** How long the node stays down, in virtual milliseconds. Default 200. */
   readonly downMs?: number;
   /** Called after each run. */
-  readonly passed?: (write: number, result: SimulationResult) => void;
+  readonly onPass?: (write: number, result: SimulationResult) => void;
 }
 
 export interface KillPointsResult {
@@ -42,7 +42,7 @@ export async function killAtEveryWrite<TNode extends SimNode>(
   scenario: SimulationScenario<TNode>,
   options: KillPointOptions,
 ): Promise<KillPointsResult> {
-  const { seed, node = 1, from = 1, step = 1, runsMax = Number.POSITIVE_INFINITY, downMs = DOWN_MS } = options;
+  const { seed, node = 1, from = 1, step = 1, maxRuns = Number.POSITIVE_INFINITY, downMs = DOWN_MS } = options;
   const run = (faults: readonly Fault[]): Promise<SimulationResult> =>
     runScenario(host, (chosen) => ({ ...scenario(chosen), faults }), {
       seed,
@@ -52,12 +52,12 @@ export async function killAtEveryWrite<TNode extends SimNode>(
   const whole = await run([]);
   const writes = whole.writes[node - 1] ?? 0;
   let runs = 0;
-  for (let write = from; write <= writes && runs < runsMax; write += step) {
+  for (let write = from; write <= writes && runs < maxRuns; write += step) {
     const when = runs % 2 === 0 ? "before" : "after";
     const mode = runs % 4 < 2 ? "power" : "process";
     const result = await run([{ type: "kill-at-write", atMs: 0, node, write, when, mode, downMs }]);
     runs++;
-    options.passed?.(write, result);
+    options.onPass?.(write, result);
   }
   return { writes, runs };
 }

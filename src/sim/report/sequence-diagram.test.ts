@@ -52,7 +52,7 @@ describe("sequenceDiagram()", () => {
   });
 
   it("shows the newest events of a time span, and counts the others", () => {
-    expect(sequenceDiagram(small(), { eventsMax: 2 })).toContain("… 5 earlier events");
+    expect(sequenceDiagram(small(), { maxEvents: 2 })).toContain("… 5 earlier events");
     const span = sequenceDiagram(small(), { fromMs: 2, toMs: 3 });
     expect(span).not.toContain("booted");
     expect(span).not.toContain("role");
@@ -63,7 +63,7 @@ describe("sequenceDiagram()", () => {
 
   it("draws a whole run with a line for each call", async () => {
     const { trace } = await simulate(() => counterPlan("nothing", { traceMessages: true }), { seed: 4 });
-    const diagram = sequenceDiagram(trace, { eventsMax: 1_000_000 });
+    const diagram = sequenceDiagram(trace, { maxEvents: 1_000_000 });
     expect(diagram.split("\n").filter((line) => line.startsWith("  c1->>n1: call"))).toHaveLength(
       trace.counts.get("call") ?? 0,
     );

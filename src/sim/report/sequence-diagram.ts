@@ -10,7 +10,7 @@ export interface DiagramOptions {
   /** Default "mermaid". */
   readonly format?: "mermaid" | "text";
   /** The highest number of events, counted from the end. Default 200. */
-  readonly eventsMax?: number;
+  readonly maxEvents?: number;
   /** Shows only this span, in virtual milliseconds. */
   readonly fromMs?: number;
   readonly toMs?: number;
@@ -32,12 +32,12 @@ const EVENTS_MAX = 200;
 
 /** Renders the trace; the result ends in a line break. */
 export function sequenceDiagram(trace: Trace, options: DiagramOptions = {}): string {
-  checkKnownOptions("draw the diagram", options, ["format", "eventsMax", "fromMs", "toMs"]);
-  const { format = "mermaid", eventsMax = EVENTS_MAX } = options;
+  checkKnownOptions("draw the diagram", options, ["format", "maxEvents", "fromMs", "toMs"]);
+  const { format = "mermaid", maxEvents = EVENTS_MAX } = options;
   const { fromMs = 0, toMs = Number.POSITIVE_INFINITY } = options;
   const chosen = trace.entries().filter(({ timeMs }) => timeMs >= fromMs && timeMs <= toMs);
   const all = merge(chosen.flatMap(lineOf));
-  const lines = all.slice(Math.max(0, all.length - eventsMax));
+  const lines = all.slice(Math.max(0, all.length - maxEvents));
   const dropped = all.length - lines.length + (trace.total - trace.entries().length);
   return format === "mermaid" ? mermaid(lines, dropped) : plain(lines, dropped);
 }

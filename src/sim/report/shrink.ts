@@ -10,9 +10,9 @@ import type { SimulationFailure } from "./trace.ts";
 
 export interface ShrinkBudget {
   /** The highest number of runs. Default 200. */
-  readonly runsMax?: number;
+  readonly maxRuns?: number;
   /** The limit in real milliseconds, if the host has a clock. The current run is always finished. Default 20,000. */
-  readonly realMsMax?: number;
+  readonly maxDurationMs?: number;
   /** Decides whether two failures are the same. Default: their `failureKind` is equal. */
   readonly isSame?: (first: SimulationFailure, other: SimulationFailure) => boolean;
 }
@@ -41,7 +41,7 @@ export async function shrinkFailure(
   run: (keep: readonly number[]) => Promise<SimulationFailure | undefined>,
   options: ShrinkBudget & { readonly realMs?: () => number } = {},
 ): Promise<Shrunk> {
-  const { runsMax = RUNS_MAX, realMsMax = REAL_MS_MAX, realMs } = options;
+  const { maxRuns = RUNS_MAX, maxDurationMs = REAL_MS_MAX, realMs } = options;
   const isSame = options.isSame ?? ((a, b) => failureKind(a) === failureKind(b));
   const startMs = realMs?.() ?? 0;
   let failure = first;
@@ -53,7 +53,7 @@ export async function shrinkFailure(
     failure = found;
     return true;
   };
-  const mayGoOn = (): boolean => runs < runsMax && (realMs?.() ?? 0) - startMs < realMsMax;
+  const mayGoOn = (): boolean => runs < maxRuns && (realMs?.() ?? 0) - startMs < maxDurationMs;
   const { items, isMinimal } = await minimise(schedule, fails, mayGoOn);
   return { keep: items, failure, from: schedule.length, runs, isMinimal };
 }

@@ -12,7 +12,7 @@ import { jsonLines, type RunningCli, startCli } from "../../../src/cli/testing/r
 import { type Client, connect, textValues } from "../../../src/client.ts";
 import { whenInstalled } from "../../../src/host/postgres/testing/when-installed.ts";
 import { key, pack } from "../../../src/mapreduce/cluster/job-rows.ts";
-import { Abort, openEngine, type SagaEngine, saga } from "../../../src/saga.ts";
+import { openEngine, SagaAbort, type SagaEngine, saga } from "../../../src/saga.ts";
 import { BARE_BROWSER, chromiumPath, openBrowser } from "../lib/browser.ts";
 import { sleep, until } from "../lib/until.ts";
 import { faintTexts, openPage, type PageGlobals, type WatchedPage } from "../lib/watched-page.ts";
@@ -59,7 +59,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const order = saga("order", async (ctx, item: string) => {
         await ctx.step("reserve", () => undefined, { compensate: () => undefined });
         const { ok } = await ctx.approve("manager", { question: `May we ship ${item}?` });
-        if (!ok) throw new Abort("the manager said no");
+        if (!ok) throw new SagaAbort("the manager said no");
         return item;
       });
       const refund = saga("refund", async (ctx) => {
@@ -67,7 +67,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
           throw new Error("the bank is closed");
         };
         await ctx.step("charge", () => undefined, { compensate: refuse });
-        throw new Abort("sold out");
+        throw new SagaAbort("sold out");
       });
       engine = await openEngine(client, { sagas: [order, refund], onEvent: () => undefined });
       await engine.start(refund, undefined, { id: "refund-1" });
@@ -293,12 +293,12 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("button", { name: "Compensate" }).click();
       await page.getByRole("button", { name: "Yes, Compensate" }).click();
       await page.getByText("done, compensated").waitFor();
-      expect(await engine.run("order-2").look()).toMatchObject({ status: "aborted" });
+      expect(await engine.run("order-2").status()).toMatchObject({ status: "aborted" });
     });
 
     test("a run is paused, resumed and rejected; a compensation that fails is tried again, and skipped", async () => {
       const page = await at("sagas/order-3");
-      const statusOf = async (id: string): Promise<string> => (await engine.run(id).look()).status;
+      const statusOf = async (id: string): Promise<string> => (await engine.run(id).status()).status;
       await page.getByRole("button", { name: "Pause" }).click();
       await expect.poll(() => statusOf("order-3")).toBe("paused");
       await page.getByRole("button", { name: "Resume" }).click();
@@ -443,7 +443,7 @@ async function putJob({ db }: Client): Promise<void> {
     programHash: "",
     params: {},
     partitions: null,
-    ...{ memoryMb: 512, attemptsMax: 4, silenceMs: 120_000, priority: 1, compress: false },
+    ...{ memoryMb: 512, maxAttempts: 4, silenceMs: 120_000, priority: 1, compress: false },
   };
   const state = {
     status: "done",

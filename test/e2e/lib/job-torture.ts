@@ -8,19 +8,19 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Prng } from "../../../src/base/prng.ts";
 import { openHttpFiles } from "../../../src/client/http-files.ts";
-import { runJobFile, type RunJobOptions } from "../../../src/jobs/run-job.ts";
 import { openRemoteTransactions } from "../../../src/client/remote-database.ts";
 import { type Database, openDatabase } from "../../../src/database/database.ts";
 import { textValues } from "../../../src/database/value-codec.ts";
 import type { Files } from "../../../src/fs/files/files.ts";
 import { NodeClock } from "../../../src/host/node-clock.ts";
 import { NodeRandom } from "../../../src/host/node-random.ts";
+import { type RunJobOptions, runJobFile } from "../../../src/jobs/run-job.ts";
 import { rowsBelow } from "../../../src/mapreduce/cluster/job-rows.ts";
 import { WorkBoard } from "../../../src/mapreduce/cluster/work-board.ts";
 import { tortureSpec } from "./althing-spec.ts";
 import type { ClusterNode } from "./cluster.ts";
 import { type ExampleJob, exampleJobs } from "./job-examples.ts";
-import { executorsOf, JOB_DISK_BYTES, type JobFault, makeJobFault, MASTER_STRIDE, needsDisk } from "./job-faults.ts";
+import { executorsOf, JOB_DISK_BYTES, type JobFault, MASTER_STRIDE, makeJobFault, needsDisk } from "./job-faults.ts";
 import { TortureSite } from "./torture-site.ts";
 import { sleep, until } from "./until.ts";
 
@@ -208,7 +208,7 @@ class JobTorture {
       partitions: REDUCES,
       splitMb: SPLIT_MB,
       endpoints: this.#urls,
-      attempts: 20,
+      maxAttempts: 20,
       ...options,
     });
   }

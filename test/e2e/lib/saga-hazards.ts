@@ -16,7 +16,7 @@ const blocking = saga("blocking", (ctx, ms: number) =>
   }),
 );
 const killing = saga("killing", (ctx) =>
-  ctx.step("resize", () => process.kill(process.pid, "SIGKILL"), { retry: { attemptsMax: 2 } }),
+  ctx.step("resize", () => process.kill(process.pid, "SIGKILL"), { retry: { maxAttempts: 2 } }),
 );
 
 const node = journal.startsWith("/") ? await start({ dir: journal }) : undefined;

@@ -1,5 +1,5 @@
 /** The saga that `sagas.test.ts` starts and `saga-worker.ts` executes. */
-import { Abort, type Saga, saga } from "../../../src/saga.ts";
+import { type Saga, SagaAbort, saga } from "../../../src/saga.ts";
 
 export interface Order {
   readonly isRefused: boolean;
@@ -15,12 +15,12 @@ export function orderWith(call: CallService): Saga<Order, string> {
     for (const what of orderSteps) {
       await ctx.step(what, ({ key, signal }) => call(what, key, signal), {
         compensate: ({ key, signal }) => call(`undo-${what}`, key, signal),
-        retry: { pauseMs: 50, pauseMsMax: 500 },
+        retry: { initialDelayMs: 50, maxDelayMs: 500 },
         timeoutMs: 10_000,
       });
       await ctx.sleep(waitMs);
     }
-    if (isRefused) throw new Abort("nobody is at home");
+    if (isRefused) throw new SagaAbort("nobody is at home");
     return "shipped";
   });
 }

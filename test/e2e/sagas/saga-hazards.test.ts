@@ -8,8 +8,8 @@ import { start } from "../../../src/althing.ts";
 import { connect } from "../../../src/client.ts";
 import { postgresFolder, sharedPostgres } from "../../../src/host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../../src/host/postgres/testing/when-installed.ts";
-import { type JournalSource, openEngine, type SagaEvent, saga } from "../../../src/saga.ts";
 import { stepKey } from "../../../src/saga/journal.ts";
+import { type JournalSource, openEngine, type SagaEvent, saga } from "../../../src/saga.ts";
 import { isLong } from "../lib/faults/needs.ts";
 import { NodeProcess } from "../lib/node-process.ts";
 import { sleep, until } from "../lib/until.ts";
@@ -45,7 +45,7 @@ async function expectLeaseIsKept(worker: NodeProcess, source: JournalSource): Pr
   await sleep(1_000); // the heartbeat thread loads its modules
   const run = await engine.start(blocking, BLOCK_MS);
   await run.result();
-  const key = stepKey(await run.look(), "render");
+  const key = stepKey(await run.status(), "render");
   expect([worker.logTail().match(/^attempt .*/gm), isLost()]).toEqual([[`attempt ${key}`], undefined]);
 }
 
@@ -85,12 +85,12 @@ it("a step that kills its process is parked, and the next worker lives", async (
   );
   const worker = workerOn(node.address);
   let deaths = 0;
-  while ((await run.look()).note?.includes("crashed") !== true) {
+  while ((await run.status()).note?.includes("crashed") !== true) {
     await sleep(50);
     if (worker.running) continue;
     expect(++deaths).toBeLessThan(6);
     worker.start();
   }
   await (await engine.start(blocking, 0)).result();
-  expect([(await run.look()).status, worker.running]).toEqual(["parked", true]);
+  expect([(await run.status()).status, worker.running]).toEqual(["parked", true]);
 });

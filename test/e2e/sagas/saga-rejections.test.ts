@@ -7,9 +7,9 @@ const sourceOf = (path: string): string => JSON.stringify(new URL(`../../src/${p
 /** Executes a run of each function, one after the other, and prints how it ended. */
 function execute(functions: string) {
   const program = `
-    import { Abort, openEngine, saga } from ${sourceOf("saga.ts")};
+    import { SagaAbort, openEngine, saga } from ${sourceOf("saga.ts")};
     import { memoryDatabase } from ${sourceOf("saga-testing.ts")};
-    const fail = (ctx, name) => ctx.step(name, () => Promise.reject(new Abort("nö")));
+    const fail = (ctx, name) => ctx.step(name, () => Promise.reject(new SagaAbort("nö")));
     const wait = async (ctx) => void (await ctx.signal("später"));
     const sagas = Object.entries(${functions}).map(([name, run]) => saga(name, run));
     const engine = await openEngine({ db: memoryDatabase() }, { sagas });

@@ -209,7 +209,7 @@ export function progressScenario(
   });
   return {
     ...scenario,
-    traceEntriesMax: TRACE_ENTRIES,
+    maxTraceEntries: TRACE_ENTRIES,
     check: async (ended) => {
       await scenario.check?.(ended);
       const events = ended.trace.entries();

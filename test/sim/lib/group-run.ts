@@ -64,7 +64,7 @@ function isTurn({ event }: TraceEntry): boolean {
 /** Links work normally unless the options say otherwise, so that the tested fault is the only one. */
 export async function runGroup(seed: number, options: GroupScenarioOptions): Promise<GroupRun> {
   const scenario = groupScenario(seed, { network: calmLinks, ...options });
-  const result = await runSimulation({ ...scenario, traceEntriesMax: TRACE_ENTRIES });
+  const result = await runSimulation({ ...scenario, maxTraceEntries: TRACE_ENTRIES });
   return new GroupRun(
     result,
     scenario.acknowledged.map((a) => a.byMs),

@@ -10,9 +10,9 @@ import type { JobHeader, JobView } from "../../../src/mapreduce/cluster/job-rows
 import type { JobProcesses } from "../../../src/mapreduce/cluster/job-tasks.ts";
 import type { JobTimings } from "../../../src/mapreduce/cluster/job-timings.ts";
 import { JobWorker } from "../../../src/mapreduce/cluster/job-worker.ts";
+import { type NodeRuns, stageOf } from "../../../src/mapreduce/cluster/node-runs.ts";
 import { WorkBoard } from "../../../src/mapreduce/cluster/work-board.ts";
 import type { JobStorage, StoredFile } from "../../../src/mapreduce/job-storage.ts";
-import { type NodeRuns, stageOf } from "../../../src/mapreduce/cluster/node-runs.ts";
 import type {
   ExecutorUser,
   LostRuns,
@@ -136,7 +136,7 @@ export class JobNodes implements ProcessWorld {
           return new MemoryProcesses(this, process, node, id, print);
         },
       },
-      { node, slots, timings, keepMs: 86_400_000 },
+      { node, slots, timings, retentionMs: 86_400_000 },
     );
     this.#nodes.set(process, node);
     void worker.run();
@@ -229,14 +229,14 @@ export class JobNodes implements ProcessWorld {
     stages = 2,
     rows: string | null = null,
     {
-      attemptsMax = 100,
+      maxAttempts = 100,
       sorted = 0,
       priority = 1,
       dies = false,
       readsRows = false,
       pointer,
     }: {
-      readonly attemptsMax?: number;
+      readonly maxAttempts?: number;
       readonly sorted?: number;
       readonly priority?: number;
       /** The submitter, before the job is there. */
@@ -267,7 +267,7 @@ export class JobNodes implements ProcessWorld {
       params: {},
       partitions: null,
       memoryMb: 1,
-      attemptsMax,
+      maxAttempts,
       silenceMs: 2_000,
       priority,
       compress: false,

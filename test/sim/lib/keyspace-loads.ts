@@ -104,10 +104,10 @@ export function makeLoad(name: LoadName, { seed, level, repeatChance }: LoadOpti
     case "bank":
       return bank(level);
     case "append":
-      return history(new TxnWorkload({ seed, keys: 6, writesPerKeyMax: 24, repeatChance }), level, appendOps);
+      return history(new TxnWorkload({ seed, keys: 6, maxWritesPerKey: 24, repeatChance }), level, appendOps);
     case "register":
       return history(
-        new TxnWorkload({ seed: seed + 1, keys: 8, writesPerKeyMax: 200, repeatChance }),
+        new TxnWorkload({ seed: seed + 1, keys: 8, maxWritesPerKey: 200, repeatChance }),
         level,
         registerOps,
       );

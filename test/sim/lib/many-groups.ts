@@ -348,7 +348,7 @@ export function manyGroups(
     },
     network: options.network ?? {},
     ...(options.observe === undefined ? {} : { observe: options.observe }),
-    ...(options.idle === undefined ? {} : { traceEntriesMax: 200_000 }),
+    ...(options.idle === undefined ? {} : { maxTraceEntries: 200_000 }),
     check: (run) => {
       for (const group of tablets) checkGroup(group, run.nodes);
     },

@@ -7,7 +7,7 @@ import { sleep } from "../../../src/ports/clock.ts";
 import type { SagaContext } from "../../../src/saga/context.ts";
 import type { Run } from "../../../src/saga/engine/run-handle.ts";
 import { decodeEntries } from "../../../src/saga/entry.ts";
-import { Abort, failureOfProgram } from "../../../src/saga/failure.ts";
+import { failureOfProgram, SagaAbort } from "../../../src/saga/failure.ts";
 import { type RunView, stepKey } from "../../../src/saga/journal.ts";
 import { hasEnded } from "../../../src/saga/journals/journal-rules.ts";
 import { replayRun } from "../../../src/saga/rehearsal/replay.ts";
@@ -96,7 +96,7 @@ function sagaOf(call: ServicesOf): AnySaga {
       case "refused": {
         const action = async ({ key }: { readonly key: string }): Promise<readonly string[]> => {
           await call(key, key, ms);
-          if (type === "refused") throw new Abort(name);
+          if (type === "refused") throw new SagaAbort(name);
           return [key];
         };
         return await ctx.step(name, action, { compensate: ({ key }) => call(key, key, ms) });
@@ -111,7 +111,7 @@ function sagaOf(call: ServicesOf): AnySaga {
       case "Promise.allSettled":
         return await combine(ctx, whole, (part) => play(ctx, part));
       case "abort":
-        throw new Abort(name);
+        throw new SagaAbort(name);
       case "sequence":
         return await inOrder(ctx, parts);
       case "all":
@@ -192,7 +192,7 @@ export async function runProgramWithShutdowns(seed: number, journal: JournalKind
     await rig.clock.advance(prng.below(20 * round));
     if (prng.chance(0.03)) await rig.until(run.cancel().catch(() => undefined)); // it may have ended
     await rig.until(engine.close(), 2_000);
-    const { status, note, crashes } = await rig.until(run.look());
+    const { status, note, crashes } = await rig.until(run.status());
     if (hasEnded(status)) break;
     const isSound = crashes === undefined && rig.events.every(({ type }) => type === "run-ended");
     demand(isSound && round < 200, "the run continues", { seed, status, note, events: rig.events });
@@ -203,7 +203,7 @@ export async function runProgramWithShutdowns(seed: number, journal: JournalKind
 
 async function endOf({ rig }: SagaProcesses, run: Run): Promise<RunView> {
   for (const endMs = rig.clock.monotonicMs() + END_MS; ; await rig.clock.advance(200)) {
-    const view = await rig.until(run.look());
+    const view = await rig.until(run.status());
     if (hasEnded(view.status)) return view;
     if (view.status === "paused") await rig.until(run.resume().catch(() => undefined)); // a cancellation may be faster
     const isUnserved = view.note?.startsWith("no process has registered") === true; // the first one died before it joined

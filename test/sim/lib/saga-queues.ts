@@ -1,6 +1,7 @@
 /** Runs of a queue, while the processes that serve it die or stand still at any transaction, and somebody pauses and resumes runs. */
-import { Prng } from "../../../src/base/prng.ts";
+
 import { hasCode } from "../../../src/base/errors.ts";
+import { Prng } from "../../../src/base/prng.ts";
 import { saga } from "../../../src/saga/saga.ts";
 import type { JournalKind } from "../../../src/saga/testing/saga-rig.ts";
 import { type Fault, SagaProcesses, type ServicesOf } from "./saga-processes.ts";
@@ -19,7 +20,7 @@ export async function runQueueSeed(seed: number, journal: JournalKind): Promise<
   });
   const sagas = (call: ServicesOf) => [
     saga("mail", async (ctx, name: string) => {
-      await ctx.step("send", ({ key }) => call(name, key), { retry: { pauseMs: 10 } });
+      await ctx.step("send", ({ key }) => call(name, key), { retry: { initialDelayMs: 10 } });
       await ctx.sleep(200);
     }),
   ];

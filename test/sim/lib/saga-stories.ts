@@ -1,11 +1,11 @@
 /** The sagas that are crashed at every point, what must come out, and what must hold however often their processes die. */
 import { Prng } from "../../../src/base/prng.ts";
 import type { SagaContext } from "../../../src/saga/context.ts";
-import type { SagaEngine } from "../../../src/saga/engine/saga-engine.ts";
 import { workerTimings } from "../../../src/saga/engine/engine-options.ts";
 import { REST_AFTER_MS } from "../../../src/saga/engine/presence.ts";
+import type { SagaEngine } from "../../../src/saga/engine/saga-engine.ts";
 import type { Entry } from "../../../src/saga/entry.ts";
-import { Abort } from "../../../src/saga/failure.ts";
+import { SagaAbort } from "../../../src/saga/failure.ts";
 import { type RunView, stepKey } from "../../../src/saga/journal.ts";
 import { saga } from "../../../src/saga/saga.ts";
 import type { JournalKind } from "../../../src/saga/testing/saga-rig.ts";
@@ -36,7 +36,7 @@ const stepsWith =
   (ctx, name, result, tookMs) =>
     ctx.step(name, ({ key }) => call(name, key, tookMs).then(() => result), {
       compensate: ({ key }) => call(`undo ${name}`, key),
-      retry: { pauseMs: 10 },
+      retry: { initialDelayMs: 10 },
     });
 
 export const sagaStories: Readonly<Record<string, SagaStory>> = {
@@ -61,7 +61,7 @@ export const sagaStories: Readonly<Record<string, SagaStory>> = {
       const undo = { compensate: ({ key }: { readonly key: string }) => call("undo car", key) };
       await ctx.step(
         "car",
-        ({ key }) => call("car", key).then(() => Promise.reject(new Abort("it has no wheels"))),
+        ({ key }) => call("car", key).then(() => Promise.reject(new SagaAbort("it has no wheels"))),
         undo,
       );
     },
@@ -81,7 +81,7 @@ export const sagaStories: Readonly<Record<string, SagaStory>> = {
         b: async (c) => {
           await step(c, "b1");
           await c.sleep(60);
-          throw new Abort("b fails");
+          throw new SagaAbort("b fails");
         },
       });
     },
@@ -112,7 +112,7 @@ export const sagaStories: Readonly<Record<string, SagaStory>> = {
         await ctx.scope("by train", async (c) => {
           await step(c, "train");
           await step(c, "taxi");
-          throw new Abort("it is cancelled");
+          throw new SagaAbort("it is cancelled");
         });
       } catch {
         await step(ctx, "plane");
@@ -187,7 +187,7 @@ export const laterStories: Readonly<Record<string, SagaStory>> = {
     program: async (ctx, call) => {
       await ctx.lock("customer");
       await stepsWith(call)(ctx, "change");
-      throw new Abort("no");
+      throw new SagaAbort("no");
     },
     status: "aborted",
     end: "no",
@@ -267,13 +267,13 @@ export async function runSagaStory({
     await rig.until(story.meanwhile(client, RUN, later));
   }
   for (const endMs = rig.clock.monotonicMs() + END_MS; ; await rig.clock.advance(50)) {
-    const { status } = await rig.until(client.run(RUN).look());
+    const { status } = await rig.until(client.run(RUN).status());
     if (status === "completed" || status === "aborted" || status === "parked") break;
     if (rig.clock.monotonicMs() > endMs) throw new Error("the run does not end");
   }
   const endedMs = rig.clock.monotonicMs();
   await rig.clock.advance(10_000); // what wakes up late must do no harm
-  const view = await rig.until(client.run(RUN).look());
+  const view = await rig.until(client.run(RUN).status());
   const entries = await rig.until(client.run(RUN).entries());
   check(world, story, view, entries, endedMs);
   return world.points;

@@ -45,7 +45,7 @@ export interface SqlTally {
 }
 
 export function sqlLoad({ seed, level, repeatChance }: LoadOptions): Load & { readonly tally: SqlTally } {
-  const workload = new TxnWorkload({ seed: seed + 2, keys: 5, writesPerKeyMax: 24, repeatChance });
+  const workload = new TxnWorkload({ seed: seed + 2, keys: 5, maxWritesPerKey: 24, repeatChance });
   const history = new TransactionHistory<AppendOp>();
   const keys = new Set<string>();
   const tally: SqlTally = { appends: 0, reads: 0, definitions: 0 };

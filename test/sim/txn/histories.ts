@@ -72,7 +72,7 @@ export function runListAppend(
   const history = new TransactionHistory<AppendOp>();
   const prng = new Prng(world.options.seed + 1);
   const keys = shape.keys ?? 6;
-  const workload = new TxnWorkload({ seed: prng.u32(), keys, writesPerKeyMax: 30, repeatChance: REPEAT_CHANCE });
+  const workload = new TxnWorkload({ seed: prng.u32(), keys, maxWritesPerKey: 30, repeatChance: REPEAT_CHANCE });
   const tries = (): boolean => shape.hasSavepoints === true && prng.chance(0.3);
   runHistory(world, shape, history, (done) =>
     orRollBack(listAppend(workload.next(), { level: shape.level, tries }, done)),
@@ -88,7 +88,7 @@ export function runRegister(
   const history = new TransactionHistory<RegisterOp>();
   const prng = new Prng(world.options.seed + 2);
   const keys = shape.keys ?? 6;
-  const workload = new TxnWorkload({ seed: prng.u32(), keys, writesPerKeyMax: 1_000, repeatChance: REPEAT_CHANCE });
+  const workload = new TxnWorkload({ seed: prng.u32(), keys, maxWritesPerKey: 1_000, repeatChance: REPEAT_CHANCE });
   runHistory(world, shape, history, (done) => register(workload.next(), done));
   return history.transactions();
 }

@@ -30,14 +30,14 @@ const SEEN_MAX = 2_000_000;
 
 export interface Budget {
   steps: number;
-  readonly stepsMax: number;
+  readonly maxSteps: number;
   readonly isOver: (() => boolean) | undefined;
   /** The number of steps after which `isOver` is called next. */
   askAt: number;
 }
 
-export function budgetOf(stepsMax: number, isOver: (() => boolean) | undefined): Budget {
-  return { steps: 0, stepsMax, isOver, askAt: ASK_EVERY };
+export function budgetOf(maxSteps: number, isOver: (() => boolean) | undefined): Budget {
+  return { steps: 0, maxSteps, isOver, askAt: ASK_EVERY };
 }
 
 interface Move<State> {
@@ -315,7 +315,7 @@ export class Search<State, Input, Output> {
 
   #isOver(): "steps" | "time" | "memory" | undefined {
     const budget = this.#budget;
-    if (budget.steps >= budget.stepsMax) return "steps";
+    if (budget.steps >= budget.maxSteps) return "steps";
     if (this.#seen.size >= SEEN_MAX) return "memory";
     if (budget.steps < budget.askAt) return undefined;
     budget.askAt = budget.steps + ASK_EVERY;

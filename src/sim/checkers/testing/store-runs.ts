@@ -5,7 +5,7 @@
 import type { Level } from "../anomalies.ts";
 import type { AppendOp, RegisterOp, Transaction } from "../transaction.ts";
 import { type ExecutionOptions, executeListAppend, executeRwRegister } from "../txn-executor.ts";
-import { makeStore } from "../txn-stores.ts";
+import { createStore } from "../txn-stores.ts";
 import { TxnWorkload } from "../txn-workload.ts";
 
 export function runLists(
@@ -16,7 +16,7 @@ export function runLists(
   keys = 3,
 ): readonly Transaction<AppendOp>[] {
   const options = optionsOf(level, { seed, transactions, clients });
-  return executeListAppend(makeStore(level, seed), new TxnWorkload({ seed, keys, writesPerKeyMax: 12 }), options);
+  return executeListAppend(createStore(level, seed), new TxnWorkload({ seed, keys, maxWritesPerKey: 12 }), options);
 }
 
 export function runRegisters(
@@ -27,7 +27,7 @@ export function runRegisters(
   keys = 3,
 ): readonly Transaction<RegisterOp>[] {
   const options = optionsOf(level, { seed, transactions, clients });
-  return executeRwRegister(makeStore(level, seed), new TxnWorkload({ seed, keys, writesPerKeyMax: 12 }), options);
+  return executeRwRegister(createStore(level, seed), new TxnWorkload({ seed, keys, maxWritesPerKey: 12 }), options);
 }
 
 function optionsOf(level: Level, some: ExecutionOptions): ExecutionOptions {
