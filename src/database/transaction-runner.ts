@@ -2,8 +2,7 @@
  * Runs a function as a transaction, and runs it again after a conflict with another transaction.
  * Owns    the decision to run again, the pause before it, and the result when the caller's deadline passes.
  * Leaves  one run to `transaction-calls.ts`.
- * Source  Kung & Robinson 1981, section 2 (a transaction that fails its validation starts again); Metcalfe & Boggs 1976
- *         (Ethernet), section 4 (binary exponential backoff: a random part of a window that doubles).
+ * Source  Kung & Robinson 1981, section 2 (a transaction that fails its validation starts again).
  *
  * U1. The function runs again only if the last run has certainly changed nothing. An unknown outcome is returned to the
  *     caller and never repeated.
@@ -23,6 +22,7 @@ import { AlthingError, hasCode } from "../base/errors.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { Random } from "../ports/random.ts";
+import { Retries, type RetryPolicy } from "../ports/retry.ts";
 import type { PlainWrite, TransactionService } from "../txn/transaction-service.ts";
 import { CallerDeadline, type CallerOptions } from "./caller-deadline.ts";
 import { errorOf } from "./database-errors.ts";
@@ -45,12 +45,14 @@ export interface RunOptions extends CallerOptions {
   readonly isSingleRead?: boolean;
 }
 
-const MAX_ATTEMPTS = 21;
-/** The longest pause before the second run. It doubles with each run, up to `PAUSE_MS_MAX`. */
-const PAUSE_MS = 2;
-const PAUSE_MS_MAX = 500;
-/** No run begins later than this after the first one. */
-const RETRYING_MS = 30_000;
+/** The retry policy for conflicts, shared by `db.transaction` and `sql.transaction`. */
+export const transactionRetryPolicy: RetryPolicy = {
+  maxAttempts: 21,
+  timeoutMs: 30_000,
+  initialDelayMs: 2,
+  maxDelayMs: 500,
+  jitter: 1,
+};
 
 type Work<R> = (calls: TransactionCalls) => R | Promise<R>;
 
@@ -99,11 +101,13 @@ export class TransactionRunner {
     caller: CallerDeadline | undefined,
     lockFirst: readonly Uint8Array[] = [],
   ): Promise<R> {
-    const { isolation, maxAttempts = MAX_ATTEMPTS, readOnly = false, isSingleRead = false } = options;
+    const { isolation, maxAttempts, readOnly = false, isSingleRead = false } = options;
     const level = isolation === undefined ? "serializable" : isolationLevelOf(isolation);
-    const startMs = this.#ports.clock.monotonicMs();
+    const policy = maxAttempts === undefined ? transactionRetryPolicy : { ...transactionRetryPolicy, maxAttempts };
+    const retries = new Retries(this.#ports, policy);
     let contended = lockFirst;
-    for (let run = 1; ; run++) {
+    for (;;) {
+      const run = retries.attempt;
       const calls = new TransactionCalls(this.service, { level, run, readOnly, isSingleRead });
       const attempt = async (): Promise<R> => {
         if (contended.length > 0) await calls.lockFirst(contended); // U3
@@ -114,24 +118,14 @@ export class TransactionRunner {
       } catch (error) {
         const failure = calls.failureBehind(error);
         calls.giveUp();
-        const isOver = caller?.end !== undefined || failure === undefined;
-        if (isOver || !this.#mayRun(failure, run, startMs, maxAttempts)) throw error; // U2
+        const delayMs = caller?.end === undefined && mayRunAgain(failure) ? retries.nextDelayMs() : undefined; // U1
+        if (delayMs === undefined) throw error; // U2
         const next = calls.contended();
         if (next.length > 0) contended = next;
+        const delay = sleep(this.#ports.clock, delayMs);
+        await (caller === undefined ? delay : caller.race(delay));
       }
-      await (caller === undefined ? this.#pause(run) : caller.race(this.#pause(run)));
     }
-  }
-
-  /** U1 */
-  #mayRun(failure: AlthingError, run: number, startMs: number, maxAttempts: number): boolean {
-    const tookMs = this.#ports.clock.monotonicMs() - startMs;
-    return mayRunAgain(failure) && run < maxAttempts && tookMs < RETRYING_MS;
-  }
-
-  #pause(run: number): Promise<void> {
-    const { clock, random } = this.#ports;
-    return sleep(clock, random.unit() * Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** (run - 1)));
   }
 }
 
