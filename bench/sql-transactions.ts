@@ -12,7 +12,7 @@ import { defaultLimits, defaultTimings } from "../src/config/limits.ts";
 import { nodeDefaults } from "../src/config/node-config.ts";
 import { type Observer, silentObserver } from "../src/ports/observer.ts";
 import { openServer } from "../src/server/server.ts";
-import type { SqlServer, SqlSession } from "../src/sql/session/sql-session.ts";
+import type { SqlServer, SqlSession } from "../src/sql/contract/sql-session.ts";
 import type { SqlValue } from "../src/sql/values/sql-value.ts";
 
 const ACCOUNTS = 10_000;

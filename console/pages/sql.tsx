@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { SqlFailure, SqlOutcome, SqlOutline, SqlTable } from "../../src/protocols/console/sql-routes.ts";
-import type { ColumnOutline, RelationOutline } from "../../src/sql/session/outline.ts";
+import type { ColumnOutline, RelationOutline } from "../../src/sql/contract/outline.ts";
 import { usePolling } from "../data/hooks.ts";
 import { request, errorMessage } from "../data/request.ts";
 import { hrefOf, route } from "../data/route.ts";

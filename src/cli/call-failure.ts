@@ -1,7 +1,7 @@
 /** Describes a failed call for the person at the terminal: the exit code, and what to do next. */
 import { etcdErrors } from "../coordination/etcd-error.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
-import { REMOVED_TEXT } from "../protocols/status-mapping.ts";
+import { REMOVED_TEXT } from "../protocols/grpc/status-mapping.ts";
 import type { ExitName } from "./exit-codes.ts";
 import { CliFailure, toFailure } from "./failure.ts";
 import { hint } from "./invocation.ts";

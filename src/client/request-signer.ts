@@ -5,7 +5,7 @@
  * The body is not a part of the signature, but its `content-md5` is.
  */
 import { nodeKernels } from "../host/node-kernels.ts";
-import { ALGORITHM, scopeOf, SignatureVerifier, UNSIGNED_PAYLOAD } from "../protocols/s3/signature.ts";
+import { ALGORITHM, scopeOf, SignatureVerifier, UNSIGNED_PAYLOAD } from "../protocols/aws/signature.ts";
 
 /** `althing key create` makes one. */
 export interface AccessKey {

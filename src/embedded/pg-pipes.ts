@@ -12,7 +12,7 @@ import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { PgServer } from "../protocols/pg/pg-server.ts";
-import type { SqlServer } from "../sql/session/sql-session.ts";
+import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { PgTransport } from "./pg-socket.ts";
 
 /** A blocked application cannot be told apart from a slow one, so the startup message has no deadline in practice. */

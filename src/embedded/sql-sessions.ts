@@ -4,7 +4,7 @@
  * A statement outside of a transaction takes a session that nobody uses, or opens another one. So statements run side by side, as those of several
  * clients do. Those of one transaction run one after the other, also if the application does not wait for each: `Promise.all([sql`…`, sql`…`])`.
  */
-import type { SqlServer, SqlSession } from "../sql/session/sql-session.ts";
+import type { SqlServer, SqlSession } from "../sql/contract/sql-session.ts";
 import { SqlError } from "../sql/sql-error.ts";
 import type { SqlAnswer, SqlRequest, SqlService } from "./sql-service.ts";
 

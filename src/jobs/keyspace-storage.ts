@@ -172,7 +172,7 @@ export class KeyspaceStorage implements JobStorage {
   async #sourceOf(path: string, { at }: HeldSnapshot): Promise<RowSource> {
     const { service, random } = await this.#database();
     if (path.startsWith(TABLE)) {
-      const { tableLines } = await import("../sql/storage/table-lines.ts"); // with all types of SQL
+      const { tableLines } = await import("../sql/catalog/table-lines.ts"); // with all types of SQL
       const scan = (range: KeyRange) => rowsAt(service, range, at);
       return await tableLines(
         { scan, random, kernels: nodeKernels, timeZones: nodeTimeZones },

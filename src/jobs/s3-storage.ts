@@ -8,8 +8,8 @@ import type { IncomingMessage } from "node:http";
 import { setTimeout as pause } from "node:timers/promises";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { fixedPart, isHidden, type JobStorage, patternOf, type StoredFile } from "../mapreduce/job-storage.ts";
-import { encode } from "../protocols/s3/signature.ts";
-import { childOf, childrenOf, readXml, textOf } from "../protocols/s3/xml-reader.ts";
+import { encode } from "../protocols/aws/signature.ts";
+import { childOf, childrenOf, readXml, textOf } from "../protocols/aws/xml-reader.ts";
 import { HttpExchange } from "../client/http-exchange.ts";
 import { type AccessKey, RequestSigner } from "../client/request-signer.ts";
 

@@ -1,7 +1,7 @@
 /** SQL is loaded with the first client that wants it: most of a node's start would go into modules that it may never need. */
-import type { RelationOutline } from "../sql/session/outline.ts";
-import type { SqlServerOptions } from "../sql/session/sql-server-options.ts";
-import type { SqlServer, SqlSession, SqlSessionOptions } from "../sql/session/sql-session.ts";
+import type { RelationOutline } from "../sql/contract/outline.ts";
+import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
+import type { SqlServer, SqlSession, SqlSessionOptions } from "../sql/contract/sql-session.ts";
 
 interface LazySqlOptions extends SqlServerOptions {
   readonly beforeLoad?: (() => void) | undefined;

@@ -7,7 +7,7 @@ import type { BlobExport } from "../fs/upkeep/holds.ts";
 import type { JobRuns } from "../node/jobs/job-runs.ts";
 import type { BackgroundLane } from "../ports/background-lane.ts";
 import type { Observer } from "../ports/observer.ts";
-import type { SqlServer } from "../sql/session/sql-session.ts";
+import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { ReaderLane } from "../storage/engine/reader-lane.ts";
 import type { KeyspaceSource } from "../protocols/api/api.ts";
 import type { NodeReportOptions } from "../protocols/console/node-report.ts";
@@ -15,7 +15,7 @@ import type { Traffic } from "../protocols/request-metrics.ts";
 import type { EtcdBackend } from "../protocols/etcd/services.ts";
 import type { CallCounts } from "../protocols/grpc/call-counts.ts";
 import type { HealthSource, VersionInfo } from "../protocols/http/health.ts";
-import type { StatusMapper } from "../protocols/status-mapping.ts";
+import type { StatusMapper } from "../protocols/grpc/status-mapping.ts";
 
 export interface ProtocolServerOptions {
   /** `host:port`; port 0 picks a free one. */

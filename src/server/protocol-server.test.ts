@@ -14,7 +14,7 @@ import { statusTrailers } from "../protocols/grpc/response-headers.ts";
 import { grpcStatus } from "../protocols/grpc/status.ts";
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import type { ProtocolServerOptions } from "./protocol-server-options.ts";
-import { explainedStatus, REMOVED_TEXT, removedNodeStatus, unchangedStatus } from "../protocols/status-mapping.ts";
+import { explainedStatus, REMOVED_TEXT, removedNodeStatus, unchangedStatus } from "../protocols/grpc/status-mapping.ts";
 import { frame, GrpcClient, type RawAnswer, splitFrames } from "../protocols/testing/grpc-client.ts";
 import { type MemoryEtcd, memoryEtcd } from "../protocols/testing/memory-etcd.ts";
 

@@ -25,7 +25,7 @@ import { AlthingNode } from "../node/node.ts";
 import type { Observer } from "../ports/observer.ts";
 import { TABLET_ENGINE_FOLDER } from "../node/tablets/tablet-engine.ts";
 import type { Ports } from "../ports/ports.ts";
-import type { SqlServer } from "../sql/session/sql-session.ts";
+import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { checkReach } from "../protocols/address.ts";
@@ -39,7 +39,7 @@ import { LazySqlServer } from "./lazy-sql-server.ts";
 import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { sqlBudget } from "./sql-budget.ts";
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
-import { explainedStatus, type KnownTroubles, removedNodeStatus } from "../protocols/status-mapping.ts";
+import { explainedStatus, type KnownTroubles, removedNodeStatus } from "../protocols/grpc/status-mapping.ts";
 import { withoutListening } from "./without-ports.ts";
 
 export interface ServerOptions {

@@ -125,7 +125,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     test: boundaries,
     edits: [
       {
-        file: "src/sql/dml/stored-rows.ts",
+        file: "src/sql/schema-change/stored-rows.ts",
         find: "page.slice(at, at + this.#sizes.storedRows)",
         replace: "page.slice(at, at + this.#sizes.storedRows - 1)",
       },
@@ -269,7 +269,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     test: readCommitted,
     edits: [
       {
-        file: "src/sql/session/statement-setup.ts",
+        file: "src/sql/execution/statement-setup.ts",
         find: "if (error instanceof RowChanged) return true;",
         replace: "",
       },

@@ -54,6 +54,7 @@ export const invariantFolders: ReadonlyMap<string, string> = new Map([
   ["node", "src/node"],
   ["keyspace", "src/keyspace"],
   ["access", "src/access"],
+  ["jobs", "src/jobs"],
   ["api", "src/protocols/api"],
   ["cli", "src/cli"],
   ["client", "src/client"],

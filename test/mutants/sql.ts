@@ -208,7 +208,7 @@ export const sqlMutants: readonly Mutant[] = [
     test: concurrency,
     edits: [
       {
-        file: "src/sql/session/checked-statement.ts",
+        file: "src/sql/execution/checked-statement.ts",
         find: "this.#header.versionIn(bytes) !== this.#version",
         replace: "this.#header.versionIn(bytes) < 0",
       },
@@ -234,7 +234,7 @@ export const sqlMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "sql X1",
     test: concurrency,
-    edits: [{ file: "src/sql/session/transaction-block.ts", find: "    this.isFailed = true;\n", replace: "" }],
+    edits: [{ file: "src/sql/state/transaction-block.ts", find: "    this.isFailed = true;\n", replace: "" }],
     why: "the rest of a transaction is accepted after one of its statements has failed",
   },
   {
@@ -242,7 +242,7 @@ export const sqlMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "sql X2",
     test: concurrency,
-    edits: [{ file: "src/sql/session/transaction-block.ts", find: "    this.state = savepoint.state;\n", replace: "" }],
+    edits: [{ file: "src/sql/state/transaction-block.ts", find: "    this.state = savepoint.state;\n", replace: "" }],
     why: "a table that was rolled back to a savepoint is still in the catalog of its session",
   },
   {
@@ -433,9 +433,7 @@ export const sqlMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "sql G2",
     test: besideWriters,
-    edits: [
-      { file: "src/sql/schema-change/change-log.ts", find: "(one) => one.writer.hasEnded", replace: "() => true" },
-    ],
+    edits: [{ file: "src/sql/dml/change-log.ts", find: "(one) => one.writer.hasEnded", replace: "() => true" }],
     why: "a rewrite misses the change of a writer that commits after a later one",
   },
   {

@@ -1,10 +1,11 @@
 /**
  * The layer fence: that the compiler's projects follow the table of layers, and that the fence holds, by planting imports
- * that must not compile. What may be imported inside a folder is the linter's business (cycles).
+ * that must not compile. Inside `sql/` and `protocols/` the imports are checked against a second table.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { layerOf, projects, worldly } from "./lib/layers.ts";
+import { layerOf, projects, upwardImports, worldly } from "./lib/layers.ts";
 import { PlantedTree } from "./lib/planted-tree.ts";
+import { repositoryTree } from "./lib/tree.ts";
 
 const all = projects();
 
@@ -30,6 +31,26 @@ describe("the compiler's projects", () => {
         ? ["./**/*.ts"]
         : ["./**/*.ts", expect.stringMatching(/src\/base\/globals\.d\.ts$/)];
     expect(include).toEqual(allowed);
+  });
+});
+
+describe("upwardImports()", () => {
+  it("finds none in the repository", () => expect(upwardImports(repositoryTree())).toEqual([]));
+  it("finds imports of a higher directory and of a sibling, and a directory without a layer", () => {
+    const sources = new Map([
+      [
+        "src/sql/query/run/a.ts",
+        'import type { A } from "../../session/a.ts";\nimport { b } from "../../values/b.ts";',
+      ],
+      ["src/sql/query/a.test.ts", 'import { a } from "../session/a.ts";'],
+      ["src/protocols/pg/a.ts", 'await import("../s3/a.ts");'],
+      ["src/protocols/ftp/a.ts", ""],
+    ]);
+    expect(upwardImports(sources)).toEqual([
+      "src/sql/query/run/a.ts imports src/sql/session/a.ts",
+      "src/protocols/pg/a.ts imports src/protocols/s3/a.ts",
+      "src/protocols/ftp/a.ts: ftp is not in the table of sublayers",
+    ]);
   });
 });
 

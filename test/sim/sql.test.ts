@@ -9,7 +9,7 @@ import { defaultLink } from "../../src/sim/network/topology.ts";
 import { withReaders } from "../../src/sim/sim-reader.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
-import { LogReader } from "../../src/sql/schema-change/change-log.ts";
+import { LogReader } from "../../src/sql/dml/change-log.ts";
 import { openRowProgram } from "../../src/sql/query/programs/row-program.ts";
 import { ScanAhead } from "../../src/sql/storage/scan-ahead.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";

@@ -9,7 +9,7 @@
 import { clock } from "../clock.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { sleep } from "../../ports/clock.ts";
-import { REMOVED_TEXT } from "../../protocols/status-mapping.ts";
+import { REMOVED_TEXT } from "../../protocols/grpc/status-mapping.ts";
 import { type CallOptions, GrpcConnection, type GrpcMethod, type GrpcStream } from "./connection.ts";
 import { GrpcError } from "./status.ts";
 

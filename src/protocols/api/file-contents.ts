@@ -27,7 +27,7 @@ import { headerText } from "../s3/attributes.ts";
 import { startDigests } from "../s3/body-digests.ts";
 import { isFresh, readConditions } from "../s3/conditions.ts";
 import { HttpBody, leave } from "../s3/http-body.ts";
-import { S3Error } from "../s3/s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import { apiFailure } from "./api-error.ts";
 import { type FileGuard, signedDigest } from "./file-guard.ts";
 

@@ -20,12 +20,12 @@ import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { isFromHere } from "../address.ts";
 import { isForwarded, TrustedProxies } from "../http/trusted-proxies.ts";
-import { type S3Action, s3Actions } from "../s3/actions.ts";
+import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { keyOf, whenCaughtUp } from "../s3/authentication.ts";
 import { type Access, isAllowed, isBucketVisible, type Listing, type RequestContext } from "../s3/permission.ts";
-import { S3Error } from "../s3/s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import type { Caller } from "../s3/s3-request.ts";
-import { readClaim, SignatureVerifier, UNSIGNED_PAYLOAD } from "../s3/signature.ts";
+import { readClaim, SignatureVerifier, UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 
 /** An action of `s3/actions.ts` on a path. */
 export type FileAccess = readonly [

@@ -7,8 +7,8 @@
 import * as v from "valibot";
 import { hasPasswords, type Users } from "../../access/users.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { RelationOutline } from "../../sql/session/outline.ts";
-import type { RowsResult, SqlResult, SqlServer, SqlSession } from "../../sql/session/sql-session.ts";
+import type { RelationOutline } from "../../sql/contract/outline.ts";
+import type { RowsResult, SqlResult, SqlServer, SqlSession } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { fields, parseRequest, type Schema } from "../api/fields.ts";
 import type { ApiRoute } from "../api/route.ts";

@@ -25,7 +25,7 @@ import { openServerStream } from "../grpc/server-stream.ts";
 import { type GrpcStatus, grpcStatus } from "../grpc/status.ts";
 import { readBody } from "../http/request-body.ts";
 import { respondJson, respondJsonChunks, respondText } from "../http/respond.ts";
-import { type StatusMapper, unchangedStatus } from "../status-mapping.ts";
+import { type StatusMapper, unchangedStatus } from "../grpc/status-mapping.ts";
 import { statusOf } from "./etcd-status.ts";
 import { httpStatusOfGrpc } from "./http-status.ts";
 import { jsonInSlices, WHOLE_BYTES_MAX } from "./json-answer.ts";

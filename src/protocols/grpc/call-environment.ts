@@ -4,7 +4,7 @@
  */
 import type { Observer } from "../../ports/observer.ts";
 import type { Traffic } from "../request-metrics.ts";
-import type { StatusMapper } from "../status-mapping.ts";
+import type { StatusMapper } from "./status-mapping.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import type { CallCounts } from "./call-counts.ts";
 import type { GrpcStatus } from "./status.ts";

@@ -24,7 +24,7 @@ import { Http2Connection } from "../http2/connection.ts";
 import { ErrorCode } from "../http2/frame.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import type { Traffic } from "../request-metrics.ts";
-import { type StatusMapper, unchangedStatus } from "../status-mapping.ts";
+import { type StatusMapper, unchangedStatus } from "./status-mapping.ts";
 import { ByteBudget } from "../../base/byte-budget.ts";
 import type { CallCounts } from "./call-counts.ts";
 import type { CallEnvironment, ConnectionEnvironment } from "./call-environment.ts";

@@ -23,7 +23,7 @@ import type {
   SqlServer,
   SqlSession,
   StatementDescription,
-} from "../../sql/session/sql-session.ts";
+} from "../../sql/contract/sql-session.ts";
 import { SqlError, transactionFailed } from "../../sql/sql-error.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";

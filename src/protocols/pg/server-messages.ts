@@ -3,8 +3,8 @@
  * Source  PostgreSQL's documentation, section 55.7 (message formats) and 55.8 (fields of errors).
  */
 import { BYTE_WORK } from "../../sql/budget/budget.ts";
-import { checkRowLength } from "../../sql/budget/value-size.ts";
-import type { SqlNotification } from "../../sql/session/sql-session.ts";
+import { checkRowLength } from "../../sql/budget/size-limits.ts";
+import type { SqlNotification } from "../../sql/contract/sql-session.ts";
 import type { SqlError } from "../../sql/sql-error.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import type { ResultColumn, SqlNotice, SqlRow } from "../../sql/values/sql-row.ts";

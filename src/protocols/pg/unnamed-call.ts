@@ -4,7 +4,7 @@
  * Parse has to read the version of the catalog, which on most nodes is a call to another one. Execute reads it again with its first rows. So if all of these
  * messages are here, Parse guesses that the node's catalog is the newest, and nothing is answered until Execute has shown that the types were right.
  */
-import type { SqlResult, SqlSession, StatementDescription } from "../../sql/session/sql-session.ts";
+import type { SqlResult, SqlSession, StatementDescription } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
 import type { ClientMessage } from "./client-messages.ts";

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import type { AccessKey } from "../../access/users.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { type RawAnswer, type RawCall, rawCall, S3Rig } from "../testing/s3-rig.ts";
-import { ALGORITHM, SignatureVerifier, scopeOf } from "./signature.ts";
+import { ALGORITHM, SignatureVerifier, scopeOf } from "../aws/signature.ts";
 
 let rig: S3Rig;
 let client: s3.S3Client;

@@ -3,10 +3,10 @@
  * everything that they could.
  * Source  "Access control list (ACL) overview" of the Amazon S3 user guide.
  */
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import type { S3Request } from "./s3-request.ts";
-import { childOf, childrenOf, readXml, requiredText, textOf } from "./xml-reader.ts";
-import { element, field, type Xml, xmlDocument } from "./xml-writer.ts";
+import { childOf, childrenOf, readXml, requiredText, textOf } from "../aws/xml-reader.ts";
+import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
 
 type Permission = "READ" | "WRITE";
 type Group = "AllUsers" | "AuthenticatedUsers";

@@ -3,7 +3,7 @@ import type { ObjectAttributes, ObjectInfo } from "../../fs/objects/object-store
 import { cannedAcl } from "./acl.ts";
 import { checksumHeaders } from "./checksums.ts";
 import { httpDate } from "./http-date.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import { headerBytes, type S3Request, versionText } from "./s3-request.ts";
 import { checkTags } from "./tags.ts";
 

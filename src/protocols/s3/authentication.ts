@@ -3,9 +3,9 @@ import type { Users } from "../../access/users.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
 import { withAllHoistedHeaders } from "./request-checks.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import type { Caller } from "./s3-request.ts";
-import { formClaim, readClaim, type SignedRequest, SignatureVerifier } from "./signature.ts";
+import { formClaim, readClaim, type SignedRequest, SignatureVerifier } from "../aws/signature.ts";
 import { readOldClaim, verifyOldText, verifyOldUrl } from "./signature-v2.ts";
 
 export interface Sender {

@@ -18,7 +18,7 @@ import { siblingModule } from "../../host/sibling-module.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { type BodyAlgorithm, startDigest } from "./checksums.ts";
 import type { DigestReply, DigestRequest, SignedChunks } from "./digest-thread.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 
 export interface BodyDigests {
   /** Takes the next part, which may be changed afterwards. Undefined: the next one may come at once. */

@@ -19,9 +19,9 @@ import {
 } from "./checksums.ts";
 import { ChunkedBody, streamingPayloads } from "./chunked-body.ts";
 import type { SignedChunks } from "./digest-thread.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import type { S3Request } from "./s3-request.ts";
-import { hexOf, UNSIGNED_PAYLOAD } from "./signature.ts";
+import { hexOf, UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 
 export interface ReceivedBody {
   readonly byteCount: number;

@@ -7,12 +7,12 @@ import { lifecycleDocument, readLifecycle } from "./lifecycle.ts";
 import { readToken, tokenOf } from "./list-operations.ts";
 import { aclOfRequest } from "./object-operations.ts";
 import { isBucketVisible } from "./permission.ts";
-import { POLICY_BYTES_MAX, parsePolicy } from "./policy.ts";
-import { S3Error, type S3ErrorCode } from "./s3-error.ts";
+import { POLICY_BYTES_MAX, parsePolicy } from "../../access/policy/policy.ts";
+import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
 import { nameOf, noContent, numberIn, type S3Answer, type S3Parts, type S3Request, xmlAnswer } from "./s3-request.ts";
 import { readTags, tagsDocument, tagsIn } from "./tags.ts";
-import { childOf, onlyChildren, readXml, textOf } from "./xml-reader.ts";
-import { element, field, xmlDocument, xmlTime } from "./xml-writer.ts";
+import { childOf, onlyChildren, readXml, textOf } from "../aws/xml-reader.ts";
+import { element, field, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 
 const XML_BYTES_MAX = 256 * 1024;
 

@@ -17,8 +17,8 @@
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Digest, Kernels } from "../../ports/kernels.ts";
-import { S3Error } from "./s3-error.ts";
-import { equalText, hexOf, type SignatureClaim, type SignatureVerifier, scopeOf } from "./signature.ts";
+import { S3Error } from "../aws/s3-error.ts";
+import { equalText, hexOf, type SignatureClaim, type SignatureVerifier, scopeOf } from "../aws/signature.ts";
 
 const LINE_BYTES_MAX = 4_096;
 const TRAILERS_MAX = 16;

@@ -3,7 +3,7 @@
  * Source  RFC 9110, sections 13 and 14; "Conditional requests" of the Amazon S3 user guide.
  */
 import type { ObjectInfo, ReadConditions, WriteConditions } from "../../fs/objects/object-store.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 
 type Headers = Readonly<Record<string, string | undefined>>;
 

@@ -18,9 +18,9 @@ import { readConditions, writeConditions } from "./conditions.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { PUT_BYTES_MAX } from "./object-operations.ts";
 import { partNumberOf, uploadOf } from "./multipart-operations.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import { type S3Answer, type S3Parts, type S3Request, versionOf, versionText, xmlAnswer } from "./s3-request.ts";
-import { field, quoted, xmlDocument, xmlTime } from "./xml-writer.ts";
+import { field, quoted, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 
 /** Another writer may change the source while we look at it; after so many times the client hears of it. */
 const ATTEMPTS_MAX = 5;

@@ -2,10 +2,10 @@
  * Cross-origin requests: which web pages of other origins may use a bucket from a browser.
  * Source  "Using cross-origin resource sharing (CORS)" of the Amazon S3 user guide; the Fetch standard, section 3.2.
  */
-import { S3Error } from "./s3-error.ts";
-import { isLike } from "./wildcards.ts";
-import { childrenOf, numberOf, onlyChildren, readXml, textOf, type XmlElement } from "./xml-reader.ts";
-import { element, field, xmlDocument } from "./xml-writer.ts";
+import { S3Error } from "../aws/s3-error.ts";
+import { isLike } from "../../access/policy/wildcards.ts";
+import { childrenOf, numberOf, onlyChildren, readXml, textOf, type XmlElement } from "../aws/xml-reader.ts";
+import { element, field, xmlDocument } from "../aws/xml-writer.ts";
 
 const RULES_MAX = 100;
 const methods: ReadonlySet<string> = new Set(["GET", "PUT", "POST", "DELETE", "HEAD"]);

@@ -4,8 +4,8 @@ import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Digest } from "../../ports/kernels.ts";
 import { type BodyAlgorithm, startDigest } from "./checksums.ts";
 import { ChunkedBody, type ChunkSigner } from "./chunked-body.ts";
-import { S3Error, type S3ErrorCode } from "./s3-error.ts";
-import { SignatureVerifier } from "./signature.ts";
+import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
+import { SignatureVerifier } from "../aws/signature.ts";
 
 /** What is needed to check a body in signed chunks. */
 export interface SignedChunks extends Pick<ChunkSigner, "claim" | "secret"> {

@@ -1,9 +1,10 @@
 /** Which of S3's errors a failed request has. */
+import { MalformedPolicy } from "../../access/policy/malformed-policy.ts";
 import { AssertionError } from "../../base/assert.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import { Refusal, type RefusalReason } from "../../fs/objects/object-store.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { S3Error, type S3ErrorCode } from "./s3-error.ts";
+import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
 
 const codeOfRefusal: { readonly [Reason in RefusalReason]: S3ErrorCode } = {
   "no-such-bucket": "NoSuchBucket",
@@ -83,6 +84,7 @@ export function s3Failure(
 ): S3Error {
   if (error instanceof AssertionError) throw error;
   if (error instanceof S3Error) return error;
+  if (error instanceof MalformedPolicy) return new S3Error("MalformedPolicy", error.message);
   if (error instanceof Refusal) return refusalError(error, options.hasVersion);
   const message = error instanceof Error ? error.message : String(error);
   if (error instanceof AlthingError) {

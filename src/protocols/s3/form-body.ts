@@ -5,7 +5,7 @@
  * M1. The fields have a limit together, and the file is never in memory as a whole.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import type { ByteSource } from "./s3-request.ts";
 
 const FIELDS_BYTES_MAX = 64 * 1024;

@@ -6,7 +6,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { freeChunk } from "../../base/sole-memory.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import type { ByteSource } from "./s3-request.ts";
 
 /** What may wait in memory when the reader is slower than the client. */

@@ -6,7 +6,7 @@ import { expiryOf } from "../../fs/objects/lifecycle-rules.ts";
 import type { BucketSettings, LifecycleRule, ObjectInfo } from "../../fs/objects/object-store.ts";
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
 import { httpDate } from "./http-date.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import {
   childOf,
   childrenOf,
@@ -16,8 +16,8 @@ import {
   requiredText,
   textOf,
   type XmlElement,
-} from "./xml-reader.ts";
-import { element, field, type Xml, xmlDocument, xmlTime } from "./xml-writer.ts";
+} from "../aws/xml-reader.ts";
+import { element, field, type Xml, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 
 const RULES_MAX = 1_000;
 

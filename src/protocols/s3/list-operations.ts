@@ -7,9 +7,9 @@
 import type { Checksum, ObjectInfo, ObjectPage, ObjectStore, ObjectVersion } from "../../fs/objects/object-store.ts";
 import { ownerXml } from "./acl.ts";
 import { checksumNames, typeText } from "./checksums.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import { numberIn, type S3Answer, type S3Parts, type S3Request, versionText, xmlAnswer } from "./s3-request.ts";
-import { element, escaped, field, joined, many, type Xml, xml, xmlDocument, xmlTime } from "./xml-writer.ts";
+import { element, escaped, field, joined, many, type Xml, xml, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 
 const ROWS_MAX = 1_000;
 

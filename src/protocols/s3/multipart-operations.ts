@@ -29,7 +29,7 @@ import {
 import { bareEtag, requiredTime, writeConditions } from "./conditions.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { PARTS_MAX, PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import {
   locationOf,
   nameOf,
@@ -41,8 +41,8 @@ import {
   versionText,
   xmlAnswer,
 } from "./s3-request.ts";
-import { childrenOf, numberOf, onlyChildren, readXml, requiredText, textOf } from "./xml-reader.ts";
-import { element, field, quoted, xmlDocument, xmlTime } from "./xml-writer.ts";
+import { childrenOf, numberOf, onlyChildren, readXml, requiredText, textOf } from "../aws/xml-reader.ts";
+import { element, field, quoted, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 
 /** Enough for 10,000 parts, each with an ETag, a checksum and line breaks. */
 const COMPLETION_BYTES_MAX = 4 * 1024 * 1024;

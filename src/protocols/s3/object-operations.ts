@@ -16,7 +16,7 @@ import { checksumField, checksumHeaders, typeText } from "./checksums.ts";
 import { type ByteRange, rangeOf, readConditions, writeConditions } from "./conditions.ts";
 import { httpDate } from "./http-date.ts";
 import { expirationOf } from "./lifecycle.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import {
   noContent,
   numberIn,
@@ -28,7 +28,7 @@ import {
   xmlAnswer,
 } from "./s3-request.ts";
 import { readTags, tagsDocument } from "./tags.ts";
-import { element, field, type Xml, xmlDocument } from "./xml-writer.ts";
+import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
 
 /** The largest object that one request may write; larger ones are uploaded in parts. */
 export const PUT_BYTES_MAX: number = 5 * 1024 ** 3;

@@ -5,7 +5,7 @@
  * header. So rows with parameters stand before the one without.
  */
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
-import type { S3Action } from "./actions.ts";
+import type { S3Action } from "../../access/policy/actions.ts";
 import * as buckets from "./bucket-operations.ts";
 import { copyObject, uploadPartCopy } from "./copy-operations.ts";
 import { listMultipartUploads, listObjects, listObjectsV2, listObjectVersions } from "./list-operations.ts";
@@ -18,7 +18,7 @@ import {
 } from "./multipart-operations.ts";
 import * as objects from "./object-operations.ts";
 import { PATH_STYLE_HINT } from "./s3-address.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import type { S3Answer, S3Parts, S3Request } from "./s3-request.ts";
 
 export interface Operation {

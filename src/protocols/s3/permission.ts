@@ -13,10 +13,10 @@ import type { BucketSettings, ObjectStore } from "../../fs/objects/object-store.
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
 import type { HttpClient } from "../http/trusted-proxies.ts";
 import { aclGrants } from "./acl.ts";
-import { type S3Action, s3Actions } from "./actions.ts";
+import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { isMissing } from "./failure.ts";
-import { type BucketPolicy, parsePolicy } from "./policy.ts";
-import type { ConditionKey, PolicyFacts } from "./policy-conditions.ts";
+import { type BucketPolicy, parsePolicy } from "../../access/policy/policy.ts";
+import type { ConditionKey, PolicyFacts } from "../../access/policy/policy-conditions.ts";
 import type { Caller } from "./s3-request.ts";
 
 /** Who sends a request, and how. */

@@ -9,7 +9,7 @@ import type { FormBody } from "./form-body.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
 import { checkPostPolicy } from "./post-policy.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import {
   headerBytes,
   locationOf,
@@ -20,7 +20,7 @@ import {
   xmlAnswer,
 } from "./s3-request.ts";
 import { readTags } from "./tags.ts";
-import { field, xmlDocument } from "./xml-writer.ts";
+import { field, xmlDocument } from "../aws/xml-writer.ts";
 
 type Fields = ReadonlyMap<string, string>;
 

@@ -7,7 +7,7 @@
  */
 import * as v from "valibot";
 import { checksumAlgorithms } from "./checksums.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 
 const schema = v.object({
   expiration: v.string(),

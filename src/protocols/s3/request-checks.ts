@@ -7,12 +7,12 @@
  *     this server implements.
  * Q2. GET and HEAD reject sub-resources, but accept other parameters: web pages add `?v=2` to bypass caches.
  */
-import { s3Actions } from "./actions.ts";
+import { s3Actions } from "../../access/policy/actions.ts";
 import { METADATA_PREFIX, responseOverrides } from "./attributes.ts";
 import { checksumAlgorithms } from "./checksums.ts";
 import { laterFeatures, type Operation, operations } from "./operations.ts";
 import { PATH_STYLE_HINT } from "./s3-address.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import { headerBytes, type S3Request } from "./s3-request.ts";
 
 /** Parameters that choose an operation. */

@@ -12,10 +12,10 @@ import type { Traffic } from "../request-metrics.ts";
 import { isForwarded, TrustedProxies } from "../http/trusted-proxies.ts";
 import { HttpBody, leave } from "./http-body.ts";
 import { hasS3Parameter } from "./request-checks.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import type { S3Answer } from "./s3-request.ts";
 import { type RawRequest, S3Service, type S3ServiceOptions } from "./s3-service.ts";
-import { errorDocument, field } from "./xml-writer.ts";
+import { errorDocument, field } from "../aws/xml-writer.ts";
 
 /** A client that sends or takes nothing for so long is given up. */
 const IDLE_MS = 60_000;

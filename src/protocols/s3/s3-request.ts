@@ -6,7 +6,7 @@ import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { HttpClient } from "../http/trusted-proxies.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 
 export type Caller =
   /** The cluster has no users yet, so everybody on this machine may do everything. */

@@ -26,7 +26,7 @@ import type { Observer } from "../../ports/observer.ts";
 import { isLocalHost, isSameOriginScript, judgeOrigin, SAME_ORIGIN_ONLY } from "../http/origin-guard.ts";
 import type { HttpClient } from "../http/trusted-proxies.ts";
 import { aclGrants, ownerId } from "./acl.ts";
-import { type S3Action, s3Actions } from "./actions.ts";
+import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { Authentication, whenCaughtUp } from "./authentication.ts";
 import { listBuckets } from "./bucket-operations.ts";
 import { copySourceOf } from "./copy-operations.ts";
@@ -39,9 +39,9 @@ import { type Access, isAllowed, type Listing } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
 import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import { type ByteSource, type Caller, type S3Answer, type S3Parts, type S3Request, versionOf } from "./s3-request.ts";
-import type { SignedRequest } from "./signature.ts";
+import type { SignedRequest } from "../aws/signature.ts";
 
 export interface S3ServiceOptions extends S3Parts {
   readonly users: Users;

@@ -6,9 +6,9 @@
  *     not cover the body or the host, so version 4 is better wherever there is a choice.
  */
 import { createHmac } from "node:crypto";
-import { S3Error } from "./s3-error.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import { headerBytes } from "./s3-request.ts";
-import { equalText, type SignedRequest } from "./signature.ts";
+import { equalText, type SignedRequest } from "../aws/signature.ts";
 
 /** Parameters that are signed, if the query has them. */
 const signedParameters: ReadonlySet<string> = new Set([

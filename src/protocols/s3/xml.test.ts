@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { readXml, type XmlElement } from "./xml-reader.ts";
-import { element, field, type Xml, quoted, xmlDocument, xmlTime } from "./xml-writer.ts";
+import { readXml, type XmlElement } from "../aws/xml-reader.ts";
+import { element, field, type Xml, quoted, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 
 const codeOf = (text: string): Promise<unknown> =>
   readXml(text, "A").then(

@@ -5,8 +5,8 @@ import { MemoryServer } from "../session/testing/memory-server.ts";
 import { outcomeOf } from "../values/testing/test-environment.ts";
 import { Budget, clearedByInterrupts } from "./budget.ts";
 import { MemoryPool } from "./memory-pool.ts";
+import { ITEMS_MAX, VALUE_BYTES_MAX } from "./size-limits.ts";
 import { BudgetServer } from "./testing/budget-server.ts";
-import { ITEMS_MAX, VALUE_BYTES_MAX } from "./value-size.ts";
 
 const MB = 1024 * 1024;
 

@@ -13,7 +13,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Watchdog } from "../../ports/watchdog.ts";
 import { SqlError } from "../sql-error.ts";
 import { MemoryPool } from "./memory-pool.ts";
-import { valueTooLarge } from "./value-size.ts";
+import { valueTooLarge } from "./size-limits.ts";
 
 /** Work units for reading or writing one byte of a value. */
 export const BYTE_WORK = 4;

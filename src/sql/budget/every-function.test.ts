@@ -8,7 +8,7 @@ import { Prng } from "../../base/prng.ts";
 import { defaultTimings } from "../../config/limits.ts";
 import { isLong } from "../../sim/testing/engines.ts";
 import { allFunctions } from "../functions/function-catalog.ts";
-import { isVariableSize } from "./metered-calls.ts";
+import { isVariableSize } from "../functions/metered-calls.ts";
 import { builtinTypes } from "../values/type-registry.ts";
 import { BudgetServer } from "./testing/budget-server.ts";
 import { type HostileCall, hostileCalls } from "./testing/hostile-calls.ts";

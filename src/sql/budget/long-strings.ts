@@ -4,7 +4,7 @@
  * global `replace` collect all matches in one call. Short strings still go to the built-in functions.
  */
 import { SqlError } from "../sql-error.ts";
-import { checkItemCount, checkLength } from "./value-size.ts";
+import { checkItemCount, checkLength } from "./size-limits.ts";
 
 /** A built-in function gets at most this many characters at once. */
 const PIECE_LENGTH = 256 * 1024;

@@ -17,7 +17,7 @@ import type { PlainWrite, TransactionService } from "../../txn/transaction-servi
 import type { Index } from "../catalog/relation.ts";
 import { PREFIX_BYTES } from "../storage/row-keys.ts";
 import { outcomeError } from "../storage/storage-errors.ts";
-import type { EntryOfIndex } from "../storage/table-entries.ts";
+import type { EntryOfIndex } from "../catalog/table-entries.ts";
 
 /** About a thousand rows: each step of their commit takes a few milliseconds of the thread that sends the heartbeats. */
 const PART_BYTES = 128 * 1024;

@@ -12,7 +12,7 @@ import type { Index, Table } from "../catalog/relation.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
-import { rowOfEntry } from "../storage/table-entries.ts";
+import { rowOfEntry } from "../catalog/table-entries.ts";
 import type { RowReader } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { ChangeExecution } from "./change-execution.ts";

@@ -11,7 +11,7 @@ import { findCast } from "../functions/casts.ts";
 import { SqlError } from "../sql-error.ts";
 import { PREFIX_BYTES, storagePrefix } from "../storage/row-keys.ts";
 import type { StatementReads, StatementWrites, StoredValues } from "../storage/statement-reads.ts";
-import { indexEntry, rowKey, rowOfEntry } from "../storage/table-entries.ts";
+import { indexEntry, rowKey, rowOfEntry } from "../catalog/table-entries.ts";
 import { encodeKey } from "../values/key-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";

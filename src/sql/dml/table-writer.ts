@@ -14,7 +14,7 @@ import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import type { Soon } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
-import { type EntryOfIndex, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../storage/table-entries.ts";
+import { type EntryOfIndex, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../catalog/table-entries.ts";
 import { decodeConstant, encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";

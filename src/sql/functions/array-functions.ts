@@ -1,5 +1,6 @@
 /** Functions and operators of arrays. */
-import { checkItemCount, checkLength, joinChecked, sizeOf } from "../budget/value-size.ts";
+import { checkItemCount, checkLength, joinChecked } from "../budget/size-limits.ts";
+import { sizeOf } from "../values/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { boundTooLarge, checkDimensions } from "../values/array-text.ts";
 import type { SqlType } from "../values/sql-type.ts";

@@ -2,7 +2,7 @@
  * Which types convert into which others, when, and how.
  * Source  PostgreSQL 15, pg_cast, and src/backend/parser/parse_coerce.c, find_coercion_pathway().
  */
-import { meteredCast } from "../budget/metered-calls.ts";
+import { meteredCast } from "./metered-calls.ts";
 import { SqlError } from "../sql-error.ts";
 import {
   checkedOrInfinite,

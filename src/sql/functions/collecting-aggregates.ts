@@ -1,8 +1,9 @@
 /** Aggregates that put their rows together: strings, arrays and JSON. */
 import { concatBytes } from "../../base/bytes.ts";
 import { LONG_WORK } from "../budget/budget.ts";
-import { FORMAT_WORK } from "../budget/metered-types.ts";
-import { checkItemCount, checkLength, joinChecked, sizeOf } from "../budget/value-size.ts";
+import { FORMAT_WORK } from "../values/metered-types.ts";
+import { checkItemCount, checkLength, joinChecked } from "../budget/size-limits.ts";
+import { sizeOf } from "../values/value-size.ts";
 import { SqlError } from "../sql-error.ts";
 import { nestArrays } from "../values/array-type.ts";
 import { jsonObject } from "../values/jsonb-order.ts";

@@ -5,7 +5,7 @@
  *     resolveOperator("+", int4, int8, types)                      int4 + int8 has code of its own, so nothing is cast
  *     resolveOperator("-", undefined, int4, types)                 with one argument
  */
-import { meteredAggregate, meteredCall, meteredRows } from "../budget/metered-calls.ts";
+import { meteredAggregate, meteredCall, meteredRows } from "./metered-calls.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";

@@ -1,6 +1,6 @@
 /** LIKE, SIMILAR TO and regular expressions as operators and functions. */
 import { mapPieces, replaceEach, TextBuilder } from "../budget/long-strings.ts";
-import { checkItemCount } from "../budget/value-size.ts";
+import { checkItemCount } from "../budget/size-limits.ts";
 import { SqlError } from "../sql-error.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { characterCount, sliceCharacters } from "../values/text-order.ts";

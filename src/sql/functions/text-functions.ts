@@ -10,7 +10,7 @@ import {
   searcher,
   TextBuilder,
 } from "../budget/long-strings.ts";
-import { checkItemCount, checkLength, joinChecked } from "../budget/value-size.ts";
+import { checkItemCount, checkLength, joinChecked } from "../budget/size-limits.ts";
 import { SqlError } from "../sql-error.ts";
 import { withoutPadding } from "../values/comparison.ts";
 import { parseInteger } from "../values/number-types.ts";

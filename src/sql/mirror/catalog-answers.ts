@@ -1,10 +1,10 @@
 /** Queries over the catalog: what the schema mirror is asked, and its answers as results of statements. */
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import { tableRange } from "../dml/stored-rows.ts";
+import { tableRange } from "../storage/row-keys.ts";
 import type { ResultColumn } from "../values/sql-row.ts";
 import { catalogQuestion } from "./catalog-question.ts";
 import { knownAnswer } from "./known-questions.ts";
-import type { MirrorAnswer, MirrorColumn, MirrorQuestion, SchemaMirror } from "./schema-mirror.ts";
+import type { MirrorAnswer, MirrorColumn, MirrorQuestion, SchemaMirror } from "../contract/schema-mirror.ts";
 import { quotedName, SchemaText } from "./schema-text.ts";
 import { SIZE_PROGRAM, sizeOfPage } from "../query/programs/size-program.ts";
 import { SqlError } from "../sql-error.ts";
@@ -12,12 +12,12 @@ import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { givenRows, type StatementRun } from "../session/portal.ts";
-import type { SessionContext } from "../session/session-context.ts";
-import type { StatementDescription } from "../session/sql-session.ts";
-import type { StatementSetup } from "../session/statement-setup.ts";
-import type { TransactionBlock } from "../session/transaction-block.ts";
-import { knownSetting } from "../session/transaction-settings.ts";
+import { givenRows, type StatementRun } from "../state/portal.ts";
+import type { SessionContext } from "../execution/session-context.ts";
+import type { StatementDescription } from "../contract/sql-session.ts";
+import type { StatementSetup } from "../execution/statement-setup.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
+import { knownSetting } from "../execution/transaction-settings.ts";
 
 /** Types that only catalogs have (`oidvector`, `aclitem[]`, …) are sent as the text that PostgreSQL has written. */
 function typeOf(oid: number, types: SqlTypes): SqlType {

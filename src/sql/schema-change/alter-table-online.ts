@@ -16,8 +16,8 @@ import type { DdlContext } from "../ddl/ddl-context.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { fillOnline, PORTION_ROWS } from "./create-index-online.ts";
-import type { StatementRun } from "../session/portal.ts";
-import type { SessionContext } from "../session/session-context.ts";
+import type { StatementRun } from "../state/portal.ts";
+import type { SessionContext } from "../execution/session-context.ts";
 
 /** What a statement of DDL does. `announced`: the id of the checks that it has announced before. */
 export interface Definition {

@@ -19,7 +19,7 @@ import { SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
-import { type LoggedChanges, LogReader } from "./change-log.ts";
+import { type LoggedChanges, LogReader } from "../dml/change-log.ts";
 
 export interface RoundReads {
   /** The snapshot of the round before. */

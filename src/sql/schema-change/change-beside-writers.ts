@@ -16,7 +16,7 @@ import type { Oid, Table } from "../catalog/relation.ts";
 import { CatchUp } from "./catch-up.ts";
 import { changing } from "../dml/change-execution.ts";
 import { checkKeys } from "../dml/deferrable-keys.ts";
-import { StoredRows } from "../dml/stored-rows.ts";
+import { StoredRows } from "./stored-rows.ts";
 import { alterTable } from "../ddl/alter-table.ts";
 import type { Beside, DdlContext, RowsInUse } from "../ddl/ddl-context.ts";
 import { createIndex } from "../ddl/indexes.ts";
@@ -26,9 +26,9 @@ import type { StatementReads } from "../storage/statement-reads.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { Definition } from "./alter-table-online.ts";
 import { PORTION_ROWS } from "./create-index-online.ts";
-import type { StatementRun } from "../session/portal.ts";
-import type { SessionContext } from "../session/session-context.ts";
-import { ATTEMPTS_MAX } from "../session/statement-setup.ts";
+import type { StatementRun } from "../state/portal.ts";
+import type { SessionContext } from "../execution/session-context.ts";
+import { ATTEMPTS_MAX } from "../execution/statement-setup.ts";
 
 /** Ends step 1. */
 class LogNeeded extends Error {

@@ -32,8 +32,8 @@ import {
   type PlacedClaim,
   removeClaim,
 } from "./advisory-claims.ts";
-import type { SessionSettings } from "../session/settings.ts";
-import type { TransactionBlock } from "../session/transaction-block.ts";
+import type { SessionSettings } from "../state/settings.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
 
 export interface AdvisoryLock {
   /** One number, or two as in `pg_advisory_lock(1, 2)`: they never meet. */

@@ -14,7 +14,7 @@ import type { Timestamp } from "../../base/timestamp.ts";
 import { openDatabase } from "../../database/database.ts";
 import { type Holding, keepHolding, newSnapshot } from "../../database/held-snapshot.ts";
 import { sleep } from "../../ports/clock.ts";
-import type { SqlServerOptions } from "../session/sql-server-options.ts";
+import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 
 const ROUND_MS = 30_000;
 

@@ -20,14 +20,10 @@ import type { TransactionService } from "../../txn/transaction-service.ts";
 import { decodeCatalogValue, encodeCatalogValue } from "../catalog/catalog-store.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
+import type { Notification } from "../state/pending-notifications.ts";
 import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
-import type { SqlListener } from "../session/sql-session.ts";
-
-export interface Notification {
-  readonly channel: string;
-  readonly payload: string;
-}
+import type { SqlListener } from "../contract/sql-session.ts";
 
 /** What the queue knows of a session. */
 export interface ListeningSession {

@@ -12,7 +12,7 @@ import type { StatementReads, StoredValues } from "../storage/statement-reads.ts
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import type { CatalogHeaderRow } from "./checked-statement.ts";
+import type { CatalogHeaderRow } from "../execution/checked-statement.ts";
 
 /** Thrown again and again, so it has no trace of its own. */
 const notHere = new Error("The rows have to be asked for");

@@ -2,8 +2,8 @@
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { SchemaMirror } from "../mirror/schema-mirror.ts";
-import type { SqlSession } from "./sql-session.ts";
+import type { SchemaMirror } from "../contract/schema-mirror.ts";
+import type { SqlSession } from "../contract/sql-session.ts";
 import { MemoryServer, TestSession } from "./testing/memory-server.ts";
 
 async function setUp(...statements: readonly string[]) {

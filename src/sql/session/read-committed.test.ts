@@ -9,7 +9,7 @@ import { defaultTransactionOptions } from "../../txn/gateway/transaction.ts";
 import type { TabletAnswer, TabletRequest } from "../../txn/tablet-protocol.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
 import { timestamp } from "../../base/timestamp.ts";
-import { ATTEMPTS_MAX } from "./statement-setup.ts";
+import { ATTEMPTS_MAX } from "../execution/statement-setup.ts";
 import { MemoryServer, withBatchesOf } from "./testing/memory-server.ts";
 
 const SCHEMA = `

@@ -22,11 +22,11 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
-import type { Cursor } from "./cursor.ts";
-import { endingWith, givenRows, Portal, type Prepared, type RowGuard, type StatementRun } from "./portal.ts";
-import { keepPrepared, portalBytes, PreparedStatements, refreshParameters } from "./prepared-statements.ts";
-import type { RunOptions, SessionContext, SharedParts } from "./session-context.ts";
-import { reportedSettings, SessionSettings } from "./settings.ts";
+import type { Cursor } from "../state/cursor.ts";
+import { endingWith, givenRows, Portal, type Prepared, type RowGuard, type StatementRun } from "../state/portal.ts";
+import { keepPrepared, portalBytes, PreparedStatements, refreshParameters } from "../utility/prepared-statements.ts";
+import type { RunOptions, SessionContext, SharedParts } from "../execution/session-context.ts";
+import { reportedSettings, SessionSettings } from "../state/settings.ts";
 import type {
   DirectAnswer,
   ParameterReader,
@@ -35,10 +35,10 @@ import type {
   SqlSession,
   SqlSessionOptions,
   StatementDescription,
-} from "./sql-session.ts";
+} from "../contract/sql-session.ts";
 import { StatementRunner } from "./statement-runner.ts";
-import { internalError } from "./tell.ts";
-import { endsFailure, type TransactionBlock } from "./transaction-block.ts";
+import { internalError } from "../execution/tell.ts";
+import { endsFailure, type TransactionBlock } from "../state/transaction-block.ts";
 import { columnsOf, describe, runUtility } from "../utility/utility.ts";
 
 /** Statements of one text between two turns for the rest of the node. Reads, and changes that are rolled back, may wait for nothing. */

@@ -19,7 +19,7 @@ import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
 import type { Table, TableStatistics } from "../catalog/relation.ts";
 import { changesInWith, planChange } from "../dml/plan-change.ts";
-import { StoredRows } from "../dml/stored-rows.ts";
+import { StoredRows } from "../schema-change/stored-rows.ts";
 import { TableLoader } from "../dml/table-loader.ts";
 import { DdlContext, nameOfRange } from "../ddl/ddl-context.ts";
 import { isDdl, keepingMeanings, nameOfDdl, runDdl } from "../ddl/run-ddl.ts";
@@ -39,13 +39,13 @@ import { alterTableOnline, type Definition, mayBeOnline } from "../schema-change
 import { statisticsOf } from "../utility/analyze.ts";
 import { CatalogAnswers } from "../mirror/catalog-answers.ts";
 import { changeBesideWriters } from "../schema-change/change-beside-writers.ts";
-import { CatalogOutdated } from "./checked-statement.ts";
-import { ConstraintChecks } from "./constraint-checks.ts";
+import { CatalogOutdated } from "../execution/checked-statement.ts";
+import { ConstraintChecks } from "../execution/constraint-checks.ts";
 import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { DirectReads } from "./direct-reads.ts";
 import { explained, placesOf } from "../utility/explain-statement.ts";
 import { collected, KeptRows } from "./kept-rows.ts";
-import { DescribedPlan, PlanCache } from "./plan-cache.ts";
+import { DescribedPlan, PlanCache } from "../execution/plan-cache.ts";
 import {
   hasSameColumns,
   isPlannable,
@@ -53,21 +53,21 @@ import {
   type PlannedStatement,
   planStatement,
   shapeOf,
-} from "./planned-statement.ts";
-import { givenRows, type Prepared, type StatementRun } from "./portal.ts";
+} from "../execution/planned-statement.ts";
+import { givenRows, type Prepared, type StatementRun } from "../state/portal.ts";
 import type {
   GivenParameters,
   RunOptions,
   SessionContext,
   SessionExecution,
   StatementServices,
-} from "./session-context.ts";
+} from "../execution/session-context.ts";
 import { NewSequences } from "../services/sequence-values.ts";
-import type { DirectAnswer, ParameterReader, StatementDescription } from "./sql-session.ts";
-import { Attempts, afterWrites, StatementSetup } from "./statement-setup.ts";
-import { tell } from "./tell.ts";
-import type { TransactionBlock } from "./transaction-block.ts";
-import { checkOutsideBlock } from "./transaction-settings.ts";
+import type { DirectAnswer, ParameterReader, StatementDescription } from "../contract/sql-session.ts";
+import { Attempts, afterWrites, StatementSetup } from "../execution/statement-setup.ts";
+import { tell } from "../execution/tell.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
+import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 
 /** A plan, and what it depends on: as long as all of it is the same, a statement is neither bound nor planned nor checked again. */
 interface KnownPlan {

@@ -8,7 +8,7 @@
  * programs ends at 58 (`database/database-key.ts`).
  */
 import { assert } from "../../base/assert.ts";
-import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
+import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
 
 const SQL = 0x60;
 export const PREFIX_BYTES = 5;
@@ -30,6 +30,12 @@ export function putPrefix(key: Uint8Array, storage: number): void {
 
 /** All entries of an index, and nothing else. */
 export const storageRange = (storage: number): KeyRange => prefixRange(storagePrefix(storage));
+
+/** All rows of a table. The prefix alone is the key that protects its shape (L5 of `catalog/catalog-change.ts`). */
+export function tableRange(storage: number): KeyRange {
+  const prefix = storagePrefix(storage);
+  return { from: successor(prefix), to: prefixRange(prefix).to };
+}
 
 /** The key of an entry: the prefix, and the encoded columns behind it. */
 export function entryKey(prefix: Uint8Array, columns: Uint8Array): Uint8Array {

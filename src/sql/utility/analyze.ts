@@ -5,17 +5,17 @@
  */
 import type { VacuumStmt } from "@pgsql/types";
 import type { ColumnStatistics, Table, TableStatistics } from "../catalog/relation.ts";
-import { tableRange } from "../dml/stored-rows.ts";
 import { TableWriter } from "../dml/table-writer.ts";
 import { findRelation } from "../query/bind/from.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
+import { tableRange } from "../storage/row-keys.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import type { SessionContext, SessionExecution } from "../session/session-context.ts";
-import { checkOutsideBlock } from "../session/transaction-settings.ts";
+import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
+import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 
 /** A third of what PostgreSQL takes, because sorting the values of a column holds up the node. */
 const SAMPLE_ROWS = 10_000;

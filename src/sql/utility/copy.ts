@@ -4,8 +4,8 @@
  */
 import type { CopyStmt, Node, RangeVar } from "@pgsql/types";
 import { LONG_WORK } from "../budget/budget.ts";
-import { FORMAT_WORK } from "../budget/metered-types.ts";
-import { checkRowLength } from "../budget/value-size.ts";
+import { FORMAT_WORK } from "../values/metered-types.ts";
+import { checkRowLength } from "../budget/size-limits.ts";
 import { nameOfRange } from "../ddl/ddl-context.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
@@ -13,9 +13,9 @@ import { booleanOption } from "../syntax/option-value.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { type CopyFormat, CopyParser, formatLine } from "./copy-format.ts";
-import type { StatementRun } from "../session/portal.ts";
-import type { SessionContext } from "../session/session-context.ts";
-import type { CopyInResult, CopyOutResult } from "../session/sql-session.ts";
+import type { StatementRun } from "../state/portal.ts";
+import type { SessionContext } from "../execution/session-context.ts";
+import type { CopyInResult, CopyOutResult } from "../contract/sql-session.ts";
 import { Utf8Pieces } from "./utf8-pieces.ts";
 
 /** Some hundred lines: other work of the node comes between two pieces, whatever the client sends at once. */

@@ -3,9 +3,9 @@ import type { CreateTableAsStmt, Node, SelectStmt, TypeName } from "@pgsql/types
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
-import { intoOf } from "../session/planned-statement.ts";
-import { innerQuery } from "../session/prepared-statements.ts";
-import type { GivenParameters, SessionContext } from "../session/session-context.ts";
+import { intoOf } from "../execution/planned-statement.ts";
+import { innerQuery } from "./prepared-statements.ts";
+import type { GivenParameters, SessionContext } from "../execution/session-context.ts";
 import type { ResultColumn } from "../values/sql-row.ts";
 
 /** SELECT … INTO t is CREATE TABLE t AS SELECT … */

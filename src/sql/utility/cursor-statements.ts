@@ -4,9 +4,9 @@ import { treeBytes } from "../budget/session-memory.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
-import { Cursor, type FetchDirection } from "../session/cursor.ts";
-import { givenRows, Portal, PORTAL_BYTES, type StatementRun } from "../session/portal.ts";
-import type { GivenParameters, SessionContext } from "../session/session-context.ts";
+import { Cursor, type FetchDirection } from "../state/cursor.ts";
+import { givenRows, Portal, PORTAL_BYTES, type StatementRun } from "../state/portal.ts";
+import type { GivenParameters, SessionContext } from "../execution/session-context.ts";
 
 // Bits of DeclareCursorStmt.options in parsenodes.h.
 const SCROLL = 2;

@@ -3,12 +3,12 @@ import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { isChange } from "../dml/plan-change.ts";
-import { tableRange } from "../dml/stored-rows.ts";
 import type { ExplainOptions, TablePlace } from "../query/explain.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
+import { tableRange } from "../storage/row-keys.ts";
 import { as } from "../syntax/node-tag.ts";
 import { booleanOption, optionText } from "../syntax/option-value.ts";
-import type { SqlServerOptions } from "../session/sql-server-options.ts";
+import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 
 /** 0A000 for anything but queries, INSERT, UPDATE and DELETE. */
 export function explained(node: Node): { readonly query: Node; readonly options: ExplainOptions } {

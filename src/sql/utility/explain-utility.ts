@@ -5,8 +5,8 @@ import { as } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { makeTable, tableAsOf } from "./create-table-as.ts";
 import { explainOptions } from "./explain-statement.ts";
-import { innerQuery } from "../session/prepared-statements.ts";
-import type { GivenParameters, SessionContext } from "../session/session-context.ts";
+import { innerQuery } from "./prepared-statements.ts";
+import type { GivenParameters, SessionContext } from "../execution/session-context.ts";
 
 /** The lines of any EXPLAIN. With ANALYZE the table of CREATE TABLE … AS is made and filled. */
 export async function explainStatement(

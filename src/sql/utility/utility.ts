@@ -16,15 +16,15 @@ import { analyzeTables } from "./analyze.ts";
 import { copy } from "./copy.ts";
 import { createTableAs, tableAsOf } from "./create-table-as.ts";
 import { closeCursor, declareCursor, fetchRows } from "./cursor-statements.ts";
-import { createDatabase, dropDatabase } from "../session/databases.ts";
+import { createDatabase, dropDatabase } from "./databases.ts";
 import { explainStatement } from "./explain-utility.ts";
-import { isPlannable } from "../session/planned-statement.ts";
-import { givenRows, type StatementRun } from "../session/portal.ts";
-import { deallocate, execute, executedColumns, prepare } from "../session/prepared-statements.ts";
-import type { RunOptions, SessionContext } from "../session/session-context.ts";
-import { noteNotification, textColumn, warn } from "../session/tell.ts";
-import type { StatementDescription } from "../session/sql-session.ts";
-import { changeSetting, checkOutsideBlock, resetSetting, shownSetting } from "../session/transaction-settings.ts";
+import { isPlannable } from "../execution/planned-statement.ts";
+import { givenRows, type StatementRun } from "../state/portal.ts";
+import { deallocate, execute, executedColumns, prepare } from "./prepared-statements.ts";
+import type { RunOptions, SessionContext } from "../execution/session-context.ts";
+import { noteNotification, textColumn, warn } from "../execution/tell.ts";
+import type { StatementDescription } from "../contract/sql-session.ts";
+import { changeSetting, checkOutsideBlock, resetSetting, shownSetting } from "../execution/transaction-settings.ts";
 
 const done = (tag: string): StatementRun => ({ type: "done", tag });
 

@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/arrayfuncs.c, array_in() and array_out().
  */
 import { mapPieces, unescaped } from "../budget/long-strings.ts";
-import { checkItemCount, joinChecked } from "../budget/value-size.ts";
+import { checkItemCount, joinChecked } from "../budget/size-limits.ts";
 import { SqlError } from "../sql-error.ts";
 import { isSpace, skipSpaces, trimSpacesEnd } from "./ascii.ts";
 import { SqlArray, type SqlValue } from "./sql-value.ts";

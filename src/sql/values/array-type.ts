@@ -1,6 +1,6 @@
 /** The type of arrays of another type. */
 import { ByteReader } from "../../base/bytes.ts";
-import { checkItemCount } from "../budget/value-size.ts";
+import { checkItemCount } from "../budget/size-limits.ts";
 import { SqlError } from "../sql-error.ts";
 import { arrayText, boundTooLarge, checkDimensions, parseArray } from "./array-text.ts";
 import { defineType, invalidBinary } from "./define-type.ts";

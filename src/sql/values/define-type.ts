@@ -1,5 +1,5 @@
 /** Makes types out of what is special about them. */
-import { meteredFormats } from "../budget/metered-types.ts";
+import { meteredFormats } from "./metered-types.ts";
 import { SqlError } from "../sql-error.ts";
 import { orders } from "./comparison.ts";
 import type { Representation, SqlType, TypeCategory } from "./sql-type.ts";

@@ -13,7 +13,7 @@
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { BytesError, ByteWriter } from "../../base/bytes.ts";
 import { Slab } from "../../base/slab.ts";
-import { checkRowLength } from "../budget/value-size.ts";
+import { checkRowLength } from "../budget/size-limits.ts";
 import type { SqlType, SqlTypes } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
 import { type StoredReader, storedReader, writeStored } from "./stored-value.ts";

@@ -27,6 +27,56 @@ export const layers: readonly (readonly string[])[] = [
   ["cli"],
 ];
 
+/** The subdirectories of the two largest layers, which are one compiler project each. "." stands for the loose files. */
+export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>> = {
+  sql: [
+    ["."],
+    ["syntax"],
+    ["budget"],
+    ["values"],
+    ["functions"],
+    ["storage"],
+    ["catalog"],
+    ["query"],
+    ["dml"],
+    ["ddl"],
+    ["contract"],
+    ["state"],
+    ["services"],
+    ["execution"],
+    ["schema-change"],
+    ["mirror"],
+    ["utility"],
+    ["session"],
+  ],
+  protocols: [["."], ["http2", "http", "aws"], ["grpc"], ["etcd", "pg", "s3"], ["api"], ["console"]],
+};
+
+/** Imports, including those of types, that do not point to a lower sublayer. Tests and their fixtures are exempt. */
+export function upwardImports(sources: ReadonlyMap<string, string>): readonly string[] {
+  const problems: string[] = [];
+  for (const [path, text] of sources) {
+    const from = sublayerOf(path);
+    if (from === undefined || !path.endsWith(".ts") || /\.test\.ts$|\/testing\//.test(path)) continue;
+    if (from.rank < 0) problems.push(`${path}: ${from.directory} is not in the table of sublayers`);
+    for (const [, specifier = ""] of text.matchAll(/(?:from |import\(?\s*)"(\.[^"]+)"/g)) {
+      const target = posix.join(dirname(path), specifier);
+      const to = sublayerOf(target);
+      if (to?.layer === from.layer && to.directory !== from.directory && to.rank >= from.rank)
+        problems.push(`${path} imports ${target}`);
+    }
+  }
+  return problems;
+}
+
+function sublayerOf(
+  path: string,
+): { readonly layer: string; readonly directory: string; readonly rank: number } | undefined {
+  const [, layer = "", directory = "."] = /^src\/([^/]+)\/(?:([^/]+)\/)?/.exec(path) ?? [];
+  const rank = sublayers[layer]?.findIndex((line) => line.includes(directory));
+  return rank === undefined ? undefined : { layer, directory, rank };
+}
+
 /** Folders that touch the world and so compile with Node's types. All others compile with none. */
 export const worldly: ReadonlySet<string> = new Set([
   "host",

@@ -7,7 +7,7 @@
  * - Who has the shared lock sees the same rows all the time, or does not commit.
  */
 import { assert } from "../../../src/base/assert.ts";
-import type { SqlSession } from "../../../src/sql/session/sql-session.ts";
+import type { SqlSession } from "../../../src/sql/contract/sql-session.ts";
 import type { Client, Load } from "./keyspace-loads.ts";
 import { inSession, rowsOf } from "./sql-load.ts";
 

@@ -7,7 +7,7 @@
 import { assert } from "../../../src/base/assert.ts";
 import type { ConsensusEngine } from "../../../src/config/node-config.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
-import type { SqlSession } from "../../../src/sql/session/sql-session.ts";
+import type { SqlSession } from "../../../src/sql/contract/sql-session.ts";
 import { SqlError } from "../../../src/sql/sql-error.ts";
 import type { KeyspaceNode, KeyspaceRunOptions } from "./keyspace-scenario.ts";
 import { inSession, openSession, rowsOf } from "./sql-load.ts";

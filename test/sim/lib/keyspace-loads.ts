@@ -22,7 +22,7 @@ import { type AppendOp, type RegisterOp, TransactionHistory } from "../../../src
 import { type TxnVerdict, verdictText } from "../../../src/sim/checkers/txn-verdict.ts";
 import { type PlannedOp, TxnWorkload } from "../../../src/sim/checkers/txn-workload.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
-import type { SqlServer } from "../../../src/sql/session/sql-session.ts";
+import type { SqlServer } from "../../../src/sql/contract/sql-session.ts";
 import type { IsolationLevel } from "../../../src/txn/transaction-service.ts";
 
 export const loadNames = ["bank", "append", "register", "counter"] as const;

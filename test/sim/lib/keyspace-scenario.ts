@@ -34,7 +34,7 @@ import type { Scenario } from "../../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
 import { rangesOverlap } from "../../../src/keyspace/key-range.ts";
 import { LocalSqlServer } from "../../../src/sql/session/sql-server.ts";
-import type { SqlServer } from "../../../src/sql/session/sql-session.ts";
+import type { SqlServer } from "../../../src/sql/contract/sql-session.ts";
 import type { EngineOpener } from "../../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../../src/storage/engine/memory-engine.ts";
 import type { IsolationLevel } from "../../../src/txn/transaction-service.ts";

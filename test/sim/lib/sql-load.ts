@@ -11,7 +11,7 @@ import { checkListAppend } from "../../../src/sim/checkers/list-append.ts";
 import { type AppendOp, TransactionHistory } from "../../../src/sim/checkers/transaction.ts";
 import { verdictText } from "../../../src/sim/checkers/txn-verdict.ts";
 import { type PlannedOp, TxnWorkload } from "../../../src/sim/checkers/txn-workload.ts";
-import type { SqlServer, SqlSession } from "../../../src/sql/session/sql-session.ts";
+import type { SqlServer, SqlSession } from "../../../src/sql/contract/sql-session.ts";
 import { SqlError } from "../../../src/sql/sql-error.ts";
 import type { SqlValue } from "../../../src/sql/values/sql-value.ts";
 import type { IsolationLevel } from "../../../src/txn/transaction-service.ts";

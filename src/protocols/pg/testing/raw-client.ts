@@ -3,7 +3,7 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { nodeKernels } from "../../../host/node-kernels.ts";
 import { NodeRandom } from "../../../host/node-random.ts";
 import type { ObservedEvent } from "../../../ports/observer.ts";
-import type { SqlServerOptions } from "../../../sql/session/sql-server-options.ts";
+import type { SqlServerOptions } from "../../../sql/contract/sql-server-options.ts";
 import { MemoryServer } from "../../../sql/session/testing/memory-server.ts";
 import { PgServer } from "../pg-server.ts";
 import type { PgConnectionOptions } from "../pg-connection.ts";

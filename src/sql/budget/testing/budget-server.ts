@@ -4,7 +4,7 @@
  */
 import { NodeWatchdog } from "../../../host/node-watchdog.ts";
 import type { Clock } from "../../../ports/clock.ts";
-import type { SqlSession } from "../../session/sql-session.ts";
+import type { SqlSession } from "../../contract/sql-session.ts";
 import { MemoryServer, type TestSession } from "../../session/testing/memory-server.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlValue } from "../../values/sql-value.ts";

@@ -7,7 +7,7 @@ import type { SqlType } from "../../values/sql-type.ts";
 import { Jsonb, type JsonNode, SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { builtinTypes } from "../../values/type-registry.ts";
-import { isVariableSize } from "../metered-calls.ts";
+import { isVariableSize } from "../../functions/metered-calls.ts";
 
 export interface HostileCall {
   /** The function or operator, or "cast". */

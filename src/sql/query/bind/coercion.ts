@@ -4,7 +4,7 @@
  *
  * Literals in quotes and parameters have no type of their own (`unknown`): the first place that needs one gives it to them.
  */
-import { folded } from "../../budget/folding.ts";
+import { folded } from "../../values/folding.ts";
 import type { CastContext } from "../../functions/resolved-call.ts";
 import { SqlError } from "../../sql-error.ts";
 import { type CompositeField, type CompositeType, isComposite } from "../../values/record-type.ts";

@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, src/backend/parser/parse_expr.c and parse_oper.c.
  */
 import type { A_Expr, Node } from "@pgsql/types";
-import { folded } from "../../budget/folding.ts";
+import { folded } from "../../values/folding.ts";
 import { commonType } from "../../functions/common-type.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";

@@ -7,11 +7,11 @@
  */
 import { type KeyRange, prefixRange, successor } from "../../../keyspace/key-range.ts";
 import { compareBytes, concatBytes } from "../../../base/bytes.ts";
-import { checkItemCount } from "../../budget/value-size.ts";
+import { checkItemCount } from "../../budget/size-limits.ts";
 import type { StoredIndex } from "../../catalog/relation.ts";
 import { follow, type Soon } from "../../soon.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
-import { keyColumnsOf } from "../../storage/table-entries.ts";
+import { keyColumnsOf } from "../../catalog/table-entries.ts";
 import { encodeKey, type KeyColumn } from "../../values/key-codec.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../../values/sql-value.ts";

@@ -3,7 +3,7 @@
  * Groups come out in the order in which their first rows came in.
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
-import { isVariableSize } from "../../budget/metered-calls.ts";
+import { isVariableSize } from "../../functions/metered-calls.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";

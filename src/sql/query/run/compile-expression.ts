@@ -3,7 +3,7 @@
  * it may give a promise, so CASE, AND and OR still compute nothing that they do not need.
  */
 import { BATCH_BYTES, LONG_WORK } from "../../budget/budget.ts";
-import { checked, sizeOf } from "../../budget/value-size.ts";
+import { checked, sizeOf } from "../../values/value-size.ts";
 import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { MapKey, SqlType } from "../../values/sql-type.ts";

@@ -4,7 +4,7 @@
  * If the order of the left side is needed, its rows get numbers before they go to files, and the result is sorted by them.
  * Source  DeWitt et al. 1984, "Implementation Techniques for Main Memory Database Systems", section 3.4 (the GRACE join)
  */
-import { isVariableSize } from "../../budget/metered-calls.ts";
+import { isVariableSize } from "../../functions/metered-calls.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";

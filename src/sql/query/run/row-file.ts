@@ -5,7 +5,7 @@
  */
 import { ByteReader, ByteWriter, concatBytes } from "../../../base/bytes.ts";
 import { BYTE_WORK } from "../../budget/budget.ts";
-import { checkRowLength } from "../../budget/value-size.ts";
+import { checkRowLength } from "../../budget/size-limits.ts";
 import { hashOf } from "../../values/comparison.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";

@@ -1,7 +1,7 @@
 /** Operators that look at one row at a time: select list, conditions, VALUES, LIMIT. */
 
 import { BATCH_BYTES } from "../../budget/budget.ts";
-import { sizeOf } from "../../budget/value-size.ts";
+import { sizeOf } from "../../values/value-size.ts";
 import type { Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../values/sql-row.ts";

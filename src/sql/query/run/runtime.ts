@@ -10,8 +10,8 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { BATCH_BYTES, type Budget, BYTE_WORK } from "../../budget/budget.ts";
-import { FORMAT_WORK } from "../../budget/metered-types.ts";
-import { sizeOf } from "../../budget/value-size.ts";
+import { FORMAT_WORK } from "../../values/metered-types.ts";
+import { sizeOf } from "../../values/value-size.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlRow } from "../../values/sql-row.ts";

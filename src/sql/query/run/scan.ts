@@ -4,7 +4,7 @@ import { BYTE_WORK } from "../../budget/budget.ts";
 import type { Table } from "../../catalog/relation.ts";
 import { follow, type Soon } from "../../soon.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
-import { rowOfEntry } from "../../storage/table-entries.ts";
+import { rowOfEntry } from "../../catalog/table-entries.ts";
 import { RowReader, type StoredColumn } from "../../values/row-codec.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";

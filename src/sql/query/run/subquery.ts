@@ -2,7 +2,8 @@
  * Queries inside of expressions. One that reads nothing of the outer row runs at most once, when its value is needed first. The others run again for
  * other values of the outer columns, and results for the last few thousand of those are kept.
  */
-import { checkItemCount, checkLength, ITEM_BYTES, sizeOf } from "../../budget/value-size.ts";
+import { checkItemCount, checkLength, ITEM_BYTES } from "../../budget/size-limits.ts";
+import { sizeOf } from "../../values/value-size.ts";
 import { follow, type Soon } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import { exactKeyOf } from "../../values/exact-key.ts";

@@ -7,7 +7,7 @@ import { containsKey, type KeyRange } from "../../../keyspace/key-range.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { Column, Index, IndexPart, StoredExpression, Table, View } from "../../catalog/relation.ts";
 import type { ScanOptions, StatementReads, StoredRow } from "../../storage/statement-reads.ts";
-import { indexEntry, numberedRowKey, rowKey } from "../../storage/table-entries.ts";
+import { indexEntry, numberedRowKey, rowKey } from "../../catalog/table-entries.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { encodeRow } from "../../values/row-codec.ts";
 import type { SqlType } from "../../values/sql-type.ts";

@@ -7,8 +7,8 @@ import { type BatchSizes, defaultBatchSizes } from "../../storage/batch-sizes.ts
 import type { SqlNotice } from "../../values/sql-row.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { LocalSqlServer } from "../sql-server.ts";
-import type { SqlServerOptions } from "../sql-server-options.ts";
-import type { SqlNotification, SqlResult, SqlSession } from "../sql-session.ts";
+import type { SqlServerOptions } from "../../contract/sql-server-options.ts";
+import type { SqlNotification, SqlResult, SqlSession } from "../../contract/sql-session.ts";
 
 /** Options for a node on which every batch, page and portion has this size. */
 export function withBatchesOf(size: number): Partial<SqlServerOptions> {

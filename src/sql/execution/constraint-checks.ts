@@ -12,7 +12,7 @@ import { canWait, checkReferences } from "../dml/references.ts";
 import { SqlError } from "../sql-error.ts";
 import { CatalogOutdated, type CheckedStatement } from "./checked-statement.ts";
 import { afterWrites, type StatementSetup } from "./statement-setup.ts";
-import type { TransactionBlock } from "./transaction-block.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
 
 /** In `constraintModes`. No constraint has this number. */
 const ALL = 0;

@@ -1,7 +1,7 @@
 /** The settings that belong to the open transaction: its level, and whether it may write. */
 import { SqlError } from "../sql-error.ts";
 import type { SessionContext } from "./session-context.ts";
-import { isolationLevel } from "./settings.ts";
+import { isolationLevel } from "../state/settings.ts";
 
 const ofTransaction = /^transaction_(isolation|read_only|deferrable)$/i;
 

@@ -12,7 +12,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
 import type { Sequences } from "../services/sequence-values.ts";
-import { serverVersion } from "./settings.ts";
+import { serverVersion } from "../state/settings.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { noteNotification, warn } from "./tell.ts";
 import { changeSetting, resetSetting, shownSetting } from "./transaction-settings.ts";

@@ -7,13 +7,13 @@ import { AlthingError } from "../../base/errors.ts";
 import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
 import type { Row } from "../../txn/transaction-service.ts";
 import { Budget } from "../budget/budget.ts";
-import { catalogIn } from "../catalog/catalog-store.ts";
+import { catalogIn } from "./catalog-store.ts";
 import { toJsonText } from "../functions/to-json.ts";
 import { decodeConstant, RowReader } from "../values/row-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
-import { storagePrefix } from "./row-keys.ts";
+import { storagePrefix } from "../storage/row-keys.ts";
 
 export interface TableLines {
   readonly range: KeyRange;

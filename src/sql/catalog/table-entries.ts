@@ -10,12 +10,12 @@
  * An entry of a unique index that contains a null equals no other one, so its key is that of other indexes (unless the index says NULLS NOT DISTINCT).
  */
 import { ByteWriter, concatBytes } from "../../base/bytes.ts";
-import type { Index, StoredIndex } from "../catalog/relation.ts";
+import type { Index, StoredIndex } from "./relation.ts";
 import { SqlError } from "../sql-error.ts";
 import { encodeKey, type KeyColumn } from "../values/key-codec.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { columnsOf, entryKey, PREFIX_BYTES, putPrefix, storagePrefix } from "./row-keys.ts";
+import { columnsOf, entryKey, PREFIX_BYTES, putPrefix, storagePrefix } from "../storage/row-keys.ts";
 
 /** How the columns of an index are written into its keys. */
 export const keyColumnsOf = (index: StoredIndex, types: SqlTypes): readonly KeyColumn[] =>

@@ -4,11 +4,11 @@
  * election.
  */
 
-import type { NodeId } from "../base/ids.ts";
-import { etcdErrors } from "../coordination/etcd-error.ts";
-import { grpcCode } from "../coordination/grpc-code.ts";
-import { listed, noMajorityText } from "../group/members/majority.ts";
-import { type GrpcStatus, grpcStatus } from "./grpc/status.ts";
+import type { NodeId } from "../../base/ids.ts";
+import { etcdErrors } from "../../coordination/etcd-error.ts";
+import { grpcCode } from "../../coordination/grpc-code.ts";
+import { listed, noMajorityText } from "../../group/members/majority.ts";
+import { type GrpcStatus, grpcStatus } from "./status.ts";
 
 export type StatusMapper = (status: GrpcStatus) => GrpcStatus;
 

@@ -1,55 +1,18 @@
 /**
- * The size of values, and its limits (54000). A function checks the size of its result before it allocates it, if
- * the result can be much larger than the arguments. `metered-calls.ts` checks every result afterwards.
+ * The size of a value, as the budget and `budget/size-limits.ts` count it.
  *
  * A size is about the length of the value's binary format, with strings counted in UTF-16 code units. An item counts
  * each time it occurs: `array_fill(text, …)` shares one string, but its output and its stored form do not.
  */
-import { SqlError } from "../sql-error.ts";
-import { Numeric } from "../values/numeric.ts";
-import { Jsonb, type JsonNode, SqlArray, SqlRecord, type SqlValue } from "../values/sql-value.ts";
-
-/** Built-in functions of V8 cannot be interrupted. They hash, copy or encode this much in about 0.2 s. */
-export const VALUE_BYTES_MAX: number = 64 * 1024 * 1024;
-/** Enough for the largest bytea in hexadecimal. */
-const ROW_BYTES_MAX = 2 * VALUE_BYTES_MAX + 1024 * 1024;
-/** Elements of an array. */
-export const ITEMS_MAX = 5_000_000;
-/** What an element of an array, a field or a JSON value adds to its container. */
-export const ITEM_BYTES = 8;
-
-export function checkLength(bytes: number): void {
-  if (bytes > VALUE_BYTES_MAX) throw valueTooLarge();
-}
-
-/** A row is encoded in one piece, for the client or for a temporary file. */
-export function checkRowLength(bytes: number): void {
-  if (bytes <= ROW_BYTES_MAX) return;
-  throw new SqlError("54000", "row is too big", { detail: `An encoded row can have at most ${ROW_BYTES_MAX} bytes.` });
-}
-
-export function valueTooLarge(cause?: unknown): SqlError {
-  const detail = `A value can have at most ${VALUE_BYTES_MAX} bytes.`;
-  return new SqlError("54000", "requested length too large", { detail, cause });
-}
-
-export function checkItemCount(count: number): void {
-  if (count > ITEMS_MAX) throw new SqlError("54000", `array size exceeds the maximum allowed (${ITEMS_MAX})`);
-}
+import { Numeric } from "./numeric.ts";
+import { Jsonb, type JsonNode, SqlArray, SqlRecord, type SqlValue } from "./sql-value.ts";
+import { checkItemCount, checkLength, ITEM_BYTES, VALUE_BYTES_MAX } from "../budget/size-limits.ts";
 
 /** Returns a value that was just built, unless it is too large. */
 export function checked<T extends SqlValue>(value: T): T {
   if (value instanceof SqlArray) checkItemCount(value.items.length);
   checkLength(sizeOf(value));
   return value;
-}
-
-/** `parts.join(separator)`, checked first. */
-export function joinChecked(parts: readonly string[], separator = ""): string {
-  let length = separator.length * (parts.length - 1);
-  for (const part of parts) length += part.length;
-  checkLength(length);
-  return parts.join(separator);
 }
 
 /** Zero for values of a fixed size. Counting stops somewhere above `VALUE_BYTES_MAX`. */

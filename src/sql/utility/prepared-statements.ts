@@ -16,9 +16,9 @@ import { innerStatement, type ParsedStatement, parseStatements } from "../syntax
 import type { ResultColumn } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { type Portal, PORTAL_BYTES, type Prepared, type StatementRun } from "./portal.ts";
-import type { GivenParameters, SessionContext } from "./session-context.ts";
-import type { StatementDescription } from "./sql-session.ts";
+import { type Portal, PORTAL_BYTES, type Prepared, type StatementRun } from "../state/portal.ts";
+import type { GivenParameters, SessionContext } from "../execution/session-context.ts";
+import type { StatementDescription } from "../contract/sql-session.ts";
 
 /** Of all prepared statements of a session together. Their trees take some fifty times as much. */
 const PREPARED_CHARACTERS_MAX = 4 * 1024 * 1024;

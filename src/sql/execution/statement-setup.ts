@@ -20,12 +20,12 @@ import { builtinTypes } from "../values/type-registry.ts";
 import { SessionNames } from "./catalog-names.ts";
 import { CatalogHeaderRow, CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { referencesTo } from "./child-references.ts";
-import { PendingNotifications } from "./pending-notifications.ts";
+import { PendingNotifications } from "../state/pending-notifications.ts";
 import type { SessionContext, SessionExecution } from "./session-context.ts";
 import { sessionFunctions } from "./session-functions.ts";
-import type { SessionSettings } from "./settings.ts";
+import type { SessionSettings } from "../state/settings.ts";
 import { type InnerStatements, StatementChanges } from "./statement-changes.ts";
-import { TransactionBlock } from "./transaction-block.ts";
+import { TransactionBlock } from "../state/transaction-block.ts";
 import { wallMicros } from "./wall-micros.ts";
 
 /** What stays the same from one statement to the next. */

@@ -8,7 +8,13 @@ import { SqlError } from "../sql-error.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import type { CopyInResult, CopyOutResult, RowsResult, SqlResult, StatementDescription } from "./sql-session.ts";
+import type {
+  CopyInResult,
+  CopyOutResult,
+  RowsResult,
+  SqlResult,
+  StatementDescription,
+} from "../contract/sql-session.ts";
 
 export interface Prepared {
   readonly name: string;

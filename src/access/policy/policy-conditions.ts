@@ -4,7 +4,7 @@
  * Source  "IAM JSON policy elements: Condition operators" of the IAM user guide.
  */
 import { isInNetworks, parseNetwork } from "../../base/ip-network.ts";
-import { S3Error } from "./s3-error.ts";
+import { MalformedPolicy } from "./malformed-policy.ts";
 import { isLike, withVariables } from "./wildcards.ts";
 
 /** In lower case. */
@@ -47,7 +47,7 @@ interface Operator {
   readonly isNegated?: boolean;
 }
 
-const malformed = (why: string): S3Error => new S3Error("MalformedPolicy", `Policy has ${why}`);
+const malformed = (why: string): MalformedPolicy => new MalformedPolicy(`Policy has ${why}`);
 
 function parseAll<T>(values: readonly string[], what: string, parse: (text: string) => T | undefined): readonly T[] {
   return values.map((text) => {

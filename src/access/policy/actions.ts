@@ -4,7 +4,7 @@
  * Source  "Actions, resources, and condition keys for Amazon S3" of the AWS Service Authorization Reference; "Mapping
  *         of ACL permissions and access policy permissions" of the Amazon S3 user guide.
  */
-import type { Action as Right } from "../../access/users.ts";
+import type { Action as Right } from "../users.ts";
 
 type BucketAction =
   | `s3:${"Get" | "Put"}Bucket${"Acl" | "CORS" | "Policy" | "Tagging" | "Versioning"}`

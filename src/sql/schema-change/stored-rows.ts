@@ -1,6 +1,5 @@
 /** What DDL has done with rows that exist: filling a new index, checking, copying into another shape. */
 import { equalBytes } from "../../base/bytes.ts";
-import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { encodeCatalogValue, garbageKey, storagesOf } from "../catalog/catalog-store.ts";
 import { claimStorages } from "../catalog/dropped-storages.ts";
@@ -10,23 +9,17 @@ import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
-import { storagePrefix } from "../storage/row-keys.ts";
+import { tableRange } from "../storage/row-keys.ts";
 import type { StatementReads, StoredRow, StoredValues } from "../storage/statement-reads.ts";
-import { valuesOfEntry } from "../storage/table-entries.ts";
+import { valuesOfEntry } from "../catalog/table-entries.ts";
 import type { SqlRow } from "../values/sql-row.ts";
-import { BulkWriter, removeInParts } from "./bulk-writer.ts";
-import type { Follower } from "../schema-change/catch-up.ts";
-import type { ChangeExecution } from "./change-execution.ts";
-import { columnValues, couldNotCreate, isReferring, type Reference, tableFields } from "./change-work.ts";
-import { checkChildren } from "./references.ts";
-import { keepsKeys, TableCopy } from "../schema-change/table-copy.ts";
-import { type Entry, TableWriter } from "./table-writer.ts";
-
-/** All rows of a table. The prefix alone is the key that protects its shape (L5 of `catalog/catalog-change.ts`). */
-export function tableRange(storage: number): KeyRange {
-  const prefix = storagePrefix(storage);
-  return { from: successor(prefix), to: prefixRange(prefix).to };
-}
+import { BulkWriter, removeInParts } from "../dml/bulk-writer.ts";
+import type { Follower } from "./catch-up.ts";
+import type { ChangeExecution } from "../dml/change-execution.ts";
+import { columnValues, couldNotCreate, isReferring, type Reference, tableFields } from "../dml/change-work.ts";
+import { checkChildren } from "../dml/references.ts";
+import { keepsKeys, TableCopy } from "./table-copy.ts";
+import { type Entry, TableWriter } from "../dml/table-writer.ts";
 
 interface EntrySink {
   /** An entry whose key exists already. A promise only now and then. */

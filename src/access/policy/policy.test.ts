@@ -105,7 +105,7 @@ describe("parsePolicy()", () => {
       { StringEquals: {} },
     ].map((Condition): [string, object] => [`the condition ${JSON.stringify(Condition)}`, { ...allow, Condition }]),
   ])("refuses %s", (_, statement) => {
-    expect(() => policyOf(statement)).toThrow(expect.objectContaining({ code: "MalformedPolicy" }));
+    expect(() => policyOf(statement)).toThrow(expect.objectContaining({ name: "MalformedPolicy" }));
   });
 
   test("Y1: rejects a duplicate key, no statement, and a variable in a version without variables", () => {
@@ -116,7 +116,7 @@ describe("parsePolicy()", () => {
       Statement: { ...allow, Resource: `${resource}\${aws:username}` },
     });
     for (const wrong of [text.replace('"Effect"', '"Effect":"Deny","Effect"'), '{"Statement":[]}', old]) {
-      expect(() => parsePolicy(wrong, "photos")).toThrow(expect.objectContaining({ code: "MalformedPolicy" }));
+      expect(() => parsePolicy(wrong, "photos")).toThrow(expect.objectContaining({ name: "MalformedPolicy" }));
     }
   });
 

@@ -12,7 +12,7 @@ import { SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import type { CatalogNames, NamedKind } from "../values/value-environment.ts";
-import { schemasOf } from "./settings.ts";
+import { schemasOf } from "../state/settings.ts";
 
 const listOf: Readonly<Record<Exclude<NamedKind, "regrole">, BuiltinKind>> = {
   regclass: "relations",

@@ -10,10 +10,10 @@
  *     `docs/`, and read the files under their new names.
  */
 import * as v from "valibot";
-import { isUserName } from "../../access/user-rows.ts";
+import { isUserName } from "../user-rows.ts";
 import { type S3Action, s3Actions } from "./actions.ts";
+import { MalformedPolicy } from "./malformed-policy.ts";
 import { compileCondition, type PolicyFacts } from "./policy-conditions.ts";
-import { S3Error } from "./s3-error.ts";
 import { isLike, withVariables } from "./wildcards.ts";
 
 export const POLICY_BYTES_MAX: number = 20 * 1024;
@@ -92,7 +92,7 @@ export interface BucketPolicy {
 
 const RESOURCE_PREFIX = "arn:aws:s3:::";
 
-const malformed = (why: string): S3Error => new S3Error("MalformedPolicy", why);
+const malformed = (why: string): MalformedPolicy => new MalformedPolicy(why);
 
 /** Fails with MalformedPolicy, which names the reason. */
 export function parsePolicy(text: string, bucket: string): BucketPolicy {

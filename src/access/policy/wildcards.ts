@@ -1,5 +1,5 @@
 /** Patterns of policies and CORS rules, and the policy variable that they may contain. */
-import { S3Error } from "./s3-error.ts";
+import { MalformedPolicy } from "./malformed-policy.ts";
 
 /** `*` matches any characters, `?` one code point. Takes at most the product of both lengths, whatever the pattern. */
 export function isLike(pattern: string, text: string): boolean {
@@ -33,7 +33,7 @@ const USER_NAME = /\$\{aws:username\}/gi;
 export function withVariables(texts: readonly string[]): (user: string | undefined) => readonly string[] {
   const unknown = texts.find((text) => text.replaceAll(USER_NAME, "").includes("${"));
   if (unknown !== undefined) {
-    throw new S3Error("MalformedPolicy", `Policy has an unsupported variable in ${unknown}: use \${aws:username}`);
+    throw new MalformedPolicy(`Policy has an unsupported variable in ${unknown}: use \${aws:username}`);
   }
   const constant = texts.filter((text) => !text.includes("${"));
   if (constant.length === texts.length) return () => texts;

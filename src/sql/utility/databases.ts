@@ -3,9 +3,9 @@ import type { CreatedbStmt, DropdbStmt } from "@pgsql/types";
 import { checkRole } from "../ddl/ddl-context.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
-import type { SessionContext } from "./session-context.ts";
-import { warn } from "./tell.ts";
-import { checkOutsideBlock } from "./transaction-settings.ts";
+import type { SessionContext } from "../execution/session-context.ts";
+import { warn } from "../execution/tell.ts";
+import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 
 const plainLocale = /^(c|posix|c\.utf-?8)$/i;
 

@@ -1,5 +1,9 @@
 /** The notifications of a transaction, each channel and payload once, in the order of their first NOTIFY. */
-import type { Notification } from "../services/notifications.ts";
+
+export interface Notification {
+  readonly channel: string;
+  readonly payload: string;
+}
 
 const keyOf = ({ channel, payload }: Notification): string => `${channel}\0${payload}`;
 

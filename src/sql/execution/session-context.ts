@@ -8,7 +8,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
-import type { LogLanes } from "../schema-change/change-log.ts";
+import type { LogLanes } from "../dml/change-log.ts";
 import type { TableLoader } from "../dml/table-loader.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import type { Binding } from "../query/bind/binding.ts";
@@ -23,16 +23,16 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { AdvisoryLocks } from "../services/advisory-locks.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
-import type { Cursor } from "./cursor.ts";
+import type { Cursor } from "../state/cursor.ts";
 import type { Notifications } from "../services/notifications.ts";
 import type { PlanCache } from "./plan-cache.ts";
-import type { Portal, Prepared, StatementRun } from "./portal.ts";
+import type { Portal, Prepared, StatementRun } from "../state/portal.ts";
 import type { RowNumbers } from "./row-numbers.ts";
 import type { Sequences, SequenceValues } from "../services/sequence-values.ts";
-import type { SessionSettings } from "./settings.ts";
-import type { SqlServerOptions } from "./sql-server-options.ts";
-import type { SqlListener, StatementDescription } from "./sql-session.ts";
-import type { TransactionBlock } from "./transaction-block.ts";
+import type { SessionSettings } from "../state/settings.ts";
+import type { SqlServerOptions } from "../contract/sql-server-options.ts";
+import type { SqlListener, StatementDescription } from "../contract/sql-session.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
 
 /** What all sessions of a node share. */
 export interface SharedParts extends SqlServerOptions {

@@ -1,9 +1,10 @@
 /** Charges the input and output functions of every type to the budget: literals, parameters, COPY, casts and results. */
-import type { SqlType } from "../values/sql-type.ts";
-import type { SqlValue } from "../values/sql-value.ts";
-import type { ValueEnvironment } from "../values/value-environment.ts";
-import { BYTE_WORK, limitErrorOf, LONG_WORK } from "./budget.ts";
-import { checked, checkLength, sizeOf } from "./value-size.ts";
+import type { SqlType } from "./sql-type.ts";
+import type { SqlValue } from "./sql-value.ts";
+import type { ValueEnvironment } from "./value-environment.ts";
+import { BYTE_WORK, limitErrorOf, LONG_WORK } from "../budget/budget.ts";
+import { checkLength } from "../budget/size-limits.ts";
+import { checked, sizeOf } from "./value-size.ts";
 
 type Formats = Pick<SqlType, "textOf" | "parse" | "binaryOf" | "readBinary">;
 

@@ -11,7 +11,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { SessionContext, SharedParts } from "./session-context.ts";
-import type { TransactionBlock } from "./transaction-block.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
 
 /** A pause takes a whole turn, and the node grants one a turn. So it comes only after about a millisecond of work. */
 const PAUSE_ROWS = 128;
