@@ -9,11 +9,12 @@ import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import type { LogLanes } from "../dml/change-log.ts";
-import type { TableLoader } from "../dml/table-loader.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
+import type { PlannedChange } from "../dml/planned-change.ts";
 import type { Binding } from "../query/bind/binding.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { TemporaryFiles } from "../query/run/temporary-files.ts";
+import type { Soon } from "../soon.ts";
 import type { SqlError } from "../sql-error.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -126,20 +127,33 @@ export interface StatementServices {
   ): Promise<StatementDescription>;
   /** A query without parameters, inside of the statement that runs. */
   select(sql: string): Promise<readonly SqlRow[]>;
-  explain(statement: ParsedStatement, given: GivenParameters): Promise<readonly string[]>;
   /** For types and expressions outside of a query, by the current catalog. `text` is what their positions refer to. */
   binding(text: string): Promise<Binding>;
   /** Whether the open transaction has made this table. */
   hasMade(range: RangeVar): boolean;
-  /** COPY FROM. Rows go in as they come; `finish` of the loader ends the statement. */
-  loader(range: RangeVar | undefined, names: readonly string[]): Promise<TableLoader>;
   /** Changes rows in a transaction of its own at READ COMMITTED, whatever the session does. `work` runs again after a conflict. */
   changeApart<T>(work: (execution: SessionExecution, context: PlanContext) => Promise<T>): Promise<T>;
   /** The same for DDL. `statement` is what positions in errors refer to. */
   defineApart<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T>;
-  analyze(ranges: readonly (RangeVar | undefined)[]): Promise<void>;
-  lockTable(block: TransactionBlock, range: RangeVar | undefined, mode: number, isNoWait: boolean): Promise<void>;
+  /** Runs INSERT, UPDATE or DELETE to its end. `rows` are those of RETURNING. */
+  change(
+    planned: { readonly plan: PlannedChange },
+    execution: SessionExecution,
+  ): Promise<{ readonly rows: readonly SqlRow[]; readonly count: number }>;
+  /** Sends the statement's buffered writes, then checks its immediate constraints. */
+  finish(execution: SessionExecution): Soon<void>;
   readonly setup: {
+    /** Microseconds of the wall clock. */
+    now(): bigint;
+    /** The transaction's catalog version, or the newest one that this node has cached. */
+    knownCatalog(block: TransactionBlock): CatalogVersion | undefined;
+    /** Reads the catalog version of a new statement's snapshot. */
+    current(block: TransactionBlock): Promise<CatalogVersion>;
+    /** Calls `work` with that version, and again if the catalog changes meanwhile. */
+    withCurrent<T>(block: TransactionBlock, work: (catalog: CatalogVersion) => Promise<T>): Promise<T>;
+    /** Resolves a name on the search path. */
+    relation(catalog: Catalog, range: RangeVar | undefined): ReturnType<Catalog["relation"]>;
+    execution(block: TransactionBlock, catalog: CatalogVersion, parameters: readonly SqlValue[]): SessionExecution;
     /** For planning by this catalog. */
     context(block: TransactionBlock, catalog: CatalogVersion, parameterTypes: readonly number[]): PlanContext;
     /** One beside that of the session, with its timeouts. */

@@ -8,6 +8,7 @@ import { statementTimeout } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
+import { nameOfRange } from "../ddl/ddl-context.ts";
 import { ChangeWork } from "../dml/change-work.ts";
 import { type PlanContext, RowChanged } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -265,3 +266,16 @@ export function afterWrites(error: unknown): unknown {
   if (!(error instanceof RowChanged) && !(error instanceof CatalogOutdated)) return error;
   return new SqlError("40001", "could not serialize access due to concurrent update", { cause: error });
 }
+
+/** Whether a statement that failed with this error can be retried. `isAlone`: it is its transaction's only statement. */
+export function isRetryable(error: unknown, block: TransactionBlock, isAlone: boolean): boolean {
+  if (error instanceof CatalogOutdated) return true;
+  if (error instanceof RowChanged) return block.level === "read-committed";
+  return isAlone && block.level === "read-committed" && error instanceof SqlError && error.sqlState === "40001";
+}
+
+export const missingRelation = (range: RangeVar | undefined): SqlError =>
+  new SqlError("42P01", `relation "${nameOfRange(range)}" does not exist`);
+
+export const readOnly = (what: string): SqlError =>
+  new SqlError("25006", `cannot execute ${what} in a read-only transaction`);

@@ -12,38 +12,26 @@
  */
 import type { RangeVar } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
-import type { LockStrength } from "../../txn/tablet-protocol.ts";
-import { withdrawChecks } from "../catalog/announced-checks.ts";
-import { CatalogChange } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
-import type { Table, TableStatistics } from "../catalog/relation.ts";
-import { changesInWith, planChange } from "../dml/plan-change.ts";
-import { StoredRows } from "../schema-change/stored-rows.ts";
-import { TableLoader } from "../dml/table-loader.ts";
-import { DdlContext, nameOfRange } from "../ddl/ddl-context.ts";
-import { isDdl, keepingMeanings, nameOfDdl, runDdl } from "../ddl/run-ddl.ts";
+import { DdlContext } from "../ddl/ddl-context.ts";
+import { isDdl, runDdl } from "../ddl/run-ddl.ts";
+import type { PlannedChange } from "../dml/planned-change.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
-import { changeOperator, explain } from "../query/explain.ts";
-import { planQuery } from "../query/plan-query.ts";
-import { type Execution, type PlanContext, type QueryRows, RowChanged } from "../query/query-plan.ts";
-import type { Operator } from "../query/run/operator.ts";
+import { type PlanContext, type QueryRows, RowChanged } from "../query/query-plan.ts";
 import { follow, type Soon } from "../soon.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
-import { storagePrefix } from "../storage/row-keys.ts";
+import { SqlError } from "../sql-error.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
-import type { SqlNotice, SqlRow } from "../values/sql-row.ts";
+import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { alterTableOnline, type Definition, mayBeOnline } from "../schema-change/alter-table-online.ts";
-import { statisticsOf } from "../utility/analyze.ts";
 import { CatalogAnswers } from "../mirror/catalog-answers.ts";
 import { changeBesideWriters } from "../schema-change/change-beside-writers.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
 import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { DirectReads } from "./direct-reads.ts";
-import { explained, placesOf } from "../utility/explain-statement.ts";
+import { executeDdl } from "./execute-ddl.ts";
 import { collected, KeptRows } from "./kept-rows.ts";
 import { DescribedPlan, PlanCache } from "../execution/plan-cache.ts";
 import {
@@ -55,17 +43,9 @@ import {
   shapeOf,
 } from "../execution/planned-statement.ts";
 import { givenRows, type Prepared, type StatementRun } from "../state/portal.ts";
-import type {
-  GivenParameters,
-  RunOptions,
-  SessionContext,
-  SessionExecution,
-  StatementServices,
-} from "../execution/session-context.ts";
-import { NewSequences } from "../services/sequence-values.ts";
+import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "../execution/session-context.ts";
 import type { DirectAnswer, ParameterReader, StatementDescription } from "../contract/sql-session.ts";
-import { Attempts, afterWrites, StatementSetup } from "../execution/statement-setup.ts";
-import { tell } from "../execution/tell.ts";
+import { afterWrites, Attempts, isRetryable, readOnly, StatementSetup } from "../execution/statement-setup.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 
@@ -77,18 +57,10 @@ interface KnownPlan {
   readonly parameterTypes: readonly number[];
 }
 
-/** A DDL statement before its writes. */
-interface DdlAttempt<T> {
-  readonly result: T;
-  readonly change: CatalogChange;
-  readonly sequences: NewSequences;
-  readonly execution: SessionExecution;
-}
-
 export class StatementRunner implements StatementServices {
   readonly setup: StatementSetup;
   readonly constraints: ConstraintChecks;
-  readonly #session: SessionContext;
+  readonly session: SessionContext;
   /** Plans of statements that were prepared once and run often. */
   readonly #plans = new WeakMap<ParsedStatement, KnownPlan>();
   readonly #direct: DirectReads;
@@ -96,7 +68,7 @@ export class StatementRunner implements StatementServices {
   readonly #described = new DescribedPlan();
 
   constructor(session: SessionContext) {
-    this.#session = session;
+    this.session = session;
     this.setup = new StatementSetup(session, this);
     this.constraints = new ConstraintChecks(this.setup);
     this.#answers = new CatalogAnswers(session, this.setup);
@@ -105,8 +77,8 @@ export class StatementRunner implements StatementServices {
 
   async describe(statement: ParsedStatement, given: readonly number[], isGuess = false): Promise<StatementDescription> {
     if (!isPlannable(statement.node)) return { parameterTypes: [], columns: undefined };
-    const block = this.#session.begin();
-    const { plans, pause } = this.#session.parts;
+    const block = this.session.begin();
+    const { plans, pause } = this.session.parts;
     // Opening a large tree, looking through it, planning and running it each get a turn of their own.
     const isLarge = !plans.mayKeep(statement.text);
     // The client keeps the types that it is told, so they must not be older than a change that another node has committed.
@@ -124,7 +96,7 @@ export class StatementRunner implements StatementServices {
 
   /** May also throw. */
   run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
-    const session = this.#session;
+    const session = this.session;
     session.checkNotFailed(statement);
     const { node } = statement;
     if (!isPlannable(node) && !isDdl(node)) {
@@ -153,7 +125,7 @@ export class StatementRunner implements StatementServices {
     isAlone: boolean,
     definition?: Definition,
   ): Promise<StatementRun> {
-    const session = this.#session;
+    const session = this.session;
     for (const attempts = new Attempts(); ; ) {
       const block = session.begin();
       block.isUsed = true;
@@ -163,7 +135,7 @@ export class StatementRunner implements StatementServices {
         if (isAlone && (run.type !== "rows" || run.isComplete === true)) await session.commit();
         return run;
       } catch (error) {
-        if (!attempts.allowsAnother(error, this.setup.knownCatalog(block)) || !this.#mayRunAgain(error, block, isAlone))
+        if (!attempts.allowsAnother(error, this.setup.knownCatalog(block)) || !isRetryable(error, block, isAlone))
           throw afterWrites(error);
         if (error instanceof CatalogOutdated) await this.setup.reload(block, await this.setup.catalog(block));
         else if (!(error instanceof RowChanged)) session.rollBack();
@@ -178,18 +150,18 @@ export class StatementRunner implements StatementServices {
       const catalog = await this.setup.current(block);
       const execution = this.setup.execution(block, catalog, []);
       const result = await work(execution, this.setup.context(block, catalog, []));
-      await this.#finish(execution);
+      await this.finish(execution);
       return result;
     });
   }
 
   /** The same for DDL. `statement` is what positions in errors refer to. */
   async defineApart<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T> {
-    return await this.#apart((block) => this.#ddl(statement, block, work, true));
+    return await this.#apart((block) => executeDdl(this, statement, block, work, true));
   }
 
   async #apart<T>(work: (block: TransactionBlock) => Promise<T>): Promise<T> {
-    const session = this.#session;
+    const session = this.session;
     for (const attempts = new Attempts(); ; ) {
       const block = this.setup.newBlock(session.settings, false, "read-committed");
       session.alsoCancel(block.transaction);
@@ -206,13 +178,6 @@ export class StatementRunner implements StatementServices {
     }
   }
 
-  /** R1 */
-  #mayRunAgain(error: unknown, block: TransactionBlock, isAlone: boolean): boolean {
-    if (error instanceof CatalogOutdated) return true;
-    if (error instanceof RowChanged) return block.level === "read-committed";
-    return isAlone && block.level === "read-committed" && error instanceof SqlError && error.sqlState === "40001";
-  }
-
   async #runOnce(
     statement: ParsedStatement,
     options: RunOptions,
@@ -222,13 +187,13 @@ export class StatementRunner implements StatementServices {
   ): Promise<StatementRun> {
     if (isDdl(statement.node)) {
       const work = definition?.work ?? ((ddl: DdlContext): Promise<string> => runDdl(ddl, statement.node));
-      return { type: "done", tag: await this.#ddl(statement, block, work, isAlone, definition?.announced) };
+      return { type: "done", tag: await executeDdl(this, statement, block, work, isAlone, definition?.announced) };
     }
     const { place, parameters, parameterTypes, described } = options;
     const catalog = this.setup.knownCatalog(block) ?? (await this.setup.catalog(block));
     let planned = this.#known(statement, catalog, parameterTypes);
     if (planned === undefined) {
-      const { plans, pause } = this.#session.parts;
+      const { plans, pause } = this.session.parts;
       const isLarge = !plans.mayKeep(statement.text); // as in `describe`
       if (isLarge) await pause?.();
       const asked = await this.#answers.question(statement, block, catalog);
@@ -250,7 +215,7 @@ export class StatementRunner implements StatementServices {
     const { columns, verb, byKey } = planned.plan;
     // A deposed leader would fail the commit. Without BEGIN no client expects that, so the statement has to be able to run again (R1).
     if (isAlone || block.isExplicit) execution.checked.willChange(byKey, columns !== undefined && !isAlone);
-    const { rows, count } = await this.#change(planned, execution);
+    const { rows, count } = await this.change(planned, execution);
     return columns === undefined
       ? { type: "done", tag: `${verb} ${count}` }
       : { type: "rows", columns, rows: givenRows(rows), tag: verb, isComplete: true };
@@ -268,7 +233,7 @@ export class StatementRunner implements StatementServices {
 
   /** As `SqlSession.answerNow`, outside of a transaction. */
   answerNow({ statement, parameterTypes, description }: Prepared, read: ParameterReader): DirectAnswer | undefined {
-    const { parts, database, settings } = this.#session;
+    const { parts, database, settings } = this.session;
     const catalog = parts.store.newest(database.oid);
     if (statement === undefined || catalog === undefined) return undefined;
     const planned = this.#known(statement, catalog, parameterTypes);
@@ -288,7 +253,7 @@ export class StatementRunner implements StatementServices {
     block: TransactionBlock,
     catalog: CatalogVersion,
   ): Promise<PlannedStatement> {
-    const { plans } = this.#session.parts;
+    const { plans } = this.session.parts;
     try {
       const cache = plans.mayKeep(statement.text) ? plans : this.#described.taking;
       let planned = planStatement(statement, place, this.setup.context(block, catalog, parameterTypes), cache);
@@ -331,17 +296,17 @@ export class StatementRunner implements StatementServices {
         await execution.checked.check();
         return { type: "rows", columns, rows: withFirst([first, second], rows), tag: "SELECT" };
       }
-      if (isAlone && !execution.block.hasChanged) this.#session.rollBack(); // it has only read
+      if (isAlone && !execution.block.hasChanged) this.session.rollBack(); // it has only read
       return { type: "rows", columns, rows: givenRows([]), tag: "SELECT" };
     }
     if (execution.block.isReadOnly) throw readOnly("SELECT FOR UPDATE");
     const all = await lockedRows(rows, execution);
-    await this.#finish(execution);
+    await this.finish(execution);
     return { type: "rows", columns, rows: givenRows(all), tag: "SELECT", isComplete: true };
   }
 
-  async #change(
-    { plan }: Extract<PlannedStatement, { readonly type: "change" }>,
+  async change(
+    { plan }: { readonly plan: PlannedChange },
     execution: SessionExecution,
   ): Promise<{ readonly rows: readonly SqlRow[]; readonly count: number }> {
     const kept = new KeptRows(execution);
@@ -355,13 +320,12 @@ export class StatementRunner implements StatementServices {
       throw error;
     }
     if (!execution.checked.mayWrite) await execution.checked.check(); // it has not read a table
-    const finished = this.#finish(execution);
+    const finished = this.finish(execution);
     if (finished !== undefined) await finished;
     return { rows: kept.rows, count };
   }
 
-  /** Writes everything, then keeps the constraints. */
-  #finish({ work, block, statement }: SessionExecution): Soon<void> {
+  finish({ work, block, statement }: SessionExecution): Soon<void> {
     return follow(statement.finish(), (duplicate) => {
       if (duplicate !== undefined) throw work.duplicateOf(duplicate);
       const checks = work.takeChecks();
@@ -370,224 +334,33 @@ export class StatementRunner implements StatementServices {
   }
 
   async commit(block: TransactionBlock): Promise<void> {
-    const { parts, database } = this.#session;
+    const { parts, database } = this.session;
     if (block.state.deferredChecks.length > 0) await this.constraints.beforeCommit(block);
     const { notifications, channels } = block.state;
-    if (channels !== undefined && channels.size > 0) await parts.notifications.listen(this.#session);
-    if (notifications.length > 0)
-      await parts.notifications.write(this.#session, block.transaction, notifications.all());
-    const fenced = this.#session.advisoryLocks.fence(block);
+    if (channels !== undefined && channels.size > 0) await parts.notifications.listen(this.session);
+    if (notifications.length > 0) await parts.notifications.write(this.session, block.transaction, notifications.all());
+    const fenced = this.session.advisoryLocks.fence(block);
     if (fenced !== undefined) await fenced;
     await block.transaction.commit();
     const { draft } = block.state;
     if (draft !== undefined) parts.store.keep(database.oid, draft.catalog.with(draft.committedVersion, []));
   }
 
-  /** LOCK TABLE. `mode` is the number in the parse tree. */
-  async lockTable(
-    block: TransactionBlock,
-    range: RangeVar | undefined,
-    mode: number,
-    isNoWait: boolean,
-  ): Promise<void> {
-    const strength = tableLockStrengths[mode - 1];
-    assert(strength !== undefined, "LOCK TABLE has eight modes", { mode });
-    await this.setup.withCurrent(block, async (catalog) => {
-      const table = this.setup.relation(catalog, range);
-      if (table === undefined) throw missingRelation(range);
-      if (table.kind !== "table") throw notSupported(`LOCK TABLE of a ${table.kind}`);
-      const key = storagePrefix(table.rows.storage);
-      const statement = block.transaction.statement();
-      await statement.get([key]);
-      try {
-        const [state] = await statement.lock([key], strength, isNoWait ? "nowait" : "wait");
-        if (state === "changed") throw new CatalogOutdated("the table has been changed, and may have another storage");
-      } catch (error) {
-        if (!isNoWait || !(error instanceof SqlError) || error.sqlState !== "55P03") throw error;
-        throw new SqlError("55P03", `could not obtain lock on relation "${table.name}"`, error.fields);
-      }
-    });
-  }
-
   hasMade(range: RangeVar): boolean {
-    const draft = this.#session.block?.state.draft;
+    const draft = this.session.block?.state.draft;
     const table = draft === undefined ? undefined : this.setup.relation(draft.catalog, range);
     return table?.kind === "table" && draft?.storages.has(table.rows.storage) === true;
   }
 
   async binding(text: string): Promise<Binding> {
-    const block = this.#session.begin();
+    const block = this.session.begin();
     return new Binding(this.setup.context(block, await this.setup.current(block), []), text, binders);
-  }
-
-  /** EXPLAIN, with its options. ANALYZE also runs the statement. */
-  async explain({ node, text }: ParsedStatement, given: GivenParameters): Promise<readonly string[]> {
-    const { query, options } = explained(node);
-    const block = this.#session.begin();
-    const { placement } = this.#session.parts;
-    for (const attempts = new Attempts(); ; ) {
-      try {
-        const catalog = await this.setup.current(block);
-        const [changes, hasParameters] = [changesInWith(text), given.parameters.length > 0];
-        const context = { ...this.setup.context(block, catalog, given.parameterTypes), changes, hasParameters };
-        const execution = this.setup.execution(block, catalog, given.parameters);
-        if ("SelectStmt" in query) {
-          const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
-          if (options.isAnalyzed && isWriting && block.isReadOnly) throw readOnly("SELECT FOR UPDATE");
-          const lines = await explain({ operator, places: placesOf(reads, catalog, placement) }, execution, options);
-          if (options.isAnalyzed && isWriting) await this.#finish(execution);
-          return lines;
-        }
-        const plan = planChange({ node: query, text }, context);
-        if (options.isAnalyzed && block.isReadOnly) throw readOnly(plan.verb.split(" ")[0] ?? "");
-        const operator = changeOperator(plan.shown.title, plan.shown.source as Operator | undefined); // the planner's
-        const run = async (measured: Execution): Promise<void> => {
-          const from = this.setup.now();
-          const { rows } = await this.#change(
-            { type: "change", plan },
-            { ...execution, ...measured, session: execution.session },
-          );
-          const milliseconds = Number(this.setup.now() - from) / 1_000;
-          measured.measures?.set(operator.shown, { rows: rows.length, loops: 1, milliseconds });
-        };
-        return await explain({ operator, run, places: placesOf(plan.reads, catalog, placement) }, execution, options);
-      } catch (error) {
-        if (!attempts.allowsAnother(error, this.setup.knownCatalog(block)) || !this.#mayRunAgain(error, block, false))
-          throw afterWrites(error);
-      }
-    }
   }
 
   /** A query without parameters, inside of the statement that runs. */
   async select(sql: string): Promise<readonly SqlRow[]> {
-    const block = this.#session.begin();
+    const block = this.session.begin();
     return await this.runInside(sql, [], [], block, await this.setup.catalog(block));
-  }
-
-  /** COPY FROM. Rows go in as they come; `finish` of the loader ends the statement. */
-  async loader(range: RangeVar | undefined, names: readonly string[]): Promise<TableLoader> {
-    const block = this.#session.begin();
-    block.isUsed = true;
-    if (block.isReadOnly) throw readOnly("COPY FROM");
-    return await this.setup.withCurrent(block, async (catalog) => {
-      const table = this.setup.relation(catalog, range);
-      if (table === undefined) throw missingRelation(range);
-      if (table.kind !== "table") throw new SqlError("42809", `cannot copy to ${table.kind} "${table.name}"`);
-      const execution = this.setup.execution(block, catalog, []);
-      const isPrivate = block.isPrivate(table.rows.storage);
-      if (!isPrivate) await execution.session.lockForWrites(table);
-      return new TableLoader({
-        table,
-        names,
-        context: this.setup.context(block, catalog, []),
-        execution,
-        service: this.#session.parts.transactions,
-        isPrivate,
-        finish: async () => await this.#finish(execution),
-      });
-    });
-  }
-
-  async analyze(ranges: readonly (RangeVar | undefined)[]): Promise<void> {
-    const { parts, database } = this.#session;
-    const block = this.#session.begin();
-    const found = await this.setup.withCurrent(block, async (catalog) => {
-      const wanted = ranges.map((range) => this.setup.relation(catalog, range) ?? raise(missingRelation(range)));
-      const tables = (ranges.length === 0 ? [...catalog.objects()] : wanted).filter(
-        (object): object is Table => object.kind === "table",
-      );
-      const statistics = new Map<number, TableStatistics>();
-      const context = this.setup.context(block, catalog, []);
-      for (const table of tables)
-        statistics.set(table.oid, await statisticsOf(table, this.setup.execution(block, catalog, []), context));
-      return statistics;
-    });
-    const plain = block.transaction.statement();
-    const change = await CatalogChange.begin(database.oid, parts.store, plain, block.state.draft);
-    withdrawChecks(change);
-    for (const [oid, statistics] of found) {
-      const table = change.catalog.relationOf(oid);
-      if (table?.kind === "table") change.put({ ...table, statistics }); // it may be gone by now
-    }
-    change.finish();
-    await plain.finish();
-    block.state = { ...block.state, draft: change.draft };
-  }
-
-  async #ddl<T>(
-    statement: ParsedStatement,
-    block: TransactionBlock,
-    work: (ddl: DdlContext) => Promise<T>,
-    isAlone: boolean,
-    announced?: number,
-  ): Promise<T> {
-    if (block.isReadOnly) throw readOnly(nameOfDdl(statement.node));
-    let sent = 0;
-    const attempt = (lock: DdlLock): Promise<DdlAttempt<T>> => {
-      let count = 0;
-      const notice = (one: SqlNotice): void => {
-        if (++count <= sent) return; // an earlier attempt has sent it
-        sent = count;
-        tell(this.#session, one);
-      };
-      return this.#attemptDdl(statement, block, work, { announced, lock, notice });
-    };
-    const { result, change, sequences, execution } = await (block.level === "read-committed"
-      ? withDdlLocks(block.transaction, attempt)
-      : attempt(waitingLock));
-    if (isAlone) sequences.writeWith(change.statement);
-    else await sequences.commit();
-    change.finish();
-    const duplicate = await change.statement.finish();
-    if (duplicate !== undefined) throw execution.work.duplicateOf(duplicate);
-    block.state = { ...block.state, draft: change.draft };
-    await this.constraints.afterStatement(execution.work.takeChecks(), block);
-    return result;
-  }
-
-  async #attemptDdl<T>(
-    statement: ParsedStatement,
-    block: TransactionBlock,
-    work: (ddl: DdlContext) => Promise<T>,
-    {
-      announced,
-      lock,
-      notice,
-    }: { readonly announced: number | undefined; readonly lock: DdlLock; readonly notice: (notice: SqlNotice) => void },
-  ): Promise<DdlAttempt<T>> {
-    const { parts, database, user } = this.#session;
-    const plain = block.transaction.statement();
-    const change = await CatalogChange.begin(database.oid, parts.store, plain, block.state.draft, lock);
-    if (block.state.draft === undefined) withdrawChecks(change, announced);
-    for (const { table } of block.state.deferredChecks) change.refuse(table);
-    const sequences = new NewSequences(parts.sequences, (storage) => change.hasMade(storage));
-    const execution: SessionExecution = {
-      ...this.setup.execution(block, change.catalog, [], plain),
-      sequences,
-      /** A new column takes its values from a sequence that this statement has made. */
-      get catalog() {
-        return change.catalog;
-      },
-    };
-    const context = (): PlanContext => this.setup.context(block, change.catalog, []);
-    const rows = new StoredRows({
-      context,
-      execution,
-      service: parts.transactions,
-      newReads: (table) => this.setup.newReads(table, block),
-      isBulk: block.level === "read-committed",
-    });
-    const ddl = new DdlContext({
-      change,
-      plan: context(),
-      text: statement.text,
-      user,
-      userNames: parts.userNames,
-      rows,
-      execution,
-      notice,
-    });
-    return { result: await keepingMeanings(ddl, work), change, sequences, execution };
   }
 
   /** A statement that belongs to another one. It sees what the other has written so far. */
@@ -603,7 +376,7 @@ export class StatementRunner implements StatementServices {
     assert(statement !== undefined, "an inner statement is one");
     let catalog = known;
     for (const attempts = new Attempts(); ; ) {
-      const planned = planStatement(statement, 0, this.setup.context(block, catalog, types), this.#session.parts.plans);
+      const planned = planStatement(statement, 0, this.setup.context(block, catalog, types), this.session.parts.plans);
       const execution = this.setup.execution(
         block,
         catalog,
@@ -611,7 +384,7 @@ export class StatementRunner implements StatementServices {
         isLatest ? block.transaction.statement(isLatest) : undefined,
       );
       try {
-        if (planned.type === "change") return (await this.#change(planned, execution)).rows;
+        if (planned.type === "change") return (await this.change(planned, execution)).rows;
         assert(planned.type === "query", "an inner statement reads or changes rows");
         return await lockedRows(planned.plan.run(execution), execution);
       } catch (error) {
@@ -622,18 +395,6 @@ export class StatementRunner implements StatementServices {
     }
   }
 }
-
-/** The lock on a table's key for each mode of LOCK TABLE. Writers hold `key-share`, and DDL holds `update` (ADR 71). */
-const tableLockStrengths: readonly LockStrength[] = [
-  "access-share",
-  "row-share",
-  "key-share", // ROW EXCLUSIVE
-  "no-key-update", // SHARE UPDATE EXCLUSIVE
-  "table-share",
-  "share-row-exclusive",
-  "exclusive",
-  "update", // ACCESS EXCLUSIVE
-];
 
 /** All rows of a query that may lock them. */
 async function lockedRows(rows: QueryRows, execution: SessionExecution): Promise<readonly SqlRow[]> {
@@ -647,15 +408,6 @@ async function lockedRows(rows: QueryRows, execution: SessionExecution): Promise
 
 const isConflictState = (error: unknown): boolean =>
   error instanceof SqlError && (error.sqlState === "40001" || error.sqlState === "40P01");
-
-function raise(error: Error): never {
-  throw error;
-}
-
-const missingRelation = (range: RangeVar | undefined): SqlError =>
-  new SqlError("42P01", `relation "${nameOfRange(range)}" does not exist`);
-
-const readOnly = (what: string): SqlError => new SqlError("25006", `cannot execute ${what} in a read-only transaction`);
 
 function withFirst(first: readonly (readonly SqlRow[])[], rest: QueryRows): QueryRows {
   const left = first.filter((batch) => batch.length > 0);

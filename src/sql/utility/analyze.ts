@@ -3,9 +3,12 @@
  * Source  compute_scalar_stats() in src/backend/commands/analyze.c of PostgreSQL 15: frequent values, a histogram of the others, the estimate of Haas and
  *         Stokes for the number of different values.
  */
-import type { VacuumStmt } from "@pgsql/types";
+import type { RangeVar, VacuumStmt } from "@pgsql/types";
+import { withdrawChecks } from "../catalog/announced-checks.ts";
+import { CatalogChange } from "../catalog/catalog-change.ts";
 import type { ColumnStatistics, Table, TableStatistics } from "../catalog/relation.ts";
 import { TableWriter } from "../dml/table-writer.ts";
+import { missingRelation } from "../execution/statement-setup.ts";
 import { findRelation } from "../query/bind/from.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
@@ -54,8 +57,40 @@ export async function analyzeTables(
   }
   if (!isAnalyze) return tag;
   const ranges = rels.map((node) => as(node, "VacuumRelation")?.relation);
-  await session.runner.analyze(ranges);
+  await updateStatistics(session, ranges);
   return tag;
+}
+
+/** Without names, analyzes all tables. The statistics are written to the catalog in the open transaction. */
+async function updateStatistics(session: SessionContext, ranges: readonly (RangeVar | undefined)[]): Promise<void> {
+  const { parts, database } = session;
+  const { setup } = session.runner;
+  const block = session.begin();
+  const found = await setup.withCurrent(block, async (catalog) => {
+    const wanted = ranges.map((range) => {
+      const relation = setup.relation(catalog, range);
+      if (relation === undefined) throw missingRelation(range);
+      return relation;
+    });
+    const tables = (ranges.length === 0 ? [...catalog.objects()] : wanted).filter(
+      (object): object is Table => object.kind === "table",
+    );
+    const statistics = new Map<number, TableStatistics>();
+    const context = setup.context(block, catalog, []);
+    for (const table of tables)
+      statistics.set(table.oid, await statisticsOf(table, setup.execution(block, catalog, []), context));
+    return statistics;
+  });
+  const plain = block.transaction.statement();
+  const change = await CatalogChange.begin(database.oid, parts.store, plain, block.state.draft);
+  withdrawChecks(change);
+  for (const [oid, statistics] of found) {
+    const table = change.catalog.relationOf(oid);
+    if (table?.kind === "table") change.put({ ...table, statistics }); // it may be gone by now
+  }
+  change.finish();
+  await plain.finish();
+  block.state = { ...block.state, draft: change.draft };
 }
 
 /** A sample that each row had the same chance to get into (Vitter 1985, algorithm R). */

@@ -4,6 +4,8 @@
  */
 import type { CopyStmt, Node, RangeVar } from "@pgsql/types";
 import { LONG_WORK } from "../budget/budget.ts";
+import { TableLoader } from "../dml/table-loader.ts";
+import { missingRelation, readOnly } from "../execution/statement-setup.ts";
 import { FORMAT_WORK } from "../values/metered-types.ts";
 import { checkRowLength } from "../budget/size-limits.ts";
 import { nameOfRange } from "../ddl/ddl-context.ts";
@@ -38,7 +40,7 @@ export async function copy(session: SessionContext, node: CopyStmt, statement: P
 /** A client that sends more rows than a transaction holds gets them written in parts where that is invisible (`change/table-loader.ts`). */
 async function copyIn(session: SessionContext, node: CopyStmt, format: CopyFormat): Promise<CopyInResult> {
   if (node.whereClause !== undefined) throw notSupported("COPY … WHERE");
-  const loader = await session.runner.loader(node.relation, namesOf(node.attlist));
+  const loader = await openLoader(session, node.relation, namesOf(node.attlist));
   const { columns, types } = loader;
   const names = columns.map(({ name }) => name);
   checkForced(format, names);
@@ -275,4 +277,33 @@ function formatOf(options: readonly Node[]): CopyFormat {
     forceNotNull: list("force_not_null"),
     forceNull: list("force_null"),
   };
+}
+
+/** The loader accepts rows as they arrive. Its `finish` ends the statement. */
+async function openLoader(
+  session: SessionContext,
+  range: RangeVar | undefined,
+  names: readonly string[],
+): Promise<TableLoader> {
+  const { setup } = session.runner;
+  const block = session.begin();
+  block.isUsed = true;
+  if (block.isReadOnly) throw readOnly("COPY FROM");
+  return await setup.withCurrent(block, async (catalog) => {
+    const table = setup.relation(catalog, range);
+    if (table === undefined) throw missingRelation(range);
+    if (table.kind !== "table") throw new SqlError("42809", `cannot copy to ${table.kind} "${table.name}"`);
+    const execution = setup.execution(block, catalog, []);
+    const isPrivate = block.isPrivate(table.rows.storage);
+    if (!isPrivate) await execution.session.lockForWrites(table);
+    return new TableLoader({
+      table,
+      names,
+      context: setup.context(block, catalog, []),
+      execution,
+      service: session.parts.transactions,
+      isPrivate,
+      finish: async () => await session.runner.finish(execution),
+    });
+  });
 }

@@ -1,17 +1,66 @@
-/** What EXPLAIN asks for, and where the rows of its tables are. */
+/** EXPLAIN of queries and DML: its options, the plan, and the tablets of the tables. */
 import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
-import { isChange } from "../dml/plan-change.ts";
-import type { ExplainOptions, TablePlace } from "../query/explain.ts";
+import { changesInWith, isChange, planChange } from "../dml/plan-change.ts";
+import type { GivenParameters, SessionContext } from "../execution/session-context.ts";
+import { afterWrites, Attempts, isRetryable, readOnly } from "../execution/statement-setup.ts";
+import { changeOperator, explain, type ExplainOptions, type TablePlace } from "../query/explain.ts";
+import { planQuery } from "../query/plan-query.ts";
+import type { Execution } from "../query/query-plan.ts";
+import type { Operator } from "../query/run/operator.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import { as } from "../syntax/node-tag.ts";
 import { booleanOption, optionText } from "../syntax/option-value.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
+import type { ParsedStatement } from "../syntax/parse-statement.ts";
+
+/** EXPLAIN, with its options. ANALYZE also runs the statement. */
+export async function explainQuery(
+  session: SessionContext,
+  { node, text }: ParsedStatement,
+  given: GivenParameters,
+): Promise<readonly string[]> {
+  const { setup } = session.runner;
+  const { query, options } = explained(node);
+  const block = session.begin();
+  const { placement } = session.parts;
+  for (const attempts = new Attempts(); ; ) {
+    try {
+      const catalog = await setup.current(block);
+      const [changes, hasParameters] = [changesInWith(text), given.parameters.length > 0];
+      const context = { ...setup.context(block, catalog, given.parameterTypes), changes, hasParameters };
+      const execution = setup.execution(block, catalog, given.parameters);
+      if ("SelectStmt" in query) {
+        const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
+        if (options.isAnalyzed && isWriting && block.isReadOnly) throw readOnly("SELECT FOR UPDATE");
+        const lines = await explain({ operator, places: placesOf(reads, catalog, placement) }, execution, options);
+        if (options.isAnalyzed && isWriting) await session.runner.finish(execution);
+        return lines;
+      }
+      const plan = planChange({ node: query, text }, context);
+      if (options.isAnalyzed && block.isReadOnly) throw readOnly(plan.verb.split(" ")[0] ?? "");
+      const operator = changeOperator(plan.shown.title, plan.shown.source as Operator | undefined); // the planner's
+      const run = async (measured: Execution): Promise<void> => {
+        const from = setup.now();
+        const { rows } = await session.runner.change(
+          { plan },
+          { ...execution, ...measured, session: execution.session },
+        );
+        const milliseconds = Number(setup.now() - from) / 1_000;
+        measured.measures?.set(operator.shown, { rows: rows.length, loops: 1, milliseconds });
+      };
+      return await explain({ operator, run, places: placesOf(plan.reads, catalog, placement) }, execution, options);
+    } catch (error) {
+      if (!attempts.allowsAnother(error, setup.knownCatalog(block)) || !isRetryable(error, block, false))
+        throw afterWrites(error);
+    }
+  }
+}
 
 /** 0A000 for anything but queries, INSERT, UPDATE and DELETE. */
-export function explained(node: Node): { readonly query: Node; readonly options: ExplainOptions } {
+function explained(node: Node): { readonly query: Node; readonly options: ExplainOptions } {
   const { query, options = [] } = "ExplainStmt" in node ? node.ExplainStmt : {};
   if (query === undefined || !("SelectStmt" in query || isChange(query)))
     throw notSupported("EXPLAIN of this statement");
@@ -36,7 +85,7 @@ export function explainOptions(nodes: readonly Node[]): ExplainOptions {
 }
 
 /** Of the tables that a statement reads or writes. */
-export function placesOf(
+function placesOf(
   reads: readonly Oid[],
   catalog: Catalog,
   placement: SqlServerOptions["placement"],

@@ -4,7 +4,7 @@ import { notSupported } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { makeTable, tableAsOf } from "./create-table-as.ts";
-import { explainOptions } from "./explain-statement.ts";
+import { explainOptions, explainQuery } from "./explain-statement.ts";
 import { innerQuery } from "./prepared-statements.ts";
 import type { GivenParameters, SessionContext } from "../execution/session-context.ts";
 
@@ -23,5 +23,5 @@ export async function explainStatement(
       : await innerQuery(session, (tableAs ?? as(query, "DeclareCursorStmt"))?.query ?? query, whole, outer);
   if (inner === undefined) return [];
   const { node, text } = inner.statement;
-  return await session.runner.explain({ node: { ExplainStmt: { query: node, options } }, text }, inner.given);
+  return await explainQuery(session, { node: { ExplainStmt: { query: node, options } }, text }, inner.given);
 }

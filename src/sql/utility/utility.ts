@@ -20,6 +20,7 @@ import { createDatabase, dropDatabase } from "./databases.ts";
 import { explainStatement } from "./explain-utility.ts";
 import { isPlannable } from "../execution/planned-statement.ts";
 import { givenRows, type StatementRun } from "../state/portal.ts";
+import { lockTables } from "./lock-table.ts";
 import { deallocate, execute, executedColumns, prepare } from "./prepared-statements.ts";
 import type { RunOptions, SessionContext } from "../execution/session-context.ts";
 import { noteNotification, textColumn, warn } from "../execution/tell.ts";
@@ -321,20 +322,6 @@ async function setConstraints(
   const names = constraints?.flatMap((node) => as(node, "RangeVar") ?? []);
   await session.runner.constraints.setMode(block, names, deferred === true ? "deferred" : "immediate");
   return "SET CONSTRAINTS";
-}
-
-async function lockTables(
-  session: SessionContext,
-  { relations = [], mode = 8, nowait }: { relations?: Node[]; mode?: number; nowait?: boolean },
-): Promise<string> {
-  const block = session.block;
-  if (block === undefined || !session.isInBlock)
-    throw new SqlError("25P01", "LOCK TABLE can only be used in transaction blocks");
-  for (const node of relations) {
-    const range = as(node, "RangeVar");
-    await session.runner.lockTable(block, range, mode, nowait === true);
-  }
-  return "LOCK TABLE";
 }
 
 /** Indexes here do not wear out, so only the name is checked. One that CREATE INDEX CONCURRENTLY has left unfinished is refused. */

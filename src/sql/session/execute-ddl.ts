@@ -1,0 +1,111 @@
+/**
+ * Executes one DDL statement in a transaction: changes a draft of the catalog, and then writes it.
+ * At READ COMMITTED a statement that has to wait for a lock releases its other locks and starts again (ADR 55).
+ */
+import { withdrawChecks } from "../catalog/announced-checks.ts";
+import { CatalogChange } from "../catalog/catalog-change.ts";
+import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
+import { DdlContext } from "../ddl/ddl-context.ts";
+import { keepingMeanings, nameOfDdl } from "../ddl/run-ddl.ts";
+import type { ConstraintChecks } from "../execution/constraint-checks.ts";
+import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
+import { readOnly, StatementSetup } from "../execution/statement-setup.ts";
+import { tell } from "../execution/tell.ts";
+import type { PlanContext } from "../query/query-plan.ts";
+import { StoredRows } from "../schema-change/stored-rows.ts";
+import { NewSequences } from "../services/sequence-values.ts";
+import { TransactionBlock } from "../state/transaction-block.ts";
+import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import type { SqlNotice } from "../values/sql-row.ts";
+
+export interface DdlRunner {
+  readonly session: SessionContext;
+  readonly setup: StatementSetup;
+  readonly constraints: ConstraintChecks;
+}
+
+/** A DDL statement before its writes. */
+interface DdlAttempt<T> {
+  readonly result: T;
+  readonly change: CatalogChange;
+  readonly sequences: NewSequences;
+  readonly execution: SessionExecution;
+}
+
+export async function executeDdl<T>(
+  runner: DdlRunner,
+  statement: ParsedStatement,
+  block: TransactionBlock,
+  work: (ddl: DdlContext) => Promise<T>,
+  isAlone: boolean,
+  announced?: number,
+): Promise<T> {
+  if (block.isReadOnly) throw readOnly(nameOfDdl(statement.node));
+  let sent = 0;
+  const attempt = (lock: DdlLock): Promise<DdlAttempt<T>> => {
+    let count = 0;
+    const notice = (one: SqlNotice): void => {
+      if (++count <= sent) return; // an earlier attempt has sent it
+      sent = count;
+      tell(runner.session, one);
+    };
+    return attemptDdl(runner, statement, block, work, { announced, lock, notice });
+  };
+  const { result, change, sequences, execution } = await (block.level === "read-committed"
+    ? withDdlLocks(block.transaction, attempt)
+    : attempt(waitingLock));
+  if (isAlone) sequences.writeWith(change.statement);
+  else await sequences.commit();
+  change.finish();
+  const duplicate = await change.statement.finish();
+  if (duplicate !== undefined) throw execution.work.duplicateOf(duplicate);
+  block.state = { ...block.state, draft: change.draft };
+  await runner.constraints.afterStatement(execution.work.takeChecks(), block);
+  return result;
+}
+
+async function attemptDdl<T>(
+  { session, setup }: DdlRunner,
+  statement: ParsedStatement,
+  block: TransactionBlock,
+  work: (ddl: DdlContext) => Promise<T>,
+  {
+    announced,
+    lock,
+    notice,
+  }: { readonly announced: number | undefined; readonly lock: DdlLock; readonly notice: (notice: SqlNotice) => void },
+): Promise<DdlAttempt<T>> {
+  const { parts, database, user } = session;
+  const plain = block.transaction.statement();
+  const change = await CatalogChange.begin(database.oid, parts.store, plain, block.state.draft, lock);
+  if (block.state.draft === undefined) withdrawChecks(change, announced);
+  for (const { table } of block.state.deferredChecks) change.refuse(table);
+  const sequences = new NewSequences(parts.sequences, (storage) => change.hasMade(storage));
+  const execution: SessionExecution = {
+    ...setup.execution(block, change.catalog, [], plain),
+    sequences,
+    /** A new column takes its values from a sequence that this statement has made. */
+    get catalog() {
+      return change.catalog;
+    },
+  };
+  const context = (): PlanContext => setup.context(block, change.catalog, []);
+  const rows = new StoredRows({
+    context,
+    execution,
+    service: parts.transactions,
+    newReads: (table) => setup.newReads(table, block),
+    isBulk: block.level === "read-committed",
+  });
+  const ddl = new DdlContext({
+    change,
+    plan: context(),
+    text: statement.text,
+    user,
+    userNames: parts.userNames,
+    rows,
+    execution,
+    notice,
+  });
+  return { result: await keepingMeanings(ddl, work), change, sequences, execution };
+}

@@ -1,0 +1,64 @@
+/** LOCK TABLE. */
+import type { Node, RangeVar } from "@pgsql/types";
+import { assert } from "../../base/assert.ts";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { CatalogOutdated } from "../execution/checked-statement.ts";
+import type { SessionContext } from "../execution/session-context.ts";
+import { missingRelation } from "../execution/statement-setup.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { TransactionBlock } from "../state/transaction-block.ts";
+import { storagePrefix } from "../storage/row-keys.ts";
+import { as } from "../syntax/node-tag.ts";
+
+/** The lock on a table's key for each mode of LOCK TABLE. Writers hold `key-share`, and DDL holds `update` (ADR 71). */
+const tableLockStrengths: readonly LockStrength[] = [
+  "access-share",
+  "row-share",
+  "key-share", // ROW EXCLUSIVE
+  "no-key-update", // SHARE UPDATE EXCLUSIVE
+  "table-share",
+  "share-row-exclusive",
+  "exclusive",
+  "update", // ACCESS EXCLUSIVE
+];
+
+export async function lockTables(
+  session: SessionContext,
+  { relations = [], mode = 8, nowait }: { relations?: Node[]; mode?: number; nowait?: boolean },
+): Promise<string> {
+  const block = session.block;
+  if (block === undefined || !session.isInBlock)
+    throw new SqlError("25P01", "LOCK TABLE can only be used in transaction blocks");
+  for (const node of relations) {
+    const range = as(node, "RangeVar");
+    await lockTable(session, block, range, mode, nowait === true);
+  }
+  return "LOCK TABLE";
+}
+
+/** `mode` is the number in the parse tree. */
+async function lockTable(
+  { runner: { setup } }: SessionContext,
+  block: TransactionBlock,
+  range: RangeVar | undefined,
+  mode: number,
+  isNoWait: boolean,
+): Promise<void> {
+  const strength = tableLockStrengths[mode - 1];
+  assert(strength !== undefined, "LOCK TABLE has eight modes", { mode });
+  await setup.withCurrent(block, async (catalog) => {
+    const table = setup.relation(catalog, range);
+    if (table === undefined) throw missingRelation(range);
+    if (table.kind !== "table") throw notSupported(`LOCK TABLE of a ${table.kind}`);
+    const key = storagePrefix(table.rows.storage);
+    const statement = block.transaction.statement();
+    await statement.get([key]);
+    try {
+      const [state] = await statement.lock([key], strength, isNoWait ? "nowait" : "wait");
+      if (state === "changed") throw new CatalogOutdated("the table has been changed, and may have another storage");
+    } catch (error) {
+      if (!isNoWait || !(error instanceof SqlError) || error.sqlState !== "55P03") throw error;
+      throw new SqlError("55P03", `could not obtain lock on relation "${table.name}"`, error.fields);
+    }
+  });
+}
