@@ -9,7 +9,8 @@ import type { Compute, ComputeSoon } from "../run/compute.ts";
 import type { Operator } from "../run/operator.ts";
 import type { Frame } from "../run/place.ts";
 import { firstValues, projectSoon } from "../run/row-operators.ts";
-import { type CompiledBound, window } from "../run/window.ts";
+import type { CompiledBound } from "../run/window-frames.ts";
+import { window } from "../run/window.ts";
 import { planFirstGroups } from "./order-plans.ts";
 import { type Planning, type Wish, withColumns } from "./planning.ts";
 

@@ -1,8 +1,15 @@
 /**
- * Chooses for each part of a query how it runs.
+ * The planner: turns a bound query into a tree of operators.
  *
- * A plan is made from the top: each node says which columns it needs and in which order it would like the rows, and the operator below may deliver that
- * order by itself (an index does), so that nobody sorts.
+ * Planning is top-down. Each node passes its required properties to its input: the columns that it reads, the order
+ * that it would sort by, and how many rows it will probably take. The input reports whether it delivers that order.
+ *
+ * Example: `SELECT name FROM users WHERE age > 30 ORDER BY id LIMIT 10`, with `id` as the primary key.
+ *   limit    requires 10 rows
+ *   sort     requires the order `id`, and passes the 10 on
+ *   filter   adds the column `age`, and divides the 10 by the selectivity of `age > 30`
+ *   scan     compares the primary key, which has the order and can stop early, with an index on `age`
+ * If the scan chooses the primary key, it returns `isOrdered`, and the plan has no Sort operator.
  */
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { StoredExpression, Table } from "../../catalog/relation.ts";
@@ -86,75 +93,21 @@ export class Planner implements Planning {
 
   plan(node: QueryNode, wish: Wish): Planned {
     const { needed, frame, order, first } = wish;
-    const plain = (operator: Operator): Planned => ({ operator, isOrdered: false });
     switch (node.type) {
       case "one-row":
         return { operator: oneRow(this.shown("Result", [], 1, 0.01)), isOrdered: true };
       case "scan":
         return planScan(this, node, [], wish);
-      case "filter": {
-        if (node.input.type === "scan") return planFilteredScan(this, node.input, conjunctsOf(node.condition), wish);
-        const input = this.plan(node.input, {
-          needed: withColumns(needed, [node.condition]),
-          frame,
-          order,
-          first: first === undefined ? undefined : first / this.shareOf(node.condition),
-        });
-        return { operator: this.filtered(input.operator, node.condition, frame), isOrdered: input.isOrdered };
-      }
-      case "values": {
-        const place = this.placeOver({ variables: [] }, frame);
-        const { rows, variables } = node;
-        const shown = this.shown("Values Scan", [], rows.length, rows.length * 0.01);
-        if (rows.length <= batchRows && !rows.some((row) => row.some(mayWait))) {
-          const computes = rows.map((row) => row.map((e) => compile(e, place)));
-          return plain(fewValues(variables, computes, shown));
-        }
-        const computes = rows.map((row) => row.map((e) => compileSoon(e, place)));
-        return plain(
-          values(
-            variables,
-            computes,
-            shown,
-            rows.some((row) => row.some(hasSideEffects)),
-          ),
-        );
-      }
-      case "functions": {
-        const place = this.placeOver({ variables: [] }, frame);
-        const sets = node.functions.map(
-          (set): CompiledSet => ({ set, args: set.args.map((arg) => compileSoon(arg, place)) }),
-        );
-        const name = node.functions.map(({ call }) => call.name).join(", ");
-        const title = `Function Scan on ${name}${node.alias === "" || node.alias === name ? "" : ` ${node.alias}`}`;
-        return plain(
-          functionScan(
-            sets,
-            variablesOf(node),
-            node.ordinality !== undefined,
-            this.shown(title, [], 100 * sets.length, 1),
-          ),
-        );
-      }
+      case "filter":
+        return this.#filter(node, wish);
+      case "values":
+        return this.#values(node, wish);
+      case "functions":
+        return this.#functionScan(node, wish);
       case "project":
         return this.#project(node, wish);
-      case "project-set": {
-        const args = node.sets.flatMap((set) => set.args);
-        const input = this.plan(node.input, { needed: withColumns(needed, args), frame }).operator;
-        const place = this.placeOver(input, frame);
-        const sets = node.sets.map(
-          (set): CompiledSet => ({ set, args: set.args.map((arg) => compileSoon(arg, place)) }),
-        );
-        const variables = [...input.variables, ...node.sets.flatMap((set) => set.variables)];
-        return plain(
-          projectSet(
-            input,
-            sets,
-            variables,
-            this.shown("ProjectSet", [input], input.shown.rows * 10, input.shown.rows * 0.1),
-          ),
-        );
-      }
+      case "project-set":
+        return this.#projectSet(node, wish);
       case "join":
         return planJoin(this, node, wish);
       case "aggregate":
@@ -170,114 +123,20 @@ export class Planner implements Planning {
       }
       case "limit":
         return planLimit(this, node, wish);
-      case "set-operation": {
-        const all = (side: "left" | "right"): ReadonlySet<number> =>
-          new Set(node.columns.map((column) => column[side].id));
-        const left = this.plan(node.left, { needed: all("left"), frame }).operator;
-        const right = this.plan(node.right, { needed: all("right"), frame }).operator;
-        const name =
-          node.operation === "union"
-            ? node.isAll
-              ? "Append"
-              : "Union"
-            : `SetOp ${node.operation === "except" ? "Except" : "Intersect"}${node.isAll ? " All" : ""}`;
-        return plain(
-          setOperation({
-            operation: node.operation,
-            isAll: node.isAll,
-            left,
-            right,
-            leftAt: positionsIn(
-              left,
-              node.columns.map((column) => column.left),
-            ),
-            rightAt: positionsIn(
-              right,
-              node.columns.map((column) => column.right),
-            ),
-            variables: node.columns.map(({ variable }) => variable),
-            shown: this.shown(name, [left, right], left.shown.rows + right.shown.rows, 0.01),
-          }),
-        );
-      }
-      case "with": {
-        const queries = node.ctes.flatMap((cte) =>
-          cte.query === undefined
-            ? []
-            : [
-                {
-                  cte,
-                  operator: this.ordered(
-                    this.plan(cte.query, {
-                      needed: new Set(cte.variables.map(({ id }) => id)),
-                      frame,
-                      first: hasLocks(cte.query) && hasLimit(node.input) ? 1 : undefined,
-                    }).operator,
-                    cte.variables,
-                  ),
-                },
-              ],
-        );
-        const input = this.plan(node.input, wish);
-        const inputs = [input.operator, ...queries.map(({ operator }) => operator)];
-        const shown = this.shown(
-          "With",
-          inputs,
-          input.operator.shown.rows,
-          0,
-          queries.map(({ cte }) => ["CTE", cte.name]),
-        );
-        return { operator: withShared(input.operator, queries, node, shown), isOrdered: input.isOrdered };
-      }
+      case "set-operation":
+        return this.#setOperation(node, wish);
+      case "with":
+        return this.#with(node, wish);
       case "cte-scan": {
         frame?.markShared();
         const title = `${node.isWorkTable ? "WorkTable" : "CTE"} Scan on ${node.cte.name}`;
         const shown = this.shown(title, [], 100, 1);
         return plain((node.isWorkTable ? workScan : sharedScan)(node.cte, node.variables, shown));
       }
-      case "recursive-union": {
-        const all = (side: "left" | "right"): ReadonlySet<number> =>
-          new Set(node.columns.map((column) => column[side].id));
-        const start = this.plan(node.start, { needed: all("left"), frame }).operator;
-        const step = this.plan(node.step, { needed: all("right"), frame }).operator;
-        return plain(
-          recursiveUnion({
-            cte: node.cte,
-            isAll: node.isAll,
-            start,
-            step,
-            startAt: positionsIn(
-              start,
-              node.columns.map((column) => column.left),
-            ),
-            stepAt: positionsIn(
-              step,
-              node.columns.map((column) => column.right),
-            ),
-            variables: node.columns.map(({ variable }) => variable),
-            shown: this.shown("Recursive Union", [start, step], start.shown.rows * 10, 1),
-          }),
-        );
-      }
-      case "lock": {
-        const input = this.plan(node.input, {
-          ...wish,
-          needed: new Set([...needed, ...node.locks.map(({ key }) => key.id)]),
-          limit: undefined,
-        });
-        const shown = this.shown(
-          "LockRows",
-          [input.operator],
-          input.operator.shown.rows,
-          input.operator.shown.rows * 0.1,
-        );
-        // a caller that sorts the rows may want any of them
-        const isStreamed = order === undefined || input.isOrdered;
-        const limit = isStreamed ? wish.limit : undefined;
-        const mayStop = isStreamed && limit === undefined && first !== undefined;
-        const demand = { limit, mayStop, isRepeated: frame !== undefined };
-        return { operator: lockRows(input.operator, node.locks, demand, shown), isOrdered: input.isOrdered };
-      }
+      case "recursive-union":
+        return this.#recursiveUnion(node, wish);
+      case "lock":
+        return this.#lock(node, wish);
     }
   }
 
@@ -311,6 +170,166 @@ export class Planner implements Planning {
       on.map(({ dataType }) => dataType),
       this.shown("Unique", [input], input.shown.rows * 0.5, input.shown.rows * 0.02),
     );
+  }
+
+  #filter(node: QueryNode & { readonly type: "filter" }, wish: Wish): Planned {
+    const { needed, frame, order, first } = wish;
+    if (node.input.type === "scan") return planFilteredScan(this, node.input, conjunctsOf(node.condition), wish);
+    const input = this.plan(node.input, {
+      needed: withColumns(needed, [node.condition]),
+      frame,
+      order,
+      first: first === undefined ? undefined : first / this.shareOf(node.condition),
+    });
+    return { operator: this.filtered(input.operator, node.condition, frame), isOrdered: input.isOrdered };
+  }
+
+  #values(node: QueryNode & { readonly type: "values" }, { frame }: Wish): Planned {
+    const place = this.placeOver({ variables: [] }, frame);
+    const { rows, variables } = node;
+    const shown = this.shown("Values Scan", [], rows.length, rows.length * 0.01);
+    if (rows.length <= batchRows && !rows.some((row) => row.some(mayWait))) {
+      const computes = rows.map((row) => row.map((e) => compile(e, place)));
+      return plain(fewValues(variables, computes, shown));
+    }
+    const computes = rows.map((row) => row.map((e) => compileSoon(e, place)));
+    return plain(
+      values(
+        variables,
+        computes,
+        shown,
+        rows.some((row) => row.some(hasSideEffects)),
+      ),
+    );
+  }
+
+  #functionScan(node: QueryNode & { readonly type: "functions" }, { frame }: Wish): Planned {
+    const place = this.placeOver({ variables: [] }, frame);
+    const sets = node.functions.map(
+      (set): CompiledSet => ({ set, args: set.args.map((arg) => compileSoon(arg, place)) }),
+    );
+    const name = node.functions.map(({ call }) => call.name).join(", ");
+    const title = `Function Scan on ${name}${node.alias === "" || node.alias === name ? "" : ` ${node.alias}`}`;
+    return plain(
+      functionScan(sets, variablesOf(node), node.ordinality !== undefined, this.shown(title, [], 100 * sets.length, 1)),
+    );
+  }
+
+  #projectSet(node: QueryNode & { readonly type: "project-set" }, { needed, frame }: Wish): Planned {
+    const args = node.sets.flatMap((set) => set.args);
+    const input = this.plan(node.input, { needed: withColumns(needed, args), frame }).operator;
+    const place = this.placeOver(input, frame);
+    const sets = node.sets.map((set): CompiledSet => ({ set, args: set.args.map((arg) => compileSoon(arg, place)) }));
+    const variables = [...input.variables, ...node.sets.flatMap((set) => set.variables)];
+    return plain(
+      projectSet(
+        input,
+        sets,
+        variables,
+        this.shown("ProjectSet", [input], input.shown.rows * 10, input.shown.rows * 0.1),
+      ),
+    );
+  }
+
+  #setOperation(node: QueryNode & { readonly type: "set-operation" }, { frame }: Wish): Planned {
+    const all = (side: "left" | "right"): ReadonlySet<number> => new Set(node.columns.map((column) => column[side].id));
+    const left = this.plan(node.left, { needed: all("left"), frame }).operator;
+    const right = this.plan(node.right, { needed: all("right"), frame }).operator;
+    const name =
+      node.operation === "union"
+        ? node.isAll
+          ? "Append"
+          : "Union"
+        : `SetOp ${node.operation === "except" ? "Except" : "Intersect"}${node.isAll ? " All" : ""}`;
+    return plain(
+      setOperation({
+        operation: node.operation,
+        isAll: node.isAll,
+        left,
+        right,
+        leftAt: positionsIn(
+          left,
+          node.columns.map((column) => column.left),
+        ),
+        rightAt: positionsIn(
+          right,
+          node.columns.map((column) => column.right),
+        ),
+        variables: node.columns.map(({ variable }) => variable),
+        shown: this.shown(name, [left, right], left.shown.rows + right.shown.rows, 0.01),
+      }),
+    );
+  }
+
+  #with(node: QueryNode & { readonly type: "with" }, wish: Wish): Planned {
+    const { frame } = wish;
+    const queries = node.ctes.flatMap((cte) =>
+      cte.query === undefined
+        ? []
+        : [
+            {
+              cte,
+              operator: this.ordered(
+                this.plan(cte.query, {
+                  needed: new Set(cte.variables.map(({ id }) => id)),
+                  frame,
+                  first: hasLocks(cte.query) && hasLimit(node.input) ? 1 : undefined,
+                }).operator,
+                cte.variables,
+              ),
+            },
+          ],
+    );
+    const input = this.plan(node.input, wish);
+    const inputs = [input.operator, ...queries.map(({ operator }) => operator)];
+    const shown = this.shown(
+      "With",
+      inputs,
+      input.operator.shown.rows,
+      0,
+      queries.map(({ cte }) => ["CTE", cte.name]),
+    );
+    return { operator: withShared(input.operator, queries, node, shown), isOrdered: input.isOrdered };
+  }
+
+  #recursiveUnion(node: QueryNode & { readonly type: "recursive-union" }, { frame }: Wish): Planned {
+    const all = (side: "left" | "right"): ReadonlySet<number> => new Set(node.columns.map((column) => column[side].id));
+    const start = this.plan(node.start, { needed: all("left"), frame }).operator;
+    const step = this.plan(node.step, { needed: all("right"), frame }).operator;
+    return plain(
+      recursiveUnion({
+        cte: node.cte,
+        isAll: node.isAll,
+        start,
+        step,
+        startAt: positionsIn(
+          start,
+          node.columns.map((column) => column.left),
+        ),
+        stepAt: positionsIn(
+          step,
+          node.columns.map((column) => column.right),
+        ),
+        variables: node.columns.map(({ variable }) => variable),
+        shown: this.shown("Recursive Union", [start, step], start.shown.rows * 10, 1),
+      }),
+    );
+  }
+
+  #lock(node: QueryNode & { readonly type: "lock" }, wish: Wish): Planned {
+    const { needed, frame, order, first } = wish;
+    const input = this.plan(node.input, {
+      ...wish,
+      needed: new Set([...needed, ...node.locks.map(({ key }) => key.id)]),
+      limit: undefined,
+    });
+    const shown = this.shown("LockRows", [input.operator], input.operator.shown.rows, input.operator.shown.rows * 0.1);
+    // a caller that sorts the rows may want any of them
+    const isStreamed = order === undefined || input.isOrdered;
+    const limit = isStreamed ? wish.limit : undefined;
+    const mayStop = isStreamed && limit === undefined && first !== undefined;
+    const demand = { limit, mayStop, isRepeated: frame !== undefined };
+    return { operator: lockRows(input.operator, node.locks, demand, shown), isOrdered: input.isOrdered };
   }
 
   #project(node: QueryNode & { readonly type: "project" }, wish: Wish): Planned {
@@ -361,6 +380,8 @@ export class Planner implements Planning {
     return { operator, isOrdered };
   }
 }
+
+const plain = (operator: Operator): Planned => ({ operator, isOrdered: false });
 
 const hasLimit = (node: QueryNode): boolean => node.type === "limit" || inputsOf(node).some(hasLimit);
 

@@ -61,37 +61,43 @@ export interface AggregateParts {
   readonly shown: ShownOperator;
 }
 
+type KeyMaker = ReturnType<typeof keyMaker>;
+
 export function aggregate(parts: AggregateParts): Operator {
-  const { input, keys, keyTypes, sets, aggregates, statesAt, hasSetNumber, variables, shown } = parts;
-  const functions = aggregates.map(({ call }) => call.aggregate);
-  const makers = sets.map((set) => keyMaker(set.map((number) => keyTypes[number] as SqlType)));
-  const hasLongKeys = keyTypes.some(isVariableSize);
-  const isWhole = sets.map((set) => set.length === keys.length && set.every((number, i) => number === i));
-  const pickValues = (values: readonly SqlValue[], set: number): readonly SqlValue[] =>
-    (sets[set] as readonly number[]).map((number) => values[number] as SqlValue);
+  const { input, sets, variables, shown } = parts;
+  const aggregator = new HashAggregate(parts);
+  return {
+    variables,
+    shown,
+    open: (runtime) => fromGenerator(aggregator.group(batchesOf(input, runtime), [...sets.keys()], 0, runtime)),
+  };
+}
 
-  const newGroup = (number: number, values: readonly SqlValue[], first: SqlRow): Group => ({
-    number,
-    keys: values,
-    first,
-    states: functions.map((one) => one.start()),
-  });
+/** Holds no state of a run, because sessions share plans. */
+class HashAggregate {
+  readonly #parts: AggregateParts;
+  readonly #functions: readonly AggregateCall["aggregate"][];
+  readonly #hasLongKeys: boolean;
+  /** One for each grouping set. */
+  readonly #makers: readonly KeyMaker[];
+  /** For each grouping set, whether it has all keys in their order. */
+  readonly #isWhole: readonly boolean[];
 
-  const newTable = (set: number, runtime: Runtime): GroupTable => ({
-    set,
-    groups: [],
-    byKey: new RowMap(),
-    kept: aggregates.map(({ call, order }) =>
-      order.length > 0 || call.isDistinct ? new KeptArguments(call, order, runtime) : undefined,
-    ),
-    files: undefined,
-  });
+  constructor(parts: AggregateParts) {
+    const { keys, keyTypes, sets, aggregates } = parts;
+    this.#parts = parts;
+    this.#functions = aggregates.map(({ call }) => call.aggregate);
+    this.#hasLongKeys = keyTypes.some(isVariableSize);
+    this.#makers = sets.map((set) => keyMaker(set.map((number) => keyTypes[number] as SqlType)));
+    this.#isWhole = sets.map((set) => set.length === keys.length && set.every((number, i) => number === i));
+  }
 
   /** Returns how many bytes the group has grown by. */
-  function add({ kept: allKept }: GroupTable, group: Group, row: SqlRow, runtime: Runtime): number {
+  #add({ kept: allKept }: GroupTable, group: Group, row: SqlRow, runtime: Runtime): number {
+    const { aggregates, statesAt } = this.#parts;
     const partial = statesAt < 0 ? null : row[statesAt];
     if (partial instanceof Uint8Array) {
-      mergeStates(functions, group.states, partial);
+      mergeStates(this.#functions, group.states, partial);
       return 0;
     }
     let grown = 0;
@@ -127,7 +133,8 @@ export function aggregate(parts: AggregateParts): Operator {
   }
 
   /** The groups of a table come here in the order of their numbers. */
-  async function finish({ kept }: GroupTable, group: Group, runtime: Runtime): Promise<readonly SqlValue[]> {
+  async #finish({ kept }: GroupTable, group: Group, runtime: Runtime): Promise<readonly SqlValue[]> {
+    const { aggregates } = this.#parts;
     const results: SqlValue[] = [];
     for (const [i, { call, directArgs }] of aggregates.entries()) {
       if (runtime.budget.isDue) await runtime.spend(0);
@@ -139,16 +146,17 @@ export function aggregate(parts: AggregateParts): Operator {
     return results;
   }
 
-  async function* results(table: GroupTable, runtime: Runtime): AsyncGenerator<Batch, void> {
+  async *#groupRows(table: GroupTable, runtime: Runtime): AsyncGenerator<Batch, void> {
+    const { input, keys, sets, hasSetNumber } = this.#parts;
     const set = sets[table.set] as readonly number[];
     // SELECT count(*) FROM nothing is a row
     if (table.groups.length === 0 && set.length === 0)
-      table.groups.push(newGroup(0, [], nulls(input.variables.length)));
+      table.groups.push(this.#newGroup(0, [], nulls(input.variables.length)));
     let out: SqlRow[] = [];
     for (const one of table.groups) {
       const row: SqlValue[] = keys.map(() => null);
       for (const [i, number] of set.entries()) row[number] = one.keys[i] as SqlValue;
-      row.push(...(await finish(table, one, runtime)));
+      row.push(...(await this.#finish(table, one, runtime)));
       if (hasSetNumber) row.push(table.set);
       out.push(row);
       if (out.length < batchRows && !runtime.budget.isDue) continue;
@@ -167,13 +175,14 @@ export function aggregate(parts: AggregateParts): Operator {
    * When there is no more room, kept arguments go to files. If the groups alone fill half of it, rows of further groups go to files too, and each file is
    * grouped by itself afterwards: equal keys are in one file. Groups that are in memory go on growing there.
    */
-  async function* group(
+  async *group(
     source: AsyncIterable<Batch>,
     setNumbers: readonly number[],
     level: number,
     runtime: Runtime,
   ): AsyncGenerator<Batch, void> {
-    const tables = setNumbers.map((set) => newTable(set, runtime));
+    const { input, keys, sets, aggregates } = this.#parts;
+    const tables = setNumbers.map((set) => this.#newTable(set, runtime));
     const allKept = tables.flatMap(({ kept }) => kept.filter((one) => one !== undefined));
     let isFull = false;
     let held = 0;
@@ -202,10 +211,13 @@ export function aggregate(parts: AggregateParts): Operator {
             bytes = 0;
           }
           for (let i = 0; i < keys.length; i++) values[i] = (keys[i] as Compute)(row, runtime);
-          if (hasLongKeys) runtime.touch(values);
+          if (this.#hasLongKeys) runtime.touch(values);
           for (const table of tables) {
-            const own = isWhole[table.set] === true ? values : pickValues(values, table.set);
-            const key = (makers[table.set] as (typeof makers)[number])(own);
+            const own =
+              this.#isWhole[table.set] === true
+                ? values
+                : (sets[table.set] as readonly number[]).map((number) => values[number] as SqlValue);
+            const key = (this.#makers[table.set] as KeyMaker)(own);
             let found = table.byKey.get(key);
             if (found === undefined) {
               if (isFull) {
@@ -214,21 +226,22 @@ export function aggregate(parts: AggregateParts): Operator {
                 if (written !== undefined) await written;
                 continue;
               }
-              found = newGroup(table.groups.length, [...own], row);
+              found = this.#newGroup(table.groups.length, [...own], row);
               table.groups.push(found);
               table.byKey.set(key, found);
               bytes += 200 + bytesOf(own) + bytesOf(row) + 64 * aggregates.length;
             }
-            bytes += add(table, found, row, runtime);
+            bytes += this.#add(table, found, row, runtime);
           }
         }
         if (bytes > 0) await account(bytes);
       }
-      for (const table of tables) yield* results(table, runtime);
+      for (const table of tables) yield* this.#groupRows(table, runtime);
       runtime.release(held);
       held = 0;
       for (const { set, files } of tables) {
-        for (const file of files?.files ?? []) if (file.count > 0) yield* group(file.rows(), [set], level + 1, runtime);
+        for (const file of files?.files ?? [])
+          if (file.count > 0) yield* this.group(file.rows(), [set], level + 1, runtime);
       }
     } finally {
       runtime.release(held);
@@ -236,9 +249,16 @@ export function aggregate(parts: AggregateParts): Operator {
       for (const { files } of tables) await files?.remove();
     }
   }
-  return {
-    variables,
-    shown,
-    open: (runtime) => fromGenerator(group(batchesOf(input, runtime), [...sets.keys()], 0, runtime)),
-  };
+
+  #newGroup(number: number, values: readonly SqlValue[], first: SqlRow): Group {
+    return { number, keys: values, first, states: this.#functions.map((one) => one.start()) };
+  }
+
+  #newTable(set: number, runtime: Runtime): GroupTable {
+    const { aggregates } = this.#parts;
+    const kept = aggregates.map(({ call, order }) =>
+      order.length > 0 || call.isDistinct ? new KeptArguments(call, order, runtime) : undefined,
+    );
+    return { set, groups: [], byKey: new RowMap(), kept, files: undefined };
+  }
 }

@@ -1,7 +1,8 @@
 /**
- * Joins by equality: the rows of the right side are kept in a table by their keys. If they do not fit into memory, both sides are divided into files by
- * their keys, and the files are joined pair by pair. The rows of one key cannot be divided: their file is read again for each left row with that key.
- * If the order of the left side is needed, its rows get numbers before they go to files, and the result is sorted by them.
+ * Equi-joins: builds a hash table on the right input and probes it with the left. If the table does not fit in memory,
+ * both inputs are partitioned into files by key, and the files are joined in pairs. The rows of a single key cannot be
+ * partitioned, so their file is read again for each matching left row. If the order of the left input is required, its
+ * rows are numbered before they are spilled, and the result is sorted by that number.
  * Source  DeWitt et al. 1984, "Implementation Techniques for Main Memory Database Systems", section 3.4 (the GRACE join)
  */
 import { isVariableSize } from "../../functions/metered-calls.ts";
@@ -20,7 +21,7 @@ export interface HashKeys {
   readonly left: readonly Compute[];
   readonly right: readonly Compute[];
   readonly types: readonly SqlType[];
-  /** Somebody relies on the order of the left side, which files would lose. Never with RIGHT and FULL. */
+  /** The parent relies on the order of the left input. Never set for RIGHT and FULL joins. */
   readonly isOrderNeeded: boolean;
 }
 
@@ -28,29 +29,46 @@ type Source = AsyncIterable<Batch>;
 
 const noRow = -1;
 
+/** The rows of one key form a chain of positions: `table` has the first, and `next` the successor of each. */
+interface HashTable {
+  readonly table: RowMap<number>;
+  readonly next: Int32Array;
+}
+
 export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
-  const { kind, left, right, variables, condition, shown } = parts;
-  const keyOfValues = keyMaker(keys.types);
-  const hasLongKeys = keys.types.some(isVariableSize);
-  /** undefined: a null in it, which equals nothing. */
-  const keyOf = (computes: readonly Compute[], row: SqlRow, runtime: Runtime): RowKey | undefined => {
-    const values = new Array<SqlValue>(computes.length);
-    for (let i = 0; i < computes.length; i++) {
-      const value = (computes[i] as Compute)(row, runtime);
-      if (value === null) return undefined;
-      values[i] = value;
-    }
-    if (hasLongKeys) runtime.touch(values);
-    return keyOfValues(values);
+  const { left, right, variables, shown } = parts;
+  const joiner = new HashJoin(parts, keys);
+  return {
+    variables,
+    shown,
+    open: (runtime) => fromGenerator(joiner.join(batchesOf(left, runtime), batchesOf(right, runtime), 0, runtime)),
   };
-  const emptyRight = nulls(right.variables.length);
-  const emptyLeft = nulls(left.variables.length);
+}
 
-  const keepsRight = kind === "right" || kind === "full";
-  const isNumbered = (level: number): boolean => keys.isOrderNeeded && level > 0;
+/** Holds no state of a run, because sessions share plans. */
+class HashJoin {
+  readonly #parts: JoinParts;
+  readonly #keys: HashKeys;
+  readonly #keyOfValues: ReturnType<typeof keyMaker>;
+  readonly #hasLongKeys: boolean;
+  readonly #keepsRight: boolean;
+  readonly #emptyLeft: SqlRow;
+  readonly #emptyRight: SqlRow;
 
-  async function* join(lefts: Source, rights: Source, level: number, runtime: Runtime): AsyncGenerator<Batch, void> {
-    const rightKey = (row: SqlRow): RowKey | undefined => keyOf(keys.right, row, runtime);
+  constructor(parts: JoinParts, keys: HashKeys) {
+    this.#parts = parts;
+    this.#keys = keys;
+    this.#keyOfValues = keyMaker(keys.types);
+    this.#hasLongKeys = keys.types.some(isVariableSize);
+    this.#keepsRight = parts.kind === "right" || parts.kind === "full";
+    this.#emptyLeft = nulls(parts.left.variables.length);
+    this.#emptyRight = nulls(parts.right.variables.length);
+  }
+
+  /** `level`: how often these inputs have been partitioned. */
+  async *join(lefts: Source, rights: Source, level: number, runtime: Runtime): AsyncGenerator<Batch, void> {
+    const { right } = this.#parts;
+    const rightKey = (row: SqlRow): RowKey | undefined => this.#keyOf(this.#keys.right, row, runtime);
     let rows: SqlRow[] = [];
     let files: Partitions | undefined;
     /** Of the rows in files. Two are enough to know. */
@@ -80,76 +98,56 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
         runtime.release(held);
         held = 0;
       }
-      const output = new Output(runtime, isNumbered(level));
-      if (files === undefined) return yield* output.keptOnError(probe(lefts, rows, output, runtime));
-      if (someKeys.size > 1) return yield* divided(lefts, files, level, runtime);
+      const output = new Output(runtime, this.#keys.isOrderNeeded && level > 0);
+      if (files === undefined) return yield* output.keptOnError(this.#probe(lefts, rows, output, runtime));
+      if (someKeys.size > 1) return yield* this.#divided(lefts, files, level, runtime);
       const [key] = someKeys;
       const file = files.files.find(({ count }) => count > 0) as RowFile; // there are rows
-      const mayFit = (row: SqlRow): boolean => key !== undefined && isSameKey(keyOf(keys.left, row, runtime), key);
-      yield* allPairs(parts, lefts, { count: file.count, batches: () => file.rows(), mayFit }, output, runtime);
+      const mayFit = (row: SqlRow): boolean =>
+        key !== undefined && isSameKey(this.#keyOf(this.#keys.left, row, runtime), key);
+      yield* allPairs(this.#parts, lefts, { count: file.count, batches: () => file.rows(), mayFit }, output, runtime);
     } finally {
       runtime.release(held);
       await files?.remove();
     }
   }
 
-  async function* divided(
-    lefts: Source,
-    rights: Partitions,
-    level: number,
-    runtime: Runtime,
-  ): AsyncGenerator<Batch, void> {
-    const more = keys.isOrderNeeded ? [numberType(runtime)] : [];
-    const addsNumbers = keys.isOrderNeeded && level === 0;
+  async *#divided(lefts: Source, rights: Partitions, level: number, runtime: Runtime): AsyncGenerator<Batch, void> {
+    const { left } = this.#parts;
+    const more = this.#keys.isOrderNeeded ? [numberType(runtime)] : [];
+    const addsNumbers = this.#keys.isOrderNeeded && level === 0;
     const others = await Partitions.create(runtime, rowFormat(left, runtime, more), level);
     try {
       let count = 0;
       for await (const batch of lefts) {
         await runtime.spend(batch.length);
         const rows = addsNumbers ? batch.map((row) => [...row, count++]) : batch;
-        await others.addAll(rows, (row) => keyOf(keys.left, row, runtime));
+        await others.addAll(rows, (row) => this.#keyOf(this.#keys.left, row, runtime));
       }
-      const joined = (async function* () {
+      const joined = (async function* (self: HashJoin) {
         for (const [i, file] of rights.files.entries()) {
           const other = others.files[i] as RowFile; // both have as many
-          if (other.count > 0 || keepsRight) yield* join(other.rows(), file.rows(), level + 1, runtime);
+          if (other.count > 0 || self.#keepsRight) yield* self.join(other.rows(), file.rows(), level + 1, runtime);
         }
-      })();
-      yield* addsNumbers ? byNumbers(joined, rowFormat(parts, runtime, more), runtime) : joined;
+      })(this);
+      yield* addsNumbers ? byNumbers(joined, rowFormat(this.#parts, runtime, more), runtime) : joined;
     } finally {
       await others.remove();
     }
   }
 
-  async function* probe(
-    lefts: Source,
-    rows: readonly SqlRow[],
-    output: Output,
-    runtime: Runtime,
-  ): AsyncGenerator<Batch, void> {
-    // The rows of one key are a chain of positions: `table` has the first one, and `next` the one behind each.
-    const table = new RowMap<number>();
-    const next = new Int32Array(rows.length);
-    for (let i = rows.length - 1; i >= 0; i--) {
-      const key = keyOf(keys.right, rows[i] as SqlRow, runtime);
-      if (key !== undefined) {
-        next[i] = table.get(key) ?? noRow;
-        table.set(key, i);
-      }
-      if (i % 1000 === 999 || runtime.budget.isDue) {
-        const pause = runtime.spend(1000);
-        if (pause !== undefined) await pause;
-      }
-    }
+  async *#probe(lefts: Source, rows: readonly SqlRow[], output: Output, runtime: Runtime): AsyncGenerator<Batch, void> {
+    const { kind, condition } = this.#parts;
+    const { table, next } = await this.#buildTable(rows, runtime);
     if (table.size === 0 && (kind === "inner" || kind === "semi")) return;
-    const matched = keepsRight ? new Uint8Array(rows.length) : undefined;
+    const matched = this.#keepsRight ? new Uint8Array(rows.length) : undefined;
     for await (const batch of lefts) {
       const pause = output.pause(batch.length);
       if (pause !== undefined) await pause;
       for (const given of batch) {
         if (runtime.budget.isDue) await runtime.spend(0);
         const row = output.begin(given);
-        const key = keyOf(keys.left, row, runtime);
+        const key = this.#keyOf(this.#keys.left, row, runtime);
         const first = key === undefined ? undefined : table.get(key);
         let hasMatch = false;
         if (first !== undefined) {
@@ -176,7 +174,7 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
           }
         }
         if (kind === "semi" ? hasMatch : kind === "anti" && !hasMatch) output.push(row);
-        if (!hasMatch && (kind === "left" || kind === "full")) output.push([...row, ...emptyRight]);
+        if (!hasMatch && (kind === "left" || kind === "full")) output.push([...row, ...this.#emptyRight]);
         if (output.isFull) yield output.take();
       }
     }
@@ -184,15 +182,39 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
       for (const [at, row] of rows.entries()) {
         const pause = runtime.spend(1);
         if (pause !== undefined) await pause;
-        if (matched[at] === 0) output.push([...emptyLeft, ...row]);
+        if (matched[at] === 0) output.push([...this.#emptyLeft, ...row]);
         if (output.isFull) yield output.take();
       }
     }
     yield output.take();
   }
-  return {
-    variables,
-    shown,
-    open: (runtime) => fromGenerator(join(batchesOf(left, runtime), batchesOf(right, runtime), 0, runtime)),
-  };
+
+  async #buildTable(rows: readonly SqlRow[], runtime: Runtime): Promise<HashTable> {
+    const table = new RowMap<number>();
+    const next = new Int32Array(rows.length);
+    for (let i = rows.length - 1; i >= 0; i--) {
+      const key = this.#keyOf(this.#keys.right, rows[i] as SqlRow, runtime);
+      if (key !== undefined) {
+        next[i] = table.get(key) ?? noRow;
+        table.set(key, i);
+      }
+      if (i % 1000 === 999 || runtime.budget.isDue) {
+        const pause = runtime.spend(1000);
+        if (pause !== undefined) await pause;
+      }
+    }
+    return { table, next };
+  }
+
+  /** Undefined if the key contains a null, which equals nothing. */
+  #keyOf(computes: readonly Compute[], row: SqlRow, runtime: Runtime): RowKey | undefined {
+    const values = new Array<SqlValue>(computes.length);
+    for (let i = 0; i < computes.length; i++) {
+      const value = (computes[i] as Compute)(row, runtime);
+      if (value === null) return undefined;
+      values[i] = value;
+    }
+    if (this.#hasLongKeys) runtime.touch(values);
+    return this.#keyOfValues(values);
+  }
 }

@@ -1,17 +1,11 @@
 /**
- * Window functions: the rows of a partition are sorted and kept, and each function sees them with the frame of the row at hand.
- *
- * A large partition is partly in a file. Frames and functions read any row without waiting: if it is not in memory they are broken off, and begin again
- * when it is. So they have no effects.
- * Source  PostgreSQL 15, src/backend/executor/nodeWindowAgg.c, for what frames contain.
+ * Window functions: sorts the input, stores one partition at a time, and evaluates each function over the frame of each
+ * row (`window-frames.ts`). An aggregate continues from the previous row if the frame has only grown at its end.
  */
-import type { RangeLimit } from "../../functions/range-limits.ts";
-import { follow, type Soon } from "../../soon.ts";
-import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
-import type { Variable, WindowCall, WindowFrame } from "../bound/bound-tree.ts";
+import type { Variable, WindowCall } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
 import {
   type Batch,
@@ -26,6 +20,7 @@ import { type RowFormat, rowFormat } from "./row-file.ts";
 import { RowStore } from "./row-store.ts";
 import { type Runtime, workOf } from "./runtime.ts";
 import { ascending, type CompiledSortKey, columnKeys, compareKey, numberType, sortedRows } from "./sort.ts";
+import { type CompiledBound, type FrameParts, Frames, Partition } from "./window-frames.ts";
 
 export interface CompiledWindowCall {
   readonly call: WindowCall;
@@ -33,20 +28,10 @@ export interface CompiledWindowCall {
   readonly filter: Compute | undefined;
 }
 
-/** One end of a frame. */
-export interface CompiledBound {
-  readonly type: "unbounded" | "current" | "offset";
-  readonly isFollowing: boolean;
-  readonly offset: Compute | undefined;
-  readonly limitOf?: RangeLimit | undefined;
-}
-
-export interface WindowParts {
+export interface WindowParts extends FrameParts {
   readonly input: Operator;
   readonly partition: readonly Compute[];
   readonly partitionTypes: readonly SqlType[];
-  readonly order: readonly CompiledSortKey[];
-  readonly frame: Pick<WindowFrame, "mode" | "exclude">;
   readonly start: CompiledBound;
   readonly end: CompiledBound;
   readonly calls: readonly CompiledWindowCall[];
@@ -54,160 +39,34 @@ export interface WindowParts {
   readonly shown: ShownOperator;
 }
 
-class NotLoaded extends Error {
-  override readonly name = "NotLoaded";
-  readonly position: number;
-
-  constructor(position: number) {
-    super("a row of the partition is in its file");
-    this.position = position;
-  }
-}
-
-/** Rows with more columns: the values of PARTITION BY, those of ORDER BY, and the number of their group of peers. */
-class Partition {
-  readonly rows: RowStore;
-  /** The peers of the row at hand: where they begin, where they end, and their number. */
-  peerStart = 0;
-  peerEnd = 0;
-  peerGroup = -1;
-
-  constructor(rows: RowStore) {
-    this.rows = rows;
-  }
-
-  /** Only inside of `read`. */
-  at(position: number): SqlRow {
-    const row = this.rows.loaded(position);
-    if (row === undefined) throw new NotLoaded(position);
-    return row;
-  }
-
-  read<T>(work: () => T): Soon<T> {
-    try {
-      return work();
-    } catch (error) {
-      if (!(error instanceof NotLoaded)) throw error;
-      return follow(this.rows.from(error.position), () => this.read(work));
-    }
-  }
-
-  /** The first position from `low` to `high` whose row is not before. */
-  search(low: number, high: number, isBefore: (row: SqlRow) => boolean): number {
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (isBefore(this.at(middle))) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
-
-  /** The next group of peers becomes the present one. Most are small, so the steps begin small. */
-  nextPeers(): Soon<void> {
-    this.peerGroup++;
-    this.peerStart = this.peerEnd++;
-    return this.#findEnd(1);
-  }
-
-  #findEnd(step: number): Soon<void> {
-    const to = Math.min(this.rows.count, this.peerEnd + step);
-    const found = this.read(() => this.search(this.peerEnd, to, (row) => groupOf(row) === this.peerGroup));
-    return follow(found, (end) => {
-      this.peerEnd = end;
-      return end < to || to === this.rows.count ? undefined : this.#findEnd(4 * step);
-    });
-  }
-}
-
-const groupOf = (row: SqlRow): number => row[row.length - 1] as number;
-
 export function window(parts: WindowParts): Operator {
-  const { input, partition, partitionTypes, order, frame, start, end, calls, variables, shown } = parts;
-  const width = input.variables.length;
-  const orderAt = width + partition.length;
-  // PostgreSQL sorts by the partition's columns too, so rows come out in their order
-  const sortKeys = columnKeys([...partitionTypes.map(ascending), ...order], width);
+  const aggregator = new WindowAggregate(parts);
+  return { variables: parts.variables, shown: parts.shown, open: (runtime) => fromGenerator(aggregator.run(runtime)) };
+}
 
-  const offsetOf = (bound: CompiledBound, name: string, row: SqlRow, runtime: Runtime): SqlValue => {
-    if (bound.offset === undefined) return null;
-    const value = bound.offset(row, runtime);
-    if (value === null) throw new SqlError("22004", `frame ${name} offset must not be null`);
-    if (frame.mode !== "range" && (value as bigint) < 0n) {
-      throw new SqlError("22013", `frame ${name} offset must not be negative`);
-    }
-    return value;
-  };
+/** Holds no state of a run, because sessions share plans. */
+class WindowAggregate {
+  readonly #parts: WindowParts;
+  /** The number of input columns. The values of PARTITION BY and ORDER BY are appended to them. */
+  readonly #width: number;
+  readonly #sortKeys: readonly CompiledSortKey[];
+  readonly #frames: Frames;
 
-  /** The first position that is in the frame (`isEnd` false), or the one after the last. */
-  function edge(
-    rows: Partition,
-    row: number,
-    bound: CompiledBound,
-    offset: SqlValue,
-    isEnd: boolean,
-    runtime: Runtime,
-  ): number {
-    const count = rows.rows.count;
-    if (bound.type === "unbounded") return isEnd ? count : 0;
-    if (bound.type === "current") {
-      if (frame.mode === "rows") return isEnd ? row + 1 : row;
-      return isEnd ? rows.peerEnd : rows.peerStart;
-    }
-    const clamp = (at: number): number => Math.max(0, Math.min(count, at));
-    if (frame.mode === "rows") {
-      const distance = Number(offset);
-      return clamp(row + (bound.isFollowing ? distance : -distance) + (isEnd ? 1 : 0));
-    }
-    if (frame.mode === "groups") {
-      const distance = Number(offset);
-      const group = rows.peerGroup + (bound.isFollowing ? distance : -distance) + (isEnd ? 1 : 0);
-      return rows.search(0, count, (other) => groupOf(other) < group);
-    }
-    const [key] = order as readonly [CompiledSortKey];
-    const value = rows.at(row)[orderAt] as SqlValue;
-    // a null has only its peers in reach
-    if (value === null) return isEnd ? rows.peerEnd : rows.peerStart;
-    const limit = (bound.limitOf as RangeLimit)(value, offset, runtime.environment); // RANGE has one
-    return rows.search(0, count, (other) => {
-      const distance = compareKey(key, other[orderAt] as SqlValue, limit);
-      return isEnd ? distance <= 0 : distance < 0;
-    });
-  }
-
-  /** Rows of the frame that EXCLUDE takes out. */
-  const isExcluded = (rows: Partition, row: number, other: number): boolean => {
-    if (frame.exclude === "none") return false;
-    if (frame.exclude === "current") return other === row;
-    const isInGroup = other >= rows.peerStart && other < rows.peerEnd;
-    return isInGroup && (frame.exclude === "group" || other !== row);
-  };
-
-  /** As `WindowRows.frameRow`. EXCLUDE leaves at most three ranges: before the gap, the current row, after the gap. */
-  function frameRow(rows: Partition, row: number, from: number, to: number, index: number): number | undefined {
-    if (frame.exclude === "none") {
-      const at = index < 0 ? to + index : from + index;
-      return at >= from && at < to ? at : undefined;
-    }
-    const [gapStart, gapEnd] = frame.exclude === "current" ? [row, row + 1] : [rows.peerStart, rows.peerEnd];
-    const ranges = [
-      [from, Math.min(to, gapStart)],
-      [Math.max(from, row), Math.min(to, frame.exclude === "ties" ? row + 1 : row)],
-      [Math.max(from, gapEnd), to],
-    ] as const;
-    let skipped = index < 0 ? -1 - index : index;
-    for (const [low, high] of index < 0 ? ranges.toReversed() : ranges) {
-      if (skipped < high - low) return index < 0 ? high - 1 - skipped : low + skipped;
-      skipped -= Math.max(0, high - low);
-    }
-    return undefined;
+  constructor(parts: WindowParts) {
+    this.#parts = parts;
+    this.#width = parts.input.variables.length;
+    // PostgreSQL also sorts by the partition's columns, so rows are returned in that order.
+    this.#sortKeys = columnKeys([...parts.partitionTypes.map(ascending), ...parts.order], this.#width);
+    this.#frames = new Frames(parts, this.#width + parts.partition.length);
   }
 
   /** `batch` holds the finished rows that are not yielded yet. */
-  async function* compute(rows: Partition, batch: SqlRow[], runtime: Runtime): AsyncGenerator<Batch, void> {
+  async *#compute(rows: Partition, batch: SqlRow[], runtime: Runtime): AsyncGenerator<Batch, void> {
+    const { frame, start, end, calls } = this.#parts;
     const { count } = rows.rows;
     const first = rows.rows.loaded(0) ?? (await rows.read(() => rows.at(0)));
-    const startOffset = offsetOf(start, "starting", first, runtime);
-    const endOffset = offsetOf(end, "ending", first, runtime);
+    const startOffset = this.#frames.offsetOf(start, "starting", first, runtime);
+    const endOffset = this.#frames.offsetOf(end, "ending", first, runtime);
     const argument = (one: CompiledWindowCall, index: number, row: number): SqlValue =>
       one.args[index]?.(rows.at(row), runtime) ?? null;
     const running = calls.map(() => ({
@@ -220,11 +79,11 @@ export function window(parts: WindowParts): Operator {
     for (let row = 0; row < count; row++) {
       const moved = row === rows.peerEnd ? rows.nextPeers() : undefined;
       if (moved !== undefined) await moved;
-      const from = rows.read(() => edge(rows, row, start, startOffset, false, runtime));
+      const from = rows.read(() => this.#frames.edge(rows, row, start, startOffset, false, runtime));
       const frameStart = from instanceof Promise ? await from : from;
-      const to = rows.read(() => edge(rows, row, end, endOffset, true, runtime));
+      const to = rows.read(() => this.#frames.edge(rows, row, end, endOffset, true, runtime));
       const frameEnd = Math.max(frameStart, to instanceof Promise ? await to : to);
-      const out = (rows.rows.loaded(row) ?? (await rows.read(() => rows.at(row)))).slice(0, width);
+      const out = (rows.rows.loaded(row) ?? (await rows.read(() => rows.at(row)))).slice(0, this.#width);
       for (const [i, one] of calls.entries()) {
         const { call } = one.call;
         if (call.type === "window") {
@@ -234,7 +93,7 @@ export function window(parts: WindowParts): Operator {
             peerStart: rows.peerStart,
             peerEnd: rows.peerEnd,
             peerGroup: rows.peerGroup,
-            frameRow: (index: number) => frameRow(rows, row, frameStart, frameEnd, index),
+            frameRow: (index: number) => this.#frames.frameRow(rows, row, frameStart, frameEnd, index),
             argument: (index: number, other: number) => argument(one, index, other),
           };
           const value = rows.read(() => call.function.evaluate(view, runtime.environment));
@@ -255,7 +114,7 @@ export function window(parts: WindowParts): Operator {
         for (let other = at.to; other < frameEnd; other++) {
           const pause = runtime.spend(1);
           if (pause !== undefined) await pause;
-          if (isExcluded(rows, row, other)) continue;
+          if (this.#frames.isExcluded(rows, row, other)) continue;
           const item = rows.rows.loaded(other) ?? (await rows.read(() => rows.at(other)));
           if (one.filter !== undefined && one.filter(item, runtime) !== true) continue;
           const values = one.args.map((arg) => arg(item, runtime));
@@ -276,7 +135,8 @@ export function window(parts: WindowParts): Operator {
     yield batch.splice(0);
   }
 
-  async function* withKeys(runtime: Runtime): AsyncGenerator<Batch, void> {
+  async *#withKeys(runtime: Runtime): AsyncGenerator<Batch, void> {
+    const { input, partition, order } = this.#parts;
     const computes = [...partition, ...order.map((key) => key.compute)];
     for await (const batch of batchesOf(input, runtime)) {
       await runtime.spend(batch.length);
@@ -292,16 +152,22 @@ export function window(parts: WindowParts): Operator {
     }
   }
 
-  /** The first sort key that tells them apart; −1: none. */
-  const difference = (a: SqlRow, b: SqlRow): number =>
-    sortKeys.findIndex((key, i) => compareKey(key, a[width + i] as SqlValue, b[width + i] as SqlValue) !== 0);
+  /** The index of the first sort key in which the rows differ, or -1. */
+  #difference(a: SqlRow, b: SqlRow): number {
+    return this.#sortKeys.findIndex(
+      (key, i) => compareKey(key, a[this.#width + i] as SqlValue, b[this.#width + i] as SqlValue) !== 0,
+    );
+  }
 
-  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    const types = sortKeys.map(({ type }) => type);
+  async *run(runtime: Runtime): AsyncGenerator<Batch, void> {
+    const { input, partition } = this.#parts;
+    const types = this.#sortKeys.map(({ type }) => type);
     const format = (): RowFormat => rowFormat(input, runtime, [...types, numberType(runtime)]);
-    const rows = withKeys(runtime);
+    const rows = this.#withKeys(runtime);
     const sorted =
-      sortKeys.length === 0 ? rows : sortedRows(rows, () => rowFormat(input, runtime, types), sortKeys, runtime);
+      this.#sortKeys.length === 0
+        ? rows
+        : sortedRows(rows, () => rowFormat(input, runtime, types), this.#sortKeys, runtime);
     let store = new RowStore(runtime, format);
     let before: SqlRow | undefined;
     let group = 0;
@@ -310,12 +176,12 @@ export function window(parts: WindowParts): Operator {
       for await (const batch of sorted) {
         for (const row of batch) {
           if (runtime.budget.isDue) await runtime.spend(0);
-          for (let i = width; i < row.length; i++) runtime.budget.spend(workOf(row[i] ?? null));
-          const differsAt = before === undefined ? -1 : difference(before, row);
+          for (let i = this.#width; i < row.length; i++) runtime.budget.spend(workOf(row[i] ?? null));
+          const differsAt = before === undefined ? -1 : this.#difference(before, row);
           before = row;
           if (differsAt >= partition.length) group++;
           else if (differsAt >= 0) {
-            yield* compute(new Partition(store), finished, runtime);
+            yield* this.#compute(new Partition(store), finished, runtime);
             await store.close();
             [store, group] = [new RowStore(runtime, format), 0];
           }
@@ -324,12 +190,11 @@ export function window(parts: WindowParts): Operator {
         }
         await runtime.spend(batch.length);
       }
-      if (store.count > 0) yield* compute(new Partition(store), finished, runtime);
+      if (store.count > 0) yield* this.#compute(new Partition(store), finished, runtime);
     } catch (error) {
       yield* failAfter(finished, error, runtime);
     } finally {
       await store.close();
     }
   }
-  return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
 }

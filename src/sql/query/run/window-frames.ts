@@ -1,0 +1,179 @@
+/**
+ * The rows of one window partition, and the frame of each row.
+ *
+ * A large partition is partly in a file. Frames and functions read rows synchronously: if a row is not in memory, they
+ * are interrupted, and called again when it has been loaded. They must therefore have no side effects.
+ * Source  PostgreSQL 15, src/backend/executor/nodeWindowAgg.c, for the contents of frames.
+ */
+import type { RangeLimit } from "../../functions/range-limits.ts";
+import { follow, type Soon } from "../../soon.ts";
+import { SqlError } from "../../sql-error.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
+import type { SqlValue } from "../../values/sql-value.ts";
+import type { WindowFrame } from "../bound/bound-tree.ts";
+import type { Compute } from "./compute.ts";
+import { RowStore } from "./row-store.ts";
+import { Runtime } from "./runtime.ts";
+import { compareKey, type CompiledSortKey } from "./sort.ts";
+
+/** One end of a frame. */
+export interface CompiledBound {
+  readonly type: "unbounded" | "current" | "offset";
+  readonly isFollowing: boolean;
+  readonly offset: Compute | undefined;
+  readonly limitOf?: RangeLimit | undefined;
+}
+
+export interface FrameParts {
+  readonly order: readonly CompiledSortKey[];
+  readonly frame: Pick<WindowFrame, "mode" | "exclude">;
+}
+
+class NotLoaded extends Error {
+  override readonly name = "NotLoaded";
+  readonly position: number;
+
+  constructor(position: number) {
+    super("a row of the partition is in its file");
+    this.position = position;
+  }
+}
+
+/** Rows with more columns: the values of PARTITION BY, those of ORDER BY, and the number of their group of peers. */
+export class Partition {
+  readonly rows: RowStore;
+  /** The peers of the row at hand: where they begin, where they end, and their number. */
+  peerStart = 0;
+  peerEnd = 0;
+  peerGroup = -1;
+
+  constructor(rows: RowStore) {
+    this.rows = rows;
+  }
+
+  /** Only inside of `read`. */
+  at(position: number): SqlRow {
+    const row = this.rows.loaded(position);
+    if (row === undefined) throw new NotLoaded(position);
+    return row;
+  }
+
+  read<T>(work: () => T): Soon<T> {
+    try {
+      return work();
+    } catch (error) {
+      if (!(error instanceof NotLoaded)) throw error;
+      return follow(this.rows.from(error.position), () => this.read(work));
+    }
+  }
+
+  /** The first position from `low` to `high` whose row is not before. */
+  search(low: number, high: number, isBefore: (row: SqlRow) => boolean): number {
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (isBefore(this.at(middle))) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** The next group of peers becomes the present one. Most are small, so the steps begin small. */
+  nextPeers(): Soon<void> {
+    this.peerGroup++;
+    this.peerStart = this.peerEnd++;
+    return this.#findEnd(1);
+  }
+
+  #findEnd(step: number): Soon<void> {
+    const to = Math.min(this.rows.count, this.peerEnd + step);
+    const found = this.read(() => this.search(this.peerEnd, to, (row) => groupOf(row) === this.peerGroup));
+    return follow(found, (end) => {
+      this.peerEnd = end;
+      return end < to || to === this.rows.count ? undefined : this.#findEnd(4 * step);
+    });
+  }
+}
+
+const groupOf = (row: SqlRow): number => row[row.length - 1] as number;
+
+export class Frames {
+  readonly #parts: FrameParts;
+  readonly #orderAt: number;
+
+  /** `orderAt`: the column of a partition's rows that holds the first ORDER BY value. */
+  constructor(parts: FrameParts, orderAt: number) {
+    this.#parts = parts;
+    this.#orderAt = orderAt;
+  }
+
+  offsetOf(bound: CompiledBound, name: string, row: SqlRow, runtime: Runtime): SqlValue {
+    const { frame } = this.#parts;
+    if (bound.offset === undefined) return null;
+    const value = bound.offset(row, runtime);
+    if (value === null) throw new SqlError("22004", `frame ${name} offset must not be null`);
+    if (frame.mode !== "range" && (value as bigint) < 0n) {
+      throw new SqlError("22013", `frame ${name} offset must not be negative`);
+    }
+    return value;
+  }
+
+  /** The first position that is in the frame (`isEnd` false), or the one after the last. */
+  edge(rows: Partition, row: number, bound: CompiledBound, offset: SqlValue, isEnd: boolean, runtime: Runtime): number {
+    const { frame, order } = this.#parts;
+    const count = rows.rows.count;
+    if (bound.type === "unbounded") return isEnd ? count : 0;
+    if (bound.type === "current") {
+      if (frame.mode === "rows") return isEnd ? row + 1 : row;
+      return isEnd ? rows.peerEnd : rows.peerStart;
+    }
+    const clamp = (at: number): number => Math.max(0, Math.min(count, at));
+    if (frame.mode === "rows") {
+      const distance = Number(offset);
+      return clamp(row + (bound.isFollowing ? distance : -distance) + (isEnd ? 1 : 0));
+    }
+    if (frame.mode === "groups") {
+      const distance = Number(offset);
+      const group = rows.peerGroup + (bound.isFollowing ? distance : -distance) + (isEnd ? 1 : 0);
+      return rows.search(0, count, (other) => groupOf(other) < group);
+    }
+    const [key] = order as readonly [CompiledSortKey];
+    const value = rows.at(row)[this.#orderAt] as SqlValue;
+    // a null has only its peers in reach
+    if (value === null) return isEnd ? rows.peerEnd : rows.peerStart;
+    const limit = (bound.limitOf as RangeLimit)(value, offset, runtime.environment); // RANGE has one
+    return rows.search(0, count, (other) => {
+      const distance = compareKey(key, other[this.#orderAt] as SqlValue, limit);
+      return isEnd ? distance <= 0 : distance < 0;
+    });
+  }
+
+  /** Rows of the frame that EXCLUDE takes out. */
+  isExcluded(rows: Partition, row: number, other: number): boolean {
+    const { frame } = this.#parts;
+    if (frame.exclude === "none") return false;
+    if (frame.exclude === "current") return other === row;
+    const isInGroup = other >= rows.peerStart && other < rows.peerEnd;
+    return isInGroup && (frame.exclude === "group" || other !== row);
+  }
+
+  /** As `WindowRows.frameRow`. EXCLUDE leaves at most three ranges: before the gap, the current row, after the gap. */
+  frameRow(rows: Partition, row: number, from: number, to: number, index: number): number | undefined {
+    const { frame } = this.#parts;
+    if (frame.exclude === "none") {
+      const at = index < 0 ? to + index : from + index;
+      return at >= from && at < to ? at : undefined;
+    }
+    const [gapStart, gapEnd] = frame.exclude === "current" ? [row, row + 1] : [rows.peerStart, rows.peerEnd];
+    const ranges = [
+      [from, Math.min(to, gapStart)],
+      [Math.max(from, row), Math.min(to, frame.exclude === "ties" ? row + 1 : row)],
+      [Math.max(from, gapEnd), to],
+    ] as const;
+    let skipped = index < 0 ? -1 - index : index;
+    for (const [low, high] of index < 0 ? ranges.toReversed() : ranges) {
+      if (skipped < high - low) return index < 0 ? high - 1 - skipped : low + skipped;
+      skipped -= Math.max(0, high - low);
+    }
+    return undefined;
+  }
+}
