@@ -181,6 +181,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "fs/contents": ["src/fs/contents/contents.test.ts", "test/sim/files.test.ts"],
   "fs/upkeep": ["src/fs/upkeep/upkeep.test.ts", "test/sim/files.test.ts"],
   "fs/upkeep/holds.ts": ["src/backup/saved-files.test.ts"],
+  "database/session-rows.ts": ["src/database/liveness.test.ts"],
   "node/files/local-blobs.ts": ["src/node/files/local-blobs.test.ts"],
   "node/files": ["test/sim/files.test.ts"],
   "database/remote": ["src/database/remote/remote-transactions.test.ts"],
@@ -262,7 +263,7 @@ export function invariantsOf(text: string): readonly Invariant[] {
   for (const [comment] of text.matchAll(/\/\*\*[\s\S]*?\*\//g)) {
     let open: { number: string; text: string } | undefined;
     for (const line of comment.split("\n")) {
-      const first = /^\s*\*\s+(?:- )?([A-Z]{1,2}\d{1,2})\.\s+(\S.*?)(?:\s*\*\/)?$/.exec(line);
+      const first = /^\s*\*\s+(?:- )?([A-Z]{1,2}\d{1,2}|[a-z-]+\/[a-z-]+)\.\s+(\S.*?)(?:\s*\*\/)?$/.exec(line);
       const more = /^\s*\*\s{3,}(\S.*?)(?:\s*\*\/)?$/.exec(line);
       if (first !== null) {
         open = { number: first[1] ?? "", text: first[2] ?? "" };

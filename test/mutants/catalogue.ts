@@ -7,6 +7,7 @@ import { s3Mutants } from "./s3.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { groupMutants } from "./group.ts";
 import { keyspaceMutants } from "./keyspace.ts";
+import { livenessMutants } from "./liveness.ts";
 import type { Mutant } from "./mutant.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
@@ -39,6 +40,7 @@ export const mutants: readonly Mutant[] = [
   ...txnMutants,
   ...lockAndBatchMutants,
   ...keyspaceMutants,
+  ...livenessMutants,
   ...nodeMutants,
   ...sagaMutants,
   ...sagaJournalMutants,
