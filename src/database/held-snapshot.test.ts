@@ -6,7 +6,7 @@ import { FakeObserver } from "../sim/testing/fake-ports.ts";
 import type { Row } from "../txn/transaction-service.ts";
 import type { Database } from "./database.ts";
 import { decodeKey } from "./database-key.ts";
-import { type HeldSnapshot, holdSnapshot, keepHolding, rowsAt, SILENT_MS, SnapshotHolds } from "./held-snapshot.ts";
+import { type HeldSnapshot, holdSnapshot, keepHolding, rowsAt, HOLD_TTL_MS, SnapshotHolds } from "./held-snapshot.ts";
 import { garbageKeys, garbageValues } from "./testing/garbage-rows.ts";
 import { MemoryCluster } from "./testing/memory-database.ts";
 import { byteValues, jsonValues } from "./value-codec.ts";
@@ -48,16 +48,16 @@ test("H1 H2 a hold counts while it is renewed, and for some minutes after its ho
   const [first, second] = [await hold(cluster), await hold(cluster)];
   expect(await oldest()).toBe(first.at);
   const holding = keepHolding(db, { clock: link.clock, random }, second);
-  await cluster.pass(SILENT_MS + 1_000);
+  await cluster.pass(HOLD_TTL_MS + 1_000);
   expect(await oldest()).toBe(second.at);
-  await cluster.pass(10 * SILENT_MS);
+  await cluster.pass(10 * HOLD_TTL_MS);
   expect(await oldest()).toBe(second.at);
   holding.leave();
   const next = keepHolding(db, { clock: link.clock, random }, second);
-  await cluster.pass(2 * SILENT_MS);
+  await cluster.pass(2 * HOLD_TTL_MS);
   expect(await oldest()).toBe(second.at);
   await cluster.until(next.end());
-  await cluster.pass(SILENT_MS);
+  await cluster.pass(HOLD_TTL_MS);
   expect(await oldest()).toBeUndefined();
   expect(await cluster.collect(db.scan())).toEqual([]);
 });
@@ -66,16 +66,20 @@ test("H1 a hold counts if its holder comes back just when it would be removed", 
   const cluster = new MemoryCluster();
   const { db, link } = cluster;
   const { id, at } = await hold(cluster);
-  const late: Pick<Database, "withValues" | "transaction"> = {
-    withValues: (codec) => db.withValues(codec),
-    transaction: async (work) => {
-      await db.put(["althing history", id], { at, beat: 1 });
-      return await db.transaction(work);
+  const late: Pick<Database, "withValues"> = {
+    withValues: (codec) => {
+      const rows = db.withValues(codec);
+      const transaction = rows.transaction.bind(rows);
+      rows.transaction = async (work) => {
+        await db.put(["althing history", id, "heartbeat"], 1);
+        return await transaction(work);
+      };
+      return rows;
     },
   };
   const holds = new SnapshotHolds(late, { clock: link.clock, observer: new FakeObserver() });
   expect(await cluster.until(holds.oldest())).toBe(at);
-  await cluster.pass(2 * SILENT_MS);
+  await cluster.pass(2 * HOLD_TTL_MS);
   expect(await cluster.until(holds.oldest())).toBe(at);
 });
 
@@ -114,19 +118,36 @@ test("H4 invalid rows are reported and removed, and the valid holds among them c
   const holds = new SnapshotHolds(db, { clock: link.clock, observer });
   const held = await hold(cluster);
   const holding = keepHolding(db, { clock: link.clock, random }, held);
-  const valid = { at: held.at - 1, beat: 7 };
+  const valid = { at: held.at - 1 };
   const values = garbageValues(valid);
   await cluster.until(
     db.withValues(byteValues).transaction((tx) => {
-      // The names differ only at their ends.
-      for (const [i, value] of values.entries()) tx.put(["althing history", `${"é".repeat(200)}${i}`], value);
+      for (const [i, value] of values.entries()) {
+        tx.put(["althing history", `${"é".repeat(200)}${i}`], value); // these names differ only at their ends
+        tx.put(["althing history", `hold${i}`], value);
+      }
       for (const key of garbageKeys(["althing history", "x"])) tx.withValues(jsonValues).put(key, valid);
     }),
   );
   await cluster.until(holds.oldest());
   expect(observer.of("row-invalid").length).toBeGreaterThan(values.length / 2);
-  await cluster.pass(SILENT_MS); // some of the rows are valid holds that nobody renews
+  await cluster.pass(HOLD_TTL_MS); // some of the rows are valid holds that nobody renews
   expect(await cluster.until(holds.oldest())).toBe(held.at);
-  expect(await cluster.collect(db.scan({ prefix: ["althing history"] }))).toHaveLength(1);
+  expect(await cluster.collect(db.scan({ prefix: ["althing history"] }))).toHaveLength(2); // a session, its heartbeat
   await cluster.until(holding.end());
+});
+
+test("H1 a holder whose session has expired during an outage holds the snapshot again", async () => {
+  const cluster = new MemoryCluster();
+  const { db, link } = cluster;
+  const holds = new SnapshotHolds(db, { clock: link.clock, observer: new FakeObserver() });
+  const held = await hold(cluster);
+  const holding = keepHolding(db, { clock: link.clock, random }, held);
+  await cluster.pass(1_000);
+  for (const [key] of await cluster.collect(db.scan())) await cluster.until(db.delete(key));
+  expect(await cluster.until(holds.oldest())).toBeUndefined();
+  await cluster.pass(HOLD_TTL_MS / 2);
+  expect(await cluster.until(holds.oldest())).toBe(held.at);
+  await cluster.until(holding.end());
+  expect(await cluster.collect(db.scan())).toEqual([]);
 });

@@ -1,19 +1,21 @@
 /**
- * Snapshots that many processes read for hours, as a job over all rows does. Others end after some minutes, because versions that were overwritten are
- * removed then.
- * Source  leases: Gray & Cheriton 1989; snapshots that hold up the removal of old versions: PostgreSQL's documentation, section 24.1 (vacuum).
+ * Snapshots that many processes read for hours, such as the input of a job. Other snapshots become unreadable after a
+ * few minutes, when garbage collection removes the versions that were overwritten.
+ * Leaves  heartbeats and expiry to `liveness.ts`.
+ * Source  PostgreSQL's documentation, section 24.1 (old snapshots delay vacuum).
  *
- * H1. As long as a hold is renewed, the versions that its snapshot sees stay. A hold is a row with the snapshot's timestamp. Who removes versions
- *     (`node/tablets/gc-controller.ts`) looks at these rows before each round, and goes no further than the oldest.
- * H2. A hold ends also if its holder dies: if a row has not changed for `SILENT_MS`, it is removed.
- * H3. A reader gets the rows of its snapshot or an error, and never newer ones.
- * H4. Any client can write these rows. An invalid one holds nothing, and is removed.
+ * H1. While a hold is alive, the versions that its snapshot sees are retained. A hold is a liveness session that
+ *     publishes the snapshot's timestamp. Garbage collection (`node/tablets/gc-controller.ts`) reads the holds before
+ *     each round, and does not pass the oldest.
+ * H2. The hold of a dead process expires after `HOLD_TTL_MS`, even if a full disk prevents the deletion of its rows.
+ * H3. A reader gets the rows of its snapshot or an error, and never newer rows.
+ * H4. Any client can write these rows. An invalid row holds nothing, and is deleted.
  *
- * Example for H1: a job reads all users at timestamp 5,000, which takes an hour. Somebody deletes the user Ada at 6,000. The tablet would remove Ada's
- * last version ten minutes later. Its orders say "up to 5,000", so the task that comes to Ada after half an hour still finds her.
+ * Example for H1: a job reads all users at timestamp 5,000, which takes an hour. A client deletes the user Ada at
+ * 6,000. Without the hold, the tablet would remove Ada's last version ten minutes later. With it the horizon stays at
+ * 5,000, so the task that reaches Ada after half an hour still finds her.
  */
 import { assert } from "../base/assert.ts";
-import { equalBytes, hexOf } from "../base/bytes.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type Timestamp, timestamp } from "../base/timestamp.ts";
 import { isEmptyRange, type KeyRange } from "../keyspace/key-range.ts";
@@ -22,27 +24,27 @@ import type { Observer } from "../ports/observer.ts";
 import type { Random } from "../ports/random.ts";
 import type { Row, TransactionService } from "../txn/transaction-service.ts";
 import type { Database } from "./database.ts";
-import { type Key, textOfKey } from "./database-key.ts";
+import { textOfKey } from "./database-key.ts";
 import { nextPageRows, PAGE_ROWS, rangeAfter } from "./database-transaction.ts";
+import { ExpiryTracker, Liveness, type LivenessPorts, type LivenessSession, newSessionId } from "./liveness.ts";
+import { SessionRows } from "./session-rows.ts";
 import { TransactionCalls } from "./transaction-calls.ts";
-import { byteValues, jsonFields, jsonOf } from "./value-codec.ts";
 
 export interface HeldSnapshot {
+  /** The session that holds the snapshot until a process calls `keepHolding`. */
   readonly id: string;
   readonly at: Timestamp;
 }
 
-interface HoldRow {
-  readonly at: number;
-  readonly beat: number;
-}
-
-const SPACE = "althing history";
-const rows = jsonOf<HoldRow>();
-const BEAT_MS = 30_000;
-/** Longer than `BEAT_MS`, and than most failures of a cluster. */
-export const SILENT_MS: number = 4 * 60_000;
+/** Longer than most outages of a cluster. */
+export const HOLD_TTL_MS: number = 4 * 60_000;
+const HEARTBEAT_MS = 30_000;
 const PAGE_ROWS_MAX = 1_000;
+
+type HoldRows = SessionRows<{ readonly at: Timestamp }>;
+
+const holdRows = (db: Pick<Database, "withValues">): HoldRows =>
+  new SessionRows(db, ["althing history"], ({ at }) => (isCount(at) ? { at: timestamp(at) } : undefined));
 
 /** No transaction that begins afterwards has an older snapshot. Fails as reads do. */
 export async function newSnapshot(service: TransactionService): Promise<Timestamp> {
@@ -50,106 +52,89 @@ export async function newSnapshot(service: TransactionService): Promise<Timestam
   return (await pageAt(service, { range: nothing, limit: 1 }, undefined)).at;
 }
 
-/** Chooses a snapshot, and holds it for the first minutes. The caller renews it with `keepHolding`. Fails as transactions do. */
+/** Takes a snapshot and holds it for one TTL. Call `keepHolding` to hold it longer. Fails as transactions do. */
 export async function holdSnapshot(
   service: TransactionService,
   db: Database,
   random: Pick<Random, "bytes">,
 ): Promise<HeldSnapshot> {
   const at = await newSnapshot(service);
-  const id = hexOf(random.bytes(8));
-  await db.withValues(rows, "own").put([SPACE, id], { at, beat: 0 });
+  const id = newSessionId(random);
+  await holdRows(db).create(id, { at });
   return { id, at };
 }
 
 export interface Holding {
-  /** Lets the snapshot go. */
+  /** Releases the snapshot. */
   end(): Promise<void>;
-  /** Renews it no more, because somebody else does. */
+  /** Stops the heartbeats. The hold lasts for one more TTL, so that another process can take over. */
   leave(): void;
 }
 
-/** H1. Renews the hold until `end` or `leave`. Several processes may renew the same. */
+/** H1. Holds a snapshot until `end` or `leave`, with a new session after an outage. Each caller has its own session. */
 export function keepHolding(
   db: Database,
-  { clock, random }: { readonly clock: Clock; readonly random: Pick<Random, "below"> },
-  { id, at }: HeldSnapshot,
+  ports: LivenessPorts,
+  { id, at }: { readonly id?: string; readonly at: Timestamp },
 ): Holding {
-  const ending = new AbortController();
-  const holds = db.withValues(rows, "own");
-  const renewAll = async (): Promise<void> => {
-    while (!ending.signal.aborted) {
-      await holds.put([SPACE, id], { at, beat: 1 + random.below(2 ** 40) }).catch(ignoreOperating); // the next one may succeed
-      await sleep(clock, BEAT_MS, ending.signal);
+  const rows = holdRows(db);
+  const liveness = new Liveness(rows, ports, { ttlMs: HOLD_TTL_MS, heartbeatMs: HEARTBEAT_MS });
+  const stop = new AbortController();
+  let session: LivenessSession | undefined;
+  const keepOpen = async (): Promise<void> => {
+    while (!stop.signal.aborted) {
+      if (session?.lost.aborted !== false) session = await liveness.open({ at }, stop.signal).catch(ignoreOperating);
+      await sleep(ports.clock, HEARTBEAT_MS, stop.signal);
     }
   };
-  const renewing = renewAll();
+  const running = keepOpen();
   return {
-    leave: () => ending.abort(),
+    leave: () => stop.abort(),
     end: async () => {
-      ending.abort();
-      await renewing;
-      await holds.delete([SPACE, id]).catch(ignoreOperating); // H2
+      stop.abort();
+      await running;
+      await Promise.all([session?.end(), id === undefined ? undefined : rows.end(id).catch(ignoreOperating)]);
     },
   };
 }
 
-/** The holds, as who removes old versions sees them. */
+/** The holds, as garbage collection sees them. */
 export class SnapshotHolds {
-  readonly #db: Pick<Database, "withValues" | "transaction">;
-  readonly #ports: { readonly clock: Clock; readonly observer: Observer };
-  /** H2 */
-  #seen: ReadonlyMap<string, { readonly beat: number; readonly sinceMs: number }> = new Map();
+  readonly #rows: HoldRows;
+  readonly #tracker: ExpiryTracker;
+  readonly #observer: Observer;
 
-  constructor(
-    db: Pick<Database, "withValues" | "transaction">,
-    ports: { readonly clock: Clock; readonly observer: Observer },
-  ) {
-    this.#db = db;
-    this.#ports = ports;
+  constructor(db: Pick<Database, "withValues">, ports: { readonly clock: Clock; readonly observer: Observer }) {
+    this.#rows = holdRows(db);
+    this.#tracker = new ExpiryTracker(ports.clock);
+    this.#observer = ports.observer;
   }
 
-  /** The timestamp of the oldest snapshot that is held. Fails as reads of the database do, and then nothing may be removed. */
+  /** Returns the timestamp of the oldest held snapshot. If it fails, the caller must not remove any version. */
   async oldest(): Promise<Timestamp | undefined> {
-    const nowMs = this.#ports.clock.monotonicMs();
-    const seen = new Map<string, { readonly beat: number; readonly sinceMs: number }>();
-    let oldest: number | undefined;
-    for await (const [key, stored] of this.#db.withValues(byteValues, "own").scan({ prefix: [SPACE] })) {
-      const [, name] = key;
-      const { at, beat } = jsonFields(stored);
-      if (key.length !== 2 || typeof name !== "string" || !isCount(at) || !isCount(beat)) {
-        this.#ports.observer.observe({ type: "row-invalid", level: "warn", key: textOfKey(key) }); // H4
-        await this.#remove(key, stored);
-        continue;
-      }
-      const known = this.#seen.get(name);
-      const sinceMs = known?.beat === beat ? known.sinceMs : nowMs;
-      seen.set(name, { beat, sinceMs });
-      if (nowMs - sinceMs >= SILENT_MS && (await this.#remove(key, stored))) continue;
-      if (oldest === undefined || at < oldest) oldest = at;
+    const { sessions, invalid } = await this.#rows.scan();
+    for (const key of invalid) {
+      this.#observer.observe({ type: "row-invalid", level: "warn", key: textOfKey(key) }); // H4
+      await this.#rows.deleteInvalid(key).catch(endedIfDiskFull);
     }
-    this.#seen = seen;
-    return oldest === undefined ? undefined : timestamp(oldest);
-  }
-
-  /** H2. False: its holder has just come back, and still needs the snapshot. */
-  async #remove(key: Key, seen: Uint8Array): Promise<boolean> {
-    try {
-      return await this.#db.transaction(async (tx) => {
-        const holds = tx.withValues(byteValues, "own");
-        const last = await holds.get(key);
-        if (last !== undefined && !equalBytes(last, seen)) return false;
-        holds.delete(key);
-        return true;
-      });
-    } catch (error) {
-      if (hasCode(error, "DISK_FULL")) return true; // the row stays until there is room, which only a higher horizon makes
-      throw error;
+    this.#tracker.retain(sessions);
+    let oldest: Timestamp | undefined;
+    for (const hold of sessions) {
+      const isOverdue = this.#tracker.isOverdue(hold, HOLD_TTL_MS);
+      if (isOverdue && (await this.#rows.end(hold.id, hold.beat).catch(endedIfDiskFull))) continue;
+      if (oldest === undefined || hold.data.at < oldest) oldest = hold.data.at;
     }
+    return oldest;
   }
 }
 
-/** H3. The rows of a range in a snapshot that is held. Fails as reads do; the caller may begin again behind the last row. */
+/** H2. Only a higher horizon frees space, so the hold must end before its rows can be deleted. H3 keeps this safe. */
+function endedIfDiskFull(error: unknown): true {
+  if (!hasCode(error, "DISK_FULL")) throw error;
+  return true;
+}
+
+/** H3. Reads a range in a held snapshot. Fails as reads do; the caller can resume after the last row. */
 export async function* rowsAt(
   service: TransactionService,
   range: KeyRange,
@@ -174,7 +159,7 @@ interface Page {
   readonly isCut?: true;
 }
 
-/** Each page is a transaction of its own, because one that is open for hours would be given up. */
+/** Each page has its own transaction, because a transaction that stays open for hours would be aborted. */
 async function pageAt(
   service: TransactionService,
   what: { readonly range: KeyRange; readonly limit: number },
@@ -207,6 +192,6 @@ async function pageAt(
 
 const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && Number(value) >= 0;
 
-function ignoreOperating(error: unknown): void {
+function ignoreOperating(error: unknown): undefined {
   if (!(error instanceof AlthingError)) throw error;
 }

@@ -14,7 +14,7 @@ import { EtcdError } from "../../src/coordination/etcd-error.ts";
 import { CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest } from "../../src/coordination/messages.ts";
 import type { Database } from "../../src/database/database.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
-import { holdSnapshot, SILENT_MS } from "../../src/database/held-snapshot.ts";
+import { holdSnapshot, HOLD_TTL_MS } from "../../src/database/held-snapshot.ts";
 import type { Keyspace } from "../../src/node/tablets/keyspace.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
@@ -196,13 +196,13 @@ test("deleted rows make room for a large transaction on a disk that is not full 
   }));
 
 test("deleted rows make room when a held snapshot has ended, although its row cannot be deleted", () =>
-  runWithRows(1, SILENT_MS, async (client) => {
+  runWithRows(1, HOLD_TTL_MS, async (client) => {
     await untilDone(client, (db, { service }) => holdSnapshot(service, db, { bytes: (size) => new Uint8Array(size) }));
     return await fillAndDeleteRows(client);
   }));
 
 test("deleted rows make room although the holds are in a new tablet, which waits for that room", () =>
-  runWithRows(1, SILENT_MS + 30_000, async (client) => {
+  runWithRows(1, HOLD_TTL_MS + 30_000, async (client) => {
     const rows = 130;
     for (let i = 0; i < rows; i++) await untilDone(client, (db) => db.put(["a", i], row));
     await client.sleep(35_000); // they are in a checkpoint

@@ -8,7 +8,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
-import { SILENT_MS } from "../../database/held-snapshot.ts";
+import { HOLD_TTL_MS } from "../../database/held-snapshot.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import { sleep, type Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
@@ -111,7 +111,7 @@ export class GcController {
 
   /**
    * The holds may be in a tablet that was just split off. That one waits for a checkpoint, and on a full disk the checkpoint
-   * waits for the horizon. No hold can be renewed on a full disk, so after `SILENT_MS` all have ended, read or not.
+   * waits for the horizon. No hold can be renewed on a full disk, so after `HOLD_TTL_MS` all have ended, read or not.
    */
   async #oldestHeld(isHurried: boolean): Promise<Timestamp | undefined> {
     const { held, ports } = this.#options;
@@ -122,7 +122,7 @@ export class GcController {
       return oldest;
     } catch (error) {
       this.#blindMs = isHurried ? this.#blindMs + HURRIED_ROUND_MS + ports.clock.monotonicMs() - startMs : 0;
-      if (error instanceof AlthingError && this.#blindMs >= SILENT_MS) return undefined;
+      if (error instanceof AlthingError && this.#blindMs >= HOLD_TTL_MS) return undefined;
       throw error;
     }
   }

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { newSnapshot, SILENT_MS, SnapshotHolds } from "../../database/held-snapshot.ts";
+import { newSnapshot, HOLD_TTL_MS, SnapshotHolds } from "../../database/held-snapshot.ts";
 import { silentObserver } from "../../ports/observer.ts";
 import { MemoryServer } from "../session/testing/memory-server.ts";
 
@@ -19,7 +19,7 @@ test("a transaction that stays open holds the GC horizon below its snapshot, unt
   const before = await server.until(newSnapshot(cluster.gateway));
   await reader.run("begin isolation level repeatable read; select * from t");
   await writer.run("update t set n = 2");
-  for (const ms of [2 * MINUTE_MS, SILENT_MS + MINUTE_MS]) {
+  for (const ms of [2 * MINUTE_MS, HOLD_TTL_MS + MINUTE_MS]) {
     await cluster.pass(ms);
     expect(await held()).toBeLessThanOrEqual(before);
     expect(await held()).toBeGreaterThan(early);
@@ -27,6 +27,6 @@ test("a transaction that stays open holds the GC horizon below its snapshot, unt
   expect(await reader.run("select n from t; commit")).toEqual(["1", "COMMIT"]);
   await cluster.pass(MINUTE_MS);
   await held();
-  await cluster.pass(SILENT_MS);
+  await cluster.pass(HOLD_TTL_MS);
   expect(await held()).toBeUndefined();
 });

@@ -8,7 +8,6 @@
  *
  *     round 1 takes 100;  round 2 looks;  T begins at 195;  round 2 takes 200;  round 3 sees T;  round 4 sees T again, and holds 100
  */
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { openDatabase } from "../../database/database.ts";
@@ -67,6 +66,6 @@ export class LongTransactions {
     this.#hold = undefined;
     if (at === undefined) return;
     const db = openDatabase(transactions, { clock, random });
-    this.#hold = { at, holding: keepHolding(db, { clock, random }, { id: hexOf(random.bytes(8)), at }) };
+    this.#hold = { at, holding: keepHolding(db, { clock, random }, { at }) };
   }
 }
