@@ -15,8 +15,8 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/upkeep/holds.ts",
-        find: "scan({ prefix: [...HOLDS] })",
-        replace: "scan({ prefix: [...HOLDS, this.#options.node] })",
+        find: 'new SessionRows(db, ["fs", "h"],',
+        replace: 'new SessionRows(db, ["fs", "h", ports.random.bytes(4)],',
       },
     ],
     why: "a node deletes files while a backup that runs through another node still needs them",
@@ -28,9 +28,9 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     test: holds,
     edits: [
       {
-        file: "src/fs/upkeep/holds.ts",
-        find: "known?.beat === beat ? known.sinceMs : nowMs",
-        replace: "known?.sinceMs ?? nowMs",
+        file: "src/database/liveness.ts",
+        find: "if (last?.beat === beat) return",
+        replace: "if (last !== undefined) return",
       },
     ],
     why: "a backup that takes longer than five minutes loses its files",
@@ -40,7 +40,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "fs J2",
     test: holds,
-    edits: [{ file: "src/fs/upkeep/holds.ts", find: "nowMs - sinceMs < SILENT_MS", replace: "nowMs >= sinceMs" }],
+    edits: [{ file: "src/database/liveness.ts", find: "return nowMs >= last.deadlineMs;", replace: "return false;" }],
     why: "after a backup has crashed, no deleted file ever leaves the disks",
   },
   {
@@ -50,9 +50,9 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     test: holds,
     edits: [
       {
-        file: "src/fs/upkeep/holds.ts",
-        find: "if (!isThere) return lost.abort(); // J3",
-        replace: "if (!isThere) return;",
+        file: "src/database/liveness.ts",
+        find: 'if (hasCode(error, "SESSION_EXPIRED")) this.abandon();',
+        replace: 'if (hasCode(error, "SESSION_EXPIRED")) this.#stop();',
       },
     ],
     why: "a backup goes on although its files may be deleted",

@@ -8,7 +8,7 @@ import { fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { beginSession, liveSessions } from "../contents/sessions.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import { referenceCounts } from "../testing/reference-counts.ts";
-import { Holds, SILENT_MS } from "../upkeep/holds.ts";
+import { Holds, HOLD_TTL_MS } from "../upkeep/holds.ts";
 import { DAY_MS } from "./lifecycle-rules.ts";
 import type { UploadName } from "./object-store.ts";
 
@@ -115,11 +115,11 @@ test("J2, Z2: invalid holds expire, and invalid sessions end", async () => {
   const world = await prepared();
   const { db, link } = world.cluster;
   const random = fakeRandom();
-  await putGarbage(world, ["fs", "h", 1, 0], { beat: 1 }, (i) => i);
+  await putGarbage(world, ["fs", "h", "a"], {}, (i) => `a${i}`);
   await putGarbage(world, ["fs", "w", 0], { node: 2 }, (i) => i);
-  const holds = new Holds({ db, clock: link.clock, random, node: 1 });
+  const holds = new Holds(db, { clock: link.clock, random });
   expect(await world.until(holds.areAny())).toBe(true);
-  await world.cluster.pass(SILENT_MS);
+  await world.cluster.pass(HOLD_TTL_MS);
   expect(await world.until(holds.areAny())).toBe(false);
   const session = await world.until(beginSession(db, random, { node: 1, kept: undefined }));
   expect(await world.until(liveSessions(db, (node) => node === 1))).toEqual(new Map([[session, 1]]));

@@ -18,7 +18,7 @@
  *     ["fs", "u", upload]                      the same upload
  *     ["fs", "u", upload, part]                one of its parts
  *     ["fs", "g", id]                          rows of an ended upload, bucket, snapshot or layout, which have to be removed
- *     ["fs", "h", node, hold]                  a backup, during which no blob is deleted (`upkeep/holds.ts`)
+ *     ["fs", "h", session, …]                  a backup, during which no blob is deleted (`upkeep/holds.ts`)
  *     ["fs", "w", session]                     a session of a writer (`contents/sessions.ts`)
  *     ["fs", "x"]                              the number of sessions that were made and audits that were requested
  *     ["fs", "y"]                              the node that carries out lifecycle rules (`lifecycle.ts`)

@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
-import { Holds, SILENT_MS } from "./holds.ts";
+import { Holds, HOLD_TTL_MS } from "./holds.ts";
 
 let cluster: MemoryCluster;
 let one: Holds;
@@ -11,7 +11,7 @@ let two: Holds;
 beforeEach(() => {
   cluster = new MemoryCluster();
   const holdsOf = (node: number): Holds =>
-    new Holds({ db: cluster.db, clock: cluster.link.clock, random: fakeRandom(node), node });
+    new Holds(cluster.db, { clock: cluster.link.clock, random: fakeRandom(node) });
   [one, two] = [holdsOf(1), holdsOf(2)];
 });
 
@@ -21,7 +21,7 @@ describe("Holds", () => {
     const [first, second] = [await cluster.until(one.begin()), await cluster.until(one.begin())];
     for (let i = 0; i < 4; i++) {
       expect(await cluster.until(two.areAny())).toBe(true);
-      await cluster.pass(SILENT_MS / 2);
+      await cluster.pass(HOLD_TTL_MS / 2);
     }
     await cluster.until(first.end());
     expect(await cluster.until(two.areAny())).toBe(true);
@@ -33,12 +33,12 @@ describe("Holds", () => {
   it("J2: a hold whose process has died ends, but not before other nodes have watched it", async () => {
     const hold = await cluster.until(one.begin());
     one.close();
-    await cluster.pass(3 * SILENT_MS);
+    await cluster.pass(3 * HOLD_TTL_MS);
     expect(hold.lost.aborted).toBe(true);
     expect(await cluster.until(two.areAny())).toBe(true); // seen for the first time
-    await cluster.pass(SILENT_MS / 2);
+    await cluster.pass(HOLD_TTL_MS / 2);
     expect(await cluster.until(two.areAny())).toBe(true);
-    await cluster.pass(SILENT_MS);
+    await cluster.pass(HOLD_TTL_MS);
     expect(await cluster.until(two.areAny())).toBe(false);
   });
 
@@ -46,7 +46,7 @@ describe("Holds", () => {
     const hold = await cluster.until(one.begin());
     const [row] = await cluster.collect(cluster.db.scan({ prefix: ["fs", "h"] }));
     await cluster.until(cluster.db.delete(row?.[0] ?? "none"));
-    await cluster.pass(SILENT_MS);
+    await cluster.pass(HOLD_TTL_MS);
     expect(hold.lost.aborted).toBe(true);
     await cluster.until(hold.end());
   });

@@ -110,7 +110,7 @@ export class NodeFiles implements BlobExport {
       random: ports.random,
       node: self,
     });
-    const holds = scope.own(new Holds({ db: database, clock: ports.clock, random: ports.random, node: self }));
+    const holds = scope.own(new Holds(database, ports));
     this.#holds = holds;
     const isHeld = (): Promise<boolean> => holds.areAny();
     const contents = new ReplicatedContents({
