@@ -4,15 +4,16 @@
  * One node does it at a time, so that the work is not done twice. Every step would be harmless if two did it: it looks again, in its
  * transaction, whether the version is still the one that was judged.
  *
- * Nodes look once an hour, and an idle cluster is left alone in between. The node that works changes a row (`["fs", "y"]`) all the time:
- *     n1 works, and the row goes from 6 to 7      n2 looks: it was 5 an hour ago, so somebody works
- *     n1 stops for ever at 7                      n2 looks: 7. An hour later it is still 7, so n2 takes over with 8
+ * Each node checks once an hour, and an idle cluster sees no requests in between. The node that works owns the row
+ * `DUTY` with a liveness session. After a pass it abandons the session instead of ending it, so other nodes skip their
+ * passes. It replaces the session at its next pass. If it has died, the session expires and another node takes over.
  *
  * X1. A version that was changed or replaced after it was judged stays. So does an old one that became the newest again, because somebody has removed
  *     the delete marker above it.
  * X2. A bucket whose rules fail, for example because it was deleted meanwhile, does not keep other buckets waiting.
  */
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { Liveness, type LivenessSession } from "../../database/liveness.ts";
+import { SessionRows } from "../../database/session-rows.ts";
 import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
@@ -62,13 +63,18 @@ export class Lifecycle {
   readonly #clock: Clock;
   readonly #stop = new AbortController();
   #timer: Timer | undefined;
-  /** The row at the last look. */
-  #seen: string | undefined;
+  readonly #liveness: Liveness<object>;
+  /** The session of this node's current or last pass. */
+  #session: LivenessSession | undefined;
   #running: Promise<void> = Promise.resolve();
 
   constructor(options: LifecycleOptions) {
     this.#options = options;
     this.#clock = options.parts.clock;
+    const { parts, random, everyMs = EVERY_MS } = options;
+    const timings = { ttlMs: everyMs / 2, heartbeatMs: everyMs / 8 }; // two checks are always more than a TTL apart
+    const rows = new SessionRows(parts.database, DUTY, () => ({}));
+    this.#liveness = new Liveness(rows, { clock: parts.clock, random }, timings);
   }
 
   begin(): void {
@@ -87,36 +93,21 @@ export class Lifecycle {
 
   async #look(): Promise<void> {
     try {
-      if (await this.#takeDuty()) await this.run();
+      await this.#runIfOwner();
     } catch (error) {
       reportTaskFailure(this.#options.observer, "lifecycle", error); // the next round continues
     }
     if (!this.#stop.signal.aborted) this.begin();
   }
 
-  /** Whether this node may work: nobody did since the last look. */
-  async #takeDuty(): Promise<boolean> {
-    const { database } = this.#options.parts;
-    const stored = await database.get(DUTY);
-    const now = stored === undefined ? "" : fromUtf8(stored);
-    const isFree = now === "" || now === this.#seen;
-    this.#seen = now;
-    return isFree && (await this.#beat());
-  }
-
-  /** Says that this node works. False: another one has begun meanwhile. */
-  async #beat(): Promise<boolean> {
-    const { parts, node } = this.#options;
-    const next = await parts.database.transaction(async (tx) => {
-      const stored = await tx.get(DUTY);
-      const now = stored === undefined ? "" : fromUtf8(stored);
-      if (now !== this.#seen) return undefined;
-      const text = `${Number(/^\d{1,15}/.exec(now)?.[0] ?? 0) + 1} ${node}`;
-      tx.put(DUTY, utf8(text));
-      return text;
-    });
-    if (next !== undefined) this.#seen = next;
-    return next !== undefined;
+  async #runIfOwner(): Promise<void> {
+    await this.#session?.end();
+    this.#session = await this.#liveness.acquire(DUTY, { node: this.#options.node });
+    try {
+      if (this.#session !== undefined) await this.run();
+    } finally {
+      this.#session?.abandon();
+    }
   }
 
   /** Everything once. */
@@ -143,7 +134,7 @@ export class Lifecycle {
   /** False: this node is to stop, or another one works. */
   async #pause(): Promise<boolean> {
     await sleep(this.#clock, PAUSE_MS, this.#stop.signal);
-    return !this.#stop.signal.aborted && (await this.#beat());
+    return !this.#stop.signal.aborted && this.#session?.isValid === true;
   }
 
   async #trashOf(bucket: string): Promise<boolean> {

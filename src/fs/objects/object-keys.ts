@@ -21,7 +21,8 @@
  *     ["fs", "h", session, …]                  a backup, during which no blob is deleted (`upkeep/holds.ts`)
  *     ["fs", "w", session]                     a session of a writer (`contents/sessions.ts`)
  *     ["fs", "x"]                              the number of sessions that were made and audits that were requested
- *     ["fs", "y"]                              the node that carries out lifecycle rules (`lifecycle.ts`)
+ *     ["fs", "y"]                              the id of the session that applies lifecycle rules (`lifecycle.ts`)
+ *     ["fs", "y", session, …]                  that liveness session
  *
  * `bucket` and `folder` are ids; the root folder of a bucket has the bucket's id. An object's rows lie together, so that one tablet has
  * them. And a folder can be renamed with everything in it, because the keys below it have its id and not its name.
