@@ -346,8 +346,8 @@ export async function benchConsensus(args: readonly string[]): Promise<void> {
     process.stdout.write(page);
     if (values.part !== undefined) return;
     const results = join(dirname(fileURLToPath(import.meta.url)), "results");
-    writeFileSync(join(results, `consensus-${date}.md`), page);
-    say(`Written to bench/results/consensus-${date}.md`);
+    writeFileSync(join(results, "consensus.md"), page);
+    say("Written to bench/results/consensus.md");
   } finally {
     rmSync(own, { recursive: true, force: true });
   }

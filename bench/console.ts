@@ -88,7 +88,7 @@ export async function benchConsole(args: readonly string[]): Promise<void> {
   }
   const page = `${lines.join("\n")}\n`;
   process.stdout.write(page);
-  if (!quick) writeFileSync(join(root, "bench/results", `console-${new Date().toISOString().slice(0, 10)}.md`), page);
+  if (!quick) writeFileSync(join(root, "bench/results/console.md"), page);
 }
 
 async function interactionsPart(
@@ -113,13 +113,13 @@ async function interactionsPart(
     "",
     "## From a click to the frame with its result",
     "",
-    `| ${rounds} times each | median, ms | slowest, ms | processor time of the page, median ms | aim: the slowest < 100 ms |`,
+    `| ${rounds} times each | median, ms | slowest, ms | CPU time of the page, median ms | aim: the slowest < 100 ms |`,
     "|---|--:|--:|--:|---|",
     ...rows,
   ];
 }
 
-/** The processor time of each node during the work, in milliseconds. */
+/** The CPU time of each node during the work, in milliseconds. */
 async function cpuDuring({ pids }: ConsoleCluster, work: () => Promise<unknown>): Promise<readonly number[]> {
   const before = pids.map((pid) => cpuMsOf(pid));
   await work();
@@ -144,7 +144,7 @@ async function tabletsPart(cluster: ConsoleCluster, tablets: number): Promise<re
     "",
     "## The tablets",
     "",
-    `The splits took ${took}, and each one ${each} ms of processor time on the busiest node. The largest node had up to ${memory} MiB then, without the keys.`,
+    `The splits took ${took}, and each one ${each} ms of CPU time on the busiest node. The largest node had up to ${memory} MiB then, without the keys.`,
   ];
 }
 

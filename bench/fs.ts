@@ -148,7 +148,7 @@ async function runRounds(
   return ceilings;
 }
 
-/** Megabytes in a second of processor time, for the ETag and the signature of a large PUT. */
+/** Megabytes in a second of CPU time, for the ETag and the signature of a large PUT. */
 function digestRate(): number {
   const before = process.cpuUsage();
   for (const hash of [createHash("md5"), createHash("sha256")]) {
@@ -336,9 +336,9 @@ function publish(result: FsResult, { isQuick, parts: measured }: Options): void 
     return;
   }
   const folder = join(dirname(fileURLToPath(import.meta.url)), "results");
-  writeFileSync(join(folder, `fs-${result.date}.json`), `${JSON.stringify(result, undefined, 2)}\n`);
-  writeFileSync(join(folder, `fs-${result.date}.md`), page);
-  say(`Written to bench/results/fs-${result.date}.md and .json`);
+  writeFileSync(join(folder, "fs.json"), `${JSON.stringify(result, undefined, 2)}\n`);
+  writeFileSync(join(folder, "fs.md"), page);
+  say("Written to bench/results/fs.md and .json");
 }
 
 function parse(args: readonly string[]): Options {

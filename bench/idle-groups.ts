@@ -2,7 +2,7 @@
  * The cost of many groups that have nothing to do: `node bench/idle-groups.ts [--groups N] [--seconds N] [--consensus
  * raft|paxos]`. There are three processes with fsync and a node's V8 flags, on loopback, and each has a replica of
  * every group. Each group gets one command, so that it has a session and a checkpoint, and then nothing more. Measured
- * are the memory before and after (each after a full garbage collection), and the processor time once every group is
+ * are the memory before and after (each after a full garbage collection), and the CPU time once every group is
  * quiescent.
  */
 import { type ChildProcess, fork } from "node:child_process";

@@ -145,9 +145,9 @@ function publish(result: KvResult, isQuick: boolean): void {
   }
   const folder = join(dirname(fileURLToPath(import.meta.url)), "results");
   mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, `kv-${result.date}.json`), `${JSON.stringify(result, undefined, 2)}\n`);
-  writeFileSync(join(folder, `kv-${result.date}.md`), page);
-  say(`Written to bench/results/kv-${result.date}.md and .json`);
+  writeFileSync(join(folder, "kv.json"), `${JSON.stringify(result, undefined, 2)}\n`);
+  writeFileSync(join(folder, "kv.md"), page);
+  say("Written to bench/results/kv.md and .json");
 }
 
 function parse(args: readonly string[]): Options {

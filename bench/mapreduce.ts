@@ -47,7 +47,7 @@ export async function benchMapreduce(args: readonly string[]): Promise<void> {
     process.stdout.write(page);
     const isWhole = parts.length === jobBenchParts.length && megabytes >= 1_000;
     if (!isWhole) return say("Not written to bench/results: it is no complete run");
-    const name = `mapreduce-${new Date().toISOString().slice(0, 10)}.md`;
+    const name = "mapreduce.md";
     writeFileSync(join(fileURLToPath(new URL("results", import.meta.url)), name), page);
     say(`Written to bench/results/${name}`);
   } finally {
@@ -67,11 +67,11 @@ function pageOf(measured: readonly Measurement[], folder: string, command: strin
 
 \`${command.trim()}\` on ${cpu}, ${cores} cores shared by all, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}.
 
-| | | Seconds | Processor time, s | MB/s a core |
+| | | Seconds | CPU time, s | MB/s a core |
 |---|---|--:|--:|--:|
 ${rows.join("\n")}
 
-"A core" divides by the processor time of all processes. It depends less than the seconds on what else the machine does, so the ratios below compare it too.
+"A core" divides by the CPU time of all processes. It depends less than the seconds on what else the machine does, so the ratios below compare it too.
 
 | Aim | Found | Holds |
 |---|---|---|
@@ -91,7 +91,7 @@ function aimsOf(measured: readonly Measurement[]): readonly Aim[] {
     const found = own.megabytes / own.cpuSeconds;
     add(`word count, ${name}: at least ${least} MB/s a core`, `${Math.round(found)}`, found >= least);
   };
-  /** Our processor time is at most so many times theirs. */
+  /** Our CPU time is at most so many times theirs. */
   const ratio = (what: string, who: string, peer: string, most: number, text: string): void => {
     const own = find(what, who);
     const other = find(what, peer);

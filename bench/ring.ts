@@ -70,13 +70,13 @@ function textKeys(): readonly string[] {
   );
 }
 
-/** The processor time of this process, so that other work on the machine changes the numbers only little. */
+/** The CPU time of this process, so that other work on the machine changes the numbers only little. */
 function processorMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000;
 }
 
-/** Millions of operations per second of processor time. The first 150 ms are a warm-up. */
+/** Millions of operations per second of CPU time. The first 150 ms are a warm-up. */
 function perSecond(run: () => number, operations: number): number {
   let sink = 0;
   for (const end = processorMs() + 150; processorMs() < end; ) sink += run();
@@ -293,7 +293,7 @@ export async function benchRing(args: readonly string[]): Promise<void> {
     `# Placements, ${date}`,
     "",
     `${cpu}, ${cores} cores, ${memoryGiB} GiB, Linux ${kernel}, Node.js ${node}. Hash of keys: ${hashRate()} M/s of 20 characters.`,
-    `${NODES} nodes, ${KEYS.toLocaleString("en")} keys of 20 bytes, one thread, rates per second of processor time, medians of ${rounds} interleaved rounds, a process each.`,
+    `${NODES} nodes, ${KEYS.toLocaleString("en")} keys of 20 bytes, one thread, rates per second of CPU time, medians of ${rounds} interleaved rounds, a process each.`,
     "",
     "| | from a hash, M/s | from a string, M/s | from bytes, M/s | against hashring | peak ÷ average | with weights 1–4 | moved when 1 of 100 leaves | of that between nodes that stay | change, ms | snapshot, KiB |",
     "|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|--:|",
@@ -303,8 +303,8 @@ export async function benchRing(args: readonly string[]): Promise<void> {
   ].join("\n");
   process.stdout.write(page);
   if (values.quick === true) return;
-  writeFileSync(join(dirname(fileURLToPath(import.meta.url)), "results", `ring-${date}.md`), page);
-  process.stderr.write(`Written to bench/results/ring-${date}.md\n`);
+  writeFileSync(join(dirname(fileURLToPath(import.meta.url)), "results", "ring.md"), page);
+  process.stderr.write("Written to bench/results/ring.md\n");
 }
 
 function hashRate(): string {

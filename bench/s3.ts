@@ -1,7 +1,7 @@
 /**
  * What a request of S3 costs in one process, without sockets, the log and consensus: `node bench/s3.ts [keys] [seconds] [measure]`. Requests are read, checked and
  * answered as on a node; their rows lie in a tablet over LMDB. 21 PUTs and GETs of 1 KiB are under way at a time, and `keys` are listed, 1,000 a page. Times
- * are processor time of this thread, so other work on the machine counts little: the median and the best of all rounds.
+ * are CPU time of this thread, so other work on the machine counts little: the median and the best of all rounds.
  */
 import { createHash } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -245,7 +245,7 @@ try {
     digests.add(digest.digest("hex"));
     if (found !== KEYS || digests.size > 1) throw new Error(`Cannot measure: a listing has ${found} keys, or changes`);
   });
-  // Ten at a time, because the clock of processor time may have ticks of some milliseconds.
+  // Ten at a time, because the clock of CPU time may have ticks of some milliseconds.
   const tenTimes = (query: Readonly<Record<string, string>>) => async () => async () => {
     for (let i = 0; i < 10; i++) await page(query);
   };

@@ -62,7 +62,7 @@ const loads: readonly Load[] = [
 
 interface Rate {
   readonly stepsPerSecond: number;
-  /** Processor time of the servers and of the process that runs the sagas. */
+  /** CPU time of the servers and of the process that runs the sagas. */
   readonly cpuMsPerStep: number;
 }
 
@@ -71,7 +71,7 @@ interface Result {
   readonly key: SystemName;
   readonly system: Pick<SagaSystem, "name" | "version">;
   readonly rates: ReadonlyMap<string, readonly Rate[]>;
-  /** Processor time of one second in which nothing happens. */
+  /** CPU time of one second in which nothing happens. */
   readonly restMs: number | undefined;
   readonly long: Long | undefined;
   readonly lateMs: readonly number[] | undefined;
@@ -83,7 +83,7 @@ interface Recovery {
   readonly ms: number;
   /** Until the engine was open. */
   readonly startMs: number;
-  /** Processor time of the servers and of the new process. */
+  /** CPU time of the servers and of the new process. */
   readonly cpuMs: number;
 }
 
@@ -91,7 +91,7 @@ interface Recovery {
 interface Long {
   readonly firstMs: number;
   readonly lastMs: number;
-  /** Processor time of the process that executes the run. */
+  /** CPU time of the process that executes the run. */
   readonly firstCpuMs: number;
   readonly lastCpuMs: number;
 }
@@ -116,7 +116,7 @@ export async function benchSaga(args: readonly string[]): Promise<void> {
   const forget = atExit(remove);
   const results: Result[] = [];
   try {
-    // One system after the other, because an idle one would still take processor time.
+    // One system after the other, because an idle one would still take CPU time.
     for (const name of options.only) results.push(await measure(name, folder, options));
     publish(results, options, folder);
   } finally {
@@ -302,7 +302,7 @@ const aims = [
     what: "stepsPerSecond",
     aim: "10 ×",
   },
-  { name: "the same: processor time", system: "postgres", atOnce: 64, what: "cpuMsPerStep", aim: "1/10" },
+  { name: "the same: CPU time", system: "postgres", atOnce: 64, what: "cpuMsPerStep", aim: "1/10" },
   {
     name: "PostgreSQL, 1 at once: steps a second",
     system: "postgres",
@@ -338,7 +338,7 @@ function publish(results: readonly Result[], { rounds, scale, part }: Options, f
       `${whole(RECOVERED * scale)} runs go on after \`kill -9\``,
       ({ recovery }) => recovery && `${(recovery.ms / 1_000).toFixed(1)} s`,
     ),
-    each("processor time of that", ({ recovery }) => recovery && `${whole(recovery.cpuMs)} ms`),
+    each("CPU time of that", ({ recovery }) => recovery && `${whole(recovery.cpuMs)} ms`),
     each(
       `${whole(TIMERS * scale)} timers due in one second: late (p50)`,
       ({ lateMs }) => lateMs && `${whole(percentile(lateMs, 0.5))} ms`,
@@ -374,7 +374,7 @@ Every step is on the disk before the next one begins. A step that is undone coun
 
 ${table("", (result, load) => of(result, load, "stepsPerSecond")?.toLocaleString("en-US", { maximumFractionDigits: 0 }))}
 
-## Processor time of a step, in milliseconds
+## CPU time of a step, in milliseconds
 
 Of the servers and of the program together.
 
@@ -389,8 +389,8 @@ ${ends.join("\n")}
 `;
   process.stdout.write(page);
   if (scale < 1 || results.length < 3) return say("Not written to bench/results: it is no complete run");
-  writeFileSync(join(here, "results", `saga-${date}.md`), page);
-  say(`Written to bench/results/saga-${date}.md`);
+  writeFileSync(join(here, "results", "saga.md"), page);
+  say("Written to bench/results/saga.md");
 }
 
 const timesOf = (ms: number, cpuMs: number): string => `${ms.toFixed(1)} ms, ${cpuMs.toFixed(2)} ms CPU in the program`;

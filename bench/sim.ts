@@ -1,6 +1,6 @@
 /**
  * `npm run bench sim [--seconds N]`: the speed of the simulator, in events per second, and in simulated seconds per
- * second of processor time (of all threads, so that a busy machine does not change the number) and of real time. There
+ * second of CPU time (of all threads, so that a busy machine does not change the number) and of real time. There
  * are two kinds of nodes. A minimal replication path (the leader sends, all nodes write and sync, a majority answers)
  * shows the cost of the simulator itself. Complete production nodes have clients that put and get.
  */

@@ -1,6 +1,6 @@
 /**
  * `node bench/sql-queries.ts`: what SQL's query engine adds to storage, in one thread: planning, one point read of a prepared statement, and a row of
- * larger queries. Stored rows come from memory at once. Times are processor times of this process, so that other load on the machine hardly counts.
+ * larger queries. Stored rows come from memory at once. Times are CPU times of this process, so that other load on the machine hardly counts.
  */
 import { MemoryTables } from "../src/sql/query/testing/memory-tables.ts";
 import { planText } from "../src/sql/query/testing/run-query.ts";

@@ -1,5 +1,5 @@
 /**
- * `node bench/sql-reads.ts [rows]`: processor time of a node's thread for one prepared statement over PostgreSQL's protocol, and for a row of a large scan. The
+ * `node bench/sql-reads.ts [rows]`: CPU time of a node's thread for one prepared statement over PostgreSQL's protocol, and for a row of a large scan. The
  * clients run in another thread, so other load on the machine hardly counts. With `--cpu-prof` the profile shows the node alone.
  */
 import { mkdtempSync, rmSync } from "node:fs";

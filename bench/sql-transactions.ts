@@ -1,7 +1,7 @@
 /**
  * `node bench/sql-transactions.ts [--clients 1] [--transactions 4000] [--script tpcb|simple|select] [--profile file]`: what a small transaction of SQL costs a
- * node: processor time, syncs of the log, and time that it waits for. One node on this machine's disk, with its clients in the same process and without
- * sockets. Processor times hardly depend on other load of the machine, so compare those.
+ * node: CPU time, syncs of the log, and time that it waits for. One node on this machine's disk, with its clients in the same process and without
+ * sockets. CPU times hardly depend on other load of the machine, so compare those.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
@@ -97,7 +97,7 @@ try {
     const count = each * clients.length;
     const seconds = (performance.now() - from) / 1_000;
     console.log(
-      `${options.script}, ${clients.length} clients: ${((user + system) / count).toFixed(0)} µs of processor time each, ${((syncs - synced) / count).toFixed(2)} syncs, ${(count / seconds).toFixed(0)}/s`,
+      `${options.script}, ${clients.length} clients: ${((user + system) / count).toFixed(0)} µs of CPU time each, ${((syncs - synced) / count).toFixed(2)} syncs, ${(count / seconds).toFixed(0)}/s`,
     );
     if (inspector === undefined || options.profile === undefined) continue;
     const { profile } = await inspector.post("Profiler.stop");

@@ -223,13 +223,7 @@ export async function benchSql(args: readonly string[]): Promise<void> {
   let page = pageOf(systems, found, load, { command, scale: values.scale }, folder) + largeTablePage(systems, large);
   for (const name of ["application", "start", "bad-input"]) page += (await parts.get(name)?.()) ?? "";
   process.stdout.write(page);
-  const out =
-    values.out ??
-    join(
-      root,
-      "bench/results",
-      `sql-${values.nodes === "1" ? "" : "cluster-"}${new Date().toISOString().slice(0, 10)}.md`,
-    );
+  const out = values.out ?? join(root, "bench/results", values.nodes === "1" ? "sql.md" : "sql-cluster.md");
   mkdirSync(dirname(out), { recursive: true });
   writeFileSync(out, page);
 }
@@ -257,7 +251,7 @@ function pageOf(
     "",
     `\`${command}\`: pgbench with prepared statements, scale ${scale}, medians. Every commit is synced to the disk.`,
     "",
-    `| transactions/s | ${own.name} | ${peer.name} | ratio | processor time of the servers, µs each |`,
+    `| transactions/s | ${own.name} | ${peer.name} | ratio | CPU time of the servers, µs each |`,
     "|---|--:|--:|--:|--:|",
     ...rows,
     "",

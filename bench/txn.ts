@@ -205,8 +205,8 @@ A commit over two tablets takes ${alone} times as long as one over one with one 
 `;
   process.stdout.write(page);
   if (isQuick) return say("Not written to bench/results: a quick run is no measurement");
-  writeFileSync(join(here, "results", `txn-${date}.md`), page);
-  say(`Written to bench/results/txn-${date}.md`);
+  writeFileSync(join(here, "results", "txn.md"), page);
+  say("Written to bench/results/txn.md");
 }
 
 function say(line: string): void {

@@ -1,6 +1,6 @@
 /**
  * How long a log needs to recover: writes `--bytes` (default 1 GiB) of entries, closes the log, and recovers it. Prints
- * the best and the median time of several rounds as one JSON line, the processor time of one recovery (the better
+ * the best and the median time of several rounds as one JSON line, the CPU time of one recovery (the better
  * number on a busy machine), and the cost of a flush. The page cache is warm, so the code is measured, and the disk
  * only if the log is larger than the memory.
  *

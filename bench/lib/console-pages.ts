@@ -44,7 +44,7 @@ async function timeOf(page: Page, act: string, isDone: string): Promise<number> 
 
 export interface Time {
   readonly ms: number;
-  /** Processor time of the page's thread. Other work on the machine changes it little. */
+  /** CPU time of the page's thread. Other work on the machine changes it little. */
   readonly busyMs: number;
 }
 

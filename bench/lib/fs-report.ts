@@ -5,7 +5,7 @@ import { median } from "./stats.ts";
 /** One value for each round. */
 export interface SmallResult {
   readonly perSecond: readonly number[];
-  /** Microseconds of processor time for each request, over all server processes. */
+  /** Microseconds of CPU time for each request, over all server processes. */
   readonly cpuUs: readonly number[];
   readonly p50Ms: readonly number[];
   readonly p99Ms: readonly number[];
@@ -18,7 +18,7 @@ export interface SystemResult {
   readonly small: Readonly<Record<string, SmallResult>>;
   /** Megabytes a second, one value for each object. */
   readonly large: Readonly<Record<string, readonly number[]>>;
-  /** Processor time of all server processes, one value for each object. */
+  /** CPU time of all server processes, one value for each object. */
   readonly largeCpuMs: Readonly<Record<string, readonly number[]>>;
 }
 
@@ -134,7 +134,7 @@ function smallRows(systems: readonly SystemResult[]): readonly string[] {
     };
     return [
       row("requests/s", ({ perSecond }) => perSecond, aim?.rate),
-      row("µs of processor time a request", ({ cpuUs }) => cpuUs, aim?.cpu),
+      row("µs of CPU time a request", ({ cpuUs }) => cpuUs, aim?.cpu),
       row("p50, ms", ({ p50Ms }) => p50Ms),
       row("p99, ms", ({ p99Ms }) => p99Ms),
     ];
@@ -158,7 +158,7 @@ function largeRows({ systems, writers }: FsResult): readonly string[] {
     const cpuRatio = peerMs === undefined ? "" : (ownMs / peerMs).toFixed(2);
     return [
       `| ${load} of 64 MiB, MB/s | ${cells} | ${ratio} | ${aim} |`,
-      `| ${load} of 64 MiB, ms of processor time | ${times.map(whole).join(" | ")} | ${cpuRatio} | |`,
+      `| ${load} of 64 MiB, ms of CPU time | ${times.map(whole).join(" | ")} | ${cpuRatio} | |`,
     ];
   });
 }

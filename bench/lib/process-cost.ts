@@ -7,7 +7,7 @@ const TICK_MS = 10;
 
 export interface Cost {
   readonly seconds: number;
-  /** Processor time of all processes. */
+  /** CPU time of all processes. */
   readonly cpuSeconds: number;
 }
 
@@ -51,7 +51,7 @@ export function cpuMsOf(pid: number): number {
   return (Number(user) + Number(system)) * TICK_MS;
 }
 
-/** Processor time of a process and of all below it, those that run and those that have ended. */
+/** CPU time of a process and of all below it, those that run and those that have ended. */
 export function treeCpuMs(pid: number): number {
   return childrenOf(pid).reduce((sum, child) => sum + treeCpuMs(child), cpuMs(pid));
 }

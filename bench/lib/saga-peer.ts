@@ -62,12 +62,12 @@ export interface SagaMeasure {
   readonly ms: number;
   /** Runs of `steps`, `undo` or `fan` that have ended. */
   readonly runs: number;
-  /** Processor time of this process. */
+  /** CPU time of this process. */
   readonly cpuMs: number;
   /** For `sleep`: how late each run woke up. */
   readonly lateMs: readonly number[];
   /** For `long`: when each step was done. */
   readonly steppedMs: readonly number[];
-  /** The processor time that this process had used then. */
+  /** The CPU time that this process had used then. */
   readonly steppedCpuMs: readonly number[];
 }

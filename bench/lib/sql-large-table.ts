@@ -162,7 +162,7 @@ export function largeTablePage(systems: readonly System[], found: readonly Large
     `|---|${"--:|".repeat(systems.length + 1)}`,
     line("COPY, rows/s", "copiedPerSecond", "≥ 100,000"),
     line("sum of a column, rows/s", "summedPerSecond", ""),
-    line("the same, for each second of processor time", "summedPerCpuSecond", "≥ 600,000"),
+    line("the same, for each second of CPU time", "summedPerCpuSecond", "≥ 600,000"),
     line("worst point select meanwhile, ms", "worstSelectMs", "≤ 60"),
     ...heavy.map(({ name }, i) =>
       lineOf(`the same while ${name}`, (one) => one.worstSelectsBesideMs[i] ?? Number.NaN, "≤ 60"),
