@@ -44,7 +44,7 @@ export interface Limits {
   /**
    * Bytes of answers that clients have not taken yet, over all connections. With more, large reads of etcd clients are
    * refused. One answer at a time is made, of at most 256 MiB (`coordination/store/range.ts`). So large reads, however many,
-   * need this and seven times the largest answer: its rows, its bytes, its JSON, and garbage (docs/guide/operate.md, "Memory").
+   * need this and seven times the largest answer: its rows, its bytes, its JSON, and garbage (docs/guide/performance.md, "Memory").
    */
   readonly unreadBytesMax: number;
   /** Memory of all SQL statements on this node together. 0: a quarter of the JavaScript heap limit. */

@@ -25,14 +25,17 @@ import {
 import { existsInRepository, repositoryTree } from "./lib/tree.ts";
 
 const repository = repositoryTree();
-const operate = repository.get("docs/guide/operate.md") ?? "";
+const pageAt = (path: string): string => repository.get(`docs/${path}`) ?? "";
+const configuration = pageAt("guide/configuration.md");
 
 describe("undocumentedDefaults()", () => {
   it("finds none among the limits", () => {
-    expect(undocumentedDefaults(section(operate, "Limits"), { ...defaultLimits })).toEqual([]);
+    expect(
+      undocumentedDefaults(section(pageAt("reference/limits.md"), "Configurable limits"), { ...defaultLimits }),
+    ).toEqual([]);
   });
   it("finds none among the timings", () => {
-    expect(undocumentedDefaults(section(operate, "Timings"), { ...defaultTimings })).toEqual([]);
+    expect(undocumentedDefaults(section(configuration, "Timings"), { ...defaultTimings })).toEqual([]);
   });
   it("finds a name that is missing, one that is gone, and a default that has changed", () => {
     const page = "| Name | Default |\n|---|---|\n| `a`, `b` | 5, 2 MiB |\n| `c` | 0 (off) |\n| `gone` | 1 |\n";
@@ -53,7 +56,8 @@ describe("undocumentedMetrics()", () => {
   for (const { name, type } of [...requestMetrics(new Traffic()), ...counted, ...sqlMetrics(MemoryPool.unlimited())])
     catalogue.set(name, type);
 
-  it("finds none", () => expect(undocumentedMetrics(section(operate, "Metrics"), catalogue)).toEqual([]));
+  it("finds none", () =>
+    expect(undocumentedMetrics(section(pageAt("guide/monitoring.md"), "Metrics"), catalogue)).toEqual([]));
   it("finds a metric that is missing, one that is gone, and one of another type", () => {
     const page = "| Metric | Type |\n|---|---|\n| `x_a_one`, `…_two` | gauge, counter |\n| `x_b_old` | gauge |\n";
     const metrics = new Map([
@@ -72,7 +76,7 @@ describe("undocumentedMetrics()", () => {
 describe("undocumentedCommands()", () => {
   it("finds none", () => {
     const page = repository.get("docs/reference/cli.md") ?? "";
-    const node = section(operate, "Configuration");
+    const node = section(configuration, "Settings");
     expect(undocumentedCommands(page, createProgram(), { node })).toEqual([]);
   });
   it("finds commands and flags that are missing, flags that are gone, and a default that has changed", () => {

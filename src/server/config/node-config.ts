@@ -39,7 +39,7 @@ export interface FirstMember {
   readonly acceptor?: boolean;
 }
 
-/** What a configuration file may hold. Most fields that are not nested also have a flag or an environment variable: `docs/guide/operate.md` lists them. */
+/** What a configuration file may hold. Most fields that are not nested also have a flag or an environment variable: `docs/guide/configuration.md` lists them. */
 export interface NodeConfigFile {
   /** The node's id, from 1. No other node of the cluster may ever use the same one. */
   readonly id?: number;

@@ -12,7 +12,7 @@ let project: InstalledProject;
 let endpoint = "";
 
 beforeAll(async () => {
-  project = await InstalledProject.create(["vite"]);
+  project = await InstalledProject.create(["vite", "pg", "drizzle-orm"]);
   endpoint = await project.startNode();
   await althing("fs", "mkdir", "buecher");
 });
@@ -27,31 +27,35 @@ async function outputOf(running: Promise<CliResult>): Promise<string> {
 const althing = (...args: readonly string[]): Promise<string> =>
   outputOf(project.althing(...args, "--endpoints", endpoint));
 
-test("the code of the README runs", async () => {
-  const [embedded, transaction, files, saga, replicated, ...others] = codeBlocks("README.md");
+test("the code of the README runs, and its data survives a restart", async () => {
+  const [drizzle = "", ...others] = codeBlocks("README.md");
   expect(others).toEqual([]);
+  await project.write({ "readme/app.ts": drizzle });
+  expect(await outputOf(project.program("readme/app.ts"))).toBe("[ { id: 1, name: 'Ada' } ]\n");
+  expect(await outputOf(project.program("readme/app.ts"))).toMatch(/^\[ \{ id: (?!1,)\d+, name: 'Ada' \} \]\n$/);
+});
+
+test("the tutorial uses each service of an embedded node", async () => {
+  await project.write({ "tutorial/app.ts": codeBlocks("docs/guide/getting-started.md").at(-1) ?? "" });
+  expect(await outputOf(project.program("tutorial/app.ts"))).toBe(
+    "hello\n0\nreports/2026/sales.txt\nreserved tea\nshipped tea\n",
+  );
+});
+
+test("althing/raft replicates the state machine of its guide", async () => {
   const counter = /^class Counter .*?^}$/ms.exec(codeBlocks("docs/guide/replicate-your-own.md")[0] ?? "")?.[0];
   const [port] = await freePorts(1);
   await project.write({
-    "readme/surroundings.ts": surroundings,
-    "readme/node.ts": `import "./surroundings.ts";
-      ${embedded}
-      const [customer, number] = ["Zoë", 1];
-      await node.db.put(["stock", "tea"], 1);
-      ${transaction}
-      console.log(await node.db.get(["stock", "tea"]));
-      ${files}
-      ${saga}
-      await engine.close();`,
-    "readme/raft.ts": `import "./surroundings.ts";
+    "raft/surroundings.ts": surroundings,
+    "raft/app.ts": `import "./surroundings.ts";
+      import { replicate } from "althing/raft";
       ${counter}
       const peers = [{ id: 1, address: "127.0.0.1:${port}" }];
-      const add = (amount: number) => new ByteWriter().f64(amount).finish();
-      ${replicated}
+      await using node = await replicate({ id: 1, dir: "data-1", peers, machine: new Counter() });
+      const outcome = await node.group.propose(new ByteWriter().f64(14).finish());
       console.log(outcome.type, outcome.result);`,
   });
-  expect(await outputOf(project.program("readme/node.ts"))).toMatch(/^hello at \S+\n0\nphotos\/2024\/cat.jpg\n$/);
-  expect(await outputOf(project.program("readme/raft.ts"))).toBe("committed 14\n");
+  expect(await outputOf(project.program("raft/app.ts"))).toBe("committed 14\n");
 });
 
 test("keys, SQL and sagas work through the command, which knows the error classes that a saga imports", async () => {
