@@ -25,10 +25,14 @@ test("a removed node reports its removal, not a missing leader", async () => {
   const f = new Fixture(simKernels);
   const status = f.group.status.bind(f.group);
   f.group.status = () => ({ ...status(), leader: undefined });
-  expect(await statusOf(f)).toMatchObject({ errors: ["etcdserver: no leader"], removedAsOf: 0 });
+  expect(await statusOf(f)).toMatchObject({
+    errors: ["etcdserver: no leader"],
+    errorCodes: ["no-leader"],
+    removedAsOf: 0,
+  });
   f.group.status = () => ({ ...status(), leader: undefined, removedAsOf: logIndex(7) });
   const errors = ["the member has been removed from the cluster"];
-  expect(await statusOf(f)).toMatchObject({ errors, removedAsOf: 7 });
+  expect(await statusOf(f)).toMatchObject({ errors, errorCodes: ["removed"], removedAsOf: 7 });
 });
 
 test("snapshots that nobody reads are limited in number, and given up after ten minutes", async () => {

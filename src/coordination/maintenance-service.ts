@@ -4,6 +4,7 @@ import { nodeId } from "../base/ids.ts";
 import type { Steps } from "../base/slices.ts";
 import type { CallOptions, GroupHandle } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
+import type { RefusalCode } from "../group/peers/hello.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { EtcdError } from "./etcd-error.ts";
@@ -31,6 +32,9 @@ import { etcdErrorOf, type ReplicatedStore, resultOf } from "./replicated-store.
 import { snapshotFile } from "./snapshot-file.ts";
 import { type HashResult, hashOf } from "./store/checksum.ts";
 import { CommandTag, command } from "./store/command.ts";
+
+/** Classifies an entry of `StatusResponse.errors`. Clients use the code, because the wording may change. */
+export type MemberErrorCode = RefusalCode | "removed" | "no-leader" | "no-majority" | "no-space" | "corrupt";
 
 type ExportedSnapshot = Pick<ReturnType<GroupHandle<never, never, never>["exportSnapshot"]>, "chunks" | "close">;
 
@@ -62,11 +66,16 @@ export class MaintenanceService {
     if (local.damage !== undefined && !alarms.some((one) => one.alarm === own.alarm && one.memberId === own.memberId)) {
       alarms.push(own); // a damaged store applies nothing, so it does not contain its own alarm
     }
-    const errors = alarms.map(({ memberId, alarm }) => `memberID:${memberId} alarm:${alarmName(alarm)} `);
+    const errors: { readonly code: MemberErrorCode; readonly why: string }[] = [];
+    if (status.removedAsOf !== undefined)
+      errors.push({ code: "removed", why: "the member has been removed from the cluster" });
+    else if (status.leader === undefined) errors.push({ code: "no-leader", why: "etcdserver: no leader" });
+    if (status.missing.length > 0) errors.push({ code: "no-majority", why: noMajorityText(status.missing) });
+    for (const { memberId, alarm } of alarms) {
+      const code = alarm === AlarmType.NOSPACE ? "no-space" : alarm === AlarmType.CORRUPT ? "corrupt" : "other";
+      errors.push({ code, why: `memberID:${memberId} alarm:${alarmName(alarm)} ` });
+    }
     errors.push(...status.refusals);
-    if (status.missing.length > 0) errors.unshift(noMajorityText(status.missing));
-    if (status.removedAsOf !== undefined) errors.unshift("the member has been removed from the cluster");
-    else if (status.leader === undefined) errors.unshift("etcdserver: no leader");
     return {
       header: this.#store.headerNow(),
       version: this.#version,
@@ -75,7 +84,8 @@ export class MaintenanceService {
       raftIndex: status.commit,
       raftTerm: status.term,
       raftAppliedIndex: status.applied,
-      errors,
+      errors: errors.map(({ why }) => why),
+      errorCodes: errors.map(({ code }) => code),
       dbSizeInUse: usedBytes,
       isLearner: member?.role === "learner",
       consensus: status.consensus,

@@ -441,6 +441,8 @@ export const StatusResponse = message({
   removedAsOf: field(1_001, "uint53"),
   /** Not in etcd: the quorums, in the notation of `spec-text.ts`. Empty: majorities. */
   quorums: field(1_002, "string"),
+  /** Not in etcd: the `MemberErrorCode` of each entry of `errors`, in the same order. */
+  errorCodes: repeated(1_010, "string"),
 });
 export type StatusResponse = Infer<typeof StatusResponse>;
 

@@ -9,6 +9,7 @@ import type { Member } from "../consensus/contract/configuration.ts";
 import type { CoreStatus } from "../consensus/contract/core.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
 import type { Outcome, ReadLevel } from "./outcome.ts";
+import type { PeerRefusal } from "./peers/hello.ts";
 
 /** `isStranger`: it has another data folder than the member of that id, so it has not that member's vote. */
 export interface Caller {
@@ -120,7 +121,7 @@ export interface GroupStatus extends CoreStatus {
   /** True while acknowledged entries are missing here, or while damaged records are still on the disk. */
   readonly damaged: boolean;
   /** Why handshakes with other nodes fail at present: another cluster, for example, or another consensus engine. */
-  readonly refusals: readonly string[];
+  readonly refusals: readonly PeerRefusal[];
   /** The voters that do not answer, if there is no majority without them. Otherwise empty. */
   readonly missing: readonly NodeId[];
   /** Set once this node knows that it is no longer a member: the log index at which that was so. */

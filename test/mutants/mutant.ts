@@ -58,6 +58,8 @@ export const invariantFolders: ReadonlyMap<string, string> = new Map([
   ["api", "src/protocols/api"],
   ["cli", "src/cli"],
   ["client", "src/client"],
+  ["backup", "src/backup"],
+  ["jobs", "src/jobs"],
   ["files", "src/fs/files"],
   ["saga", "src/saga"],
   ["mapreduce", "src/mapreduce"],

@@ -167,7 +167,7 @@ test("an initial member with other quorums keeps a new cluster from starting, an
   expect(scenario.acknowledged.length).toBe(0);
   const ours = "members 1,2,3 with quorums";
   const told = groups.flatMap((group) => group.status().refusals);
-  expect(told.some((why) => why.includes(`${ours} sizes:3,1`) && why.includes(`${ours} majority`))).toBe(true);
+  expect(told.some(({ why }) => why.includes(`${ours} sizes:3,1`) && why.includes(`${ours} majority`))).toBe(true);
 });
 
 test.each(consensusEngines)(

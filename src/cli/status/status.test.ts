@@ -53,26 +53,42 @@ describe("judge()", () => {
 });
 
 describe("judge() advises by what a member reports", () => {
-  const reporting = (error: string) => [up(1n), up(2n, { leader: 0n, errors: [error] })];
+  const reporting = (error: string, code: string) => [
+    up(1n),
+    up(2n, { leader: 0n, errors: [error], errorCodes: code === "from etcd" ? [] : [code] }),
+  ];
   test.each([
-    ["etcdserver: no leader", "peer ports"],
-    ["memberID:2 alarm:NOSPACE ", "delete keys and compact, or free disk space"],
-    ["memberID:2 alarm:CORRUPT ", "member remove 2 --endpoints a:1,"],
-    ["node 3 runs raft, and node 2 runs paxos", "with the others' engine"],
-    ["node 1 belongs to cluster 38ba460a, and node 3 to cluster d752b891", "stop the node that is not of this cluster"],
-    ["no majority: nodes 1 and 3 do not answer", "peer ports of those nodes"],
-    ["node 4 was told another secret", "same --cluster-secret-file"],
-    ["a new cluster begins when all its initial members have met, and node 3 did not answer yet", "start every node"],
-    ["something new", "read the log"],
-  ])("%s: %s", (error, next) => {
-    const [advice, ...more] = judge(reporting(error), "a:1");
+    ["from etcd", "etcdserver: no leader", "peer ports"],
+    ["from etcd", "memberID:2 alarm:NOSPACE ", "delete keys and compact, or free disk space"],
+    ["from etcd", "memberID:2 alarm:CORRUPT ", "member remove 2 --endpoints a:1,"],
+    ["engine-mismatch", "node 3 runs raft, and node 2 runs paxos", "with the others' engine"],
+    [
+      "foreign-cluster",
+      "node 1 belongs to cluster 38ba460a, and node 3 to cluster d752b891",
+      "stop the node that is not of this cluster",
+    ],
+    ["no-majority", "no majority: nodes 1 and 3 do not answer", "peer ports of those nodes"],
+    ["secret-mismatch", "node 4 was told another secret", "same --cluster-secret-file"],
+    [
+      "bootstrap-pending",
+      "a new cluster begins when all its initial members have met, and node 3 did not answer yet",
+      "start every node",
+    ],
+    ["a-future-code", "something new", "read the log"],
+    ["other", "no secret and no leader: the wording does not matter", "read the log"],
+  ])("%s: %s", (code, error, next) => {
+    const [advice, ...more] = judge(reporting(error, code), "a:1");
     expect(more).toEqual([]);
     expect(advice?.problem).toBe(`node-2 reports ${error.trim()}`);
     expect(advice?.next).toContain(next);
   });
 
   test("a lost majority is reported only once", () => {
-    const lost = up(1n, { leader: 0n, errors: ["no majority: nodes 2 and 3 do not answer"] });
+    const lost = up(1n, {
+      leader: 0n,
+      errors: ["no majority: nodes 2 and 3 do not answer"],
+      errorCodes: ["no-majority"],
+    });
     const problems = judge([lost, down(2n), down(3n)]).map((advice) => advice.problem);
     expect(problems).toHaveLength(3);
     expect(problems[0]).toContain("1 of 3 voters answer");

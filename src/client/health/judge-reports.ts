@@ -6,6 +6,7 @@ import { nodeId } from "../../base/ids.ts";
 import { namedVoters } from "../../consensus/quorum/quorum-spec.ts";
 import { quorumSystem } from "../../consensus/quorum/quorum-system.ts";
 import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
+import type { MemberErrorCode } from "../../coordination/maintenance-service.ts";
 import type { StatusResponse } from "../../coordination/messages.ts";
 import { showId } from "../etcd/show-id.ts";
 import { isRemoved, type MemberReport } from "./member-report.ts";
@@ -57,14 +58,14 @@ export function judgeReports(reports: readonly MemberReport[], commands: Command
         problem: `${name} does not answer: ${trouble ?? ""}`,
         next: canRemove ? `start it, or ${command(`member remove ${showId(member.id)}`)}` : "start it",
       });
-    for (const error of status?.errors ?? []) {
+    for (const [i, error] of (status?.errors ?? []).entries()) {
       const text = error.trim(); // etcd's alarm text ends in a space
-      const kind = memberErrorKind(text);
-      if (kind === "no-leader" && leaderless) continue; // reported once for all members
-      if (kind === "no-majority" && lacking !== undefined) continue; // the same
+      const code = status?.errorCodes[i] ?? etcdErrorCode(text);
+      if (code === "no-leader" && leaderless) continue; // reported once for all members
+      if (code === "no-majority" && lacking !== undefined) continue; // the same
       advice.push({
         problem: `${name} reports ${text}`,
-        next: nextOfMemberError(kind, command(`member remove ${showId(member.id)}`)),
+        next: nextOfMemberError(code, command(`member remove ${showId(member.id)}`)),
       });
     }
   }
@@ -122,33 +123,15 @@ function whatLacks(voters: readonly MemberReport[], known: StatusResponse | unde
   return system.isPhase2(mask) ? undefined : `and they are no phase-2 quorum of ${quorums}`;
 }
 
-type MemberErrorKind =
-  | "no-leader"
-  | "no-majority"
-  | "no-space"
-  | "corrupt"
-  | "engine"
-  | "foreign"
-  | "secret"
-  | "founding"
-  | "other";
-
-/** The kinds of text in `errors` of etcd's StatusResponse. A text is a sentence, or `memberID:N alarm:NAME`. */
-function memberErrorKind(text: string): MemberErrorKind {
-  if (text.includes("no majority")) return "no-majority";
-  if (text.includes("no leader")) return "no-leader";
-  if (/alarm:\s*NOSPACE/.test(text)) return "no-space";
-  if (/alarm:\s*CORRUPT/.test(text)) return "corrupt";
-  if (/node \d+ runs \w+, and node \d+ runs/.test(text)) return "engine";
-  if (/node \d+ (belongs to cluster \w+, and node \d+ to cluster|is of another cluster than)/.test(text))
-    return "foreign";
-  if (text.includes("a new cluster begins")) return "founding";
-  if (/secret/.test(text)) return "secret";
-  return "other";
+/** etcd sends no codes, but its error strings are part of its protocol. */
+function etcdErrorCode(text: string): MemberErrorCode {
+  if (text === "etcdserver: no leader") return "no-leader";
+  if (text.endsWith("alarm:NOSPACE")) return "no-space";
+  return text.endsWith("alarm:CORRUPT") ? "corrupt" : "other";
 }
 
-function nextOfMemberError(kind: MemberErrorKind, remove: string): string {
-  switch (kind) {
+function nextOfMemberError(code: string, remove: string): string {
+  switch (code) {
     case "no-leader":
       return "check that this node and the leader can reach each other's peer ports";
     case "no-majority":
@@ -157,15 +140,15 @@ function nextOfMemberError(kind: MemberErrorKind, remove: string): string {
       return "delete keys and compact, or free disk space on that node";
     case "corrupt":
       return `${remove}, then add it again with an empty data folder`;
-    case "engine":
+    case "engine-mismatch":
       return "restart the node that differs with the others' engine and an empty data folder";
-    case "foreign":
+    case "foreign-cluster":
       return "stop the node that is not of this cluster: its data folder is from another one";
-    case "secret":
+    case "secret-mismatch":
       return "start every node with the same --cluster-secret-file, or stop the node that does not belong here";
-    case "founding":
+    case "bootstrap-pending":
       return "start every node of --initial-cluster, and check that they reach each other's peer ports";
-    case "other":
+    default:
       return "read the log of that node";
   }
 }

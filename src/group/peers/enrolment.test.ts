@@ -114,7 +114,10 @@ describe("a new cluster", () => {
     expect(folders).toEqual([{}, {}]);
     expect(await world.talk(nodes, [1, 2])).toEqual([]);
     expect(nodes[0]?.refusals).toEqual([
-      "a new cluster begins when all its initial members have met, and node 3 did not answer yet",
+      {
+        code: "bootstrap-pending",
+        why: "a new cluster begins when all its initial members have met, and node 3 did not answer yet",
+      },
     ]);
     nodes.push(await world.start(3));
     await world.clock.advance(3_000);
@@ -180,7 +183,10 @@ describe("a node that joins", () => {
     await world.clock.advance(5_000);
     expect(folder).toEqual({});
     expect(three.refusals).toEqual([
-      "node 1 has a cluster already, and invites this node only if its list of members has this node's address",
+      {
+        code: "bootstrap-pending",
+        why: "node 1 has a cluster already, and invites this node only if its list of members has this node's address",
+      },
     ]);
   });
 
@@ -251,8 +257,14 @@ describe("with a secret that the operators told the nodes (K3)", () => {
     }
     await world.clock.advance(20_000);
     expect(folders).toEqual([{}, {}, {}]);
-    expect(nodes[0]?.refusals.join()).toMatch(/node 3 was (told another secret|not told the cluster's secret)/);
-    expect(nodes[2]?.refusals.join()).toMatch(/node \d gives us no key: node 3 was (told another|not told)/);
+    expect(nodes[0]?.refusals).toContainEqual({
+      code: "secret-mismatch",
+      why: expect.stringMatching(/node 3 was (told another secret|not told the cluster's secret)/),
+    });
+    expect(nodes[2]?.refusals).toContainEqual({
+      code: "secret-mismatch",
+      why: expect.stringMatching(/node \d gives us no key: node 3 was (told another|not told)/),
+    });
   });
 });
 

@@ -31,6 +31,7 @@ import {
   type MembershipPart,
   NONCE_BYTES,
   readRefusal,
+  type RefusalCode,
 } from "./hello.ts";
 import {
   encodeInvite,
@@ -63,7 +64,7 @@ export interface EnrolmentPort {
   isListed(): boolean;
   /** The node has a key now. */
   enrolled(): void;
-  failed(why: string): void;
+  failed(why: string, code?: RefusalCode): void;
 }
 
 /** An incoming connection that began with an invitation. */
@@ -266,7 +267,7 @@ export class Enrolment implements Membership {
     const { to, invite } = invitation;
     const refusal = readRefusal(frame);
     if (refusal !== undefined) {
-      if (refusal !== BUSY) this.#port.failed(`node ${to} takes no key from us: ${refusal}`); // it gets one, so nothing is wrong
+      if (refusal.why !== BUSY) this.#port.failed(`node ${to} takes no key from us: ${refusal.why}`, refusal.code); // it gets one, so nothing is wrong
       return this.#end(invitation);
     }
     if (invitation.held !== undefined) return;
@@ -279,11 +280,11 @@ export class Enrolment implements Membership {
     if (answer.proof !== undefined) {
       const body = concatBytes([encodeInvite(invite), answer.nonce]);
       if (secret === undefined || !isSameProof(this.#proof(secret, HELD, body), answer.proof)) {
-        return this.#refuse(invitation, `node ${to} was told another secret`);
+        return this.#refuseSecret(invitation, `node ${to} was told another secret`);
       }
       invitation.isProven = true;
     } else if (this.#options.toldSecret !== undefined) {
-      return this.#refuse(invitation, `node ${to} was not told the cluster's secret`); // K3
+      return this.#refuseSecret(invitation, `node ${to} was not told the cluster's secret`); // K3
     }
     invitation.held = frame.slice();
     if (this.#key !== undefined) return this.#welcome(invitation, this.#key);
@@ -292,9 +293,9 @@ export class Enrolment implements Membership {
       this.#draw();
   }
 
-  #refuse(invitation: Invitation, why: string): void {
-    invitation.connection?.send(encodeRefusal(why));
-    this.#port.failed(why);
+  #refuseSecret(invitation: Invitation, why: string): void {
+    invitation.connection?.send(encodeRefusal(why, "secret-mismatch"));
+    this.#port.failed(why, "secret-mismatch");
     this.#end(invitation);
   }
 
@@ -344,7 +345,7 @@ export class Enrolment implements Membership {
         if (this.#holding !== connection || this.#key !== undefined || this.#keeping) return;
         const refusal = readRefusal(bytes);
         if (refusal !== undefined) {
-          this.#port.failed(`node ${invite.from} gives us no key: ${refusal}`);
+          this.#port.failed(`node ${invite.from} gives us no key: ${refusal.why}`, refusal.code);
           return connection.close();
         }
         const { identity, secret, proof: theirs } = readWelcome(bytes);
@@ -354,7 +355,10 @@ export class Enrolment implements Membership {
             concatBytes([WELCOMES, encodeInvite(invite), held, identity]),
           );
           if (theirs === undefined || !isSameProof(expected, theirs)) {
-            this.#port.failed(`node ${invite.from} does not know the secret that this node was told`);
+            this.#port.failed(
+              `node ${invite.from} does not know the secret that this node was told`,
+              "secret-mismatch",
+            );
             return connection.close();
           }
           this.#take({ identity: identity.slice(), secret: toldSecret }, () => connection.close());

@@ -2,6 +2,7 @@
  * Remembers failed handshakes. A wrongly configured peer dials again and again, so the log reports each reason once a
  * minute, and the status shows it as long as it lasts.
  */
+import type { PeerRefusal, RefusalCode } from "./hello.ts";
 
 const TELL_AGAIN_MS = 60_000;
 /** Longer than the longest pause between two attempts to dial. */
@@ -10,10 +11,10 @@ const LASTS_MS = 5_000;
 const REASONS_MAX = 16;
 
 export class HandshakeFailures {
-  readonly #reasons = new Map<string, { toldMs: number; lastMs: number }>();
+  readonly #reasons = new Map<string, { readonly code: RefusalCode; toldMs: number; lastMs: number }>();
 
   /** Returns true if the log should report it. */
-  note(why: string, nowMs: number): boolean {
+  note(why: string, nowMs: number, code: RefusalCode = "other"): boolean {
     const known = this.#reasons.get(why);
     if (known !== undefined) {
       known.lastMs = nowMs;
@@ -22,13 +23,15 @@ export class HandshakeFailures {
       return true;
     }
     if (this.#reasons.size >= REASONS_MAX) this.#reasons.delete(this.#oldest());
-    this.#reasons.set(why, { toldMs: nowMs, lastMs: nowMs });
+    this.#reasons.set(why, { code, toldMs: nowMs, lastMs: nowMs });
     return true;
   }
 
   /** Why this node and its peers refuse each other at present. */
-  current(nowMs: number): readonly string[] {
-    return [...this.#reasons].filter(([, { lastMs }]) => nowMs - lastMs < LASTS_MS).map(([why]) => why);
+  current(nowMs: number): readonly PeerRefusal[] {
+    return [...this.#reasons]
+      .filter(([, { lastMs }]) => nowMs - lastMs < LASTS_MS)
+      .map(([why, { code }]) => ({ code, why }));
   }
 
   #oldest(): string {

@@ -34,9 +34,11 @@ import {
   type Hello,
   type MembershipPart,
   NONCE_BYTES,
-  type RemoteProcess,
+  type PeerRefusal,
   readHello,
   readRefusal,
+  type RefusalCode,
+  type RemoteProcess,
 } from "./hello.ts";
 
 /** What this node knows of its cluster. It changes while the node runs. */
@@ -74,7 +76,7 @@ export type HandshakeResult =
       /** The other side has dialled a bulk connection. */
       readonly isBulk: boolean;
     }
-  | { readonly type: "refused"; readonly why: string }
+  | ({ readonly type: "refused" } & PeerRefusal)
   /** One of the two has no key yet. The one that has a key, or will draw it, invites the other. */
   | { readonly type: "not-enrolled" }
   /** More frames are needed. */
@@ -114,10 +116,12 @@ export class Handshake {
     const state = this.#state;
     if (state.type === "greeting") return this.#greeted(bytes, state);
     const refusal = readRefusal(bytes);
-    if (refusal !== undefined) return { type: "refused", why: `the peer refused us: ${refusal}` };
+    if (refusal !== undefined)
+      return { type: "refused", code: refusal.code, why: `the peer refused us: ${refusal.why}` };
     // Frames that were sent behind the proof cannot overtake it, except in the simulator's datagram mode.
     if (bytes[0] !== PROOF) return undefined;
-    if (!isSameProof(state.expected, bytes.subarray(1))) return this.#refuse(wrongSecret(state.hello));
+    if (!isSameProof(state.expected, bytes.subarray(1)))
+      return this.#refuse(wrongSecret(state.hello), "secret-mismatch");
     return accepted(state.hello, true);
   }
 
@@ -125,7 +129,7 @@ export class Handshake {
     const { sent } = state;
     const { self, membership } = this.#parts;
     const hello = readHello(bytes, self);
-    if (hello.type === "refused") return hello.byPeer ? hello : this.#refuse(hello.why);
+    if (hello.type === "refused") return hello.byPeer ? hello : this.#refuse(hello.why, hello.code);
     const { process, membership: theirs } = hello;
     const isDialled = sent !== undefined;
     if (theirs !== undefined) membership.heard(process.id, theirs, isDialled);
@@ -139,7 +143,10 @@ export class Handshake {
     if (theirs.identity === undefined) return this.#notEnrolled(process.id, isDialled);
     if (!equalBytes(theirs.identity, key.identity)) {
       const [other, own] = [shortIdentity(theirs.identity), shortIdentity(key.identity)];
-      return this.#refuse(`node ${process.id} belongs to cluster ${other}, and node ${self.nodeId} to cluster ${own}`);
+      return this.#refuse(
+        `node ${process.id} belongs to cluster ${other}, and node ${self.nodeId} to cluster ${own}`,
+        "foreign-cluster",
+      );
     }
     return sent === undefined ? this.#challenge(hello, bytes, key) : this.#prove(hello, sent, bytes, key);
   }
@@ -156,7 +163,8 @@ export class Handshake {
   #prove(hello: Hello, ours: Uint8Array, bytes: Uint8Array, key: ClusterKey): HandshakeResult {
     const theirs = bytes.subarray(0, -PROOF_BYTES);
     const proof = hello.membership?.proof ?? new Uint8Array(0);
-    if (!isSameProof(this.#proof(key, ACCEPTS, ours, theirs), proof)) return this.#refuse(wrongSecret(hello));
+    if (!isSameProof(this.#proof(key, ACCEPTS, ours, theirs), proof))
+      return this.#refuse(wrongSecret(hello), "secret-mismatch");
     this.#parts.send(concatBytes([Uint8Array.of(PROOF), this.#proof(key, DIALS, ours, theirs)]));
     return accepted(hello, true);
   }
@@ -193,9 +201,9 @@ export class Handshake {
     return kernels.hmacSha256(key.secret, concatBytes([role, ...parts]));
   }
 
-  #refuse(why: string): HandshakeResult {
-    this.#parts.send(encodeRefusal(why));
-    return { type: "refused", why };
+  #refuse(why: string, code: RefusalCode = "other"): HandshakeResult {
+    this.#parts.send(encodeRefusal(why, code));
+    return { type: "refused", code, why };
   }
 }
 

@@ -39,12 +39,17 @@ describe("readHello()", () => {
   });
 
   test.each([
-    ["node 2 is of another cluster than node 1, which is of cluster orders", { ...two, clusterId: 10 }, toOne],
-    ["this is node 1, not 3", two, { ...toOne, id: nodeId(3) }],
-    ["node 2 runs paxos, and node 1 runs raft", { ...two, consensus: "paxos" } as const, toOne],
-    ["node id 1 is taken: by this node itself", one, toOne],
-  ])("refuses: %s", (why, peer, to) => {
-    expect(readHello(encodeHello(peer, to, part), one)).toEqual({ type: "refused", byPeer: false, why });
+    [
+      "node 2 is of another cluster than node 1, which is of cluster orders",
+      { ...two, clusterId: 10 },
+      toOne,
+      "foreign-cluster",
+    ],
+    ["this is node 1, not 3", two, { ...toOne, id: nodeId(3) }, "other"],
+    ["node 2 runs paxos, and node 1 runs raft", { ...two, consensus: "paxos" } as const, toOne, "engine-mismatch"],
+    ["node id 1 is taken: by this node itself", one, toOne, "other"],
+  ])("refuses: %s", (why, peer, to, code) => {
+    expect(readHello(encodeHello(peer, to, part), one)).toEqual({ type: "refused", byPeer: false, code, why });
   });
 
   test("repeats a peer's text only if it has plain characters (N3)", () => {
@@ -64,6 +69,11 @@ describe("readHello()", () => {
 
   test("returns the refusal of a peer", () => {
     const why = "the peer refused us: another cluster";
-    expect(readHello(encodeRefusal("another cluster"), one)).toEqual({ type: "refused", byPeer: true, why });
+    expect(readHello(encodeRefusal("another cluster", "foreign-cluster"), one)).toEqual({
+      type: "refused",
+      byPeer: true,
+      code: "foreign-cluster",
+      why,
+    });
   });
 });

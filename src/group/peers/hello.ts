@@ -63,10 +63,20 @@ export interface Hello {
   readonly membership: MembershipPart | undefined;
 }
 
+const refusalCodes = ["other", "foreign-cluster", "engine-mismatch", "secret-mismatch", "bootstrap-pending"] as const;
+
+export type RefusalCode = (typeof refusalCodes)[number];
+
+/** The reason why two nodes do not connect. Programs use `code`; `why` is for logs and the status. */
+export interface PeerRefusal {
+  readonly code: RefusalCode;
+  readonly why: string;
+}
+
 export type HelloResult =
   | ({ readonly type: "hello" } & Hello)
   /** `byPeer`: the refusal came from the other side; otherwise it must be sent there. */
-  | { readonly type: "refused"; readonly byPeer: boolean; readonly why: string };
+  | ({ readonly type: "refused"; readonly byPeer: boolean } & PeerRefusal);
 
 const MAGIC = 0x414c_5448; // "ALTH"
 const VERSION = 1;
@@ -103,20 +113,22 @@ export function encodeHello(
   return out.finish();
 }
 
-export function encodeRefusal(why: string): Uint8Array {
-  return new ByteWriter(64).u8(REFUSED).raw(utf8(why)).finish();
+export function encodeRefusal(why: string, code: RefusalCode = "other"): Uint8Array {
+  return new ByteWriter(64).u8(REFUSED).u8(refusalCodes.indexOf(code)).raw(utf8(why)).finish();
 }
 
 /** Undefined: the frame is no refusal. The log and the status repeat the text, whoever sent it, so it is cleaned. */
-export function readRefusal(frame: Uint8Array): string | undefined {
+export function readRefusal(frame: Uint8Array): PeerRefusal | undefined {
   if (frame[0] !== REFUSED) return undefined;
-  return fromUtf8(frame.subarray(1, 1 + REASON_BYTES_MAX)).replace(/[^\x20-\x7e]/g, "?");
+  const why = fromUtf8(frame.subarray(2, 2 + REASON_BYTES_MAX)).replace(/[^\x20-\x7e]/g, "?");
+  return { code: refusalCodes[frame[1] ?? 0] ?? "other", why };
 }
 
 /** Throws `BytesError`. */
 export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResult {
   const refusal = readRefusal(bytes);
-  if (refusal !== undefined) return { type: "refused", byPeer: true, why: `the peer refused us: ${refusal}` };
+  if (refusal !== undefined)
+    return { type: "refused", byPeer: true, code: refusal.code, why: `the peer refused us: ${refusal.why}` };
   const input = new ByteReader(bytes);
   const kind = input.u8();
   if (kind !== HELLO || input.u32() !== MAGIC) return refuse("this is not an Althing peer");
@@ -125,7 +137,10 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   const clusterId = input.u53();
   const from = input.varint();
   if (clusterId !== self.clusterId)
-    return refuse(`node ${from} is of another cluster than node ${self.nodeId}, which is ${ofCluster(self)}`);
+    return refuse(
+      `node ${from} is of another cluster than node ${self.nodeId}, which is ${ofCluster(self)}`,
+      "foreign-cluster",
+    );
   const folder = input.u53();
   const to = input.varint();
   const bootId = input.u53();
@@ -139,7 +154,7 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   if (to !== self.nodeId) return refuse(`this is node ${self.nodeId}, not ${to}`);
   if (engine !== self.consensus) {
     const theirs = engine ?? "an engine unknown here";
-    return refuse(`node ${from} runs ${theirs}, and node ${self.nodeId} runs ${self.consensus}`);
+    return refuse(`node ${from} runs ${theirs}, and node ${self.nodeId} runs ${self.consensus}`, "engine-mismatch");
   }
   const ours = self.bootstrap?.() ?? "";
   if (ours !== "" && bootstrap !== "" && bootstrap !== ours) {
@@ -172,4 +187,9 @@ function readMembership(input: ByteReader): MembershipPart {
   };
 }
 
-const refuse = (why: string): HelloResult => ({ type: "refused", byPeer: false, why });
+const refuse = (why: string, code: RefusalCode = "other"): HelloResult => ({
+  type: "refused",
+  byPeer: false,
+  code,
+  why,
+});

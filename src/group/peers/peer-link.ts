@@ -16,7 +16,7 @@ import type { Enrolment, HeldConnection } from "./enrolment.ts";
 import { FrameMultiplexer, STREAMS_LINE } from "./frame-multiplexer.ts";
 import { encodePeerFrame, lineOf, type PeerFrame } from "./frames.ts";
 import { Handshake, type HandshakeParts } from "./handshake.ts";
-import type { RemoteProcess } from "./hello.ts";
+import type { RemoteProcess, RefusalCode } from "./hello.ts";
 import { isInvite } from "./invitation-frames.ts";
 import type { UnprovenConnections } from "./unproven-connections.ts";
 
@@ -37,7 +37,7 @@ export interface PeerLinkListener {
   /** Frames of groups may come from now on. `knownAs`: the data folder by which the peer knows this node; 0: by none. */
   accepted(from: RemoteProcess, knownAs: number): void;
   /** The two nodes refuse each other. */
-  refused(why: string): void;
+  refused(why: string, code: RefusalCode): void;
   frame(from: RemoteProcess, bytes: Uint8Array): void;
   /** The peer has opened a stream. False: nobody here wants it. */
   stream(from: RemoteProcess, group: GroupId, reader: StreamReader): boolean;
@@ -164,7 +164,7 @@ export class PeerLink {
       this.connection.limitFrames(undefined);
       return this.#listener.accepted(result.process, result.knownAs);
     }
-    if (result.type === "refused") this.#listener.refused(result.why);
+    if (result.type === "refused") this.#listener.refused(result.why, result.code);
     this.connection.close();
   }
 

@@ -199,8 +199,14 @@ describe("N3: nodes that bootstrap with different settings", () => {
     two.setPeers([member(1), member(2)]);
     await world.clock.advance(3_000);
     expect(one.isConnected(nodeId(2)) || two.isConnected(nodeId(1))).toBe(false);
-    expect(one.refusals).toContain(`node 2 bootstraps ${sizes}, and node 1 bootstraps ${majority}`);
-    expect(two.refusals).toContain(`node 1 bootstraps ${majority}, and node 2 bootstraps ${sizes}`);
+    expect(one.refusals).toContainEqual({
+      code: "other",
+      why: `node 2 bootstraps ${sizes}, and node 1 bootstraps ${majority}`,
+    });
+    expect(two.refusals).toContainEqual({
+      code: "other",
+      why: `node 1 bootstraps ${majority}, and node 2 bootstraps ${sizes}`,
+    });
     expect(world.told).toEqual([]);
   });
 
@@ -226,8 +232,8 @@ test("Peers refuse a node with another consensus engine, and report it once in t
   two.setPeers([member(1), member(2)]);
   await world.clock.advance(20_000);
   expect(one.isConnected(nodeId(2)) || two.isConnected(nodeId(1))).toBe(false);
-  expect(one.refusals).toContain("node 2 runs paxos, and node 1 runs raft");
-  expect(two.refusals).toContain("node 1 runs raft, and node 2 runs paxos");
+  expect(one.refusals).toContainEqual({ code: "engine-mismatch", why: "node 2 runs paxos, and node 1 runs raft" });
+  expect(two.refusals).toContainEqual({ code: "engine-mismatch", why: "node 1 runs raft, and node 2 runs paxos" });
   const reasons = world.observer.of("peer-refused").map((event) => String(event["why"]));
   expect(reasons.toSorted()).toEqual([
     "node 1 runs raft, and node 2 runs paxos",
@@ -271,7 +277,7 @@ test("Peers close a connection without a valid handshake, and a silent one", asy
   await world.start(1);
   const garbage = await world.network.dial("n1");
   const answers: string[] = [];
-  garbage.onFrame = (frame) => void answers.push(fromUtf8(frame.subarray(1)));
+  garbage.onFrame = (frame) => void answers.push(fromUtf8(frame.subarray(2)));
   let ended = "";
   garbage.onClose = (reason) => {
     ended = reason;

@@ -44,7 +44,7 @@ import { type ConnectionActivity, ConnectionHeartbeats, type HeartbeatTiming } f
 import { Enrolment, type EnrolmentOptions } from "./enrolment.ts";
 import { decodePeerFrame, type Line, lineNumber, type PeerFrame } from "./frames.ts";
 import { HandshakeFailures } from "./handshake-failures.ts";
-import { type HandshakeIdentity, ofCluster, type RemoteProcess } from "./hello.ts";
+import { type HandshakeIdentity, ofCluster, type PeerRefusal, type RefusalCode, type RemoteProcess } from "./hello.ts";
 import type { PeerAddress } from "./peer-address.ts";
 import { PeerLink, type PeerLinkParts } from "./peer-link.ts";
 import { PeerReferences } from "./peer-references.ts";
@@ -134,7 +134,7 @@ export class Peers {
       members: () => [...this.#peers.values()].filter(({ references }) => references.isWanted),
       isListed: () => this.#listedIn.size > 0,
       enrolled: () => this.#enrolled(),
-      failed: (why) => this.#reportFailure(why),
+      failed: (why, code) => this.#reportFailure(why, code),
     });
     const knownAs = (id: NodeId): number => this.#peers.get(id)?.references.folderFor(META_GROUP) ?? 0;
     this.#linkParts = {
@@ -173,11 +173,11 @@ export class Peers {
     return this.#isReplaced;
   }
 
-  /** Why handshakes with other nodes fail at present, as text. */
-  get refusals(): readonly string[] {
+  /** Why handshakes with other nodes fail at present. */
+  get refusals(): readonly PeerRefusal[] {
     const { waitsFor } = this.#enrolment;
     const failures = this.#handshakeFailures.current(this.#ports.clock.monotonicMs());
-    return waitsFor === undefined ? failures : [waitsFor, ...failures];
+    return waitsFor === undefined ? failures : [{ code: "bootstrap-pending", why: waitsFor }, ...failures];
   }
 
   async listen(address: string): Promise<void> {
@@ -374,7 +374,8 @@ export class Peers {
         welcome(from);
         this.#heartbeats?.begin();
       },
-      refused: (why) => this.#reportFailure(called === undefined ? why : `${why}; ${this.#whoCalled(called)}`),
+      refused: (why, code) =>
+        this.#reportFailure(called === undefined ? why : `${why}; ${this.#whoCalled(called)}`, code),
       frame: (from, bytes) => this.#deliver(from, bytes, link),
       stream: (from, group, reader) => {
         const handler = this.#streamHandlers.get(group)?.get(reader.kind);
@@ -533,8 +534,8 @@ export class Peers {
     return `node ${self.nodeId}${name} at ${this.address ?? "an unknown address"} has called ${address}`;
   }
 
-  #reportFailure(why: string): void {
-    if (!this.#handshakeFailures.note(why, this.#ports.clock.monotonicMs())) return;
+  #reportFailure(why: string, code: RefusalCode = "other"): void {
+    if (!this.#handshakeFailures.note(why, this.#ports.clock.monotonicMs(), code)) return;
     this.#ports.observer.observe({ type: "peer-refused", level: "warn", why });
   }
 }
