@@ -1,18 +1,18 @@
 /**
- * A backup file: the snapshot file of etcd's keys (`coordination/snapshot-file.ts`), a copy of the keyspace (`keyspace-rows.ts`), and the contents
- * of files (`saved-blobs.ts`). Each part has its own digest.
+ * The backup file. It has a header and three parts, each with its own digest: the snapshot of the key-value store
+ * (`coordination/snapshot-file.ts`), a copy of the keyspace (`keyspace-rows.ts`), and the contents of files
+ * (`saved-blobs.ts`). The last part extends to the end of the file.
  *
- *     "ALTBAK02"  u53 length of the snapshot file  u53 length of the copy  the three parts; the last one goes up to the end of the file
- *     "ALTBAK01"  u53 length of the snapshot file                          the first two parts, of an earlier version
+ *     "ALTBAK"  version "02"  u53 length of the snapshot  u53 length of the keyspace copy  the three parts
  *
- * A file without such a header is a plain snapshot file. It has no keyspace. `etcdctl snapshot save` writes one with a database of etcd, also on an
- * Althing cluster (`etcd-file.ts`).
- * Source  PostgreSQL's custom dump format: a header gives the size of what follows, so a truncated file is noticed.
+ * A file without this header is a plain snapshot and has no keyspace. `etcdctl snapshot save` writes one in etcd's
+ * format, also when it is run against Althing (`etcd-file.ts`).
+ * Source  PostgreSQL's custom dump format: the header gives the size of what follows, so truncation is detected.
  */
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
-import { ByteReader, ByteWriter, equalBytes, utf8 } from "../base/bytes.ts";
+import { ByteReader, ByteWriter, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { beginsLikeEtcd, describeSnapshotFile, type SnapshotSummary } from "../coordination/snapshot-file.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
@@ -20,11 +20,11 @@ import { openEtcdFile } from "./etcd-file.ts";
 import { describeKeyspace, type KeyspaceRows, type KeyspaceSummary, readKeyspaceCopy } from "./keyspace-rows.ts";
 import { type BlobsSummary, checkBlobs } from "./saved-blobs.ts";
 
-const MAGIC = utf8("ALTBAK02");
-const EARLIER_MAGIC = utf8("ALTBAK01");
+const PREFIX = "ALTBAK";
+const VERSION = "02";
+const MAGIC = utf8(`${PREFIX}${VERSION}`);
 const LENGTH_BYTES = 8;
 const HEAD_BYTES = MAGIC.length + 2 * LENGTH_BYTES;
-const EARLIER_HEAD_BYTES = MAGIC.length + LENGTH_BYTES;
 const READ_BYTES = 256 * 1024;
 /** Two such lengths can be added. */
 const LENGTH_MAX = 2n ** 51n;
@@ -49,7 +49,10 @@ export interface BackupParts {
   readonly hadEtcdUsers?: boolean;
 }
 
-/** Fails with DATA_CORRUPT if the file ends within its header, or if it is a damaged one of etcd, and with errors of the file system. */
+/**
+ * Fails with DATA_FOREIGN or DATA_NEWER if the format version is not supported, with DATA_CORRUPT if the header is
+ * incomplete or an etcd snapshot is damaged, and with file system errors.
+ */
 export async function openBackup(file: string): Promise<BackupParts> {
   const pieces = (start: number, end?: number): AsyncIterable<Uint8Array> =>
     createReadStream(file, { start, highWaterMark: READ_BYTES, ...(end === undefined ? {} : { end: end - 1 }) });
@@ -60,21 +63,28 @@ export async function openBackup(file: string): Promise<BackupParts> {
   } finally {
     await handle.close();
   }
-  const magic = head.subarray(0, MAGIC.length);
   if (beginsLikeEtcd(head)) {
     const etcd = await openEtcdFile(file);
     return { snapshot: () => etcd.snapshot(), keyspace: undefined, blobs: undefined, hadEtcdUsers: etcd.hasUsers };
   }
-  const isEarlier = equalBytes(magic, EARLIER_MAGIC);
-  if (!isEarlier && !equalBytes(magic, MAGIC)) {
-    return { snapshot: () => pieces(0), keyspace: undefined, blobs: undefined };
-  }
-  const start = isEarlier ? EARLIER_HEAD_BYTES : HEAD_BYTES;
-  const middle = start + lengthAt(head, MAGIC.length);
-  const snapshot: Part = () => pieces(start, middle);
-  if (isEarlier) return { snapshot, keyspace: () => pieces(middle), blobs: undefined };
+  const magic = String.fromCharCode(...head.subarray(0, MAGIC.length));
+  if (!magic.startsWith(PREFIX)) return { snapshot: () => pieces(0), keyspace: undefined, blobs: undefined };
+  checkVersion(file, magic.slice(PREFIX.length));
+  const middle = HEAD_BYTES + lengthAt(head, MAGIC.length);
+  const snapshot: Part = () => pieces(HEAD_BYTES, middle);
   const end = middle + lengthAt(head, MAGIC.length + LENGTH_BYTES);
   return { snapshot, keyspace: () => pieces(middle, end), blobs: () => pieces(end) };
+}
+
+function checkVersion(file: string, version: string): void {
+  if (version === VERSION) return;
+  if (!/^\d\d$/.test(version)) throw new AlthingError("DATA_CORRUPT", "Cannot read the backup: its header is damaged");
+  const message = `Cannot read the backup ${file}: it has format version ${Number(version)}, and this build reads only version ${Number(VERSION)}; nothing was changed`;
+  const [code, next] =
+    version > VERSION
+      ? (["DATA_NEWER", "restore it with the version of althing that wrote it"] as const)
+      : (["DATA_FOREIGN", "a pre-release build wrote it; restore it with that build, or create a new backup"] as const);
+  throw new AlthingError(code, message, { details: { next } });
 }
 
 /** The rows of a copy of the keyspace. */
@@ -89,9 +99,10 @@ export const rowsIn =
 export async function describeBackup(file: string): Promise<BackupSummary> {
   const { snapshot: snapshotPart, keyspace: copy, blobs, hadEtcdUsers = false } = await openBackup(file);
   const snapshot = await describeSnapshotFile(snapshotPart(), nodeKernels);
-  if (copy === undefined) return { ...snapshot, keyspace: undefined, blobs: undefined, hadEtcdUsers };
+  if (copy === undefined || blobs === undefined)
+    return { ...snapshot, keyspace: undefined, blobs: undefined, hadEtcdUsers };
   const keyspace = await describeKeyspace(copy());
-  return summaryOf(snapshot, keyspace, blobs && (await checkBlobs(fileRowsIn(copy, keyspace), blobs())));
+  return summaryOf(snapshot, keyspace, await checkBlobs(fileRowsIn(copy, keyspace), blobs()));
 }
 
 /** The rows, if there are any of files among them. Otherwise none, without reading them. */
@@ -114,16 +125,10 @@ export async function noteKeyspace(handle: FileHandle, { copy }: KeyspaceSummary
 }
 
 /** The summary of a file that has a keyspace. */
-export function summaryOf(
-  snapshot: SnapshotSummary,
-  keyspace: KeyspaceSummary,
-  blobs: BlobsSummary | undefined,
-): BackupSummary {
+export function summaryOf(snapshot: SnapshotSummary, keyspace: KeyspaceSummary, blobs: BlobsSummary): BackupSummary {
   const { copy } = keyspace;
-  const hash = createHash("sha256").update(snapshot.digest).update(copy.digest);
-  const head = blobs === undefined ? EARLIER_HEAD_BYTES : HEAD_BYTES;
-  const bytes = head + snapshot.bytes + copy.length + (blobs?.length ?? 0);
-  const digest = (blobs === undefined ? hash : hash.update(blobs.digest)).digest();
+  const digest = createHash("sha256").update(snapshot.digest).update(copy.digest).update(blobs.digest).digest();
+  const bytes = HEAD_BYTES + snapshot.bytes + copy.length + blobs.length;
   return { ...snapshot, bytes, digest, keyspace, blobs };
 }
 

@@ -53,7 +53,6 @@ import type { KeyspaceRows, KeyspaceSize } from "./keyspace-rows.ts";
 import { fillBlobs, type SavedBlobs } from "./restored-blobs.ts";
 import { changeAll, clearDirectory, declareTablets, fillTablets } from "./restored-keyspace.ts";
 import { readBlobs } from "./saved-blobs.ts";
-import { rowsWithoutFiles, sizeWithoutFiles } from "./without-files.ts";
 
 /** The folders in which `node/` keeps the log and the meta group's engine. */
 const WAL_FOLDER = "wal";
@@ -114,9 +113,7 @@ export interface NewClusterPlan {
   readonly signal?: AbortSignal;
 }
 
-export interface RestorePlan extends Omit<NewClusterPlan, "content" | "keyspace"> {
-  /** The keyspace in the file; undefined: there is none. */
-  readonly keyspace?: Pick<KeyspaceSize, "keys" | "fileKeys" | "cuts"> | undefined;
+export interface RestorePlan extends Omit<NewClusterPlan, "content"> {
   /** The backup file. The caller has checked it. */
   readonly file: string;
 }
@@ -128,27 +125,15 @@ export interface Restored {
   readonly lostKeys: number;
 }
 
-/**
- * Without the contents of files in the backup the new cluster has no files. Fails with errors of `openBackup`, `readSnapshotFile`, the engine and the
- * disk. Folders made before the error remain.
- */
-export async function restoreNodes({ file, keyspace: size, ...plan }: RestorePlan): Promise<Restored> {
-  const backup = await openBackup(file);
-  const { keyspace, blobs } = backup;
-  const rows = keyspace === undefined ? undefined : rowsIn(keyspace);
-  if (blobs !== undefined) {
-    const content = {
-      snapshot: () => backup.snapshot(),
-      rows,
-      blobs: (take: Parameters<SavedBlobs>[0]) => readBlobs(blobs(), take),
-    };
-    return await makeCluster({ ...plan, keyspace: size, content });
-  }
-  return await makeCluster({
-    ...plan,
-    keyspace: size === undefined ? undefined : sizeWithoutFiles(size),
-    content: { snapshot: () => backup.snapshot(), rows: rows === undefined ? undefined : rowsWithoutFiles(rows) },
-  });
+/** Fails with errors of `openBackup`, `readSnapshotFile`, the engine and the disk. Partial results are not removed. */
+export async function restoreNodes({ file, ...plan }: RestorePlan): Promise<Restored> {
+  const { snapshot, keyspace, blobs } = await openBackup(file);
+  const content: ClusterContent = {
+    snapshot,
+    rows: keyspace && rowsIn(keyspace),
+    blobs: blobs && ((take) => readBlobs(blobs(), take)),
+  };
+  return await makeCluster({ ...plan, content });
 }
 
 /** Fails with errors of the content, the engine and the disk. Folders made before the error remain. */

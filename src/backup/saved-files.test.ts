@@ -1,5 +1,5 @@
 /** Saves files with `althing backup` and restores them, with real nodes in this process. */
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -169,25 +169,19 @@ describe("the files of a backup", () => {
     LIMIT_MS,
   );
 
-  test(
-    "without their contents a restored cluster has no files",
-    async () => {
-      const whole = await readFile(file());
-      const [snapshot, copy] = [8, 16].map((at) => Number(whole.readBigUInt64LE(at)));
-      const parts = whole.subarray(24, 24 + (snapshot ?? 0) + (copy ?? 0));
-      const earlier = Buffer.concat([Buffer.from("ALTBAK01"), whole.subarray(8, 16), parts]);
-      await writeFile(file("earlier"), earlier); // as the version before wrote it
-      const { digest, keyspace, bytes } = await describeBackup(file("earlier"));
-      expect(bytes).toBe(earlier.length);
-      const place = { ...member, folder: file("without") };
-      await restoreNodes({ file: file("earlier"), digest, keyspace, cluster: "new", members: [place] });
-      const node = await openNode(file("without"), "new");
-      try {
-        expect(await filesOf(node).call("buckets", {})).toEqual({ buckets: [] });
-      } finally {
-        await node.close();
-      }
-    },
-    LIMIT_MS,
-  );
+  test.each([
+    ["01", "DATA_FOREIGN", "format version 1, and this build reads only version 2"],
+    ["03", "DATA_NEWER", "format version 3"],
+    ["\0x", "DATA_CORRUPT", "its header is damaged"],
+  ])("a backup with the version %j is rejected, and no directory is created", async (version, code, text) => {
+    const other = await readFile(file());
+    other.write(version, 6);
+    await writeFile(file("other"), other);
+    const failure = { code, message: expect.stringContaining(text) };
+    await expect(describeBackup(file("other"))).rejects.toMatchObject(failure);
+    const members = [{ ...member, folder: file("rejected") }];
+    const plan = { file: file("other"), digest: new Uint8Array(32), cluster: "new", members };
+    await expect(restoreNodes(plan)).rejects.toMatchObject(failure);
+    await expect(stat(file("rejected"))).rejects.toMatchObject({ code: "ENOENT" });
+  });
 });

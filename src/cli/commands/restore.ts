@@ -187,11 +187,6 @@ async function make(
         "This file does not contain the keyspace of the old cluster, so the new one's is empty. `althing backup` saves both",
       );
     }
-    if (summary.blobs === undefined && (summary.keyspace?.fileKeys ?? 0) > 0) {
-      output.note(
-        "The new cluster has no buckets and no files, because an earlier version made this backup without them",
-      );
-    }
     if (summary.hadEtcdUsers === true) {
       output.note(
         "The users and roles of etcd were left out: everybody who reaches the new cluster can read and change its keys",
