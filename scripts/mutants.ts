@@ -12,7 +12,7 @@
  *   --ledger FILE    records each result there, and reuses results of the same code, so that a run can be interrupted.
  *                    Results of other code decide which run to try first
  */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { Prng } from "../src/base/prng.ts";
@@ -20,7 +20,6 @@ import { mutants } from "../test/mutants/catalogue.ts";
 import { Gate, type GateResult, hasPassed } from "../test/mutants/gate.ts";
 import type { Mutant } from "../test/mutants/mutant.ts";
 import { mutantsPage, mutantsPagePath, rowsOf, summary, withRows } from "../test/mutants/page.ts";
-import { writePage } from "./lib/page.ts";
 import { root } from "./lib/repository.ts";
 
 const BUDGET_SECONDS = 60;
@@ -123,7 +122,7 @@ async function main(): Promise<void> {
   report(result, values.json === true);
   if (values.write === true && hasPassed(result)) {
     const page = isWhole ? mutantsPage(result, budgetSeconds) : withRows(currentPage(), result.results, mutants);
-    writePage(mutantsPagePath, page, "scripts/mutants.ts --write");
+    writeFileSync(join(root, mutantsPagePath), page);
   }
   if (!hasPassed(result)) process.exitCode = 1;
 }

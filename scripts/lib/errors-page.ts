@@ -14,7 +14,7 @@ export function errorsPage(): string {
   const lines = [
     "# Error codes",
     "",
-    "<!-- Written by scripts/generate-errors.ts from src/base/errors.ts; a test compares the two. -->",
+    "<!-- Written by scripts/generate.ts from src/base/errors.ts; a test compares the two. -->",
     "",
     "Every operating error is an `AlthingError` with a `code` of this table, `details`, and often a `cause`. A failed",
     "assertion is not here: it is a bug, and the node stops. Messages read *Cannot do what: why*.",

@@ -10,7 +10,7 @@ export const kernelCodePath = "src/mapreduce/kernel/keys-code.ts";
 export function kernelCode(): string {
   const code = toBase64(assembleWat(readFileSync(join(root, "src/mapreduce/kernel/keys.wat"), "utf8")));
   return [
-    "/** Written by scripts/generate-kernel.ts from keys.wat; a test compares the two. */",
+    "/** Written by scripts/generate.ts from keys.wat; a test compares the two. */",
     "export const keysCode: string =",
     `  "${code}";`,
     "",

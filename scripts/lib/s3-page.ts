@@ -11,7 +11,7 @@ export function s3Page(): string {
   const lines = [
     "# S3",
     "",
-    "<!-- Written by scripts/generate-s3.ts from src/protocols/s3/operations.ts; a test compares the two, and demands a test of each operation. -->",
+    "<!-- Written by scripts/generate.ts from src/protocols/s3/operations.ts; a test compares the two, and demands a test of each operation. -->",
     "",
     "Every node serves Amazon's S3 protocol on its public port, over one set of buckets. Any S3 client works with the address of a node as its",
     "endpoint:",

@@ -10,7 +10,7 @@ export function sqlPage(): string {
   const lines = [
     "# What SQL has",
     "",
-    "<!-- Written by scripts/generate-sql.ts from test/sql/features.ts. A test runs each example here and on PostgreSQL 15. -->",
+    "<!-- Written by scripts/generate.ts from test/sql/features.ts. A test runs each example here and on PostgreSQL 15. -->",
     "",
     "Every example works on PostgreSQL 15. Those without a mark under Althing are refused with an error that names the feature; nothing is ignored. The column for CockroachDB",
     "is what the documentation of its version 24.1 says; it is empty where that says nothing. [The guide](../guide/sql.md) begins at the beginning.",

@@ -123,7 +123,7 @@ describe("misnumberedDecisions()", () => {
 
 describe("docs/internals/invariants.md", () => {
   it("is what the headers make it", () => {
-    expect(repository.get(invariantsPagePath), "run: node scripts/generate-invariants.ts").toBe(
+    expect(repository.get(invariantsPagePath), "run: npm run generate").toBe(
       invariantsPage(repository),
     );
   });

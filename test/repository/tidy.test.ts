@@ -146,16 +146,16 @@ describe("deadModules()", () => {
 });
 
 test("the code of the kernel is what its source makes it", () => {
-  expect(repository.get(kernelCodePath), "run: node scripts/generate-kernel.ts").toBe(kernelCode());
+  expect(repository.get(kernelCodePath), "run: npm run generate").toBe(kernelCode());
 });
 
 test("docs/reference/sql.md is what the list of features makes it", () => {
-  expect(repository.get(sqlPagePath), "run: node scripts/generate-sql.ts").toBe(sqlPage());
+  expect(repository.get(sqlPagePath), "run: npm run generate").toBe(sqlPage());
 });
 
 describe("docs/reference/s3.md", () => {
   it("is what the table of operations makes it", () => {
-    expect(repository.get(s3PagePath), "run: node scripts/generate-s3.ts").toBe(s3Page());
+    expect(repository.get(s3PagePath), "run: npm run generate").toBe(s3Page());
   });
   it("has only operations that a test sends with an unmodified client", () => {
     const tests = [...repository].filter(([path]) => /^src\/protocols\/s3\/.*\.test\.ts$/.test(path));
@@ -169,7 +169,7 @@ describe("docs/reference/s3.md", () => {
 
 describe("docs/reference/errors.md", () => {
   it("is what the table of errors makes it", () => {
-    expect(repository.get(errorsPagePath), "run: node scripts/generate-errors.ts").toBe(errorsPage());
+    expect(repository.get(errorsPagePath), "run: npm run generate").toBe(errorsPage());
   });
   it("has each code once", () => {
     const page = repository.get(errorsPagePath) ?? "";

@@ -1,5 +1,5 @@
 ;; The innermost loops of jobs: finding words in text, and the row of each key in a hash table. `key-table.ts` says what the table is for, and makes room.
-;; `node scripts/generate-kernel.ts` writes the module to `keys-code.ts`.
+;; `npm run generate` writes the module to `keys-code.ts`.
 ;;
 ;; Memory
 ;;      0  sixteen bytes of ones, and then as many zeros: the mask for n bytes begins n bytes before the zeros

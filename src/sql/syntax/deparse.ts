@@ -18,7 +18,7 @@ export function textOfNode(node: Node): string {
   if (text !== undefined) return text;
   throw notSupported("this way to write an expression or a query", {
     detail: "Its text cannot be made again from its parse tree with the same meaning. Nothing was changed.",
-    hint: "Write it in another way, and tell us about it.",
+    hint: "Rewrite the expression, and report it in the issue tracker of Althing.",
   });
 }
 
