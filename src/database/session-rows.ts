@@ -15,14 +15,14 @@
  * Example for the fence: A reads its session row and is suspended. B deletes that row and takes over. A resumes and
  * commits. The commit conflicts with B's deletion, and the retry fails with SESSION_EXPIRED.
  */
-import { fromUtf8, utf8 } from "../base/bytes.ts";
+import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Tuple } from "../keyspace/tuple.ts";
 import { certain } from "./certain.ts";
 import type { Database } from "./database.ts";
 import type { Key } from "./database-key.ts";
 import type { DatabaseTransaction, Reader } from "./database-transaction.ts";
-import { byteValues, jsonFields, jsonValues } from "./value-codec.ts";
+import { jsonFields, jsonText, textValues } from "./value-codec.ts";
 
 export interface SessionState<Data> {
   readonly id: string;
@@ -43,23 +43,23 @@ const HEARTBEAT = "heartbeat";
 
 /** Methods fail as transactions do. */
 export class SessionRows<Data extends object> {
-  readonly #db: Database<Uint8Array>;
+  readonly #db: Database<string>;
   readonly #prefix: Tuple;
   readonly #parse: SessionParser<Data>;
 
   constructor(db: Pick<Database, "withValues">, prefix: Tuple, parse: SessionParser<Data>) {
-    this.#db = db.withValues(byteValues, "own");
+    this.#db = db.withValues(textValues, "own");
     this.#prefix = prefix;
     this.#parse = parse;
   }
 
   async create(id: string, data: Data): Promise<void> {
-    await certain(() => this.#db.put(this.#sessionKey(id), jsonValues.encode(data)));
+    await certain(() => this.#db.put(this.#sessionKey(id), jsonText(data)));
   }
 
   /** Returns the id of the last session that acquired the resource. That session may have ended. */
   async ownerOf(resource: Key): Promise<string | undefined> {
-    return ownerIn(await this.#db.get(resource));
+    return await this.#db.get(resource);
   }
 
   /** Creates a session as the owner of the resource. False: its owner is no longer `previous`; nothing was written. */
@@ -69,9 +69,9 @@ export class SessionRows<Data extends object> {
     { resource, previous }: { readonly resource: Key; readonly previous: string | undefined },
   ): Promise<boolean> {
     return await this.#db.transaction(async (tx) => {
-      if (ownerIn(await tx.get(resource)) !== previous) return false;
-      tx.put(resource, utf8(id));
-      tx.put(this.#sessionKey(id), jsonValues.encode(data));
+      if ((await tx.get(resource)) !== previous) return false;
+      tx.put(resource, id);
+      tx.put(this.#sessionKey(id), jsonText(data));
       return true;
     });
   }
@@ -81,17 +81,19 @@ export class SessionRows<Data extends object> {
    * the default. Fails with SESSION_EXPIRED if the session has ended.
    */
   async fence<V>(tx: DatabaseTransaction<V>, id: string): Promise<Data> {
-    const data = this.#dataIn(await tx.withValues(byteValues, "own").get(this.#sessionKey(id)));
+    const data = this.#dataIn(await tx.withValues(textValues, "own").get(this.#sessionKey(id)));
     if (data !== undefined) return data;
     const why = "it has ended or expired, and other processes may own its resources; open a new session";
-    throw new AlthingError("SESSION_EXPIRED", `Cannot use the session ${id}: ${why}`, { details: { session: id } });
+    throw new AlthingError("SESSION_EXPIRED", `Cannot use the session ${id}: ${why}`, {
+      details: { livenessSession: id },
+    });
   }
 
   /** See `SessionStore.heartbeat`. */
   async heartbeat(id: string, beat: number): Promise<void> {
     await this.#db.transaction(async (tx) => {
       await this.fence(tx, id);
-      tx.put(this.#heartbeatKey(id), utf8(String(beat)));
+      tx.put(this.#heartbeatKey(id), String(beat));
     });
   }
 
@@ -109,7 +111,7 @@ export class SessionRows<Data extends object> {
   }
 
   /** Undefined: the session has ended, or never existed. */
-  async get(id: string, reader: Reader<Uint8Array> = this.#db): Promise<SessionState<Data> | undefined> {
+  async get(id: string, reader: Reader<string> = this.#db): Promise<SessionState<Data> | undefined> {
     if (!isSessionId(id)) return undefined;
     const [session, beat] = await reader.getMany([this.#sessionKey(id), this.#heartbeatKey(id)]);
     const data = this.#dataIn(session);
@@ -117,7 +119,7 @@ export class SessionRows<Data extends object> {
   }
 
   /** Reads all sessions from one snapshot, including those that are overdue. */
-  async scan(reader: Reader<Uint8Array> = this.#db): Promise<SessionScan<Data>> {
+  async scan(reader: Reader<string> = this.#db): Promise<SessionScan<Data>> {
     const sessions = new Map<unknown, SessionState<Data>>();
     const invalid: Key[] = [];
     for await (const [key, value] of reader.scan({ prefix: this.#prefix })) {
@@ -136,8 +138,8 @@ export class SessionRows<Data extends object> {
     await this.#db.delete(key);
   }
 
-  #dataIn(stored: Uint8Array | undefined): Data | undefined {
-    return stored === undefined ? undefined : this.#parse(jsonFields(stored));
+  #dataIn(stored: string | undefined): Data | undefined {
+    return stored === undefined ? undefined : this.#parse(jsonFields(utf8(stored)));
   }
 
   #sessionKey(id: string): Tuple {
@@ -149,14 +151,15 @@ export class SessionRows<Data extends object> {
   }
 }
 
+/** Whether the error comes from `fence`. Other parts of Althing use the code SESSION_EXPIRED too. */
+export const isFenceError = (error: unknown): boolean =>
+  error instanceof AlthingError && error.details["livenessSession"] !== undefined;
+
 /** Ids are short, so that the key of the heartbeat is within the key size limit. */
 const isSessionId = (id: unknown): id is string => typeof id === "string" && /^[\w-]{1,64}$/.test(id);
 
-const ownerIn = (stored: Uint8Array | undefined): string | undefined =>
-  stored === undefined ? undefined : fromUtf8(stored);
-
 /** An invalid heartbeat counts as 0. NaN would differ from itself, and its session would never expire. */
-function beatIn(stored: Uint8Array | undefined): number {
-  const beat = stored === undefined ? 0 : Number(fromUtf8(stored));
+function beatIn(stored: string | undefined): number {
+  const beat = Number(stored ?? 0);
   return Number.isFinite(beat) ? beat : 0;
 }

@@ -17,7 +17,7 @@ export const livenessMutants: readonly Mutant[] = [
   mutant(
     "fence-outside-the-transaction",
     "fenced-write",
-    { file: rows, find: 'await tx.withValues(byteValues, "own").get(', replace: "await this.#db.get(" },
+    { file: rows, find: 'await tx.withValues(textValues, "own").get(', replace: "await this.#db.get(" },
     "a suspended holder commits after another process has taken over its resources",
   ),
   mutant(
@@ -35,7 +35,7 @@ export const livenessMutants: readonly Mutant[] = [
   mutant(
     "resource-acquired-twice",
     "single-owner",
-    { file: rows, find: "if (ownerIn(await tx.get(resource)) !== previous) return false;", replace: "" },
+    { file: rows, find: "if ((await tx.get(resource)) !== previous) return false;", replace: "" },
     "two processes that contend for a free resource both become its owner",
   ),
 ];

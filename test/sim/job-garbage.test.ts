@@ -34,7 +34,8 @@ async function runUntil(
     world.start("2");
   };
   for (let ms = 0; ms < 10_000; ms += STEP_MS) {
-    const found = await cluster.collect(rows.scan<Tuple>({ prefix: [SPACE, kind] }));
+    const all = await cluster.collect(rows.scan<Tuple>({ prefix: [SPACE, kind === "heartbeat" ? "worker" : kind] }));
+    const found = kind === "heartbeat" ? all.filter(([key]) => key.at(-1) === kind) : all;
     const row = kind === "log" ? found.find(([, value]) => fromUtf8(value).includes("winner")) : found[0];
     if (row !== undefined) return { world, row, restart };
     await cluster.pass(STEP_MS);
@@ -52,7 +53,7 @@ function garbageOf(kind: string, [key, value]: Row): readonly Row[] {
 
 test.each([
   ...["job", "state", "open", "summary", "plan", "log", "line", "executor", "order", "task", "progress", "mail"],
-  ...["ended", "upload", "worker", "beat"],
+  ...["ended", "upload", "worker", "heartbeat"],
 ])(
   "Q1, O8: garbage in a %s row fails at most its job",
   async (kind) => {
@@ -82,7 +83,7 @@ test.each([
       }
       const view = await cluster.until(book.look("a").catch(ignoreInvalidRow));
       if (view === undefined) expect(world.warnings.join(), label).toContain("job a failed");
-      if (["ended", "upload", "worker", "beat", "line", "summary"].includes(kind)) {
+      if (["ended", "upload", "worker", "heartbeat", "line", "summary"].includes(kind)) {
         expect(view?.state.status, label).toBe("done");
       }
       expect(world.files.below("in"), label).toHaveLength(3);

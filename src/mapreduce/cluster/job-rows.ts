@@ -19,8 +19,7 @@
  *     receipt, id                    how far the rows of its output are written (`row-output.ts`)
  *     s3, id                         how it reaches `s3://`, with the key; there until it ends
  *     upload, id                     a job whose program is on its way: a folder that somebody must remove if it never comes
- *     worker, id                     a process of a node that starts executors and may be master, with its slots: its fence
- *     beat, id                       a number that changes
+ *     worker, id, …                  the liveness session of a worker, with its node and slots (`database/session-rows.ts`)
  *
  * `row-schemas.ts` validates them.
  */

@@ -1,7 +1,7 @@
 /**
- * A process of a node that runs tasks of the cluster's jobs, and is the master of some of them. It beats; whoever sees no beat for a whole lease ends it, takes
- * over its jobs, and gives its tasks to others.
- * Source  Gray & Cheriton 1989 (Leases); Ghodsi et al. 2011 (max-min fairness), for one kind of resource: slots.
+ * A process of a node that runs tasks of the cluster's jobs, and is the master of some of them. It is a liveness session
+ * (`database/liveness.ts`). When that expires, other workers take over its jobs and tasks.
+ * Source  Ghodsi et al. 2011 (max-min fairness), for one kind of resource: slots.
  *
  * O1. At most `slots` executors run here, over all jobs.
  * O2. A slot goes to the job that has the fewest executors in the cluster for its priority, if it has tasks for more. Slots move from a job with many to one
@@ -20,6 +20,7 @@
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import { textOfKey } from "../../database/database-key.ts";
+import { ExpiryTracker, LivenessSession, newSessionId } from "../../database/liveness.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Place } from "../job-storage.ts";
@@ -30,7 +31,7 @@ import { type JobProcesses, JobTasks } from "./job-tasks.ts";
 import type { JobTimings } from "./job-timings.ts";
 import type { NodeRuns } from "./node-runs.ts";
 import { breaksJob } from "./row-schemas.ts";
-import { isReplaced, type Survey, type TimedLine, type WorkBoard, type WorkerView } from "./work-board.ts";
+import { isReplaced, type Survey, type TimedLine, type WorkBoard } from "./work-board.ts";
 
 export interface WorkerPorts {
   readonly board: WorkBoard;
@@ -64,11 +65,6 @@ interface JobLines {
   sending: readonly TimedLine[] | undefined;
 }
 
-interface Seen {
-  readonly beat: number;
-  readonly sinceMs: number;
-}
-
 /** Lines of a job that this worker keeps. */
 const LINES_MAX = 1_000;
 /** Lines of a row. It must take them also if each character needs six, as control characters do in JSON. */
@@ -95,7 +91,7 @@ export class JobWorker {
   readonly #ports: WorkerPorts;
   readonly #settings: WorkerSettings;
   readonly #over = new AbortController();
-  readonly #seen = new Map<string, Seen>();
+  readonly #expiry: ExpiryTracker;
   readonly #masters = new Map<string, JobMaster>();
   readonly #tasks = new Map<string, JobTasks>();
   readonly #lines = new Map<string, JobLines>();
@@ -109,8 +105,7 @@ export class JobWorker {
   readonly #swept = new Map<string, number>();
   /** O7: in the keys of rows with lines. It stays when the worker begins anew. */
   #speaker: string | undefined;
-  #id = "";
-  #beats = 0;
+  #session: LivenessSession | undefined;
   /** Of all workers. */
   #slots = 0;
   #busyMs = 0;
@@ -119,23 +114,24 @@ export class JobWorker {
   constructor(ports: WorkerPorts, settings: WorkerSettings) {
     this.#ports = ports;
     this.#settings = settings;
+    this.#expiry = new ExpiryTracker(ports.clock);
+  }
+
+  /** Empty while this worker has no session. */
+  get #id(): string {
+    return this.#session?.id ?? "";
   }
 
   /** Resolves when there has been no job for a while, or after `close`. */
   async run(): Promise<void> {
     const { clock, board } = this.#ports;
-    const { timings, node, slots } = this.#settings;
+    const { timings } = this.#settings;
     const { signal } = this.#over;
     this.#busyMs = clock.monotonicMs();
-    const beating = this.#beatAll();
     while (!signal.aborted && clock.monotonicMs() - this.#busyMs < timings.idleMs) {
       let pauseMs = timings.lookMs;
       try {
-        if (this.#id === "") {
-          const id = hexOf(this.#ports.random.bytes(8));
-          await board.join(id, { node, slots });
-          this.#id = id;
-        }
+        if (this.#session === undefined) await this.#join();
         await this.#look(await board.survey());
         if (this.#tasks.size === 0) pauseMs *= IDLE_LOOKS; // nobody waits for it
       } catch (error) {
@@ -145,11 +141,10 @@ export class JobWorker {
       }
       await sleep(clock, pauseMs, signal);
     }
-    const id = this.#id;
-    if (id !== "") await this.#print().catch(() => undefined);
+    const session = this.#session;
+    if (session !== undefined) await this.#print().catch(() => undefined);
     this.#stop();
-    await beating;
-    if (id !== "") await board.end(id).catch(() => undefined); // then others wait for the end of its lease
+    await session?.end();
   }
 
   /** Ends `run`. Others take over at once. */
@@ -159,21 +154,21 @@ export class JobWorker {
 
   /** As if the process died. */
   kill(): void {
-    this.#id = "";
-    this.#stop();
+    this.#over.abort();
+    this.#ended();
   }
 
-  async #beatAll(): Promise<void> {
-    const { clock, board } = this.#ports;
-    while (!this.#over.signal.aborted) {
-      const id = this.#id;
-      try {
-        if (id !== "") await board.beat(id, ++this.#beats);
-      } catch (error) {
-        if (isReplaced(error) && id === this.#id) this.#ended();
-      }
-      await sleep(clock, this.#settings.timings.beatMs, this.#over.signal);
-    }
+  async #join(): Promise<void> {
+    const { clock, board, random } = this.#ports;
+    const { timings, node, slots } = this.#settings;
+    const [id, createdMs] = [newSessionId(random), clock.monotonicMs()];
+    await board.join(id, { node, slots });
+    const { leaseMs: ttlMs, beatMs: heartbeatMs } = timings;
+    const session = new LivenessSession({ id, store: board, clock, createdMs, ttlMs, heartbeatMs });
+    session.lost.addEventListener("abort", () => {
+      if (this.#session === session) this.#ended();
+    });
+    this.#session = session;
   }
 
   async #look({ workers, open, broken, stray }: Survey): Promise<void> {
@@ -189,7 +184,9 @@ export class JobWorker {
       this.#ports.warn(`removed the invalid row ${textOfKey(row)}`);
     }
     if (open.length > 0) this.#busyMs = this.#ports.clock.monotonicMs();
-    for (const { id } of workers.filter((worker) => this.#isSilent(worker))) await board.end(id);
+    this.#expiry.retain(workers);
+    const overdue = workers.filter((worker) => this.#expiry.isOverdue(worker, this.#settings.timings.leaseMs));
+    for (const { id, beat } of overdue) if (id !== this.#id) await board.end(id, beat);
     this.#slots = workers.reduce((sum, { slots }) => sum + slots, 0);
     const live = new Set(workers.map(({ id }) => id));
     for (const { header, state } of open) {
@@ -281,13 +278,6 @@ export class JobWorker {
   /** A survey has only the first of many open jobs. */
   async #runs(job: string): Promise<boolean> {
     return (await this.#ports.book.look(job).catch(ignoreInvalidRow))?.state.status === "running";
-  }
-
-  #isSilent({ id, beat }: WorkerView): boolean {
-    const nowMs = this.#ports.clock.monotonicMs();
-    const seen = this.#seen.get(id);
-    if (seen?.beat !== beat) this.#seen.set(id, { beat, sinceMs: nowMs });
-    return id !== this.#id && seen?.beat === beat && nowMs - seen.sinceMs >= this.#settings.timings.leaseMs;
   }
 
   async #claim(job: string, from: string): Promise<void> {
@@ -424,7 +414,9 @@ export class JobWorker {
 
   /** O3 */
   #ended(): void {
-    this.#id = "";
+    const session = this.#session;
+    this.#session = undefined;
+    session?.abandon();
     this.#drop();
   }
 

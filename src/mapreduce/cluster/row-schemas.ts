@@ -77,23 +77,14 @@ const outcome = v.variant("type", [
   v.object({ type: v.literal("cancelled") }),
 ]);
 
-export type KeyKind =
-  | "open"
-  | "ended"
-  | "upload"
-  | "worker"
-  | "plan"
-  | "log"
-  | "executor"
-  | "order"
-  | "progress"
-  | "mail";
+export type KeyKind = "open" | "ended" | "upload" | "plan" | "log" | "executor" | "order" | "progress" | "mail";
 /** A `piece` is one row of a plan. */
 export type ValueKind =
   | Exclude<KeyKind, "open" | "ended" | "executor">
   | "job"
   | "state"
   | "summary"
+  | "worker"
   | "piece"
   | "line"
   | "task";
@@ -170,7 +161,6 @@ const keys: Readonly<Record<KeyKind, v.GenericSchema>> = {
   open: v.strictTuple([id]),
   ended: v.strictTuple([count, id]),
   upload: v.strictTuple([id]),
-  worker: v.strictTuple([id]),
   plan: v.strictTuple([id, stage, count]),
   log: v.strictTuple([id, stage, count]),
   executor: v.strictTuple([id, id, text]),

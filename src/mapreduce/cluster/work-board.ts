@@ -3,7 +3,7 @@
  * Source  Gray & Cheriton 1989 (Leases); Kleppmann 2016: a lease needs a fence that the storage checks, because its holder may sleep.
  *
  * W1. Only the master of a job writes its log, its orders and its end: each write reads the job's state, and a new master has changed it.
- * W2. Only a worker that is not ended offers executors and reports: each write reads its row.
+ * W2. A worker is a liveness session. Only a live worker offers executors and reports: its writes are fenced.
  * W3. A report is there until its master has written down what follows from it. So a new master hears it again.
  *
  * Example for W1: node 1 is the master, and sleeps for a minute. Node 2 takes the job over, and chooses a winner for map 3. Node 1 wakes up with another
@@ -14,6 +14,8 @@ import { certain } from "../../database/certain.ts";
 import type { Database } from "../../database/database.ts";
 import type { Key } from "../../database/database-key.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import type { SessionStore } from "../../database/liveness.ts";
+import { isFenceError, SessionRows } from "../../database/session-rows.ts";
 import { textValues } from "../../database/value-codec.ts";
 import type { JobEntry, RunningTask } from "../master/job-events.ts";
 import type { PlannedStage } from "../master/stage-planner.ts";
@@ -32,7 +34,7 @@ import {
   rowsOfJob,
   validRow,
 } from "./job-rows.ts";
-import { isInvalidRow, isValidKey } from "./row-schemas.ts";
+import { isInvalidRow, isValidKey, problemIn } from "./row-schemas.ts";
 
 export interface WorkerPlace {
   readonly node: string;
@@ -42,7 +44,7 @@ export interface WorkerPlace {
 
 export interface WorkerView extends WorkerPlace {
   readonly id: string;
-  /** Changes with each beat. */
+  /** The number of its last heartbeat. */
   readonly beat: number;
 }
 
@@ -110,54 +112,39 @@ const OPEN_MAX = 1_000;
 
 type Tx = DatabaseTransaction<string>;
 
-export class WorkBoard {
+export class WorkBoard implements SessionStore {
   readonly #db: Database<string>;
+  readonly #workers: SessionRows<WorkerPlace>;
   readonly #openMax: number;
 
   /** `openMax`: so many open jobs a survey has. */
   constructor(db: Pick<Database, "withValues">, openMax: number = OPEN_MAX) {
     this.#db = db.withValues(textValues, "own");
+    this.#workers = new SessionRows(db, key("worker"), parsePlace);
     this.#openMax = openMax;
   }
 
   // Workers
 
-  async join(worker: string, place: WorkerPlace): Promise<void> {
-    await certain(() => this.#db.put(key("worker", worker), pack(place)));
+  join(worker: string, place: WorkerPlace): Promise<void> {
+    return this.#workers.create(worker, place);
   }
 
-  /** Fails with SESSION_EXPIRED if the worker was ended. */
-  async beat(worker: string, beat: number): Promise<void> {
-    await this.#db.transaction(async (tx) => {
-      await checkWorker(tx, worker); // in one transaction, or a late beat would leave a row that nobody deletes
-      tx.put(key("beat", worker), String(beat));
-    });
+  heartbeat(worker: string, beat: number): Promise<void> {
+    return this.#workers.heartbeat(worker, beat);
   }
 
-  /** Ends a worker: oneself, or one that is silent. */
-  async end(worker: string): Promise<void> {
-    await certain(() =>
-      this.#db.transaction((tx) => {
-        tx.delete(key("worker", worker));
-        tx.delete(key("beat", worker));
-      }),
-    );
+  end(worker: string, beat?: number): Promise<boolean> {
+    return this.#workers.end(worker, beat);
   }
 
   async survey(): Promise<Survey> {
     return await this.#db.snapshot(async (snapshot) => {
-      const [workers, beats, open] = await Promise.all([
-        rowsBelow(snapshot, ["worker"]),
-        rowsBelow(snapshot, ["beat"]),
+      const [{ sessions, invalid }, open] = await Promise.all([
+        this.#workers.scan(snapshot),
         rowsBelow(snapshot, ["open"], this.#openMax),
       ]);
-      const beatOf = new Map(
-        beats.map(({ rest, value }) => [rest[0], Number.isFinite(Number(value)) ? Number(value) : 0]),
-      );
-      const places = placesIn(workers);
-      const stray = workers
-        .filter(({ rest }) => rest.length !== 1 || !places.has(rest[0] ?? ""))
-        .map(({ rest }) => key("worker", ...rest));
+      const stray = [...invalid];
       const broken: (readonly [string, string])[] = [];
       const views = open.map(async ({ rest }): Promise<JobView | undefined> => {
         try {
@@ -171,12 +158,7 @@ export class WorkBoard {
         return undefined;
       });
       return {
-        workers: [...places].map(([id, { node, slots }]) => ({
-          node,
-          slots,
-          id: String(id),
-          beat: beatOf.get(id) ?? 0,
-        })),
+        workers: sessions.map(({ id, beat, data }) => ({ ...data, id, beat })),
         open: (await Promise.all(views)).filter((view) => view !== undefined),
         broken,
         stray,
@@ -221,7 +203,7 @@ export class WorkBoard {
   async offer(worker: string, job: string, name: string): Promise<void> {
     await certain(() =>
       this.#db.transaction(async (tx) => {
-        await checkWorker(tx, worker);
+        await this.#workers.fence(tx, worker);
         if (stateIn(await tx.get(key("state", job)))?.status === "running")
           tx.put(key("executor", job, worker, name), "");
       }),
@@ -239,7 +221,7 @@ export class WorkBoard {
     { number, mail, leaves }: { readonly number: number; readonly mail: Mail; readonly leaves: boolean },
   ): Promise<boolean> {
     return await this.#db.transaction(async (tx) => {
-      const { node } = await checkWorker(tx, worker);
+      const { node } = await this.#workers.fence(tx, worker);
       const [row, sent] = await tx.getMany([key("executor", job, worker, name), key("mail", job, worker, number)]);
       if (row === undefined) return sent !== undefined; // a repeated report of one that has left
       tx.put(key("mail", job, worker, number), pack({ name, node, mail }));
@@ -251,7 +233,7 @@ export class WorkBoard {
 
   async tellProgress(worker: string, job: string, name: string, number: number, report: TaskReport): Promise<void> {
     await this.#db.transaction(async (tx) => {
-      await checkWorker(tx, worker);
+      await this.#workers.fence(tx, worker);
       if ((await tx.get(key("executor", job, worker, name))) !== undefined)
         tx.put(key("progress", job, worker, name), pack([number, report]));
     });
@@ -261,7 +243,7 @@ export class WorkBoard {
   async withdraw(worker: string, job: string, name: string): Promise<boolean> {
     return await certain(() =>
       this.#db.transaction(async (tx) => {
-        await checkWorker(tx, worker);
+        await this.#workers.fence(tx, worker);
         if ((await tx.get(key("order", job, worker, name))) !== undefined) return false;
         tx.delete(key("executor", job, worker, name));
         return true;
@@ -277,7 +259,7 @@ export class WorkBoard {
     lines: readonly TimedLine[],
   ): Promise<void> {
     await this.#db.transaction(async (tx) => {
-      await checkWorker(tx, worker);
+      await this.#workers.fence(tx, worker);
       tx.put(key("line", job, speaker, number), pack(lines));
     });
   }
@@ -288,7 +270,7 @@ export class WorkBoard {
   async claim(worker: string, job: string, from: string): Promise<ClaimedJob | undefined> {
     const mastership = await certain(() =>
       this.#db.transaction(async (tx): Promise<Mastership | undefined> => {
-        await checkWorker(tx, worker);
+        await this.#workers.fence(tx, worker);
         const state = stateIn(await tx.get(key("state", job)));
         if (state?.status !== "running") return undefined;
         if (state.owner === worker) return { job, worker, epoch: state.epoch }; // a repeated claim
@@ -348,14 +330,14 @@ export class WorkBoard {
       const [state, cancel, workers, there, orders, letters, progress] = await Promise.all([
         snapshot.get(key("state", job)),
         snapshot.get(key("cancel", job)),
-        rowsBelow(snapshot, ["worker"]),
+        this.#workers.scan(snapshot),
         rowsOfJob(snapshot, "executor", job),
         rowsOfJob(snapshot, "order", job),
         rowsOfJob(snapshot, "mail", job),
         rowsOfJob(snapshot, "progress", job),
       ]);
       if (!isMaster(stateIn(state), { job, worker: master, epoch })) throw replacedError(job);
-      const nodes = new Map([...placesIn(workers)].map(([id, { node }]) => [String(id), node]));
+      const nodes = new Map(workers.sessions.map(({ id, data }) => [id, data.node]));
       const nodeOf = new Map(nodes);
       const mail = letters.map(({ rest: [worker = "", number = 0], value }): MailRow => {
         const {
@@ -464,14 +446,9 @@ function endJob(tx: Tx, job: string, state: JobState & { readonly endedMs: numbe
 /** A job with an invalid state has no master, and the next survey reports it. */
 const stateIn = (text: string | undefined): JobState | undefined => validRow<JobState>("state", text);
 
-/** The workers with valid rows, by id. */
-function placesIn(rows: readonly Row[]): ReadonlyMap<string | number, WorkerPlace> {
-  const places = new Map<string | number, WorkerPlace>();
-  for (const { rest, value } of rows) {
-    const place = isValidKey("worker", rest) ? validRow<WorkerPlace>("worker", value) : undefined;
-    if (place !== undefined) places.set(String(rest[0]), place);
-  }
-  return places;
+function parsePlace(fields: Readonly<Record<string, unknown>>): WorkerPlace | undefined {
+  if (problemIn("worker", fields) !== undefined) return undefined;
+  return { node: String(fields["node"]), slots: Number(fields["slots"]) };
 }
 
 const rowOf = (part: string, job: string, executor: string): readonly (string | number)[] => {
@@ -514,25 +491,11 @@ async function checkMaster(tx: Tx, master: Mastership): Promise<void> {
   if (!isMaster(stateIn(await tx.get(key("state", master.job))), master)) throw replacedError(master.job);
 }
 
-/** W2 */
-async function checkWorker(tx: Tx, worker: string): Promise<WorkerPlace> {
-  const place = validRow<WorkerPlace>("worker", await tx.get(key("worker", worker)));
-  if (place === undefined) throw endedError();
-  return place;
-}
-
 const replacedError = (job: string): AlthingError =>
   new AlthingError("CONFLICT", `Cannot go on with the job ${job}: another node is its master, or it has ended`, {
     details: { isReplaced: true, job },
   });
 
-const endedError = (): AlthingError =>
-  new AlthingError(
-    "SESSION_EXPIRED",
-    "Cannot run tasks of the cluster: this process was silent for too long, and others do its work",
-    { details: { isReplaced: true } },
-  );
-
 /** W1, W2: others do this work now. */
 export const isReplaced = (error: unknown): boolean =>
-  error instanceof AlthingError && error.details["isReplaced"] === true;
+  isFenceError(error) || (error instanceof AlthingError && error.details["isReplaced"] === true);
