@@ -124,7 +124,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
       await ctx.lock("shared");
       await ctx.step("work", () => void done.push(ctx.run));
     });
-    const timings = { leaseMs: 3_000, beatMs: 500, trustMs: 2_400, surveyMs: 250, forgetMs: 4_000 };
+    const timings = { leaseMs: 3_000, beatMs: 500, surveyMs: 250, forgetMs: 4_000 };
     const settings = { queues: { q: { concurrency: 3 } }, retentionMs: 0, timings };
     const client = await rig.engine([]);
     const first = await rig.engine([work], settings);

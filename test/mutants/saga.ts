@@ -105,7 +105,7 @@ export const sagaMutants: readonly Mutant[] = [
     name: "lease-trusted-for-too-long",
     engine: "saga",
     invariant: "saga O1",
-    edits: [{ file: "src/saga/engine/engine-options.ts", find: "trustMs: 2_400,", replace: "trustMs: 60_000," }],
+    edits: [{ file: "src/database/liveness.ts", find: "VALID_FRACTION = 0.8;", replace: "VALID_FRACTION = 20;" }],
     why: "two processes execute one run",
   },
   {
@@ -115,8 +115,8 @@ export const sagaMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/saga/engine/worker.ts",
-        find: "nowMs - seen.sinceMs >= silenceMs(beat, this.#timings);",
-        replace: "nowMs - seen.sinceMs >= 0;",
+        find: "ttlMsOf(beat, this.#timings));",
+        replace: "0);",
       },
     ],
     why: "whoever looks between two beats takes the runs of a living process",

@@ -111,8 +111,6 @@ export interface WorkerTimings {
   /** A worker without a beat for so long has lost its runs. */
   readonly leaseMs: number;
   readonly beatMs: number;
-  /** How long a worker counts on its last beat: less than the lease, because clocks do not run equally fast. */
-  readonly trustMs: number;
   /** How often a worker looks for mail and for free runs. */
   readonly surveyMs: number;
   /** How often old runs are deleted, about. */
@@ -122,7 +120,6 @@ export interface WorkerTimings {
 export const workerTimings: WorkerTimings = {
   leaseMs: 3_000,
   beatMs: 500,
-  trustMs: 2_400,
   surveyMs: 250,
   forgetMs: 60_000,
 };

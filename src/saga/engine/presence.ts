@@ -1,35 +1,37 @@
 /**
- * Tells the other processes that this one lives, and knows how long they count on it.
- * Owns    the beats of a worker, and until when its attempts may begin.
- * Leaves  noticing that others are silent to `worker.ts`.
- * Source  Gray & Cheriton 1989 (Leases), section 2. The invariants O1 and O2 are in `worker.ts`.
+ * The liveness session of a worker (`database/liveness.ts`), stored in the journal.
+ * Owns    the idle mode, and when the standby thread may send heartbeats (ADR 67).
+ * Leaves  the expiry of other workers, and the invariants O1 and O2, to `worker.ts`.
  *
- * O3. A worker without runs rests: it says so with a negative beat, and beats once a minute. Nobody takes its silence for its death. Before it writes or
- *     claims anything, it beats as others do.
+ * O3. A worker without runs is idle: it sends one heartbeat a minute, with a negative number, and observers apply a
+ *     longer TTL. Before it writes or claims anything, it stores a normal heartbeat.
  *
- *     beat 7, 8, 9       it has runs: a silence of three seconds ends it
- *     beat -10           it has had none for ten seconds
+ *     heartbeats 7, 8, 9     it has runs: the TTL is three seconds
+ *     heartbeat -10          it has had no runs for ten seconds
  *     … a run is started here
- *     beat 11            durable before the run is. If the process dies now, others miss the next beat
+ *     heartbeat 11           durable before the run is. If the process dies now, the short TTL applies
  */
-import { Deferred } from "../../base/deferred.ts";
-import { sleep, type Timer } from "../../ports/clock.ts";
+import { assert } from "../../base/assert.ts";
+import { LivenessSession } from "../../database/liveness.ts";
+import { sleep } from "../../ports/clock.ts";
 import { type EnginePorts, FAILURE_PAUSE_MS, type WorkerTimings } from "./engine-options.ts";
 
-/** So long it has had no runs. */
+/** A worker becomes idle after this time without runs. */
 export const REST_AFTER_MS = 10_000;
-const REST_BEAT_MS = 60_000;
-/** Silence of a worker that rests. What it leaves behind is one row. */
-const REST_SILENCE_MS = 5 * REST_BEAT_MS;
+const IDLE_HEARTBEAT_MS = 60_000;
+/** It can be long, because an idle worker owns only its own row. */
+const IDLE_TTL_MS = 5 * IDLE_HEARTBEAT_MS;
 
 /** An event loop that is blocked for longer than this, and than the `timeoutMs` of every step so far, is considered hung. */
 const BLOCK_MS_MAX = 600_000;
 
 export interface PresenceHost {
-  /** It owns no run, and nothing is under way that would give it one. */
+  /** True if the worker owns no run, and no request is in flight that would give it one. */
   isIdle(): boolean;
-  /** Tells of the error if `work` fails. */
-  guard(doing: string, work: () => Promise<void>): Promise<void>;
+  /** A heartbeat has failed, and will be retried. */
+  failed(error: unknown): void;
+  /** The session is lost. */
+  lost(): void;
 }
 
 export class Presence {
@@ -37,18 +39,13 @@ export class Presence {
   readonly #timings: WorkerTimings;
   readonly #worker: string;
   readonly #host: PresenceHost;
-  #beats = 0;
-  /** O1: until then attempts may begin. */
-  #trustedUntilMs = 0;
-  #trusted = new Deferred<void>();
+  readonly #stop = new AbortController();
+  #session: LivenessSession | undefined;
   #busyAtMs = 0;
-  /** O3. True before the others know it, so that whoever needs the worker waits for its next beat. */
+  /** O3. Set before the negative heartbeat is sent, so that a write in the meantime waits for `awake`. */
   #isResting = false;
-  #beating: Promise<unknown> = Promise.resolve();
   #waking: Promise<void> | undefined;
-  #timer: Timer | undefined;
   #blockMsMax = BLOCK_MS_MAX;
-  #isOver = false;
 
   constructor(ports: EnginePorts, timings: WorkerTimings, worker: string, host: PresenceHost) {
     this.#ports = ports;
@@ -57,21 +54,32 @@ export class Presence {
     this.#host = host;
   }
 
-  /** The worker has joined. `beganMs`: just before, when others could see its beat 0 at the earliest. */
-  begin(beganMs: number): void {
-    this.#busyAtMs = beganMs;
-    this.#trustFrom(beganMs);
+  /** Starts the heartbeats. `createdMs`: the monotonic time before the worker joined. */
+  begin(createdMs: number): void {
+    const { clock, journal } = this.#ports;
+    const { leaseMs: ttlMs, beatMs: heartbeatMs } = this.#timings;
+    this.#busyAtMs = createdMs;
+    this.#session = new LivenessSession({
+      id: this.#worker,
+      store: { heartbeat: (_, beat) => this.#heartbeat(beat), end: (id) => journal.end(id) },
+      clock,
+      createdMs,
+      ttlMs,
+      heartbeatMs,
+      signal: this.#stop.signal,
+      intervalMs: () => (this.#isResting && this.#waking === undefined ? IDLE_HEARTBEAT_MS : heartbeatMs),
+      onError: (error) => this.#host.failed(error),
+    });
+    this.#session.lost.addEventListener("abort", () => this.#host.lost());
     this.#cover(true);
-    this.#beatIn(this.#timings.beatMs);
   }
 
   stop(): void {
     this.#cover(false);
-    this.#isOver = true;
-    this.#timer?.cancel();
+    this.#stop.abort();
   }
 
-  /** An attempt begins that may take this long. */
+  /** Lets the standby thread cover an attempt that may block the event loop for this long. */
   allow(timeoutMs: number): void {
     if (timeoutMs <= this.#blockMsMax) return;
     this.#blockMsMax = timeoutMs;
@@ -79,19 +87,20 @@ export class Presence {
   }
 
   #cover(isNeeded: boolean): void {
-    if (!this.#isOver) this.#ports.standby?.cover(isNeeded ? this.#worker : undefined, this.#blockMsMax);
+    if (!this.#stop.signal.aborted) this.#ports.standby?.cover(isNeeded ? this.#worker : undefined, this.#blockMsMax);
   }
 
-  /** O1 */
+  /** O1. Whether attempts may begin. */
   get isTrusted(): boolean {
-    return this.#ports.clock.monotonicMs() < this.#trustedUntilMs && !this.#isOver;
+    return this.#session?.isValid === true;
   }
 
   async mayBegin(): Promise<void> {
-    while (!this.isTrusted) await this.#trusted.promise;
+    assert(this.#session !== undefined, "a worker has runs only after it has joined");
+    await this.#session.whenValid();
   }
 
-  /** O3. Undefined: it does not rest. */
+  /** O3. Leaves the idle mode. Undefined: the worker is not idle. */
   awake(): Promise<void> | undefined {
     if (!this.#isResting) return undefined;
     this.#waking ??= this.#wake();
@@ -99,55 +108,32 @@ export class Presence {
   }
 
   async #wake(): Promise<void> {
-    this.#timer?.cancel();
-    await this.#beating;
-    while (!this.#isOver && !(await this.#beat(false))) await sleep(this.#ports.clock, FAILURE_PAUSE_MS);
+    const { clock } = this.#ports;
+    while ((await this.#session?.renew()) === false && !this.#stop.signal.aborted) await sleep(clock, FAILURE_PAUSE_MS);
     this.#isResting = false;
     this.#waking = undefined;
-    this.#busyAtMs = this.#ports.clock.monotonicMs();
-    this.#beatIn(this.#timings.beatMs);
+    this.#busyAtMs = clock.monotonicMs();
   }
 
-  #beatIn(delayMs: number): void {
-    if (this.#isOver) return;
-    this.#timer = this.#ports.clock.timer(delayMs, () => {
-      const nowMs = this.#ports.clock.monotonicMs();
+  async #heartbeat(beat: number): Promise<void> {
+    const { clock, journal } = this.#ports;
+    const isWaking = this.#waking !== undefined;
+    if (!isWaking) {
+      const nowMs = clock.monotonicMs();
       if (!this.#host.isIdle()) this.#busyAtMs = nowMs;
       this.#isResting = nowMs - this.#busyAtMs >= REST_AFTER_MS;
-      const beating = this.#beat(this.#isResting);
-      this.#beating = beating;
-      void beating.then((isTold) => {
-        if (this.#waking === undefined) this.#beatIn(isTold && this.#isResting ? REST_BEAT_MS : this.#timings.beatMs);
-      });
-    });
-  }
-
-  /** Resolves with whether the others know it. */
-  async #beat(isResting: boolean): Promise<boolean> {
-    const { clock, journal } = this.#ports;
-    let isTold = false;
-    await this.#host.guard("beat", async () => {
-      const beganMs = clock.monotonicMs();
-      const number = ++this.#beats;
-      if (isResting) this.#cover(false); // a heartbeat of the standby would end the rest
-      await journal.beat(this.#worker, isResting ? -number : number, this.#isResting && !isResting);
-      isTold = true;
-      if (!this.#isOver) this.#trustFrom(beganMs);
-    });
-    if (!isResting) this.#cover(true);
-    return isTold;
-  }
-
-  /** O1 */
-  #trustFrom(beganMs: number): void {
-    this.#trustedUntilMs = beganMs + this.#timings.trustMs;
-    this.#trusted.resolve();
-    this.#trusted = new Deferred();
+    }
+    const isResting = this.#isResting && !isWaking;
+    if (isResting) this.#cover(false); // a heartbeat of the standby thread would end the idle mode
+    try {
+      await journal.beat(this.#worker, isResting ? -beat : beat, isWaking);
+    } finally {
+      if (!isResting) this.#cover(true);
+    }
   }
 }
 
 export const isAtRest = (beat: number): boolean => beat < 0;
 
-/** O1, O3: how long a worker with this last beat may be silent. */
-export const silenceMs = (beat: number, { leaseMs }: WorkerTimings): number =>
-  isAtRest(beat) ? REST_SILENCE_MS : leaseMs;
+/** O1, O3. The TTL of a worker whose last heartbeat has this number. */
+export const ttlMsOf = (beat: number, { leaseMs }: WorkerTimings): number => (isAtRest(beat) ? IDLE_TTL_MS : leaseMs);

@@ -3,8 +3,9 @@
  * Leaves  the journal's rows to `journal.ts`, a run to `live-run.ts`, writing to `batch-writer.ts`, its beats to `presence.ts`.
  * Source  Gray & Cheriton 1989 (Leases), section 2: who holds a lease stops before it ends; who waits for its end begins after it.
  *
- * O1. An attempt begins only while the last beat is younger than `trustMs`. Others take a run over only after `leaseMs` without a beat, on
- *     their own clock, or when the process has certainly ended. So two processes never begin attempts of one run at the same time.
+ * O1. An attempt begins only while the worker's liveness session is valid. Other workers take over a run only after
+ *     that session has expired, or when its process has certainly exited. So two processes never begin attempts of one
+ *     run at the same time (liveness/holder-stops-first).
  * O2. A worker that was ended drops its runs and joins again under a new id.
  * O4. A worker claims no run that it still has in memory, and a run stays there until its last write is answered. So when the write that parked a run is
  *     repeated after somebody has resumed it, the journal finds that this worker is not the owner, and changes nothing.
@@ -17,6 +18,7 @@
 import { hexOf } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import { ExpiryTracker } from "../../database/liveness.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import { afterMicrotasks, type Clock, sleep, type Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
@@ -40,7 +42,7 @@ import {
   type WorkerTimings,
   workerTimings,
 } from "./engine-options.ts";
-import { isAtRest, Presence, silenceMs } from "./presence.ts";
+import { isAtRest, Presence, ttlMsOf } from "./presence.ts";
 import { Rests } from "./rests.ts";
 import { UnservedAlarm } from "./unserved.ts";
 
@@ -53,13 +55,6 @@ export interface WorkerHost {
   begun(run: string): void;
   /** Someone else owns the runs now. */
   ended(): void;
-}
-
-interface Seen {
-  readonly beat: number;
-  readonly sinceMs: number;
-  /** Its lease was extended after a stall of the journal. That happens once for each beat. */
-  readonly isExtended?: boolean;
 }
 
 /** A journal that tells of work is asked more seldom, by this factor. What is left to find is workers that fall silent. */
@@ -87,7 +82,7 @@ export class Worker implements RunHost {
   readonly #beginnings = new Map<LiveRun, RunBeginning>();
   /** Runs whose header is being written. */
   readonly #new = new Set<LiveRun>();
-  readonly #seen = new Map<string, Seen>();
+  readonly #expiry: ExpiryTracker;
   /** Ended workers whose runs are being given free. */
   readonly #releasing = new Set<string>();
   readonly #presence: Presence;
@@ -142,8 +137,10 @@ export class Worker implements RunHost {
     });
     this.#presence = new Presence(ports, this.#timings, this.id, {
       isIdle: () => this.#runs.size + this.#claiming.size === 0 && this.#writer.isIdle && this.#rests.isDone,
-      guard: (doing, work) => this.#guard(doing, work),
+      failed: (error) => this.#failed("beat", error),
+      lost: () => this.#ended(),
     });
+    this.#expiry = new ExpiryTracker(ports.clock);
   }
 
   get hasRoom(): boolean {
@@ -313,10 +310,14 @@ export class Worker implements RunHost {
     try {
       await work();
     } catch (error) {
-      if (this.#isOver) return;
-      if (hasCode(error, "SESSION_EXPIRED")) this.#ended();
-      else this.#settings.onEvent({ type: "journal-failed", doing, error });
+      this.#failed(doing, error);
     }
+  }
+
+  #failed(doing: string, error: unknown): void {
+    if (this.#isOver) return;
+    if (hasCode(error, "SESSION_EXPIRED")) this.#ended();
+    else this.#settings.onEvent({ type: "journal-failed", doing, error });
   }
 
   /** Resolves with whether there may be more to do at once. */
@@ -388,21 +389,14 @@ export class Worker implements RunHost {
   async #takeOver(workers: readonly WorkerView[]): Promise<void> {
     const { journal } = this.#ports;
     const nowMs = this.clock.monotonicMs();
-    const { leaseMs, beatMs, surveyMs } = this.#timings;
-    if (nowMs - this.#surveyedMs >= SURVEYS_SAVED * surveyMs + 2 * beatMs) {
-      // The journal may have been stalled, for example by a step in its own thread. The others get time for one more beat.
-      const sinceMs = nowMs - leaseMs + 2 * beatMs;
-      for (const [id, seen] of this.#seen) {
-        if (seen.sinceMs < sinceMs && !isAtRest(seen.beat) && seen.isExtended !== true)
-          this.#seen.set(id, { beat: seen.beat, sinceMs, isExtended: true });
-      }
-    }
+    const { beatMs, surveyMs } = this.#timings;
+    // After a long gap the journal may have been stalled, for example by a step in its own thread.
+    if (nowMs - this.#surveyedMs >= SURVEYS_SAVED * surveyMs + 2 * beatMs) this.#expiry.grantGrace(2 * beatMs);
     this.#surveyedMs = nowMs;
+    this.#expiry.retain(workers);
     for (const { id, beat, isEnded } of workers) {
-      const seen = this.#seen.get(id);
-      if (seen?.beat !== beat) this.#seen.set(id, { beat, sinceMs: nowMs });
       if (id === this.id) continue;
-      const isSilent = seen?.beat === beat && nowMs - seen.sinceMs >= silenceMs(beat, this.#timings);
+      const isSilent = this.#expiry.isOverdue({ id, beat }, ttlMsOf(beat, this.#timings));
       const isOver = isEnded || isSilent || this.#ports.processes?.hasEnded(processOf(id)) === true; // O1
       if (!isOver) continue;
       if (!isEnded) {
@@ -422,7 +416,6 @@ export class Worker implements RunHost {
       isForgotten = await this.#ports.journal.release(worker, this.#sizes.moved);
       this.wake();
     }
-    this.#seen.delete(worker);
   }
 
   /** Deletes old runs, and looks for runs that no process can execute. Several workers seldom begin at the same time. */

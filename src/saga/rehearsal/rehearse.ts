@@ -75,7 +75,7 @@ const TURNS = 3;
 const JUMPS_MAX = 1_000_000;
 /** Nobody else wants the runs, and signals wake the engine. So a month of sleep is one jump. */
 const YEAR_MS = 366 * 86_400_000;
-const timings = { leaseMs: 4 * YEAR_MS, trustMs: 3 * YEAR_MS, beatMs: YEAR_MS, surveyMs: YEAR_MS, forgetMs: YEAR_MS };
+const timings = { leaseMs: 4 * YEAR_MS, beatMs: YEAR_MS, surveyMs: YEAR_MS, forgetMs: YEAR_MS };
 
 export async function rehearse<I, O>(
   saga: Saga<I, O>,

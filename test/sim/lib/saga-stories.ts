@@ -337,7 +337,7 @@ function check(
     const before = services.calls[index - 1];
     const isTakenOver = before !== undefined && before.process !== call.process && !call.isAfterDeath;
     const gapMs = isTakenOver ? call.atMs - before.atMs : Number.POSITIVE_INFINITY;
-    demand(gapMs >= workerTimings.leaseMs - workerTimings.trustMs, "O1: two processes never execute one run", {
+    demand(gapMs >= workerTimings.leaseMs / 5, "O1: two processes never execute one run", {
       before,
       call,
     });
