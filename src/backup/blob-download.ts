@@ -5,7 +5,7 @@
  * F2. A cluster without files needs no hold, and no access key for it. So whatever is wrong with the hold counts only when the keyspace names a blob.
  */
 import { setMaxListeners } from "node:events";
-import { AlthingError, type ErrorCode } from "../base/errors.ts";
+import { AlthingError, type CoreError, type ErrorCode, isCoreError } from "../base/errors.ts";
 import { clock } from "../client/clock.ts";
 import { HttpExchange } from "../client/http-exchange.ts";
 import { type AccessKey, RequestSigner } from "../client/request-signer.ts";
@@ -39,10 +39,10 @@ interface BlobSink {
 
 /** A blob that cannot be had. */
 class BlobFailure extends Error {
-  declare readonly cause: AlthingError;
+  declare readonly cause: CoreError;
   readonly id: BlobId;
 
-  constructor(id: BlobId, cause: AlthingError) {
+  constructor(id: BlobId, cause: CoreError) {
     super(cause.message, { cause });
     this.id = id;
   }
@@ -137,6 +137,7 @@ export class BlobDownload {
 
   #demandHold(): void {
     if (this.#failure === undefined || this.#signal.aborted) return;
+    if (!isCoreError(this.#failure)) throw this.#failure;
     const { message, code } = this.#failure;
     const next =
       code === "ACCESS_DENIED"
@@ -158,7 +159,7 @@ export class BlobDownload {
         if (body.length >= bytesMin) return { id, body };
         throw new AlthingError("DATA_CORRUPT", `Cannot read blob ${blobIdText(id)}: it is too short`);
       } catch (error) {
-        if (!(error instanceof AlthingError) || this.#signal.aborted) throw error;
+        if (!isCoreError(error) || this.#signal.aborted) throw error;
         const pauseMs = passing.has(error.code) ? PAUSES_MS[i] : undefined;
         if (pauseMs === undefined) throw new BlobFailure(id, error);
         await sleep(clock, pauseMs, this.#signal);

@@ -65,8 +65,13 @@ export const errors = {
 
 export type ErrorCode = keyof typeof errors;
 
+/** Whether a failed call may be retried. See `errors`. */
+export type RetrySafety = "safe" | "unsafe" | "never";
+
+/** The base class of every error that Althing reports. */
 export class AlthingError extends Error {
-  readonly code: ErrorCode;
+  /** A key of `errors`. `SqlError` has a SQLSTATE here, and `EtcdError` a key of etcd's error table. */
+  readonly code: ErrorCode | (string & {});
   readonly details: Readonly<Record<string, unknown>>;
 
   constructor(
@@ -80,15 +85,32 @@ export class AlthingError extends Error {
     this.details = options.details ?? {};
   }
 
-  /** Whether the same call may be sent again without harm. */
-  get retry(): "safe" | "unsafe" | "never" {
-    return errors[this.code].retry;
+  /** Whether the same call may be retried without harm. */
+  get retry(): RetrySafety {
+    return errors[this.code as ErrorCode].retry; // subclasses with other codes override this getter
   }
 }
 
+/** An error whose codes belong to another system's protocol: `SqlError` and `EtcdError`. */
+export abstract class ProtocolError extends AlthingError {
+  constructor(code: string, message: string, cause: unknown) {
+    super(code as ErrorCode, message, { cause }); // `retry`, which would look the code up, is overridden
+  }
+
+  abstract override get retry(): RetrySafety;
+}
+
+/** An operating error whose code is a key of `errors`. */
+export type CoreError = AlthingError & { readonly code: ErrorCode };
+
+/** Use this instead of `instanceof AlthingError` where a `ProtocolError` must not be translated or ignored. */
+export function isCoreError(error: unknown): error is CoreError {
+  return error instanceof AlthingError && !(error instanceof ProtocolError);
+}
+
 /** True if `error` is an operating error with the given code. */
-export function hasCode(error: unknown, code: ErrorCode): error is AlthingError {
-  return error instanceof AlthingError && error.code === code;
+export function hasCode(error: unknown, code: ErrorCode): error is CoreError {
+  return isCoreError(error) && error.code === code;
 }
 
 export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -4,7 +4,7 @@
  * one line.
  */
 import path from "node:path";
-import { AlthingError, type ErrorCode } from "../base/errors.ts";
+import { type CoreError, type ErrorCode, isCoreError } from "../base/errors.ts";
 import { hasErrno, systemWords } from "../host/system-error.ts";
 import type { ExitName } from "./exit-codes.ts";
 import { hint } from "./invocation.ts";
@@ -89,10 +89,7 @@ const nextOfCode = (): Partial<Readonly<Record<ErrorCode, string>>> => ({
 });
 
 /** The next step for an error of `host/make-folder.ts`. */
-function folderTrouble({
-  code,
-  details,
-}: AlthingError): { readonly exit: ExitName; readonly next: string } | undefined {
+function folderTrouble({ code, details }: CoreError): { readonly exit: ExitName; readonly next: string } | undefined {
   if (code !== "CONFIG_INVALID" || details["folder"] === undefined) return undefined;
   switch (details["errno"]) {
     case "EACCES":
@@ -106,7 +103,7 @@ function folderTrouble({
 
 export function toFailure(error: unknown): CliFailure {
   if (error instanceof CliFailure) return error;
-  if (error instanceof AlthingError) {
+  if (isCoreError(error)) {
     const trouble = folderTrouble(error);
     const { next: advice, remoteCode } = error.details;
     // Advice that is also part of the message is meant for applications. The command line replaces it with its own.

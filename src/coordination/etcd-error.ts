@@ -3,6 +3,7 @@
  * clients compare them letter by letter.
  * Source  the error list of etcd 3.4 (`rpctypes`).
  */
+import { ProtocolError, type RetrySafety } from "../base/errors.ts";
 import { type GrpcCode, grpcCode } from "./grpc-code.ts";
 
 interface Row {
@@ -101,16 +102,39 @@ export const watchRefusals = {
   tooLarge: "etcdserver: the events of one revision are over 256 MiB; read the keys again and watch from there",
 } as const;
 
-/** The error that a service method throws. */
-export class EtcdError extends Error {
-  readonly code: EtcdErrorCode;
+/** Codes that are absent would fail again. */
+const retrySafety: Partial<Readonly<Record<EtcdErrorCode, RetrySafety>>> = {
+  CLOSED: "safe",
+  ELECTION_NO_LEADER: "safe",
+  FENCED: "safe",
+  LEADER_CHANGED: "safe",
+  LEARNER_NOT_READY: "safe",
+  MEMBER_NOT_ENOUGH_STARTED: "safe",
+  NO_LEADER: "safe",
+  NO_SPACE: "safe",
+  NOT_LEADER: "safe",
+  READER_LOST: "safe",
+  SNAPSHOT_NOT_TAKEN: "safe",
+  TOO_MANY_REQUESTS: "safe",
+  UNHEALTHY: "safe",
+  ABORTED: "unsafe",
+  TIMEOUT: "unsafe",
+  TIMEOUT_CONNECTION_LOST: "unsafe",
+};
+
+/** The error of `kv` and `coordination` calls, with etcd's message and gRPC status. */
+export class EtcdError extends ProtocolError {
+  declare readonly code: EtcdErrorCode;
   readonly grpc: GrpcCode;
 
   constructor(code: EtcdErrorCode, options: { readonly cause?: unknown } = {}) {
-    super(etcdErrors[code].text, options.cause === undefined ? undefined : { cause: options.cause });
+    super(code, etcdErrors[code].text, options.cause);
     this.name = "EtcdError";
-    this.code = code;
     this.grpc = etcdErrors[code].grpc;
+  }
+
+  override get retry(): RetrySafety {
+    return retrySafety[this.code] ?? "never";
   }
 }
 

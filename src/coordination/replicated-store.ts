@@ -3,7 +3,7 @@
  * headers. The outcomes of the group become etcd's errors here.
  */
 import { assert, unreachable } from "../base/assert.ts";
-import { AlthingError } from "../base/errors.ts";
+import { isCoreError } from "../base/errors.ts";
 import type { Steps } from "../base/slices.ts";
 import type { CallOptions, GroupHandle } from "../group/handle.ts";
 import type { Outcome, ReadLevel, UnknownReason } from "../group/outcome.ts";
@@ -136,7 +136,7 @@ export class ReplicatedStore {
           try {
             resolve(readNow());
           } catch (failure) {
-            reject(failure instanceof AlthingError ? etcdErrorOf(failure) : failure);
+            reject(isCoreError(failure) ? etcdErrorOf(failure) : failure);
           }
         },
         options,
@@ -156,7 +156,7 @@ export class ReplicatedStore {
           if (error !== undefined) return reject(error);
           this.runInSlices(cause, begin, (end) => {
             if (end.type === "done") resolve(end.value);
-            else reject(end.error instanceof AlthingError ? etcdErrorOf(end.error) : end.error);
+            else reject(isCoreError(end.error) ? etcdErrorOf(end.error) : end.error);
           });
         },
         options,
@@ -184,7 +184,7 @@ export class ReplicatedStore {
     try {
       return readNow();
     } catch (failure) {
-      throw failure instanceof AlthingError ? etcdErrorOf(failure) : failure;
+      throw isCoreError(failure) ? etcdErrorOf(failure) : failure;
     }
   }
 
@@ -200,7 +200,7 @@ export class ReplicatedStore {
 
   /**
    * Runs a call of several steps under one deadline. The signal that `run` gets aborts when the caller gives up or its
-   * time is over. Errors of the steps then become CANCELLED or TIMEOUT.
+   * time is over. Errors of the steps then become ABORTED or TIMEOUT.
    */
   async withDeadline<T>(options: CallOptions, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { signal, timeoutMs } = options;
@@ -277,7 +277,7 @@ const unknownOutcomes: Readonly<Record<UnknownReason, EtcdErrorCode>> = {
 /** Turns the error of a read or a call into an EtcdError. Rethrows errors that are bugs. */
 export function etcdErrorOf(error: unknown): EtcdError {
   if (error instanceof EtcdError) return error;
-  if (!(error instanceof AlthingError)) throw error;
+  if (!isCoreError(error)) throw error;
   switch (error.code) {
     case "GROUP_NO_LEADER":
     case "NOT_LEADER":

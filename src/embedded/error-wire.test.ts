@@ -1,7 +1,8 @@
 /** Errors arrive as what they were. */
 import { describe, expect, test } from "vitest";
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, isCoreError } from "../base/errors.ts";
 import { EtcdError } from "../coordination/etcd-error.ts";
+import { SqlError } from "../sql/sql-error.ts";
 import { decodeError, encodeError, portable } from "./error-wire.ts";
 
 const sent = (error: unknown): Error => decodeError(encodeError(error));
@@ -45,4 +46,18 @@ describe("portable()", () => {
     expect(portable({ type: "a", count: 1, call: Symbol("x") })).toEqual({ type: "a", count: 1, call: "[symbol]" });
     expect(portable(Symbol("x"))).toBe("[symbol]");
   });
+});
+
+test("SqlError and EtcdError are AlthingErrors with a code and a retry hint, also after crossing a thread", () => {
+  const duplicate = new SqlError("23505", "duplicate key", { table: "users", constraint: "users_pkey", detail: "id" });
+  const errors = [duplicate, new SqlError("40001", ""), new SqlError("40003", ""), new EtcdError("NO_LEADER")];
+  const arrived = [...errors, new EtcdError("TIMEOUT")].map((error) => decodeError(encodeError(error)));
+  for (const error of arrived) expect([error instanceof AlthingError, isCoreError(error)]).toEqual([true, false]);
+  expect(arrived).toMatchObject([
+    { name: "SqlError", code: "23505", retry: "never", table: "users", constraint: "users_pkey", detail: "id" },
+    { code: "40001", retry: "safe" },
+    { code: "40003", retry: "unsafe" },
+    { name: "EtcdError", code: "NO_LEADER", retry: "safe" },
+    { code: "TIMEOUT", retry: "unsafe" },
+  ]);
 });

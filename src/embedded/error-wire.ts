@@ -6,7 +6,7 @@
  * Both threads run the same version, so V8's own format does for data that has no wire format yet.
  */
 import { deserialize, serialize } from "node:v8";
-import { AlthingError, type ErrorCode } from "../base/errors.ts";
+import { AlthingError, type ErrorCode, isCoreError } from "../base/errors.ts";
 import { EtcdError, type EtcdErrorCode } from "../coordination/etcd-error.ts";
 import { SqlError, type SqlErrorFields } from "../sql/sql-error.ts";
 
@@ -44,24 +44,22 @@ export function decodeError(bytes: Uint8Array): Error {
 function plainOf(error: unknown, depth: number): PlainError {
   const isError = error instanceof Error;
   return {
-    type:
-      error instanceof AlthingError
-        ? "althing"
-        : error instanceof EtcdError
-          ? "etcd"
-          : error instanceof SqlError
-            ? "sql"
-            : "other",
-    code: error instanceof SqlError ? error.sqlState : isError && "code" in error ? String(error.code) : "",
+    type: isCoreError(error)
+      ? "althing"
+      : error instanceof EtcdError
+        ? "etcd"
+        : error instanceof SqlError
+          ? "sql"
+          : "other",
+    code: isError && "code" in error ? String(error.code) : "",
     name: isError ? error.name : "Error",
     message: isError ? error.message : String(error),
     stack: isError ? error.stack : undefined,
-    details:
-      error instanceof AlthingError
-        ? portable(error.details)
-        : error instanceof SqlError
-          ? portable({ ...error.fields, cause: undefined })
-          : undefined,
+    details: isCoreError(error)
+      ? portable(error.details)
+      : error instanceof SqlError
+        ? portable({ ...error.fields, cause: undefined })
+        : undefined,
     cause: isError && error.cause !== undefined && depth < CAUSES_MAX ? causeOf(error.cause, depth) : undefined,
   };
 }

@@ -5,7 +5,7 @@
 import { assert } from "../base/assert.ts";
 import { equalBytes } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
-import { AlthingError, hasCode } from "../base/errors.ts";
+import { AlthingError, hasCode, isCoreError } from "../base/errors.ts";
 import { type GroupId, META_GROUP, type NodeId, nodeId } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
 import type { Limits } from "../config/limits.ts";
@@ -314,7 +314,7 @@ export class NodeRuntime {
   /** Reports that the node cannot go on, each reason once. Parts that still work notice it by themselves. */
   fail(error: unknown): void {
     const why = error instanceof Error ? error.message : String(error);
-    const code = error instanceof AlthingError ? error.code : undefined;
+    const code = isCoreError(error) ? error.code : undefined;
     if (!this.#reasons.has(why)) {
       this.#reasons.add(why);
       this.ports.observer.observe({ type: "node-failed", level: "error", node: this.config.id, why, code });

@@ -1,6 +1,6 @@
 /** The error path of background tasks that read rows. */
 import { AssertionError } from "../base/assert.ts";
-import { AlthingError, messageOf } from "../base/errors.ts";
+import { isCoreError, messageOf } from "../base/errors.ts";
 import type { Observer } from "./observer.ts";
 
 /**
@@ -9,10 +9,10 @@ import type { Observer } from "./observer.ts";
  */
 export function reportTaskFailure(observer: Observer, task: string, error: unknown): void {
   if (error instanceof AssertionError) throw error;
-  if (error instanceof AlthingError && error.code !== "REQUEST_INVALID" && error.code !== "DATA_CORRUPT") return;
+  if (isCoreError(error) && error.code !== "REQUEST_INVALID" && error.code !== "DATA_CORRUPT") return;
   observer.observe({
     type: "task-failed",
-    level: error instanceof AlthingError ? "warn" : "error",
+    level: isCoreError(error) ? "warn" : "error",
     task,
     why: messageOf(error),
   });

@@ -6,7 +6,7 @@
  * L2. A node may fail to start only for reasons that its faults explain (`startMayFail`).
  */
 import { AssertionError, assert } from "../base/assert.ts";
-import { AlthingError, type ErrorCode, hasCode } from "../base/errors.ts";
+import { AlthingError, type ErrorCode, hasCode, isCoreError } from "../base/errors.ts";
 import type { Prng } from "../base/prng.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { Governor } from "./faults/governor.ts";
@@ -58,7 +58,7 @@ const startFailures: ReadonlySet<ErrorCode> = new Set([
 
 /** The default of L2: the disk was broken or full, or the other nodes could not be reached. */
 export function startMayFail(error: AlthingError): boolean {
-  return startFailures.has(error.code);
+  return isCoreError(error) && startFailures.has(error.code);
 }
 
 export class SimCluster<TNode extends SimNode> {

@@ -1,42 +1,78 @@
 /**
- * An error that the client of a statement sees: the fields of PostgreSQL's ErrorResponse, with PostgreSQL's own texts and codes.
- * Programs react to `sqlState`; people read the rest. The protocol adds severity and sends each field that is there.
+ * The error of a SQL statement: the fields of PostgreSQL's ErrorResponse, with PostgreSQL's messages and codes.
+ * Source  PostgreSQL's documentation, section 55.8 (error fields) and appendix A (error codes).
  */
+import { isCoreError, ProtocolError, type RetrySafety } from "../base/errors.ts";
 
 export interface SqlErrorFields {
   /** A second sentence with the facts: `Key (id)=(1) already exists.` */
   readonly detail?: string | undefined;
   /** What the user can do about it. */
   readonly hint?: string | undefined;
-  /** Where in the statement, in characters from 1. */
+  /** The position in the statement, in characters from 1. */
   readonly position?: number | undefined;
-  /** Which function or command was at work, innermost first. */
+  /** The functions and commands that were running, innermost first. */
   readonly where?: string | undefined;
   readonly schema?: string | undefined;
   readonly table?: string | undefined;
   readonly column?: string | undefined;
   readonly dataType?: string | undefined;
   readonly constraint?: string | undefined;
-  /** The function of PostgreSQL that has this error. Only where clients look at it: postgres.js 3 prepares its statement again. */
+  /** The PostgreSQL function that reports this error. Set only where clients check it, as postgres.js 3 does. */
   readonly routine?: string | undefined;
   readonly cause?: unknown;
 }
 
-export class SqlError extends Error {
+/** Conflicts, lock and statement timeouts, and a lack of nodes, connections or space: the statement had no effect. */
+const SAFE = /^(?:40001|40P01|55P03|57014|57P03|53100|53300|53400)$/;
+/** An unknown commit, a terminated session, and connection and system errors. */
+const UNSAFE = /^(?:40003|57P01|080|58)/;
+
+/** `code` is the SQLSTATE. It and the getters have the names that `pg` gives them. */
+export class SqlError extends ProtocolError {
   override readonly name = "SqlError";
-  /** Five characters, as in PostgreSQL's appendix A. */
+  /** The same as `code`: five characters, as in PostgreSQL's appendix A. */
   readonly sqlState: string;
   readonly fields: SqlErrorFields;
 
   constructor(sqlState: string, message: string, fields: SqlErrorFields = {}) {
-    super(message, fields.cause === undefined ? undefined : { cause: fields.cause });
+    super(sqlState, message, fields.cause);
     this.sqlState = sqlState;
     this.fields = fields;
   }
 
-  /** The SQLSTATE, under the name that `pg` and postgres.js use. */
-  get code(): string {
-    return this.sqlState;
+  /** In a transaction, `safe` applies to the whole transaction, not to the statement. */
+  override get retry(): RetrySafety {
+    if (isCoreError(this.cause) && this.cause.retry === "unsafe") return "unsafe";
+    return SAFE.test(this.sqlState) ? "safe" : UNSAFE.test(this.sqlState) ? "unsafe" : "never";
+  }
+
+  get detail(): string | undefined {
+    return this.fields.detail;
+  }
+
+  get hint(): string | undefined {
+    return this.fields.hint;
+  }
+
+  get position(): number | undefined {
+    return this.fields.position;
+  }
+
+  get schema(): string | undefined {
+    return this.fields.schema;
+  }
+
+  get table(): string | undefined {
+    return this.fields.table;
+  }
+
+  get column(): string | undefined {
+    return this.fields.column;
+  }
+
+  get constraint(): string | undefined {
+    return this.fields.constraint;
   }
 
   /** The same error with more fields. Fields that it has already win, because they were set closer to the cause. */

@@ -7,7 +7,7 @@
  *     state before the thread has opened its view, the read begins again.
  * L3. Damage that the thread finds is looked for here too, because a damaged store stops the node.
  */
-import { AlthingError, hasCode } from "../../base/errors.ts";
+import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
 import { briefly, type Steps, TOO_LONG } from "../../base/slices.ts";
 import type { CallOptions } from "../../group/handle.ts";
 import type { JobEnd } from "../../ports/background-lane.ts";
@@ -52,7 +52,7 @@ export function readLong<T>(store: ReplicatedStore, read: LongRead<T>, options?:
         if (refusal !== undefined) return reject(refusal);
         runLong(store, read, (end) => {
           if (end.type === "done") resolve(end.value);
-          else reject(end.error instanceof AlthingError ? etcdErrorOf(end.error) : end.error);
+          else reject(isCoreError(end.error) ? etcdErrorOf(end.error) : end.error);
         });
       },
       options,
@@ -91,7 +91,7 @@ async function readInThread<T>(store: ReplicatedStore, readers: ReaderLane, read
     } catch (error) {
       if (isReplaced) continue;
       if (hasCode(error, "REQUEST_TOO_LARGE")) throw new EtcdError("ANSWER_TOO_LARGE");
-      if (!hasCode(error, "DATA_CORRUPT")) throw error instanceof AlthingError ? etcdErrorOf(error) : error;
+      if (!hasCode(error, "DATA_CORRUPT")) throw isCoreError(error) ? etcdErrorOf(error) : error;
       const end = await here(); // L3
       if (end.type === "done") {
         store.observer.observe({ type: "reader-mistaken", level: "error", cause: read.cause, why: error.message });

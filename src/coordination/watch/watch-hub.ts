@@ -35,7 +35,7 @@
  * the client could reconnect with the start revision 1201, and would never see 1001 … 1200.
  */
 
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, isCoreError } from "../../base/errors.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -509,7 +509,7 @@ export class WatchHub {
 
   /** The history could not be read: ends the streams that would miss events. Rethrows errors that are bugs. */
   #endUnreadable(error: unknown, streams: Iterable<Stream>): void {
-    if (!(error instanceof AlthingError)) throw error;
+    if (!isCoreError(error)) throw error;
     this.#options.observer.observe({ type: "watch-history-unreadable", level: "error", why: error.message });
     this.#end(streams, error);
   }

@@ -16,7 +16,7 @@
  *     one transaction reads all folders and objects in one call, and writes two objects
  *     it commits; then two callers get their results, and the third one PreconditionFailed
  */
-import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { AlthingError, type ErrorCode, isCoreError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import type { GuessedReads } from "../../database/guessed-reads.ts";
@@ -262,5 +262,4 @@ const general: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** G4 */
-export const isAboutContents = (error: unknown): boolean =>
-  !(error instanceof AlthingError) || !general.has(error.code);
+export const isAboutContents = (error: unknown): boolean => !isCoreError(error) || !general.has(error.code);

@@ -13,7 +13,7 @@
 import { AssertionError } from "../../base/assert.ts";
 import { BytesError, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
-import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { AlthingError, type ErrorCode, isCoreError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { PeerFrame } from "./frames.ts";
 
@@ -134,7 +134,7 @@ export class PendingCalls {
 const SEPARATOR = "\n";
 
 function encodeError(error: unknown): Uint8Array {
-  if (error instanceof AlthingError) return utf8(`${error.code}${SEPARATOR}${error.message}`);
+  if (isCoreError(error)) return utf8(`${error.code}${SEPARATOR}${error.message}`);
   if (error instanceof BytesError) return utf8(`REQUEST_INVALID${SEPARATOR}Cannot answer the call: ${error.message}`);
   return utf8(`OUTCOME_UNKNOWN${SEPARATOR}${error instanceof Error ? error.message : String(error)}`);
 }

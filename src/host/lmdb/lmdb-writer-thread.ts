@@ -7,7 +7,7 @@ import { statfsSync } from "node:fs";
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, isCoreError } from "../../base/errors.ts";
 import { unpackBatch } from "./lmdb-batch.ts";
 import { lmdbError, lmdbWriteError } from "./lmdb-error.ts";
 import { type LmdbStore, openLmdb, prepareLmdb } from "./lmdb-native.ts";
@@ -112,7 +112,7 @@ port.on("message", (request: WriterRequest) => {
   carryOut(request).then(
     () => answer({ type: "done" }),
     (error: unknown) => {
-      if (!(error instanceof AlthingError)) throw error; // a bug: it ends the thread, and with it the engine
+      if (!isCoreError(error)) throw error; // a bug: it ends the thread, and with it the engine
       answer({ type: "failed", code: error.code, message: error.message, details: error.details });
     },
   );

@@ -14,7 +14,7 @@
  * said nothing for minutes, and would remove the output of a winner.
  */
 import { assert } from "../../base/assert.ts";
-import { AlthingError, type ErrorCode, hasCode, messageOf } from "../../base/errors.ts";
+import { AlthingError, type ErrorCode, hasCode, isCoreError, messageOf } from "../../base/errors.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { JobStorage, Place, Transact } from "../job-storage.ts";
 import type { JobEntry, JobOutcome, RunningTask } from "../master/job-events.ts";
@@ -256,7 +256,7 @@ export class JobMaster implements Executors {
         await this.#insist(() => board.putPlan(mastership, stage, plan));
         return plan;
       } catch (error) {
-        const mayPass = error instanceof AlthingError && passingCodes.has(error.code);
+        const mayPass = isCoreError(error) && passingCodes.has(error.code);
         if (!mayPass || this.#over.signal.aborted || tries === PLANS_MAX) throw error;
         await sleep(clock, timings.failureMs * tries, this.#over.signal);
       }

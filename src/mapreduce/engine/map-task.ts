@@ -4,7 +4,7 @@
  * T1. Each record of the input is used or is a bad one: a map that throws has emitted nothing.
  */
 import { utf8 } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, isCoreError } from "../../base/errors.ts";
 import { type Range, RECORD_BYTES_MAX, type RecordReader, type RecordSink } from "../formats/format.ts";
 import type { AnyJob, MapContext } from "../job.ts";
 import { copyOf, Slice } from "../slice.ts";
@@ -221,7 +221,7 @@ export class MapTask {
     try {
       return action();
     } catch (error) {
-      if (error instanceof AlthingError) throw error;
+      if (isCoreError(error)) throw error;
       throw functionError(doing, error);
     }
   }

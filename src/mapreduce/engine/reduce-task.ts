@@ -1,5 +1,5 @@
 /** One attempt of a reduce task: the runs of all maps in, the records of one partition out. */
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { Steps } from "../../base/slices.ts";
 import { bytes as bytesCodec } from "../codecs.ts";
 import { identityReduce } from "../identity-reduce.ts";
@@ -130,7 +130,7 @@ function* reduceGroups(
         output.write(shownKey, plan.aggregate.finish(mergeAll(plan.aggregate, group)));
       }
     } catch (error) {
-      if (error instanceof AlthingError) throw error;
+      if (isCoreError(error)) throw error;
       throw functionError(`reduce the group ${JSON.stringify(key) ?? ""}`, error);
     }
     pulse?.();

@@ -1,5 +1,5 @@
 /** What map and reduce tasks have in common: counters, the context of user functions, errors that say where they come from. */
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { TaskContext } from "../job.ts";
 import type { OutputFormat } from "../outputs.ts";
 import { Arena } from "./arena.ts";
@@ -122,8 +122,7 @@ export function functionError(doing: string, error: unknown): AlthingError {
 /** The message of an error, and the place in the user's code from which it was thrown. */
 export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  const text =
-    error.name === "Error" || error instanceof AlthingError ? error.message : `${error.name}: ${error.message}`;
+  const text = error.name === "Error" || isCoreError(error) ? error.message : `${error.name}: ${error.message}`;
   const frame = frameOf(error);
   return frame === undefined ? text : `${text} (${frame})`;
 }

@@ -11,7 +11,7 @@
  */
 import { AssertionError } from "../../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
-import { AlthingError, type ErrorCode, messageOf } from "../../base/errors.ts";
+import { AlthingError, type ErrorCode, isCoreError, messageOf } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { ByteGate } from "../../fs/contents/byte-gate.ts";
 import { NODE_AWAY, RUN_RANGES_MAX } from "../../database/remote/api-path.ts";
@@ -91,7 +91,7 @@ export class JobRuns {
         if (bytes.length !== sizeOf(ranges)) throw gone(ranges, `node ${node} has sent ${bytes.length} bytes`);
         return bytes;
       } catch (error) {
-        if (!(error instanceof AlthingError) || !mayPass.has(error.code)) throw error;
+        if (!isCoreError(error) || !mayPass.has(error.code)) throw error;
         if (clock.monotonicMs() < untilMs) {
           await sleep(clock, PAUSE_MS);
           continue;

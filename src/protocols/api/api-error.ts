@@ -8,7 +8,7 @@
  *     520, which is not registered and not repeated.
  */
 import { AssertionError } from "../../base/assert.ts";
-import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { type ErrorCode, isCoreError } from "../../base/errors.ts";
 import type { Observer } from "../../ports/observer.ts";
 
 const UNKNOWN = 520;
@@ -67,7 +67,7 @@ export interface ApiFailure {
  */
 export function apiFailure(error: unknown, path: string, observer: Observer): ApiFailure {
   if (error instanceof AssertionError) throw error;
-  if (error instanceof AlthingError) {
+  if (isCoreError(error)) {
     const { code, message, retry, details } = error;
     const more = Object.fromEntries(sentDetails.flatMap((name) => (name in details ? [[name, details[name]]] : [])));
     return { status: httpStatusOfError[code], body: { error: { code, message, retry, ...more } } };

@@ -11,7 +11,7 @@
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Users } from "../../access/users.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { Limits } from "../../config/limits.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
 import type { OpenTransactions } from "../../database/remote/open-transactions.ts";
@@ -209,7 +209,7 @@ async function runTransaction(runner: TransactionRunner, { input, signal }: ApiC
   try {
     return { results: await runner.run(work, { isolation, timeoutMs, signal }) };
   } catch (error) {
-    if (!(error instanceof AlthingError) || error.details["transaction"] === undefined) throw error;
+    if (!isCoreError(error) || error.details["transaction"] === undefined) throw error;
     const { transaction: _, ...details } = error.details; // after this request there is no open transaction
     throw new AlthingError(error.code, error.message, { details, cause: error });
   }

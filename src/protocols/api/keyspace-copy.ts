@@ -20,7 +20,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import { AssertionError, assert } from "../../base/assert.ts";
 import { ByteWriter, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, isCoreError } from "../../base/errors.ts";
 import { isGuardedKey } from "../../database/own-rows.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { TransactionCalls } from "../../database/transaction-calls.ts";
@@ -70,7 +70,7 @@ async function refusalOf(guard: CopySource["guard"], request: IncomingMessage): 
     await guard?.checkAll(request, "save files and tables");
     return undefined;
   } catch (error) {
-    if (!(error instanceof AlthingError)) throw error;
+    if (!isCoreError(error)) throw error;
     if (error.code !== "ACCESS_DENIED") return error;
     const next = "run it on a node's machine, or with an administrator's access key";
     return new AlthingError(error.code, `${error.message}; ${next}`, { cause: error });

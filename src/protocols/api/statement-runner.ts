@@ -9,7 +9,7 @@
  *     the key.
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, type CoreError, isCoreError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { encodeKey, encodeSpan } from "../../database/database-key.ts";
 import { DatabaseTransaction } from "../../database/database-transaction.ts";
@@ -65,14 +65,14 @@ export class StatementRunner {
       try {
         results.push(...(await this.#next(list, results.length)));
       } catch (error) {
-        throw error instanceof AlthingError ? this.#failed(error, results.length) : error;
+        throw isCoreError(error) ? this.#failed(error, results.length) : error;
       }
     }
     return results;
   }
 
   /** S1 */
-  #failed(cause: AlthingError, statement: number): AlthingError {
+  #failed(cause: CoreError, statement: number): AlthingError {
     const isOver = this.#calls.failureBehind(undefined) !== undefined;
     if (isOver || this.#calls.failureBehind(cause) !== undefined) this.#failure = cause;
     const transaction = isOver ? "over" : this.#failure === undefined ? "open" : "failed";

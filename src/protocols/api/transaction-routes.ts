@@ -9,7 +9,7 @@
  *     again.
  */
 import { randomBytes } from "node:crypto";
-import { AlthingError, hasCode } from "../../base/errors.ts";
+import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
 import type {
   OpenTransaction,
   OpenTransactions,
@@ -91,7 +91,7 @@ export class TransactionRoutes {
     const { statements = [] } = parseRequest(commitRequest, input, "commit");
     const ending = this.#transactions.endingOf(handle); // R1
     if (ending === "committed") return { results: [] };
-    if (ending instanceof AlthingError) throw ending;
+    if (isCoreError(ending)) throw ending;
     const committing = this.#transactions.get(handle)?.committing;
     if (committing !== undefined) return await committing;
     return await this.#transactions.use(handle, (transaction) => {
@@ -111,7 +111,7 @@ export class TransactionRoutes {
         await transaction.calls.commit();
         this.#transactions.end(handle, "committed");
       } catch (error) {
-        if (error instanceof AlthingError) this.#transactions.end(handle, error);
+        if (isCoreError(error)) this.#transactions.end(handle, error);
         else this.#transactions.rollBack(handle);
         throw error;
       }
@@ -144,7 +144,7 @@ export class TransactionRoutes {
     try {
       return await runner.run(statements);
     } catch (error) {
-      if (error instanceof AlthingError && error.details["transaction"] === "over") this.#transactions.rollBack(handle);
+      if (isCoreError(error) && error.details["transaction"] === "over") this.#transactions.rollBack(handle);
       throw error;
     }
   }

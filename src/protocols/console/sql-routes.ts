@@ -6,7 +6,7 @@
  */
 import * as v from "valibot";
 import { hasPasswords, type Users } from "../../access/users.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { RelationOutline } from "../../sql/contract/outline.ts";
 import type { RowsResult, SqlResult, SqlServer, SqlSession } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
@@ -105,7 +105,7 @@ async function outline(sql: SqlServer, database: string): Promise<SqlOutline> {
     return { databases, relations: relations.slice(0, RELATIONS_MAX), total: relations.length };
   } catch (error) {
     if (!(error instanceof SqlError)) throw error;
-    const code = error.cause instanceof AlthingError ? error.cause.code : "NOT_FOUND";
+    const code = isCoreError(error.cause) ? error.cause.code : "NOT_FOUND";
     throw new AlthingError(code, `Cannot list the tables: ${error.message}`, { cause: error });
   }
 }

@@ -5,7 +5,7 @@
  */
 import { AssertionError } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
-import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { type ErrorCode, isCoreError } from "../../base/errors.ts";
 import { EtcdError, etcdErrors } from "../../coordination/etcd-error.ts";
 import { type GrpcCode, grpcCode } from "../../coordination/grpc-code.ts";
 import { type GrpcStatus, grpcStatus } from "../grpc/status.ts";
@@ -63,7 +63,7 @@ const translations: Readonly<Record<ErrorCode, Translation>> = {
 /** The status of a failed call. Rethrows a failed assertion, because it is a bug and must stop the node. */
 export function statusOf(error: unknown): GrpcStatus {
   if (error instanceof AssertionError) throw error;
-  if (error instanceof AlthingError) {
+  if (isCoreError(error)) {
     const { grpc, text } = translations[error.code];
     return grpcStatus(grpc, text ?? error.message);
   }

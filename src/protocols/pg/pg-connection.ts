@@ -10,7 +10,7 @@
  */
 import type { Duplex } from "node:stream";
 import { hasPasswords, type Users } from "../../access/users.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { isCoreError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
@@ -492,7 +492,7 @@ export class PgConnection {
   #sqlErrorOf(error: unknown): SqlError {
     if (error instanceof SqlError) return error;
     if (error instanceof Fatal) return error.error;
-    if (error instanceof AlthingError) return storageError(error);
+    if (isCoreError(error)) return storageError(error);
     const limit = limitErrorOf(error);
     if (limit !== undefined) return limit;
     const why = error instanceof Error ? (error.stack ?? error.message) : String(error);

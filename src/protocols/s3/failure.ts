@@ -1,7 +1,7 @@
 /** Which of S3's errors a failed request has. */
 import { MalformedPolicy } from "../../access/policy/malformed-policy.ts";
 import { AssertionError } from "../../base/assert.ts";
-import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { type ErrorCode, isCoreError } from "../../base/errors.ts";
 import { Refusal, type RefusalReason } from "../../fs/objects/object-store.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
@@ -87,7 +87,7 @@ export function s3Failure(
   if (error instanceof MalformedPolicy) return new S3Error("MalformedPolicy", error.message);
   if (error instanceof Refusal) return refusalError(error, options.hasVersion);
   const message = error instanceof Error ? error.message : String(error);
-  if (error instanceof AlthingError) {
+  if (isCoreError(error)) {
     const code = codeOfError[error.code];
     return new S3Error(code, code === "InternalError" ? undefined : message);
   }

@@ -8,7 +8,7 @@
  *
  *     round 1 takes 100;  round 2 looks;  T begins at 195;  round 2 takes 200;  round 3 sees T;  round 4 sees T again, and holds 100
  */
-import { AlthingError } from "../../base/errors.ts";
+import { isCoreError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { openDatabase } from "../../database/database.ts";
 import { type Holding, keepHolding, newSnapshot } from "../../database/held-snapshot.ts";
@@ -47,7 +47,7 @@ export class LongTransactions {
       try {
         newer = await newSnapshot(transactions);
       } catch (error) {
-        if (!(error instanceof AlthingError)) throw error; // otherwise the last one has to do
+        if (!isCoreError(error)) throw error; // otherwise the last one has to do
       }
     }
   }

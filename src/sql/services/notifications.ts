@@ -219,7 +219,7 @@ export class Notifications {
         const after = await this.#read(tail);
         if (after !== undefined) changed = await this.#service.watch?.({ watcher, keys: [{ key, after }] }, signal);
       } catch (error) {
-        if (!(error instanceof AlthingError) && !(error instanceof SqlError)) throw error;
+        if (!(error instanceof AlthingError)) throw error;
       }
       if (changed === undefined) await sleep(this.#clock, RETRY_MS);
     }

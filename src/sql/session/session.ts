@@ -5,7 +5,7 @@
  * Source  section 55.2 of PostgreSQL's documentation (message flow); exec_simple_query(), exec_bind_message() and their like in
  *         src/backend/tcop/postgres.c, for the order of checks and the messages.
  */
-import { AlthingError } from "../../base/errors.ts";
+import { isCoreError } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { Budget, limitErrorOf, statementTimeout } from "../budget/budget.ts";
@@ -593,7 +593,7 @@ export class Session implements SqlSession, SessionContext {
 
   #errorOf(error: unknown): SqlError {
     this.#failed();
-    if (error instanceof AlthingError) return storageError(error);
+    if (isCoreError(error)) return storageError(error);
     if (!(error instanceof SqlError)) return limitErrorOf(error) ?? internalError(this, error);
     // A transaction that had not begun yet ends with a cancel.
     if (error.sqlState === "57014" || error.sqlState === "25P02") this.check();

@@ -3,7 +3,7 @@
  * Owns    numbers of sessions, their cancel keys, plans, sequences, the catalogs in memory.
  * Leaves  one session to `session.ts`.
  */
-import { AlthingError } from "../../base/errors.ts";
+import { isCoreError } from "../../base/errors.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
 import { withdrawAbandoned } from "../catalog/announced-checks.ts";
 import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
@@ -119,7 +119,7 @@ export class LocalSqlServer implements SqlServer {
     await loadParser();
     await store.initialize([...new Set([firstDatabase.name, MAINTENANCE_DATABASE])], firstDatabase.owner);
     const first = await newSnapshot(transactions).catch((error: unknown) => {
-      throw error instanceof AlthingError ? storageError(error) : error;
+      throw isCoreError(error) ? storageError(error) : error;
     });
     if (disk !== undefined) this.#temporaryFiles = await TemporaryFiles.open(disk, "sql-temporary");
     void this.#cleaner.run();

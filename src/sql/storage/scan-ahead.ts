@@ -6,7 +6,7 @@
  * A3. A tablet is asked for more only while its pages that wait are small. Those of aggregates always are.
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { isCoreError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { PlainTransaction, RowPage, TransactionService } from "../../txn/transaction-service.ts";
@@ -37,7 +37,7 @@ export class SideReaders {
       await reader.commit([]);
       return result.type === "computed" ? result.page : undefined;
     } catch (error) {
-      if (!(error instanceof AlthingError)) throw error;
+      if (!isCoreError(error)) throw error;
       return undefined; // A2
     } finally {
       if (reader !== undefined) this.#open.delete(reader);

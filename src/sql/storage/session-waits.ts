@@ -8,7 +8,7 @@
  * V1. The others keep all that they have, also if one of them is chosen to end a deadlock. Then the call that really waits fails in its place.
  * V2. No wait stays hidden after a change of leaders. If another one gets the key, the waiter has lost it, and its call fails with 40001.
  */
-import { AlthingError } from "../../base/errors.ts";
+import { isCoreError } from "../../base/errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type {
   PlainTransaction,
@@ -72,7 +72,7 @@ export async function callBeside(
       else if (result.type === "locked") state.outcome ??= { type: "retry", why: "unavailable" }; // V2
       if (state.outcome !== undefined) waiter.cancel?.();
     } catch (error) {
-      if (!(error instanceof AlthingError)) throw error; // otherwise it has ended
+      if (!isCoreError(error)) throw error; // otherwise it has ended
     } finally {
       await restored;
     }

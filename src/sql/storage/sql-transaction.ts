@@ -16,7 +16,7 @@
  *     many so, before it tries again.
  */
 import { assert } from "../../base/assert.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { isCoreError } from "../../base/errors.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type {
   IsolationLevel,
@@ -327,5 +327,5 @@ function answerOf(result: StepResult): Answer {
 }
 
 function throwAsSql(error: unknown): never {
-  throw error instanceof AlthingError ? storageError(error) : error;
+  throw isCoreError(error) ? storageError(error) : error;
 }

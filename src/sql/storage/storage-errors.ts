@@ -60,7 +60,7 @@ export function outcomeError(
   }
 }
 
-const codes: Partial<Readonly<Record<ErrorCode, string>>> = {
+const codes: Readonly<Record<string, string>> = {
   GROUP_NO_LEADER: "57P03",
   NOT_LEADER: "57P03",
   UNREACHABLE: "57P03",
@@ -73,7 +73,7 @@ const codes: Partial<Readonly<Record<ErrorCode, string>>> = {
   OUTCOME_UNKNOWN: "40003",
   TIMEOUT: "57014",
   ABORTED: "57014",
-};
+} satisfies Partial<Record<ErrorCode, string>>;
 
 /** An operating error of the layers below. */
 export function storageError(error: AlthingError): SqlError {

@@ -4,7 +4,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { concatBytes, EMPTY_BYTES } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { isCoreError } from "../../base/errors.ts";
 import { SliceMeter } from "../../base/slices.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { EngineReader, EngineSnapshot } from "./engine.ts";
@@ -95,7 +95,7 @@ export class ReaderService {
       return made(false);
     } catch (error) {
       this.#end(id);
-      if (!(error instanceof AlthingError)) throw error;
+      if (!isCoreError(error)) throw error;
       return { type: "failed", code: error.code, message: error.message, details: error.details };
     }
   }

@@ -10,7 +10,7 @@
  * P2. One request reads a bounded number of rows, and its answer is bounded too.
  */
 import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { isCoreError } from "../../base/errors.ts";
 import { ROW_UNITS, type SliceMeter } from "../../base/slices.ts";
 import { type HandedRange, type HandOver, openHandedRange } from "../../keyspace/handed-range.ts";
 import { compareEnds } from "../../keyspace/key-range.ts";
@@ -62,7 +62,7 @@ export async function computeInThread(
     const isCut = compareEnds(handed.range.to, range.to) < 0;
     return answer.type === "computed" && isCut ? { ...answer, more: answer.more ?? handed.range.to } : answer;
   } catch (error) {
-    if (!(error instanceof AlthingError)) throw error;
+    if (!isCoreError(error)) throw error;
     return NOT_COMPUTED; // P1
   }
 }

@@ -79,7 +79,7 @@ async function transact<R>(
       const { error } = call;
       assert(error instanceof AlthingError, "a transaction fails with a code", { error });
       const isUnknown = error.code === "OUTCOME_UNKNOWN";
-      assert(isUnknown || errors[error.code].retry === "safe", "otherwise only retryable errors are allowed", {
+      assert(isUnknown || error.retry === "safe", "otherwise only retryable errors are allowed", {
         error,
       });
       return { end: isUnknown ? "unknown" : "aborted" };
