@@ -205,6 +205,11 @@ export class EmbeddedNode {
     throw new AlthingError("CONFIG_INVALID", `Cannot get the address of the node: ${why}`);
   }
 
+  /** The URL of the public port, as a list for `connect()`. Empty with `listen: false`. */
+  get endpoints(): readonly string[] {
+    return this.#node.address === "" ? [] : [`http://${this.#node.address}`];
+  }
+
   /** The URL for PostgreSQL clients that use TCP: `postgres://althing@127.0.0.1:7400/althing`. Throws as `address` does. */
   get connectionString(): string {
     return `postgres://althing@${this.address}/althing`;

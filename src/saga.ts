@@ -79,7 +79,6 @@ export type JournalSource = { readonly db: Database; readonly endpoints?: readon
 
 /** What an embedded node has, and a client has not. */
 interface Embedded {
-  readonly address: string;
   readonly keyspace: HomeKeyspace;
   status(): Promise<{ readonly id: NodeId }>;
 }
@@ -169,11 +168,11 @@ async function homeOf(
 const isEmbedded = (source: JournalSource): source is JournalSource & Embedded =>
   typeof source !== "string" && "db" in source && "keyspace" in source && "status" in source;
 
-/** For a second connection. Undefined: the source is a bare database or a journal of the user's. */
+/** For a second connection. Undefined: the source is a bare database, a node without a port or a custom journal. */
 function addressOf(source: JournalSource): JournalAddress | undefined {
   if (typeof source === "string") return { postgres: source };
-  if (isEmbedded(source)) return { urls: [`http://${source.address}`] };
-  return "db" in source && source.endpoints !== undefined ? { urls: source.endpoints } : undefined;
+  const urls = ("db" in source ? source.endpoints : undefined) ?? [];
+  return urls.length === 0 ? undefined : { urls };
 }
 
 async function journalOf(source: JournalSource, home: Home | undefined): Promise<Journal> {
