@@ -15,7 +15,7 @@ import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { type FilesConnection, withFiles } from "../files/connection.ts";
 import { downloadFile } from "../../client/files/download-file.ts";
-import { forEachAtOnce, Gate } from "../../client/files/gate.ts";
+import { forEachAtOnce, Gate } from "../../client/files/for-each-concurrently.ts";
 import { localPath, nameOf, placeInCluster } from "../files/place.ts";
 import { TransferProgress } from "../files/transfer-progress.ts";
 import { type CopyJob, uploadFile } from "../../client/files/upload-file.ts";

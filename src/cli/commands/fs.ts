@@ -6,7 +6,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
-import { forEachAtOnce } from "../../client/files/gate.ts";
+import { forEachAtOnce } from "../../client/files/for-each-concurrently.ts";
 import { folderPath, nameOf, placeInCluster } from "../files/place.ts";
 import { showBytes, showTime } from "../parse.ts";
 import { readValue } from "../stdin.ts";

@@ -12,7 +12,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { FileInfo } from "../../fs/files/file-service.ts";
 import { PART_BYTES } from "../../fs/files/upload.ts";
 import { hasSameContents } from "./file-etag.ts";
-import { forEachAtOnce } from "./gate.ts";
+import { forEachAtOnce } from "./for-each-concurrently.ts";
 import type { CopyJob } from "./upload-file.ts";
 
 const RANGES_AT_ONCE = 8;

@@ -13,7 +13,7 @@ import type { FileInfo, FileService, UploadedPart } from "../../fs/files/file-se
 import { PART_BYTES, partBytesFor } from "../../fs/files/upload.ts";
 import { contentTypeOf } from "./content-type.ts";
 import { hasSameContents, md5Of } from "./file-etag.ts";
-import { forEachAtOnce, type Gate } from "./gate.ts";
+import { forEachAtOnce, type Gate } from "./for-each-concurrently.ts";
 
 /** Receives the progress of a copy. */
 export interface CopyProgress {

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { nodeId } from "../../base/ids.ts";
 import { BodyBuffers } from "../../fs/contents/body-buffers.ts";
-import { ByteGate } from "../../fs/contents/byte-gate.ts";
+import { ByteGate } from "../../base/semaphore.ts";
 import type { StreamHandler } from "../../group/peers/peers.ts";
 import { StreamKind } from "../../group/streams/peer-streams.ts";
 import { StreamReader } from "../../group/streams/stream-reader.ts";

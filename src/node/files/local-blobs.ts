@@ -18,7 +18,7 @@
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { BlobRun } from "../../fs/contents/blob-nodes.ts";
 import { BodyBuffers } from "../../fs/contents/body-buffers.ts";
-import { ByteGate } from "../../fs/contents/byte-gate.ts";
+import { ByteGate } from "../../base/semaphore.ts";
 import { runOf } from "../../fs/contents/content-blobs.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";

@@ -12,7 +12,7 @@
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { BlobNodes, BlobRun, SessionProgress } from "../../fs/contents/blob-nodes.ts";
-import { ByteGate } from "../../fs/contents/byte-gate.ts";
+import { ByteGate } from "../../base/semaphore.ts";
 import type { OpenReads } from "../../fs/contents/open-reads.ts";
 import type { Upkeep } from "../../fs/upkeep/upkeep.ts";
 import type { UpkeepNodes, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";

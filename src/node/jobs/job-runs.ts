@@ -13,7 +13,7 @@ import { AssertionError } from "../../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, isCoreError, messageOf } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
-import { ByteGate } from "../../fs/contents/byte-gate.ts";
+import { ByteGate } from "../../base/semaphore.ts";
 import { NODE_AWAY, RUN_RANGES_MAX } from "../../database/remote/api-path.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";

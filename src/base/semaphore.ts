@@ -4,7 +4,7 @@
  * G1. At most `bytesMax` are taken at any time, unless a single request is larger: it then goes alone.
  * G2. Requests are served in the order in which they came, so that a large one is not passed by small ones for ever.
  */
-import { Deferred } from "../../base/deferred.ts";
+import { Deferred } from "./deferred.ts";
 
 export class ByteGate {
   readonly #bytesMax: number;
