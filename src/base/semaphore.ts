@@ -1,45 +1,50 @@
 /**
- * Limits how many bytes are in memory for one purpose. Who needs more waits in a queue.
+ * A weighted semaphore. It limits bytes in memory or concurrent operations, and callers wait in a queue for capacity.
  *
- * G1. At most `bytesMax` are taken at any time, unless a single request is larger: it then goes alone.
- * G2. Requests are served in the order in which they came, so that a large one is not passed by small ones for ever.
+ * semaphore/capacity. The held weight never exceeds the capacity, except for a single larger request, which runs alone.
+ * semaphore/fifo. Requests are granted in order of arrival, so small requests cannot starve a large one.
  */
-import { Deferred } from "./deferred.ts";
+import { assert } from "./assert.ts";
 
-export class ByteGate {
-  readonly #bytesMax: number;
-  readonly #waiting: { readonly bytes: number; readonly isOpen: Deferred<void> }[] = [];
-  #taken = 0;
+export class Semaphore {
+  readonly #capacity: number;
+  readonly #waiting: { readonly weight: number; readonly grant: () => void }[] = [];
+  #held = 0;
 
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
+  constructor(capacity: number) {
+    this.#capacity = capacity;
   }
 
-  get takenBytes(): number {
-    return this.#taken;
-  }
-
-  /** Resolves when the bytes may be used. The caller must give them back. */
-  take(bytes: number): Promise<void> | undefined {
-    if (this.#waiting.length === 0 && this.#hasRoomFor(bytes)) {
-      this.#taken += bytes;
+  /** Returns undefined if the weight is granted immediately, otherwise a promise. The caller must release it. */
+  acquire(weight = 1): Promise<void> | undefined {
+    if (this.#waiting.length === 0 && this.#fits(weight)) {
+      this.#held += weight;
       return undefined;
     }
-    const isOpen = new Deferred<void>();
-    this.#waiting.push({ bytes, isOpen });
-    return isOpen.promise;
+    return new Promise((grant) => void this.#waiting.push({ weight, grant }));
   }
 
-  give(bytes: number): void {
-    this.#taken -= bytes;
-    for (let next = this.#waiting[0]; next !== undefined && this.#hasRoomFor(next.bytes); next = this.#waiting[0]) {
+  release(weight = 1): void {
+    assert(weight <= this.#held, "semaphore/capacity: released more than was acquired");
+    this.#held -= weight;
+    for (let next = this.#waiting[0]; next !== undefined && this.#fits(next.weight); next = this.#waiting[0]) {
       this.#waiting.shift();
-      this.#taken += next.bytes;
-      next.isOpen.resolve();
+      this.#held += next.weight;
+      next.grant();
     }
   }
 
-  #hasRoomFor(bytes: number): boolean {
-    return this.#taken === 0 || this.#taken + bytes <= this.#bytesMax;
+  /** Holds `weight` while `work` runs. */
+  async run<T>(work: () => Promise<T>, weight = 1): Promise<T> {
+    await this.acquire(weight);
+    try {
+      return await work();
+    } finally {
+      this.release(weight);
+    }
+  }
+
+  #fits(weight: number): boolean {
+    return this.#held === 0 || this.#held + weight <= this.#capacity;
   }
 }

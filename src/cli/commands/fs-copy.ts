@@ -6,6 +6,7 @@
 import { mkdir, readdir, stat } from "node:fs/promises";
 import path from "node:path";
 import { AlthingError } from "../../base/errors.ts";
+import { Semaphore } from "../../base/semaphore.ts";
 import type { FileInfo } from "../../fs/files/file-service.ts";
 import type { Files } from "../../fs/files/files.ts";
 import { hasErrno } from "../../host/system-error.ts";
@@ -15,7 +16,7 @@ import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { type FilesConnection, withFiles } from "../files/connection.ts";
 import { downloadFile } from "../../client/files/download-file.ts";
-import { forEachAtOnce, Gate } from "../../client/files/for-each-concurrently.ts";
+import { forEachConcurrently } from "../../client/files/for-each-concurrently.ts";
 import { localPath, nameOf, placeInCluster } from "../files/place.ts";
 import { TransferProgress } from "../files/transfer-progress.ts";
 import { type CopyJob, uploadFile } from "../../client/files/upload-file.ts";
@@ -39,7 +40,7 @@ class Copying {
     const progress = new TransferProgress(context.output, clock, doing);
     this.#context = context;
     this.#done = done;
-    this.job = { service, gate: new Gate(REQUESTS_AT_ONCE), progress, signal: context.signal };
+    this.job = { service, gate: new Semaphore(REQUESTS_AT_ONCE), progress, signal: context.signal };
   }
 
   /** A file that cannot be read or written keeps no other file from being copied. An error of the cluster ends the copy. */
@@ -124,7 +125,7 @@ export async function put(
       }
     };
     try {
-      await forEachAtOnce(all(), FILES_AT_ONCE, ({ local, path: to, known }) =>
+      await forEachConcurrently(all(), FILES_AT_ONCE, ({ local, path: to, known }) =>
         copying.file(async () => {
           const { isNew, ...record } = await uploadFile(job, local, to, known);
           return { record, isNew };
@@ -248,7 +249,7 @@ export async function get(
         if (total.files === 0)
           throw new CliFailure("notFound", `Cannot fetch ${folder}: there is no such folder, or it is empty`);
         job.progress.expect(total);
-        await forEachAtOnce(files.list(folder, { signal }), FILES_AT_ONCE, async (entry) => {
+        await forEachConcurrently(files.list(folder, { signal }), FILES_AT_ONCE, async (entry) => {
           if (entry.type !== "file") return;
           const key = entry.path.slice(folder.length).replace(/\/$/, "");
           await fetch(entry, into === undefined || key === "" ? into : localPath(into, key));

@@ -6,7 +6,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
-import { forEachAtOnce } from "../../client/files/for-each-concurrently.ts";
+import { forEachConcurrently } from "../../client/files/for-each-concurrently.ts";
 import { folderPath, nameOf, placeInCluster } from "../files/place.ts";
 import { showBytes, showTime } from "../parse.ts";
 import { readValue } from "../stdin.ts";
@@ -183,7 +183,7 @@ async function copyAll(
     return 1;
   }
   let copied = 0;
-  await forEachAtOnce(files.list(from, { signal: options.signal }), COPIES_AT_ONCE, async ({ path }) => {
+  await forEachConcurrently(files.list(from, { signal: options.signal }), COPIES_AT_ONCE, async ({ path }) => {
     await files.copy(path, to + path.slice(from.length), options);
     copied++;
   });

@@ -12,7 +12,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { FileInfo } from "../../fs/files/file-service.ts";
 import { PART_BYTES } from "../../fs/files/upload.ts";
 import { hasSameContents } from "./file-etag.ts";
-import { forEachAtOnce } from "./for-each-concurrently.ts";
+import { forEachConcurrently } from "./for-each-concurrently.ts";
 import type { CopyJob } from "./upload-file.ts";
 
 const RANGES_AT_ONCE = 8;
@@ -70,7 +70,7 @@ async function fetchRanges(
     if (mark === 1) progress.had(Math.min(PART_BYTES, size - range * PART_BYTES));
     else missing.push(range);
   }
-  await forEachAtOnce(missing, RANGES_AT_ONCE, async (range) => {
+  await forEachConcurrently(missing, RANGES_AT_ONCE, async (range) => {
     await gate.run(async () => {
       let at = range * PART_BYTES;
       const to = Math.min(at + PART_BYTES, size);

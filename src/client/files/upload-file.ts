@@ -9,11 +9,12 @@
 import { createHash } from "node:crypto";
 import { type FileHandle, open } from "node:fs/promises";
 import { AlthingError } from "../../base/errors.ts";
+import type { Semaphore } from "../../base/semaphore.ts";
 import type { FileInfo, FileService, UploadedPart } from "../../fs/files/file-service.ts";
 import { PART_BYTES, partBytesFor } from "../../fs/files/upload.ts";
 import { contentTypeOf } from "./content-type.ts";
 import { hasSameContents, md5Of } from "./file-etag.ts";
-import { forEachAtOnce, type Gate } from "./for-each-concurrently.ts";
+import { forEachConcurrently } from "./for-each-concurrently.ts";
 
 /** Receives the progress of a copy. */
 export interface CopyProgress {
@@ -27,7 +28,7 @@ export interface CopyProgress {
 
 export interface CopyJob {
   readonly service: FileService;
-  readonly gate: Gate;
+  readonly gate: Semaphore;
   readonly progress: CopyProgress;
   readonly signal: AbortSignal;
 }
@@ -102,7 +103,7 @@ async function uploadParts(
     else missing.push(part);
   }
   try {
-    await forEachAtOnce(missing, PARTS_AT_ONCE, async (part) => {
+    await forEachConcurrently(missing, PARTS_AT_ONCE, async (part) => {
       const from = (part - 1) * partBytes;
       await gate.run(async () => {
         const bytes = await readRange(handle, from, Math.min(from + partBytes, size));

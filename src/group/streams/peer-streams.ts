@@ -26,8 +26,13 @@
 import { BytesError } from "../../base/bytes.ts";
 import type { GroupId } from "../../base/ids.ts";
 import { STREAMS_PER_PEER_MAX } from "../../config/limits.ts";
-import { DATA_FRAME_BYTES_MAX, DATA_OVERHEAD_BYTES } from "./frame-buffers.ts";
-import { decodeStreamFrame, encodeStreamFrame, type StreamFrame } from "./stream-frames.ts";
+import {
+  DATA_FRAME_BYTES_MAX,
+  DATA_OVERHEAD_BYTES,
+  decodeStreamFrame,
+  encodeStreamFrame,
+  type StreamFrame,
+} from "./stream-frames.ts";
 import { StreamReader } from "./stream-reader.ts";
 import { StreamWriter } from "./stream-writer.ts";
 

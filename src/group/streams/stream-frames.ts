@@ -6,11 +6,25 @@
  *
  * Each side numbers the streams that it opens from 1. The type of a frame says who opened the stream that it means.
  */
+import { BufferPool } from "../../base/buffer-pool.ts";
 import { ByteReader, BytesError, ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
 import { CRC32_POLYNOMIAL, crc32With, joinCrc32 } from "../../base/crc.ts";
 import { type GroupId, groupId } from "../../base/ids.ts";
 import type { SummedFrame } from "../../ports/network.ts";
-import { DATA_OVERHEAD_BYTES, takeFrame } from "./frame-buffers.ts";
+
+/** The maximum size of a data frame without its data. */
+export const DATA_OVERHEAD_BYTES = 16;
+/** A frame with 64 KiB of data. Larger frames would only delay other messages. */
+export const DATA_FRAME_BYTES_MAX: number = 64 * 1024 + DATA_OVERHEAD_BYTES;
+
+/** Retains 8 MiB for all connections of the process: the windows of four streams. */
+const pool = new BufferPool({ bufferBytes: DATA_FRAME_BYTES_MAX, maxIdle: 128 });
+
+/** The connection releases the frame after sending it. `crc32` is the checksum of what the caller will write. */
+function takeFrame(length: number, crc32: number | undefined): SummedFrame {
+  const bytes = pool.acquire(length);
+  return Object.assign(bytes, pool.isPooled(length) ? { crc32, release: () => pool.release(bytes) } : { crc32 });
+}
 
 /** First byte of these frames. The kinds of others are in `peers/frames.ts` and `peers/frame-pieces.ts`. */
 export const STREAM = 248;

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { nodeId } from "../../base/ids.ts";
+import { Semaphore } from "../../base/semaphore.ts";
 import { BodyBuffers } from "../../fs/contents/body-buffers.ts";
-import { ByteGate } from "../../base/semaphore.ts";
 import type { StreamHandler } from "../../group/peers/peers.ts";
 import { StreamKind } from "../../group/streams/peer-streams.ts";
 import { StreamReader } from "../../group/streams/stream-reader.ts";
@@ -12,13 +12,13 @@ import { type BlobServerOptions, serveBlobs } from "./blob-server.ts";
 import { encodeBlobHeader } from "./blob-wire.ts";
 
 test("Q3, Q5: bytes that come before there is memory for their blob are copied, and the blob is stored as a cold one", async () => {
-  const memory = new ByteGate(4);
+  const memory = new Semaphore(4);
   const stored: unknown[] = [];
   const put = async ({ parts, isCold }: NewBlob): Promise<void> => void stored.push([...concatBytes(parts)], isCold);
   let receive: StreamHandler | undefined;
   const calls = { handle: () => undefined, onStream: (_: StreamKind, handler: StreamHandler) => (receive = handler) };
   serveBlobs({ calls, local: { memory, bodies: new BodyBuffers(), put } } as unknown as BlobServerOptions); // all that a stream needs
-  await memory.take(4);
+  await memory.acquire(4);
 
   const header = encodeBlobHeader({ id: { session: 1, counter: 1 }, slot: 0, replaces: false, bodyBytes: 4 });
   const ignore = (): void => undefined;
@@ -33,7 +33,7 @@ test("Q3, Q5: bytes that come before there is memory for their blob are copied, 
   lent.fill(0);
   await settle();
   expect(stored).toEqual([]);
-  memory.give(4);
+  memory.release(4);
   await settle();
   expect(stored).toEqual([[1, 1, 2, 2], true]);
 });

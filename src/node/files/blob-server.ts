@@ -52,7 +52,7 @@ async function answer({ nodes, local }: BlobServerOptions, request: BlobRequest)
         const reply = new Uint8Array(1 + bytes.length);
         reply[0] = ReadAnswer.bytes;
         reply.set(bytes, 1);
-        local.readBuffers.give(bytes);
+        local.readBuffers.release(bytes);
         return reply;
       } catch (error) {
         if (!hasCode(error, "DATA_CORRUPT")) throw error;
@@ -77,11 +77,11 @@ async function answer({ nodes, local }: BlobServerOptions, request: BlobRequest)
 
 async function store(local: LocalBlobs, header: BlobHeader, parts: readonly Uint8Array[]): Promise<void> {
   const { id, slot, replaces, bodyBytes } = header;
-  await local.memory.take(bodyBytes);
+  await local.memory.acquire(bodyBytes);
   try {
     await local.put({ id, slot, replaces, parts });
   } finally {
-    local.memory.give(bodyBytes);
+    local.memory.release(bodyBytes);
   }
 }
 
@@ -107,7 +107,7 @@ function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void
   let isEnded = false;
 
   const giveMemory = (): void => {
-    if (hasMemory) memory.give(bodyBytes);
+    if (hasMemory) memory.release(bodyBytes);
     hasMemory = false;
     for (const page of body.pages) bodies.give(page);
     body = new PagedBody();
@@ -155,8 +155,8 @@ function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void
   };
   reader.onEnd = end;
   const granted = async (): Promise<void> => {
-    await memory.take(bodyBytes);
-    if (isEnded) return memory.give(bodyBytes);
+    await memory.acquire(bodyBytes);
+    if (isEnded) return memory.release(bodyBytes);
     hasMemory = true;
     for (const bytes of early) keep(bytes);
     early = [];

@@ -109,9 +109,9 @@ describe("LocalBlobs", () => {
   it("takes every blob for which there was memory", async () => {
     const parts = [new Uint8Array(BLOB_BYTES_MAX)];
     const puts = Array.from({ length: 8 }, async (_, counter) => {
-      await blobs.memory.take(BLOB_BYTES_MAX);
+      await blobs.memory.acquire(BLOB_BYTES_MAX);
       const outcome = await codeOf(blobs.put({ id: { session: 7, counter }, slot: 0, parts }));
-      blobs.memory.give(BLOB_BYTES_MAX);
+      blobs.memory.release(BLOB_BYTES_MAX);
       return outcome;
     });
     expect(new Set(await Promise.all(puts))).toEqual(new Set(["done"]));

@@ -15,16 +15,16 @@
  *
  * A failed disk ends the node, as it does for the log: a later success would prove nothing (`ports/disk.ts`).
  */
+import type { BufferPool } from "../../base/buffer-pool.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
+import { Semaphore } from "../../base/semaphore.ts";
 import type { BlobRun } from "../../fs/contents/blob-nodes.ts";
 import { BodyBuffers } from "../../fs/contents/body-buffers.ts";
-import { ByteGate } from "../../base/semaphore.ts";
 import { runOf } from "../../fs/contents/content-blobs.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
-import { BlobStore, type BlobStoreOptions, type NewBlob } from "../../storage/blobs/blob-store.ts";
-import { ReadBuffers } from "../../storage/blobs/read-buffers.ts";
+import { BlobStore, type BlobStoreOptions, type NewBlob, newReadBuffers } from "../../storage/blobs/blob-store.ts";
 
 export interface LocalBlobsOptions {
   readonly ports: Pick<Ports, "disk" | "kernels" | "clock" | "observer" | "random">;
@@ -61,13 +61,13 @@ const STEP = 500;
 export class LocalBlobs {
   readonly #options: LocalBlobsOptions;
   /** Bodies that come from other nodes or are being written. */
-  readonly memory: ByteGate = new ByteGate(MEMORY_BYTES_MAX);
+  readonly memory: Semaphore = new Semaphore(MEMORY_BYTES_MAX);
   /** For bodies that arrive in pieces, and for those that are written here. */
   readonly bodies: BodyBuffers = new BodyBuffers();
   /** For what `read` returns. */
-  readonly readBuffers: ReadBuffers = new ReadBuffers();
+  readonly readBuffers: BufferPool = newReadBuffers();
   /** X3 */
-  readonly #reads: ByteGate;
+  readonly #reads: Semaphore;
   /** X1: what was deleted, by the run that it belongs to. The oldest is first. */
   readonly #released = new Map<string, readonly BlobRun[]>();
   #store: Promise<BlobStore> | undefined;
@@ -77,7 +77,7 @@ export class LocalBlobs {
   private constructor(options: LocalBlobsOptions) {
     this.#options = options;
     const { operationsMax = OPERATIONS_MAX } = options.ports.disk;
-    this.#reads = new ByteGate(Math.max(1, Math.floor(operationsMax * READS_SHARE)));
+    this.#reads = new Semaphore(Math.max(1, Math.floor(operationsMax * READS_SHARE)));
   }
 
   /** Finds the blobs of earlier processes. Fails with DISK_FAILED, DATA_NEWER. */
@@ -123,12 +123,7 @@ export class LocalBlobs {
     if (store === undefined) {
       throw new AlthingError("NOT_FOUND", `Cannot read blob ${blobIdText(id)}: it is not on this node`);
     }
-    await this.#reads.take(1);
-    try {
-      return await this.#watched(() => store.read(id, from, to));
-    } finally {
-      this.#reads.give(1);
-    }
+    return await this.#reads.run(() => this.#watched(() => store.read(id, from, to)));
   }
 
   /** A run may have tens of thousands of blobs, so they are deleted in steps. */

@@ -119,7 +119,7 @@ export class NodeFiles implements BlobExport {
       placement,
       blobBytes,
       bodies: local.bodies,
-      giveBack: (part) => local.readBuffers.give(part),
+      giveBack: (part) => local.readBuffers.release(part),
       report: () => reporter.report(),
       isHeld,
       ids: blobIds,

@@ -11,8 +11,8 @@
  */
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
+import { Semaphore } from "../../base/semaphore.ts";
 import type { BlobNodes, BlobRun, SessionProgress } from "../../fs/contents/blob-nodes.ts";
-import { ByteGate } from "../../base/semaphore.ts";
 import type { OpenReads } from "../../fs/contents/open-reads.ts";
 import type { Upkeep } from "../../fs/upkeep/upkeep.ts";
 import type { UpkeepNodes, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
@@ -60,7 +60,7 @@ const READS_CHECKSUMS = 4;
 export class PeerBlobs implements BlobNodes, UpkeepNodes {
   readonly self: NodeId;
   readonly #options: PeerBlobsOptions;
-  readonly #turns = new Map<NodeId, ByteGate>();
+  readonly #turns = new Map<NodeId, Semaphore>();
 
   constructor(options: PeerBlobsOptions) {
     this.self = options.self;
@@ -122,11 +122,11 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes {
 
   async #putHere(blob: NewBlob, bodyBytes: number): Promise<void> {
     const { local } = this.#options;
-    await local.memory.take(bodyBytes);
+    await local.memory.acquire(bodyBytes);
     try {
       await local.put(blob);
     } finally {
-      local.memory.give(bodyBytes);
+      local.memory.release(bodyBytes);
     }
   }
 
@@ -136,9 +136,9 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes {
     parts: readonly Uint8Array[],
     signal: AbortSignal,
   ): Promise<void> {
-    const turns = this.#turns.get(node) ?? new ByteGate(STREAMS_MAX);
+    const turns = this.#turns.get(node) ?? new Semaphore(STREAMS_MAX);
     this.#turns.set(node, turns);
-    await turns.take(1); // Q2
+    await turns.acquire(); // Q2
     try {
       if (signal.aborted) throw givenUp(node);
       const { calls } = this.#options;
@@ -152,7 +152,7 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes {
         `Cannot send a blob to node ${node}: ${why}`,
       );
     } finally {
-      turns.give(1);
+      turns.release();
     }
   }
 }

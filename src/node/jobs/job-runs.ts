@@ -13,7 +13,7 @@ import { AssertionError } from "../../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, isCoreError, messageOf } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
-import { ByteGate } from "../../base/semaphore.ts";
+import { Semaphore } from "../../base/semaphore.ts";
 import { NODE_AWAY, RUN_RANGES_MAX } from "../../database/remote/api-path.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
@@ -44,7 +44,7 @@ const PAUSE_MS = 200;
 
 export class JobRuns {
   readonly #options: JobRunsOptions;
-  readonly #memory = new ByteGate(MEMORY_BYTES_MAX);
+  readonly #memory = new Semaphore(MEMORY_BYTES_MAX);
 
   constructor(options: JobRunsOptions) {
     this.#options = options;
@@ -69,11 +69,11 @@ export class JobRuns {
         if (next === undefined) return;
         yield await next.bytes;
         ahead.shift();
-        this.#memory.give(next.size);
+        this.#memory.release(next.size);
       }
     } finally {
       for (const { size, bytes } of ahead) {
-        const give = (): void => this.#memory.give(size);
+        const give = (): void => this.#memory.release(size);
         void bytes.then(give, give);
       }
     }
@@ -81,7 +81,7 @@ export class JobRuns {
 
   /** Its memory is given back by the reader. */
   async #piece(node: NodeId, ranges: readonly RunRange[]): Promise<Uint8Array> {
-    await this.#memory.take(sizeOf(ranges));
+    await this.#memory.acquire(sizeOf(ranges));
     const { self, calls, clock } = this.#options;
     if (node === self) return await this.#readHere(ranges);
     const untilMs = clock.monotonicMs() + PATIENCE_MS;

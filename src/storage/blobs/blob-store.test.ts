@@ -52,8 +52,8 @@ describe("reading", () => {
     const first = await world.store.read(blob(1));
     const kept = await world.store.read(blob(2), BLOCK_BYTES);
     expect(kept.buffer).not.toBe(first.buffer);
-    readBuffers.give(first);
-    readBuffers.give(first); // the second time changes nothing
+    readBuffers.release(first);
+    readBuffers.release(first); // the second time changes nothing
     const [again, other] = [await world.store.read(blob(2)), await world.store.read(blob(1))];
     expect([again.buffer === first.buffer, other.buffer === first.buffer]).toEqual([true, false]);
     expect(again).toEqual(contentOf(blob(2), long));

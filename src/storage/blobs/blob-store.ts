@@ -15,6 +15,7 @@
  * B6. An id has one content for ever. A second put of it changes nothing, unless it replaces a damaged blob.
  */
 import { assert } from "../../base/assert.ts";
+import { BufferPool } from "../../base/buffer-pool.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { BlobFiles, isUnreadable } from "./blob-files.ts";
@@ -34,7 +35,6 @@ import { BlobLog, blobRecord } from "./blob-log.ts";
 import { recoverBlobs } from "./blob-recovery.ts";
 import { Compactor } from "./compactor.ts";
 import { MarkQueue } from "./mark-queue.ts";
-import { ReadBuffers } from "./read-buffers.ts";
 import type { SegmentTable } from "./segment-table.ts";
 
 const SEGMENT_BYTES = 256 * 1024 * 1024;
@@ -43,6 +43,9 @@ export const TIDY_MS = 30_000;
 const OPEN_FILES_MAX = 256;
 /** Bodies that wait for the disk. More would only wait longer. */
 const PENDING_BYTES_MAX = 64 * 1024 * 1024;
+
+/** Buffers for reads of up to 1 MiB plus the prefix of the largest blob. Retains up to 17 MiB. */
+export const newReadBuffers = (): BufferPool => new BufferPool({ bufferBytes: 1024 * 1024 + BLOCK_BYTES, maxIdle: 16 });
 
 export type BlobPorts = Pick<Ports, "disk" | "kernels" | "clock" | "observer" | "random">;
 
@@ -58,7 +61,7 @@ export interface BlobStoreOptions {
   /** Default 64 MiB. Beyond it a put fails with GROUP_OVERLOADED. */
   readonly pendingBytesMax?: number;
   /** For those who give back what `read` returns. */
-  readonly readBuffers?: ReadBuffers;
+  readonly readBuffers?: BufferPool;
   /** True if the disk's reserve stays when so many bytes are written. One monitor serves all that share a disk. */
   readonly hasRoomFor: (bytes: number) => boolean;
   /** Called once if the disk fails while it is written, also in work that no caller waits for, such as a compaction. */
@@ -106,7 +109,7 @@ export class BlobStore {
   /** Puts that are not durable yet, by the text of their id. */
   readonly #pending = new Map<string, Promise<void>>();
   readonly #damaged = new Map<string, BlobId>();
-  readonly #readBuffers: ReadBuffers;
+  readonly #readBuffers: BufferPool;
 
   /** Finds the blobs in the folder. Fails with DISK_FAILED, DATA_NEWER. */
   static async open(ports: BlobPorts, options: BlobStoreOptions): Promise<BlobStore> {
@@ -149,7 +152,7 @@ export class BlobStore {
     this.#index = parts.index;
     this.#segments = parts.segments;
     this.#salt = parts.salt;
-    this.#readBuffers = options.readBuffers ?? new ReadBuffers();
+    this.#readBuffers = options.readBuffers ?? newReadBuffers();
     parts.log.onWritten = (segment, endBytes) => parts.segments.grow(segment, endBytes);
     parts.log.onFailed = (failure) => options.failed?.(failure);
     this.#marks = new MarkQueue(parts.log, ports.clock);
@@ -339,7 +342,7 @@ export class BlobStore {
     const end = Math.min(bodyBytes, Math.ceil(to / BLOCK_BYTES) * BLOCK_BYTES);
     return this.#files.use(segment, async (file) => {
       const { kernels } = this.#ports;
-      const bytes = this.#readBuffers.take(prefixLength + end - start);
+      const bytes = this.#readBuffers.acquire(prefixLength + end - start);
       const prefix = bytes.subarray(0, prefixLength);
       const blocks = bytes.subarray(prefixLength);
       const counts =

@@ -1,5 +1,6 @@
 /** A blob store on a crash disk, and blobs whose content follows from their id and size. */
 import { assert } from "../../../base/assert.ts";
+import type { BufferPool } from "../../../base/buffer-pool.ts";
 import { AlthingError } from "../../../base/errors.ts";
 import type { Kernels } from "../../../ports/kernels.ts";
 import type { ObservedEvent } from "../../../ports/observer.ts";
@@ -7,8 +8,7 @@ import { fakeRandom } from "../../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../../sim/testing/manual-clock.ts";
 import { CrashDisk } from "../../wal/testing/crash-disk.ts";
 import type { BlobId } from "../blob-id.ts";
-import { BlobStore } from "../blob-store.ts";
-import { ReadBuffers } from "../read-buffers.ts";
+import { BlobStore, newReadBuffers } from "../blob-store.ts";
 
 export const FOLDER = "blobs";
 
@@ -24,7 +24,7 @@ export class BlobWorld {
   #store: BlobStore | undefined;
   #starts = 0;
 
-  readonly readBuffers: ReadBuffers = new ReadBuffers();
+  readonly readBuffers: BufferPool = newReadBuffers();
 
   constructor(kernels: Kernels) {
     this.kernels = kernels;
