@@ -1,14 +1,14 @@
 /** The WebAssembly of jobs as a module that can be imported, so that no program has to find a file. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { compile } from "watr";
 import { toBase64 } from "../../src/base/base64.ts";
 import { root } from "./repository.ts";
-import { assembleWat } from "./wat.ts";
 
 export const kernelCodePath = "src/mapreduce/kernel/keys-code.ts";
 
 export function kernelCode(): string {
-  const code = toBase64(assembleWat(readFileSync(join(root, "src/mapreduce/kernel/keys.wat"), "utf8")));
+  const code = toBase64(compile(readFileSync(join(root, "src/mapreduce/kernel/keys.wat"), "utf8")));
   return [
     "/** Written by scripts/generate.ts from keys.wat; a test compares the two. */",
     "export const keysCode: string =",
