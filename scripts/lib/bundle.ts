@@ -39,7 +39,16 @@ export const bundleEntries: Readonly<Record<string, string>> = {
  * Packages that are in the bundle, with those that they need, because finding and loading their files takes a tenth of a node's start.
  * `package.json` names their exact versions, so npm would not update them anyway.
  */
-const bundledPackages = ["commander", "valibot", "prom-client", "tdigest", "bintrees", "@opentelemetry/api"];
+const bundledPackages = [
+  "commander",
+  "valibot",
+  "prom-client",
+  "tdigest",
+  "bintrees",
+  "@opentelemetry/api",
+  "@noble/hashes",
+  "mrmime",
+];
 
 /**
  * A program has no compile cache, so it parses the node at each start. Short names of variables and of private members save a fifth

@@ -1,18 +1,12 @@
 import { createHash, createHmac } from "node:crypto";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { hmacSha256, Sha256 } from "./sha256.ts";
+import { hmacSha256, sha256 } from "./sha256.ts";
 
-test("Sha256 equals Node's implementation, however the input is cut", () => {
+test("sha256() equals Node's implementation", () => {
   fc.assert(
-    fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 8 }), (parts) => {
-      const ours = new Sha256();
-      const theirs = createHash("sha256");
-      for (const part of parts) {
-        ours.update(part);
-        theirs.update(part);
-      }
-      expect(Buffer.from(ours.digest()).toString("hex")).toBe(theirs.digest("hex"));
+    fc.property(fc.uint8Array({ maxLength: 1_000, size: "max" }), (bytes) => {
+      expect(Buffer.from(sha256(bytes)).toString("hex")).toBe(createHash("sha256").update(bytes).digest("hex"));
     }),
     { numRuns: 200 },
   );

@@ -1,13 +1,13 @@
 /**
  * The Kernels port without native code. Every result equals that of `host/`.
  */
-import { concatBytes } from "../base/bytes.ts";
+import { chacha20poly1305 } from "@noble/ciphers/chacha.js";
+import { md5, sha1 } from "@noble/hashes/legacy.js";
+import { pbkdf2 } from "@noble/hashes/pbkdf2.js";
+import { sha256 } from "@noble/hashes/sha2.js";
 import { CRC32_POLYNOMIAL, CRC32C_POLYNOMIAL, type Crc32, crc32With, crc64nvme } from "../base/crc.ts";
-import { hmacSha256, Sha256 } from "../base/sha256.ts";
-import type { Digest, Kernels } from "../ports/kernels.ts";
-import { md5Words } from "../ring/md5.ts";
-import { decrypt, encrypt } from "./chacha20-poly1305.ts";
-import { sha1 } from "./sha1.ts";
+import { hmacSha256 } from "../base/sha256.ts";
+import type { Cipher, Kernels } from "../ports/kernels.ts";
 
 export const crc32: Crc32 = crc32With(CRC32_POLYNOMIAL);
 
@@ -21,32 +21,13 @@ export function latin1(bytes: Uint8Array): string {
   return out;
 }
 
-/** The bytes are kept until the end, because contents in the simulator are small. */
-function digestOfWhole(hash: (bytes: Uint8Array) => Uint8Array): Digest {
-  const parts: Uint8Array[] = [];
-  return {
-    update: (bytes) => {
-      parts.push(bytes.slice());
-    },
-    digest: () => hash(concatBytes(parts)),
-  };
-}
-
-function md5(bytes: Uint8Array): Uint8Array {
-  const view = new DataView(new ArrayBuffer(16));
-  for (const [i, word] of md5Words(bytes).entries()) view.setUint32(i * 4, word, true);
-  return new Uint8Array(view.buffer);
-}
-
-/** RFC 8018, section 5.2, for one block. */
-function pbkdf2Sha256(password: Uint8Array, salt: Uint8Array, rounds: number): Uint8Array {
-  let last = hmacSha256(password, concatBytes([salt, Uint8Array.of(0, 0, 0, 1)]));
-  const out = last.slice();
-  for (let round = 1; round < rounds; round++) {
-    last = hmacSha256(password, last);
-    for (let i = 0; i < out.length; i++) out[i] = (out[i] as number) ^ (last[i] as number); // both have 32 bytes
+function decrypt({ key, nonce, context }: Cipher, sealed: Uint8Array): Uint8Array | undefined {
+  const cipher = chacha20poly1305(key, nonce, context);
+  try {
+    return cipher.decrypt(sealed);
+  } catch {
+    return undefined; // the authentication tag is missing or wrong
   }
-  return out;
 }
 
 export const simKernels: Kernels = {
@@ -55,10 +36,10 @@ export const simKernels: Kernels = {
   crc64nvme,
   latin1,
   hmacSha256,
-  sha256: () => new Sha256(),
-  sha1: () => digestOfWhole(sha1),
-  md5: () => digestOfWhole(md5),
-  pbkdf2Sha256: (password, salt, rounds) => Promise.resolve(pbkdf2Sha256(password, salt, rounds)),
-  encrypt,
+  sha256: () => sha256.create(),
+  sha1: () => sha1.create(),
+  md5: () => md5.create(),
+  pbkdf2Sha256: (password, salt, rounds) => Promise.resolve(pbkdf2(sha256, password, salt, { c: rounds, dkLen: 32 })),
+  encrypt: ({ key, nonce, context }, plain) => chacha20poly1305(key, nonce, context).encrypt(plain),
   decrypt,
 };

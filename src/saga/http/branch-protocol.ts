@@ -19,7 +19,7 @@
  * | anything else, or nothing | nobody knows. Ask again, after longer and longer pauses |
  */
 import { utf8 } from "../../base/bytes.ts";
-import { Sha256 } from "../../base/sha256.ts";
+import { sha256 } from "../../base/sha256.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { OutboundAnswer } from "../../ports/outbound.ts";
 
@@ -58,7 +58,7 @@ export const headerText = (text: string): string =>
   text.replace(/[^\x20-\x7e]|["%\\]/gu, (character) => encodeURIComponent(character));
 
 const hex = (text: string): string =>
-  Array.from(new Sha256().update(utf8(text)).digest(), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  Array.from(sha256(utf8(text)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
 export type BranchAnswer =
   | { readonly type: "done"; readonly value: unknown }

@@ -8,7 +8,7 @@
  */
 import { toBase64 } from "../../base/base64.ts";
 import { equalBytes, utf8 } from "../../base/bytes.ts";
-import { hmacSha256, Sha256 } from "../../base/sha256.ts";
+import { hmacSha256, sha256 } from "../../base/sha256.ts";
 
 export interface SignedRequest {
   readonly method: string;
@@ -51,7 +51,7 @@ export function signatureFault(request: SignedRequest, secret: string, nowMs: nu
 
 const parametersOf = (createdS: number): string => `(${components});created=${createdS};alg="hmac-sha256"`;
 
-const digestOf = (body: Uint8Array): string => `sha-256=:${toBase64(new Sha256().update(body).digest())}:`;
+const digestOf = (body: Uint8Array): string => `sha-256=:${toBase64(sha256(body))}:`;
 
 function baseOf({ method, target, headers }: SignedRequest, parameters: string): string {
   const at = target.indexOf("?");
@@ -66,5 +66,4 @@ function baseOf({ method, target, headers }: SignedRequest, parameters: string):
 }
 
 /** Takes as long whichever character is the first wrong one: hashes of both are compared. */
-const isSame = (a: string, b: string): boolean =>
-  equalBytes(new Sha256().update(utf8(a)).digest(), new Sha256().update(utf8(b)).digest());
+const isSame = (a: string, b: string): boolean => equalBytes(sha256(utf8(a)), sha256(utf8(b)));

@@ -14,7 +14,7 @@
  *     ship         inserts (run, ship, action)                         it is there, written by the compensation: refused (E2)
  */
 import { utf8 } from "../../base/bytes.ts";
-import { Sha256 } from "../../base/sha256.ts";
+import { sha256 } from "../../base/sha256.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { Branch, BranchOp } from "../http/branch-protocol.ts";
 
@@ -61,7 +61,7 @@ const PLAIN = /^(?:[ -@[-~]*[!-@[-~])?$/;
 /** `isExact`: the table compares texts by their bytes. Elsewhere, `Order` and `order` get a digest each that tells them apart. */
 export function barrierId(text: string, isExact: boolean): string {
   if (text.length <= ID_MAX && (isExact || PLAIN.test(text))) return text;
-  const digest = Array.from(new Sha256().update(utf8(text)).digest(), (byte) => byte.toString(16).padStart(2, "0"));
+  const digest = Array.from(sha256(utf8(text)), (byte) => byte.toString(16).padStart(2, "0"));
   return `${text.slice(0, ID_MAX - 65).toWellFormed()}#${digest.join("")}`;
 }
 

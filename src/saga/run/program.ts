@@ -13,7 +13,7 @@
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
-import { Sha256 } from "../../base/sha256.ts";
+import { sha256 } from "../../base/sha256.ts";
 import type {
   Action,
   Approval,
@@ -467,7 +467,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
   }
 
   #drawn(name: string): Uint8Array {
-    return new Sha256().update(utf8(`${this.#host.seed}/${this.#path(name)}`)).digest();
+    return sha256(utf8(`${this.#host.seed}/${this.#path(name)}`));
   }
 }
 
