@@ -2,7 +2,7 @@
  * Reads JSON for the gateway: several values in one body, and integers over 2^53 without loss.
  */
 import { BytesError } from "../../base/bytes.ts";
-import { jsonSyntaxError } from "./json-text-error.ts";
+import { messageOf } from "../../base/errors.ts";
 
 /** A number that is not a safe integer, as text: `1e3`, `1.5`, `9223372036854775807`. */
 export class JsonNumber {
@@ -13,8 +13,8 @@ export class JsonNumber {
   }
 }
 
-/** Parses one value. Throws `BytesError` with etcd's text. `end` is `stream` if more bytes could have followed. */
-export function parseJson(text: string, end: "stream" | "whole" = "stream"): unknown {
+/** Parses one value. Throws `BytesError` with the message of `JSON.parse`, or with etcd's if the value is truncated. */
+export function parseJson(text: string): unknown {
   try {
     // The types of the library do not have the third parameter of a reviver yet. It contains the source text.
     const reviver = (_: string, value: unknown, context?: { readonly source?: string }): unknown =>
@@ -24,8 +24,9 @@ export function parseJson(text: string, end: "stream" | "whole" = "stream"): unk
     return JSON.parse(text, reviver as Parameters<typeof JSON.parse>[1]);
   } catch (error) {
     if (error instanceof RangeError) throw tooDeep(); // over the limit of `JSON.parse` itself
-    const why = error instanceof Error ? error.message : String(error);
-    throw new BytesError(jsonSyntaxError(text, end) ?? why);
+    const why = messageOf(error);
+    const isTruncated = why === "Unexpected end of JSON input" || why.includes(` at position ${text.length} `);
+    throw new BytesError(isTruncated ? "unexpected EOF" : why);
   }
 }
 

@@ -5,11 +5,18 @@ import { BytesError } from "../../base/bytes.ts";
 import type { FieldInfo } from "../../base/protobuf.ts";
 import * as m from "../../coordination/messages.ts";
 import { JsonNumber, JsonSplitter, parseJson } from "./json-text.ts";
-import { jsonSyntaxError } from "./json-text-error.ts";
 import { enumTypeOf, fromJson, toJson } from "./proto-json.ts";
 
 const decodeJson = (message: Parameters<typeof fromJson>[0], text: string): unknown =>
   fromJson(message, parseJson(text));
+
+function syntaxErrorOf(text: string): string {
+  try {
+    return `valid: ${JSON.stringify(JSON.parse(text))}`;
+  } catch (error) {
+    return (error as SyntaxError).message;
+  }
+}
 
 describe("JsonSplitter", () => {
   const split = (text: string, size: number, limit = 1_000): string[] => {
@@ -78,70 +85,15 @@ describe("endless nesting", () => {
   });
 });
 
-describe("jsonSyntaxError()", () => {
-  it.each([
-    ["hello", "invalid character 'h' looking for beginning of value"],
-    ["tru", "unexpected EOF"],
-    ["trux", "invalid character 'x' in literal true (expecting 'e')"],
-    ['{"a":1,}', "invalid character '}' looking for beginning of object key string"],
-    ["{a:1}", "invalid character 'a' looking for beginning of object key string"],
-    ["{'a':1}", "invalid character '\\'' looking for beginning of object key string"],
-    ['{"a" "b"}', "invalid character '\"' after object key"],
-    ['{"a":1 "b":2}', "invalid character '\"' after object key:value pair"],
-    ['{"a":01}', "invalid character '1' after object key:value pair"],
-    ["[1 2]", "invalid character '2' after array element"],
-    ["[1,]", "invalid character ']' looking for beginning of value"],
-    ['{"a":[}', "invalid character '}' looking for beginning of value"],
-    ['{"a":-}', "invalid character '}' in numeric literal"],
-    ['{"a":1.}', "invalid character '}' after decimal point in numeric literal"],
-    ['{"a":1e}', "invalid character '}' in exponent of numeric literal"],
-    ['{"a":"\u0001"}', "invalid character '\\x01' in string literal"],
-    ['{"a":"\t"}', "invalid character '\\t' in string literal"],
-    ['{"a":"\\x"}', "invalid character 'x' in string escape code"],
-    ['{"a":"\\u12g4"}', "invalid character 'g' in \\u hexadecimal character escape"],
-    ["\ufeff{}", "invalid character 'ï' looking for beginning of value"],
-    ["{", "unexpected EOF"],
-    ['{"a":{"b":[1,2', "unexpected EOF"],
-    ["", "unexpected EOF"],
-  ])("%j: %s", (text, why) => {
-    expect(() => parseJson(text)).toThrow(expect.objectContaining({ message: why }));
+describe("syntax errors of parseJson()", () => {
+  it.each(["tru", "{", '{"a":{"b":[1,2', '"x', ""])("%j is truncated, and gets etcd's message", (text) => {
+    expect(() => parseJson(text)).toThrow(expect.objectContaining({ message: "unexpected EOF" }));
   });
 
-  it("finds an error exactly in the texts that JSON.parse refuses", () => {
-    const piece = fc.constantFrom(
-      '{"a":',
-      '"x"',
-      "[1,2]",
-      "}",
-      "]",
-      ",",
-      ":",
-      "tru",
-      "true",
-      "-1.5e3",
-      "0",
-      "1",
-      "\\",
-      '"',
-      " ",
-      ".",
-      "e",
-      "-",
-    );
-    fc.assert(
-      fc.property(fc.array(piece, { maxLength: 8 }), (pieces) => {
-        const text = pieces.join("");
-        let isJson = true;
-        try {
-          JSON.parse(text);
-        } catch {
-          isJson = false;
-        }
-        expect(jsonSyntaxError(text, "whole") === undefined, text).toBe(isJson);
-      }),
-      { numRuns: 2_000 },
-    );
-  });
+  it.each(["hello", "trux", '{"a":1,}', "{a:1}", "[1 2]", '{"a":01}', '{"a":1e}', '{"a":"\t"}', "\ufeff{}"])(
+    "%j gets the message of JSON.parse",
+    (text) => expect(() => parseJson(text)).toThrow(expect.objectContaining({ message: syntaxErrorOf(text) })),
+  );
 });
 
 describe("toJson()", () => {
@@ -230,11 +182,11 @@ describe("fromJson()", () => {
       ['{"key":5}', "json: cannot unmarshal number into Go value of type []uint8"],
       ['{"key":[256]}', "json: cannot unmarshal number 256 into Go value of type uint8"],
       ['{"key":["x"]}', "json: cannot unmarshal string into Go value of type uint8"],
-      ['{"limit":"x"}', "invalid character 'x' looking for beginning of value"],
-      ['{"limit":""}', "unexpected end of JSON input"],
-      ['{"limit":"-"}', "invalid character ' ' in numeric literal"],
-      ['{"limit":"01"}', "invalid character '1' after top-level value"],
-      ['{"limit":"five"}', "invalid character 'i' in literal false (expecting 'a')"],
+      ['{"limit":"x"}', syntaxErrorOf("x")],
+      ['{"limit":""}', "unexpected EOF"],
+      ['{"limit":"-"}', "unexpected EOF"],
+      ['{"limit":"01"}', syntaxErrorOf("01")],
+      ['{"limit":"five"}', syntaxErrorOf("five")],
       ['{"limit":"true"}', "json: cannot unmarshal bool into Go value of type int64"],
       ['{"limit":1.5}', "json: cannot unmarshal number 1.5 into Go value of type int64"],
       ['{"limit":1e3}', "json: cannot unmarshal number 1e3 into Go value of type int64"],

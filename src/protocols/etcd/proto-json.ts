@@ -191,7 +191,7 @@ function integerFromJson(kind: IntegerKind, value: unknown): number | bigint {
 }
 
 function integerInQuotes(text: string): unknown {
-  return /^-?(?:0|[1-9][0-9]*)$/.test(text) ? new JsonNumber(text) : parseJson(text, "whole");
+  return /^-?(?:0|[1-9][0-9]*)$/.test(text) ? new JsonNumber(text) : parseJson(text);
 }
 
 function bigintOf(value: unknown, type: string, [least, most]: readonly [bigint, bigint]): bigint {
