@@ -1,49 +1,37 @@
 /**
- * Counts the terminal cells of a text, and cuts a text to a number of cells. Wide characters are those with East Asian
- * Width W or F in Unicode (UAX 11) and the emoji blocks; combining marks take no cell. `printable` has replaced control
- * characters before, so data from the cluster cannot control the reader's terminal.
+ * Measures and truncates strings in terminal cells. `printable` must have replaced control characters before, so that
+ * data from the cluster cannot control the user's terminal.
  */
-const combining = /^[\p{Mn}\p{Me}\p{Cf}]$/u;
+import { createRequire } from "node:module";
 
-const wideRanges: readonly (readonly [number, number])[] = [
-  [0x1100, 0x115f],
-  [0x2e80, 0x303e],
-  [0x3041, 0xa4cf],
-  [0xac00, 0xd7a3],
-  [0xf900, 0xfaff],
-  [0xfe30, 0xfe6f],
-  [0xff00, 0xff60],
-  [0xffe0, 0xffe6],
-  [0x1f300, 0x1f64f],
-  [0x1f680, 0x1f6ff],
-  [0x1f900, 0x1f9ff],
-  [0x20000, 0x3fffd],
-];
+/** Latin letters, common punctuation and box drawing: one cell each. */
+const NARROW = /^[\x20-\x7e\xa0-\xac\xae-\u02ff\u2010-\u2027\u2500-\u259f]*$/;
 
-function cellsOf(character: string): number {
-  const point = character.codePointAt(0) ?? 0;
-  if (point < 0x300) return 1;
-  if (combining.test(character)) return 0;
-  return wideRanges.some(([from, to]) => point >= from && point <= to) ? 2 : 1;
+type StringWidth = (text: string) => number;
+let stringWidth: StringWidth | undefined;
+
+/** Loading string-width takes about 50 ms of CPU time, so only output with other characters pays for it. */
+function loadStringWidth(): StringWidth {
+  const loaded = createRequire(import.meta.url)("string-width") as StringWidth & { readonly default?: StringWidth };
+  return loaded.default ?? loaded;
 }
 
-/** The number of cells of a text without control characters. */
+/** The number of cells of a string without control characters. */
 export function textWidth(text: string): number {
-  let cells = 0;
-  for (const character of text) cells += cellsOf(character);
-  return cells;
+  return NARROW.test(text) ? text.length : (stringWidth ??= loadStringWidth())(text);
 }
 
-/** The text itself if it fits, else its beginning with an ellipsis, in at most `width` cells. */
+/** Returns the string if it fits into `width` cells, otherwise its beginning with an ellipsis. */
 export function cutText(text: string, width: number): string {
   if (textWidth(text) <= width) return text;
   if (width <= 0) return "";
+  if (NARROW.test(text)) return `${text.slice(0, width - 1)}…`;
   let kept = "";
   let cells = 0;
-  for (const character of text) {
-    cells += cellsOf(character);
+  for (const { segment } of new Intl.Segmenter().segment(text)) {
+    cells += textWidth(segment);
     if (cells > width - 1) break;
-    kept += character;
+    kept += segment;
   }
   return `${kept}…`;
 }
