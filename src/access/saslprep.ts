@@ -1,10 +1,8 @@
 /**
- * Prepares a password, so that it has the same bytes on every keyboard and in every client.
- * Source  RFC 4013 (SASLprep) over RFC 3454. PostgreSQL does it in the same way, and so do its clients: a password that
- *         SASLprep refuses is used as it is, and the characters are judged before they are normalized.
- *
- * Example: on one computer "é" is a single character, on another one it is "e" with an accent after it. Without this
- * step the same password would work on one of them only.
+ * Normalizes a password, so that it has the same bytes with every keyboard and every client. For example, "é" is one
+ * code point on some systems, and "e" followed by an accent on others.
+ * Source  RFC 4013 (SASLprep) over RFC 3454, as PostgreSQL and libpq implement it: characters are checked before
+ *         normalization, and a rejected password is used unchanged. Libraries check after normalization (ADR 79).
  */
 import { forbidden, ignored, leftToRight, rightToLeft, spaces } from "./stringprep-tables.ts";
 
@@ -25,7 +23,7 @@ export function saslPrep(password: string): string {
     .normalize("NFKC");
 }
 
-/** RFC 3454, section 6: a text with letters of both directions looks different from what it is. */
+/** RFC 3454, section 6: a string that mixes both writing directions is rejected. */
 function isMixed(characters: readonly number[]): boolean {
   if (!characters.some((one) => rightToLeft.has(one))) return false;
   if (characters.some((one) => leftToRight.has(one))) return true;
