@@ -11,7 +11,7 @@
  * Source  Kingsbury & Alvaro 2020, sections 3 and 5; the bank is older than that.
  */
 import { assert } from "../../../src/base/assert.ts";
-import { AlthingError, errors } from "../../../src/base/errors.ts";
+import { AlthingError } from "../../../src/base/errors.ts";
 import type { Database } from "../../../src/database/database.ts";
 import type { DatabaseTransaction } from "../../../src/database/database-transaction.ts";
 import type { JsonCompatible } from "../../../src/database/value-codec.ts";
