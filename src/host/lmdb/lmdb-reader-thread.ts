@@ -2,8 +2,7 @@
  * The inside of a reader thread: opens the engine a second time and does the slices that the node asks for. The module that
  * a thread starts with calls `serveReader` with the works of the layers above.
  */
-import { getHeapStatistics, setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
+import { getHeapStatistics } from "node:v8";
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
 import { freeMemory, RETURNED_BYTES } from "../../base/sole-memory.ts";
@@ -38,13 +37,18 @@ export async function serveReader(works: ReaderWorks): Promise<void> {
     sliceUnits: SLICE_UNITS,
     partBytes: RETURNED_BYTES,
   });
-  const collect = exposedCollector();
+  const collect = garbageCollector();
   let collectedBytes = usedBytes();
   let uncollected = 0;
+  let isCollecting = false;
   const collectNow = (): void => {
-    collect();
-    collectedBytes = usedBytes();
-    uncollected = 0;
+    if (isCollecting) return;
+    isCollecting = true;
+    collect(() => {
+      isCollecting = false;
+      collectedBytes = usedBytes();
+      uncollected = 0;
+    });
   };
   const idle = setTimeout(() => uncollected > 1 && collectNow(), IDLE_MS).unref();
   const inputs = new Map<number, readonly Uint8Array[]>();
@@ -72,14 +76,17 @@ function usedBytes(): number {
 }
 
 /**
- * V8's garbage collector as a function. By itself it would let hundreds of megabytes lie: a heap of which little is in use may
- * grow to half its limit first, and an idle thread collects nothing. Here a collection takes a few milliseconds.
+ * Requests a garbage collection of this thread, which takes 5 to 10 ms. V8 alone would retain hundreds of megabytes: a
+ * small heap may grow to half its limit first, and an idle thread never collects.
+ *
+ * The inspector protocol does this without `--expose-gc`, a flag that would affect the whole process of an application.
+ * It opens no port. A Node.js without the inspector leaves collection to V8.
  */
-function exposedCollector(): () => void {
-  setFlagsFromString("--expose-gc");
-  const collect: unknown = runInNewContext("gc");
-  setFlagsFromString("--no-expose-gc"); // flags belong to the whole process
-  return collect as () => void;
+function garbageCollector(): (done: () => void) => void {
+  if (!process.features.inspector) return (done) => done();
+  const session = new (process.getBuiltinModule("node:inspector").Session)();
+  session.connect();
+  return (done) => session.post("HeapProfiler.collectGarbage", done);
 }
 
 function openView(store: LmdbStore, folder: string): EngineSnapshot {
