@@ -32,7 +32,7 @@ const requestLine = /^(GET|HEAD|PUT|POST|DELETE) (\/[\x21-\x7e]*) HTTP\/1\.1\r\n
 /** The white space around a value is a part of it here: two repetitions that match the same would take seconds for 16 KiB of spaces. */
 const fieldLine = /([\w!#$%&'*+.^`|~-]+):([\t\x20-\x7e\x80-\xff]*)\r\n/y;
 /** How the body is sent, or what becomes of the connection. */
-const notHere = /\n(?:transfer-encoding|expect|upgrade|trailer|te):/i;
+const notHere = /\n(?:transfer-encoding|expect|upgrade|trailer|te|proxy-connection):/i;
 const HEAD_END = Buffer.from("\r\n\r\n");
 const NO_BODY = new Uint8Array(0);
 
