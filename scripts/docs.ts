@@ -27,7 +27,7 @@ function stage(path: string, content: string | Uint8Array): void {
 function stagePages(): void {
   const isPage = (path: string): boolean => path.endsWith(".md");
   const pages = new Map(
-    ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "bench/README.md"]
+    ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "test/README.md", "bench/README.md"]
       .concat(filesBelow("docs", isPage), filesBelow("bench/results", isPage))
       .map((path) => [path, read(path)]),
   );

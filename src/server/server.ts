@@ -119,7 +119,7 @@ export class Server {
 
 /** Fails as `AlthingNode.open` and `openProtocolServer` do. */
 export async function openServer(options: ServerOptions): Promise<Server> {
-  // Both addresses are checked before anything is opened, because the peer port has no authentication either.
+  // Check both addresses before opening anything: the peer port authenticates members, but does not encrypt traffic.
   for (const address of [options.listen, options.node.peerListen]) if (address !== false) checkReach(address, options);
   await using scope = new Scope();
   const metrics = new MetricsObserver({ processMetrics: options.processMetrics });
