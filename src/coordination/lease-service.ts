@@ -1,7 +1,8 @@
 /** etcd's Lease service. Only the leader knows how much time a lease has left, so the other nodes call it. */
+import { constantDelay } from "../base/backoff.ts";
 import type { Steps } from "../base/slices.ts";
 import type { CallOptions } from "../group/handle.ts";
-import { sleep } from "../ports/clock.ts";
+import { Retries } from "../ports/retry.ts";
 import { EtcdError } from "./etcd-error.ts";
 import { decodeLeaderReply, encodeLeaderCall, type LeaderCall } from "./leader-call.ts";
 import type { Lessor } from "./lessor.ts";
@@ -123,6 +124,7 @@ export class LeaseService {
     const { clock, handle } = this.#store;
     const timeoutMs = options.timeoutMs ?? this.#options.callTimeoutMs;
     const endMs = clock.monotonicMs() + timeoutMs;
+    const retries = new Retries({ clock }, { ...constantDelay(RETRY_MS), timeoutMs: timeoutMs - RETRY_MS });
     for (;;) {
       let failure: EtcdError;
       try {
@@ -134,9 +136,9 @@ export class LeaseService {
         failure = etcdErrorOf(error);
       }
       const canRetry = failure.code === "NO_LEADER" || failure.code === "LEADER_CHANGED" || failure.code === "TIMEOUT";
-      if (!canRetry || clock.monotonicMs() + RETRY_MS >= endMs) throw failure;
+      if (!canRetry) throw failure;
       if (options.signal?.aborted === true) throw new EtcdError("ABORTED", { cause: failure });
-      await sleep(clock, RETRY_MS);
+      if (!(await retries.wait())) throw failure;
     }
   }
 }

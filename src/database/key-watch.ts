@@ -15,6 +15,7 @@
  *     the call         arrives only now, and names 50: the tablet finds the version 70 and answers at once
  */
 
+import { type Backoff, backoffMs } from "../base/backoff.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Timestamp } from "../base/timestamp.ts";
 import type { Timer } from "../ports/clock.ts";
@@ -42,8 +43,8 @@ const CALLS_MAX = 4;
 const KEYS_PER_MS = 4;
 /** Keys that come within this time share a call. */
 const GATHER_MS = 5;
-/** The pause after a failure. It doubles, so that an election fits into all of them. */
-const RETRY_MS = 50;
+/** The delays after consecutive failures add up to more than an election takes. */
+const BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 800 };
 const FAILURES_MAX = 6;
 /** So long nothing is watched after `lost`. */
 export const REST_MS = 5_000;
@@ -145,7 +146,7 @@ export class KeyWatch {
       this.#failures = 0;
       this.#callWithin(GATHER_MS);
     } else if (++this.#failures === FAILURES_MAX) this.#lose();
-    else this.#callWithin(RETRY_MS * 2 ** (this.#failures - 1)); // perhaps a tablet has moved
+    else this.#callWithin(backoffMs(BACKOFF, this.#failures)); // perhaps a tablet has moved
   }
 
   async #ask(signal: AbortSignal): Promise<readonly Uint8Array[] | undefined> {

@@ -1,6 +1,7 @@
-/** Repeats disk work that cannot be refused until the disk has room again. */
+/** Retries mandatory disk writes until the disk has free space again. */
+import { constantDelay } from "../base/backoff.ts";
 import { hasCode } from "../base/errors.ts";
-import { sleep } from "../ports/clock.ts";
+import { retry } from "../ports/retry.ts";
 import type { CoreDriver } from "./driver.ts";
 
 /** Milliseconds between two attempts. */
@@ -9,20 +10,15 @@ export const FULL_RETRY_MS = 1_000;
 /**
  * Calls `onDelay` each time that the disk is full. Fails if `work` fails for another reason, or if the group closes.
  */
-export async function retryWhileDiskFull(
-  driver: CoreDriver,
-  onDelay: () => void,
-  work: () => Promise<void>,
-): Promise<void> {
-  for (;;) {
-    try {
-      await work();
-      return;
-    } catch (error) {
-      if (!hasCode(error, "DISK_FULL") || driver.closed) throw error;
-      onDelay();
-      await sleep(driver.ports.clock, FULL_RETRY_MS);
-      if (driver.closed) throw error;
-    }
-  }
+export function retryWhileDiskFull(driver: CoreDriver, onDelay: () => void, work: () => Promise<void>): Promise<void> {
+  const retryIf = (error: unknown): boolean => hasCode(error, "DISK_FULL") && !driver.closed;
+  let lastError: unknown;
+  const onRetry = (error: unknown): void => {
+    lastError = error;
+    onDelay();
+  };
+  return retry(driver.ports, { ...constantDelay(FULL_RETRY_MS), retryIf, onRetry }, (attempt) => {
+    if (attempt > 1 && driver.closed) throw lastError;
+    return work();
+  });
 }

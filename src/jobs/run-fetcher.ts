@@ -1,10 +1,12 @@
 /** Reads what maps have left on other nodes, through the node beside this process. */
-import { setTimeout as pause } from "node:timers/promises";
+import { constantDelay } from "../base/backoff.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { NODE_AWAY, RUN_RANGES_MAX, RUNS_PATH } from "../database/remote/api-path.ts";
+import { NodeClock } from "../host/node-clock.ts";
 import { lostRuns } from "../mapreduce/engine/run-index.ts";
 import type { ByteTarget } from "../mapreduce/engine/task.ts";
 import { HttpExchange } from "../client/http-exchange.ts";
+import { Retries } from "../ports/retry.ts";
 
 /** The bytes `[from, to)` of a file that an attempt has left. */
 export interface WantedRange {
@@ -16,8 +18,9 @@ export interface WantedRange {
 
 /** The node waits for another one for a while before it answers. */
 const SILENCE_MS = 60_000;
-const TRIES_MAX = 5;
-const PAUSE_MS = 500;
+/** The attempts are counted from the last progress. */
+const RETRY_POLICY = { ...constantDelay(500), maxAttempts: 5 };
+const ports = { clock: new NodeClock({ keepsAlive: true }) };
 
 export class RunFetcher {
   readonly #url: string;
@@ -40,7 +43,8 @@ export class RunFetcher {
   async copy(node: string, ranges: readonly WantedRange[], target: ByteTarget): Promise<void> {
     let left = behind(ranges, 0);
     let most = RUN_RANGES_MAX;
-    for (let tries = 1; left[0] !== undefined; ) {
+    let retries = new Retries(ports, RETRY_POLICY);
+    while (left[0] !== undefined) {
       const [{ attempt }, asked] = [left[0], left.slice(0, most)];
       const named = asked.map((range) => `${range.attempt}/${range.file}/${range.from}/${range.to}`);
       const path = `${RUNS_PATH}${node}/${this.#job}?ranges=${named.join()}`;
@@ -51,7 +55,7 @@ export class RunFetcher {
         for await (const piece of this.#exchange.pieces(response)) {
           target.append(piece);
           length += piece.length;
-          tries = 1;
+          if (retries.attempt > 1) retries = new Retries(ports, RETRY_POLICY);
           this.#pulse();
         }
         if (behind(asked, length).length > 0) throw new Error("the answer is too short");
@@ -63,8 +67,7 @@ export class RunFetcher {
         }
         if (hasCode(error, "UNREACHABLE") && error.details["reason"] === NODE_AWAY)
           throw new AlthingError("DATA_CORRUPT", error.message, { details: { node }, cause: error });
-        if (tries++ === TRIES_MAX) throw error;
-        await pause(PAUSE_MS);
+        if (!(await retries.wait())) throw error;
       } finally {
         left = behind(left, length);
       }

@@ -5,9 +5,10 @@
  * S1. All bytes of an object come from the version that was listed. A download that breaks off goes on where it was, with the same condition.
  */
 import type { IncomingMessage } from "node:http";
-import { setTimeout as pause } from "node:timers/promises";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { NodeClock } from "../host/node-clock.ts";
 import { fixedPart, isHidden, type JobStorage, patternOf, type StoredFile } from "../mapreduce/job-storage.ts";
+import { Retries } from "../ports/retry.ts";
 import { encode } from "../protocols/aws/signature.ts";
 import { childOf, childrenOf, readXml, textOf } from "../protocols/aws/xml-reader.ts";
 import { HttpExchange } from "../client/http-exchange.ts";
@@ -35,8 +36,9 @@ interface S3Request {
 
 const SCHEME = "s3://";
 const SILENCE_MS = 30_000;
-/** Between the tries of a request. After the last one the task fails, and is tried again. */
-const PAUSES_MS: readonly number[] = [50, 250, 1_000, 3_000];
+/** For one request. After the last attempt the task fails, and the master retries it. */
+const RETRY_POLICY = { maxAttempts: 5, initialDelayMs: 50, maxDelayMs: 3_000, factor: 5 } as const;
+const ports = { clock: new NodeClock({ keepsAlive: true }) };
 /** A page of a list has 1,000 names of up to 1 KiB, each of them encoded. */
 const ANSWER_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -89,7 +91,7 @@ export class S3Storage implements JobStorage {
         cause = error;
       }
       breaks = at === before ? breaks + 1 : 0;
-      if (breaks > PAUSES_MS.length)
+      if (breaks >= RETRY_POLICY.maxAttempts)
         throw new AlthingError("TIMEOUT", `Cannot read ${path}: the server breaks off at ${at}`, { cause });
     }
   }
@@ -159,7 +161,8 @@ export class S3Storage implements JobStorage {
     const { sessionToken } = this.#access;
     const { url, front } = addressOf(this.#access, bucket);
     const all = sessionToken === undefined ? headers : { ...headers, "x-amz-security-token": sessionToken };
-    for (let tries = 0; ; tries++) {
+    const retries = new Retries(ports, RETRY_POLICY);
+    for (;;) {
       let why: string;
       try {
         const answer = await this.#http.send(url, { method: "GET", path: `${front}${target}`, headers: all });
@@ -177,9 +180,8 @@ export class S3Storage implements JobStorage {
         if (hasCode(error, "JOB_FAILED")) throw error;
         why = error instanceof Error ? error.message.replace(/^Cannot .*? (?=https?:)/, "") : String(error);
       }
-      const pauseMs = PAUSES_MS[tries];
-      if (pauseMs === undefined) throw new AlthingError("TIMEOUT", `Cannot read ${path}: ${why}, ${tries + 1} times`);
-      await pause(pauseMs);
+      if (!(await retries.wait()))
+        throw new AlthingError("TIMEOUT", `Cannot read ${path}: ${why}, ${retries.attempt} times`);
     }
   }
 

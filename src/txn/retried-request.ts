@@ -9,6 +9,7 @@
  *     request.
  */
 
+import { backoffMs } from "../base/backoff.ts";
 import type { Routing } from "./tablet-link.ts";
 import type { TabletAnswer, TabletRequest } from "./tablet-protocol.ts";
 
@@ -52,14 +53,13 @@ export class RetriedRequest {
   readonly #pace: Pace;
   /** Attempts without an answer: mostly one. */
   #sent: readonly number[] = [];
-  #pauseMs: number;
+  #pauses = 0;
   #againMs: number | undefined;
 
   constructor(target: KeyedRequest, ids: RequestIds, pace: Pace) {
     this.target = target;
     this.#ids = ids;
     this.#pace = pace;
-    this.#pauseMs = pace.retryMs;
   }
 
   send(): SendEffect {
@@ -84,8 +84,7 @@ export class RetriedRequest {
 
   /** Sends the request again after a pause. Each pause is twice as long as the last one, up to a limit. */
   pause(nowMs: number): void {
-    this.#againMs = nowMs + this.#pauseMs;
-    this.#pauseMs = Math.min(this.#pauseMs * 2, this.#pace.retryMsMax);
+    this.#againMs = nowMs + retryDelayMs(this.#pace, ++this.#pauses);
   }
 
   tick(nowMs: number): readonly SendEffect[] {
@@ -182,4 +181,12 @@ export class RetriedKeysRequest {
       return call.send();
     });
   }
+}
+
+/** Returns the delay before a request is sent again, after `failures` consecutive failures. */
+export function retryDelayMs(
+  pace: { readonly retryMs: number; readonly retryMsMax: number },
+  failures: number,
+): number {
+  return backoffMs({ initialDelayMs: pace.retryMs, maxDelayMs: pace.retryMsMax }, failures);
 }

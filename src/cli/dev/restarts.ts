@@ -2,6 +2,7 @@
  * Decides when a node that ended by itself is restarted: soon at first, then later each time, and not forever. A node
  * that ends again and again has a problem, and nobody looks for it while the node seems to come back.
  */
+import { backoffMs } from "../../base/backoff.ts";
 export interface RestartPolicy {
   /** Milliseconds before the first restart; the delay doubles with each further restart in a row. */
   readonly firstMs: number;
@@ -45,7 +46,8 @@ export class Restarts {
       return undefined;
     }
     this.#attempts.set(id, before + 1);
-    return { attempt: before + 1, inMs: this.#policy.firstMs * 2 ** before };
+    const backoff = { initialDelayMs: this.#policy.firstMs, maxDelayMs: Number.POSITIVE_INFINITY };
+    return { attempt: before + 1, inMs: backoffMs(backoff, before + 1) };
   }
 
   /** Starts the count over, because the node was started or killed on purpose. */

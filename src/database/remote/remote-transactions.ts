@@ -19,9 +19,10 @@
  *     call 3 (commit)  node 2 dies before it answers   → the commit may have happened: the outcome is `unknown`
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
+import { Retries, type RetryPolicy } from "../../ports/retry.ts";
 import type {
   KeyWatchCall,
   PlainTransaction,
@@ -58,8 +59,8 @@ export interface RemoteOptions {
 
 /** Three heartbeats fit into the idle timeout of a node (`open-transactions.ts`), so two of them may be lost. */
 const HEARTBEAT_MS = 3_000;
-/** A call without an answer is sent again after these pauses. */
-const PAUSES_MS: readonly number[] = [20, 100, 400, 1_000];
+/** For resending a call whose response was lost. */
+const RESEND_POLICY: RetryPolicy = { maxAttempts: 5, initialDelayMs: 20, maxDelayMs: 1_000, factor: 5 };
 const ROLLED_BACK: TransactionOutcome = { type: "aborted", why: { type: "rollback" } };
 const LOST: TransactionOutcome = { type: "retry", why: "unavailable" };
 const UNKNOWN: TransactionOutcome = { type: "unknown" };
@@ -236,7 +237,8 @@ class RemoteTransaction implements PlainTransaction {
     let others = number === 1 ? link.nodes - 1 : 0; // V3
     /** Of a node that answers: it knows more than that another one cannot be reached. */
     let refusal: unknown;
-    for (let tries = 0; ; ) {
+    const resends = new Retries({ clock }, RESEND_POLICY);
+    for (;;) {
       const call = { handle: this.#handle, number, isRepeated: mayBeDone, options: this.#begin, action };
       try {
         const answer = decodeCallAnswer(await link.send(this.#node, encodeCall(call)));
@@ -248,11 +250,7 @@ class RemoteTransaction implements PlainTransaction {
         // carried out.
         else if (hasCode(error, "OUTCOME_UNKNOWN") || (mayBeDone && hasCode(error, "GROUP_OVERLOADED"))) {
           mayBeDone = true;
-          const pauseMs = PAUSES_MS[tries++];
-          if (pauseMs !== undefined && !this.#isOver) {
-            await sleep(clock, pauseMs);
-            continue;
-          }
+          if (!this.#isOver && (await resends.wait())) continue;
         } else if (!mayAnotherNodeHelp(error, number)) throw error;
         if (hasCode(error, "GROUP_NO_LEADER")) refusal = error;
         this.#nodes.avoid(this.#node);

@@ -30,6 +30,7 @@
  *   2. Only now the old frame reaches n1, over the old connection. If n1 counted it, it would count a missing copy.
  *   3. n1 drops the frame, because it belongs to an older process of n2.
  */
+import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { type GroupId, type Incarnation, isReplacement, META_GROUP, type NodeId } from "../../base/ids.ts";
 import type { ConsensusEngine } from "../../config/node-config.ts";
 import type { Timer } from "../../ports/clock.ts";
@@ -79,8 +80,7 @@ export type StreamHandler = (from: NodeId, reader: StreamReader) => void;
 const PING: Uint8Array = Uint8Array.of(253);
 const PONG: Uint8Array = Uint8Array.of(254);
 const DIAL_MS = 1_000;
-const BACKOFF_MIN_MS = 20;
-const BACKOFF_MAX_MS = 1_000;
+const REDIAL_BACKOFF: Backoff = { initialDelayMs: 20, maxDelayMs: 1_000, jitter: 0.5 };
 const NOBODY: readonly NodeId[] = [];
 
 interface Peer {
@@ -95,7 +95,8 @@ interface Peer {
   reachedAt: string | undefined;
   dialling: boolean;
   retry: Timer | undefined;
-  backoffMs: number;
+  /** Consecutive failed dials. */
+  failures: number;
   /** The next address to try is the one that the operator has told. */
   isElsewhere: boolean;
 }
@@ -318,7 +319,7 @@ export class Peers {
             if (peer.dialled !== undefined) return connection.close();
             peer.dialled = link;
             peer.reachedAt = address;
-            peer.backoffMs = BACKOFF_MIN_MS;
+            peer.failures = 0;
             this.#connected(peer, from.incarnation);
           },
           address,
@@ -340,8 +341,7 @@ export class Peers {
 
   #retry(peer: Peer): void {
     if (this.#closed || !peer.references.isWanted || peer.retry !== undefined) return;
-    const delayMs = peer.backoffMs * (0.5 + this.#ports.random.unit() / 2);
-    peer.backoffMs = Math.min(peer.backoffMs * 2, BACKOFF_MAX_MS);
+    const delayMs = backoffMs(REDIAL_BACKOFF, ++peer.failures, this.#ports.random.unit());
     peer.retry = this.#ports.clock.timer(delayMs, () => {
       peer.retry = undefined;
       this.#dial(peer);
@@ -499,7 +499,7 @@ export class Peers {
         reachedAt: undefined,
         dialling: false,
         retry: undefined,
-        backoffMs: BACKOFF_MIN_MS,
+        failures: 0,
         isElsewhere: false,
       };
       this.#peers.set(id, peer);
@@ -515,7 +515,7 @@ export class Peers {
       if (link.isUnproven) this.#abandon(link, "the cluster has a secret now");
     }
     for (const peer of this.#peers.values()) {
-      peer.backoffMs = BACKOFF_MIN_MS;
+      peer.failures = 0;
       this.#dial(peer);
     }
   }

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { Worker } from "node:worker_threads";
 import fc from "fast-check";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { constantDelay } from "../../base/backoff.ts";
 import { compareBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Engine, EngineRange, EngineReader, EngineWrite } from "../../storage/engine/engine.ts";
 import { packBatch, unpackBatch } from "./lmdb-batch.ts";
@@ -302,7 +303,7 @@ describe("LmdbEngine", () => {
 describe("LmdbWriter", () => {
   test("write() tries again to open the environment if that has failed before", async () => {
     writeFileSync(join(root, "late"), "");
-    const writer = new LmdbWriter(join(root, "late", "engine"), []);
+    const writer = new LmdbWriter(join(root, "late", "engine"), { ...constantDelay(1), maxAttempts: 1 });
     await expect(writer.write(packBatch([put("a", "1")]))).rejects.toMatchObject({ code: "DISK_FAILED" });
     rmSync(join(root, "late"));
     await writer.write(packBatch([put("a", "2")]));
@@ -312,12 +313,10 @@ describe("LmdbWriter", () => {
 
   test("write() waits if the environment cannot be opened at the moment", async () => {
     writeFileSync(join(root, "busy"), "");
-    const pauses = function* (): Generator<number, void, undefined> {
-      yield 1;
-      rmSync(join(root, "busy"));
-      yield 1;
+    const onRetry = (_: unknown, attempt: number): void => {
+      if (attempt === 2) rmSync(join(root, "busy"));
     };
-    const writer = new LmdbWriter(join(root, "busy", "engine"), pauses());
+    const writer = new LmdbWriter(join(root, "busy", "engine"), { ...constantDelay(1), maxAttempts: 3, onRetry });
     await writer.write(packBatch([put("a", "1")]));
     await writer.close();
     expect(text(await open("busy/engine"))).toEqual(["a=1"]);

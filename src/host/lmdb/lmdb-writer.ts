@@ -2,11 +2,12 @@
  * The event loop's side of the writer threads. Each open environment has its own thread. When an environment is closed,
  * its thread is kept for the next one, because starting a thread takes tens of milliseconds.
  */
-import { setTimeout as pause } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { assert, unreachable } from "../../base/assert.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { type RetryCallOptions, retry } from "../../ports/retry.ts";
+import { NodeClock } from "../node-clock.ts";
 import { siblingModule } from "../sibling-module.ts";
 import { threadEnvironment } from "./thread-environment.ts";
 import { writeGate } from "./write-gate.ts";
@@ -30,8 +31,11 @@ export type WriterAnswer =
       readonly details: Readonly<Record<string, unknown>>;
     };
 
-/** Pauses between attempts to start the thread for a write: half a minute in all. */
-const PAUSES_MS: readonly number[] = [100, 400, 1_500, 3_000, 5_000, 10_000, 10_000];
+type StartPolicy = Omit<RetryCallOptions, "retryIf">;
+
+/** For starting the thread before a write. The delays add up to about 30 seconds. */
+const START_POLICY: StartPolicy = { maxAttempts: 7, initialDelayMs: 100, maxDelayMs: 10_000, factor: 4 };
+const ports = { clock: new NodeClock({ keepsAlive: true }) };
 
 /**
  * Writes one environment. Its thread starts when there is something to do: for a store that is half a minute after the node's
@@ -43,12 +47,12 @@ const PAUSES_MS: readonly number[] = [100, 400, 1_500, 3_000, 5_000, 10_000, 10_
  */
 export class LmdbWriter {
   readonly #folder: string;
-  readonly #pausesMs: Iterable<number>;
+  readonly #startPolicy: StartPolicy;
   #thread: Promise<WriterThread> | undefined;
 
-  constructor(folder: string, pausesMs: Iterable<number> = PAUSES_MS) {
+  constructor(folder: string, startPolicy: StartPolicy = START_POLICY) {
     this.#folder = folder;
-    this.#pausesMs = pausesMs;
+    this.#startPolicy = startPolicy;
     // V8 compiles code with typed arrays for a process that has never given a buffer away. The first write does that, and hundreds of
     // functions would be compiled again under load. Now there are hardly any.
     const memory = new ArrayBuffer(1);
@@ -65,7 +69,7 @@ export class LmdbWriter {
    * was written.
    */
   async write(batch: Uint8Array<ArrayBuffer>): Promise<void> {
-    await (await this.#startedAtLast()).request({ type: "write", batch }, [batch.buffer]);
+    await (await this.#startWithRetries()).request({ type: "write", batch }, [batch.buffer]);
   }
 
   /** Waits for a write that is under way. */
@@ -77,17 +81,10 @@ export class LmdbWriter {
     giveThread(thread);
   }
 
-  async #startedAtLast(): Promise<WriterThread> {
-    for (const pauseMs of this.#pausesMs) {
-      try {
-        return await this.#started();
-      } catch (error) {
-        if (!(error instanceof AlthingError) || error.code === "DATA_CORRUPT" || error.code === "DISK_FULL")
-          throw error;
-      }
-      await pause(pauseMs);
-    }
-    return await this.#started();
+  #startWithRetries(): Promise<WriterThread> {
+    const retryIf = (error: unknown): boolean =>
+      error instanceof AlthingError && error.code !== "DATA_CORRUPT" && error.code !== "DISK_FULL";
+    return retry(ports, { ...this.#startPolicy, retryIf }, () => this.#started());
   }
 
   /** If it cannot be started now, the next call tries again. */

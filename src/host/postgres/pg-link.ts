@@ -8,14 +8,17 @@
  *     process of that connection is ended first.
  */
 import type { Client, ClientConfig, Pool, PoolClient } from "pg";
+import { type Backoff } from "../../base/backoff.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { PostgresLink, SqlRow, SqlStatement } from "../../ports/postgres.ts";
+import { Retries } from "../../ports/retry.ts";
+import { NodeClock } from "../node-clock.ts";
 import { verdictOn } from "./postgres-error.ts";
 
 /** A restart takes some seconds, and longer after a crash. */
 const PATIENCE_MS = 15_000;
-const PAUSE_MS = 50;
-const PAUSE_MS_MAX = 1_000;
+const BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000 };
+const ports = { clock: new NodeClock({ keepsAlive: true }) };
 const CONNECT_MS = 5_000;
 /** A server that does not answer for so long is gone, although nothing has closed the connection. */
 const ANSWER_MS = 30_000;
@@ -110,9 +113,9 @@ export class PgLink implements PostgresLink {
 
   /** G1 */
   async #untilAnswered<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
-    const endMs = performance.now() + this.#patienceMs;
+    const retries = new Retries(ports, { ...BACKOFF, timeoutMs: this.#patienceMs });
     let mayBeDone = false;
-    for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    for (;;) {
       let sentTo: string | undefined;
       let error: unknown;
       try {
@@ -136,8 +139,7 @@ export class PgLink implements PostgresLink {
       if (verdict instanceof Error) throw verdict;
       mayBeDone ||= verdict === "lost";
       if (verdict === "lost" && sentTo !== undefined) this.#lost.add(sentTo);
-      if (performance.now() >= endMs) throw this.#awayError(error, mayBeDone);
-      await new Promise((resolve) => void setTimeout(resolve, pauseMs));
+      if (!(await retries.wait())) throw this.#awayError(error, mayBeDone);
     }
   }
 
@@ -201,7 +203,7 @@ class Listener {
       if (isOver) return;
       isOver = true;
       client.end().catch(() => undefined); // it is broken already
-      if (!this.#isClosed) this.#timer = setTimeout(() => void this.#open(), PAUSE_MS_MAX).unref();
+      if (!this.#isClosed) this.#timer = setTimeout(() => void this.#open(), BACKOFF.maxDelayMs).unref();
     };
     client.on("error", again);
     client.on("end", again);

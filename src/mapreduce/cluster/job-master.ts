@@ -14,8 +14,10 @@
  * said nothing for minutes, and would remove the output of a winner.
  */
 import { assert } from "../../base/assert.ts";
+import { constantDelay } from "../../base/backoff.ts";
 import { AlthingError, type ErrorCode, hasCode, isCoreError, messageOf } from "../../base/errors.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
+import { retry } from "../../ports/retry.ts";
 import type { JobStorage, Place, Transact } from "../job-storage.ts";
 import type { JobEntry, JobOutcome, RunningTask } from "../master/job-events.ts";
 import { defaultJobRules } from "../master/job-machine.ts";
@@ -250,17 +252,17 @@ export class JobMaster implements Executors {
     assert(description !== undefined, "a stage has a description", { stage });
     const places = (header.inputs[stage] ?? []).map((named) => named ?? (before === undefined ? [] : [before]));
     const ports = { ...this.#ports, executors: this, hold: this.#hold };
-    for (let tries = 1; ; tries++) {
-      try {
+    const backoff = { initialDelayMs: timings.failureMs, maxDelayMs: 6 * timings.failureMs };
+    const retryIf = (error: unknown): boolean => isCoreError(error) && passingCodes.has(error.code);
+    return await retry(
+      { clock },
+      { ...backoff, maxAttempts: PLANS_MAX, signal: this.#over.signal, retryIf },
+      async () => {
         const plan = await planStage(ports, stage, description, places, this.#planning);
         await this.#insist(() => board.putPlan(mastership, stage, plan));
         return plan;
-      } catch (error) {
-        const mayPass = isCoreError(error) && passingCodes.has(error.code);
-        if (!mayPass || this.#over.signal.aborted || tries === PLANS_MAX) throw error;
-        await sleep(clock, timings.failureMs * tries, this.#over.signal);
-      }
-    }
+      },
+    );
   }
 
   get #planning(): PlannerOptions {
@@ -433,18 +435,16 @@ export class JobMaster implements Executors {
     return this.#stage.run.executorsWanted;
   }
 
-  /** Repeats a call until it is done, or this is not the master any more. */
-  async #insist<T>(call: () => Promise<T>): Promise<T> {
+  /** Retries a call until it succeeds or this process is no longer the master. */
+  #insist<T>(call: () => Promise<T>): Promise<T> {
     const { clock, timings } = this.#ports;
-    for (;;) {
-      if (this.#over.signal.aborted) throw closedError();
-      try {
-        return await call();
-      } catch (error) {
-        if (isReplaced(error) || !(error instanceof AlthingError) || error.retry === "never") throw error;
-        await sleep(clock, timings.failureMs, this.#over.signal);
-      }
-    }
+    const { signal } = this.#over;
+    const retryIf = (error: unknown): boolean =>
+      !isReplaced(error) && error instanceof AlthingError && error.retry !== "never";
+    if (signal.aborted) return Promise.reject(closedError());
+    return retry({ clock }, { ...constantDelay(timings.failureMs), signal, retryIf }, call).catch((error: unknown) => {
+      throw signal.aborted && retryIf(error) ? closedError() : error;
+    });
   }
 }
 

@@ -4,8 +4,10 @@
  * P1. What an attempt has written is removed here if its report was refused: nobody else can tell that it is not needed.
  * P2. An executor that its master has stopped is killed, and another process takes its place.
  */
+import { constantDelay } from "../../base/backoff.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { type Clock, sleep } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { retry } from "../../ports/retry.ts";
 import type { JobStorage } from "../job-storage.ts";
 import type { Executors, ExecutorUser, TaskReport } from "../master/task-messages.ts";
 import type { JobHeader } from "./job-rows.ts";
@@ -174,7 +176,7 @@ export class JobTasks implements ExecutorUser {
         }
       },
       (error) => {
-        mayBeThere ||= error.retry !== "safe";
+        mayBeThere ||= !(error instanceof AlthingError && error.retry === "safe");
       },
     );
     // P1. After a call without an answer the master may have heard the report, and have stopped the executor since: then this is the output of a winner.
@@ -225,18 +227,11 @@ export class JobTasks implements ExecutorUser {
     }
   }
 
-  /** Repeats a call until it is done. */
-  async #insist<T>(call: () => Promise<T>, onFailed: (error: AlthingError) => void = () => undefined): Promise<T> {
+  /** Retries a call until it succeeds, the worker closes, or the master is replaced. */
+  #insist<T>(call: () => Promise<T>, onRetry: (error: unknown) => void = () => undefined): Promise<T> {
     const { clock, timings } = this.#ports;
-    for (;;) {
-      try {
-        return await call();
-      } catch (error) {
-        if (this.#isClosed || isReplaced(error) || !(error instanceof AlthingError)) throw error;
-        onFailed(error);
-        await sleep(clock, timings.failureMs);
-      }
-    }
+    const retryIf = (error: unknown): boolean => !this.#isClosed && !isReplaced(error) && error instanceof AlthingError;
+    return retry({ clock }, { ...constantDelay(timings.failureMs), retryIf, onRetry }, call);
   }
 }
 

@@ -8,9 +8,11 @@
  * Example for G3: a master renames the folder with the output, and dies. The next one finds neither the files of the winners nor the folder, but an output.
  * Only a master of this job moves these files, so the output is ours, and the job is done.
  */
+import { constantDelay } from "../../base/backoff.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { hasCode } from "../../base/errors.ts";
-import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
+import { retry } from "../../ports/retry.ts";
 import { counterNames } from "../engine/task.ts";
 import type { JobStorage, Place } from "../job-storage.ts";
 import type { JobEffect, JobEntry, JobEvent, JobOutcome, RunningTask, TaskSpec, Winner } from "./job-events.ts";
@@ -390,17 +392,13 @@ export class StageRun implements ExecutorUser {
 
   /** G3. A call without an answer may have moved it, or a master before has. */
   async #move(move: () => Promise<void>, hasMoved: () => Promise<boolean>): Promise<void> {
-    const triesMax = this.#settings.log === undefined ? 1 : PUBLISH_TRIES;
-    for (let tries = 1; ; tries++) {
-      try {
-        await move();
-        return;
-      } catch (error) {
-        if (await hasMoved()) return;
-        if (hasCode(error, "ALREADY_EXISTS") || tries >= triesMax) throw error;
-        await sleep(this.#clock, PUBLISH_PAUSE_MS);
-      }
-    }
+    const maxAttempts = this.#settings.log === undefined ? 1 : PUBLISH_TRIES;
+    const retryIf = (error: unknown): boolean => !hasCode(error, "ALREADY_EXISTS");
+    await retry({ clock: this.#clock }, { ...constantDelay(PUBLISH_PAUSE_MS), maxAttempts, retryIf }, () =>
+      move().catch(async (error: unknown) => {
+        if (!(await hasMoved())) throw error;
+      }),
+    );
   }
 }
 

@@ -10,14 +10,16 @@
  * U3. A disk that cannot read a run stops no node. The run counts as gone, and its map runs again.
  */
 import { AssertionError } from "../../base/assert.ts";
+import { constantDelay } from "../../base/backoff.ts";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, isCoreError, messageOf } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Semaphore } from "../../base/semaphore.ts";
 import { NODE_AWAY, RUN_RANGES_MAX } from "../../database/remote/api-path.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
-import { type Clock, sleep } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
+import { Retries } from "../../ports/retry.ts";
 import { RUNS_FOLDER } from "./job-folders.ts";
 
 /** The bytes `[from, to)` of a file that a map has left. */
@@ -84,7 +86,7 @@ export class JobRuns {
     await this.#memory.acquire(sizeOf(ranges));
     const { self, calls, clock } = this.#options;
     if (node === self) return await this.#readHere(ranges);
-    const untilMs = clock.monotonicMs() + PATIENCE_MS;
+    const retries = new Retries({ clock }, { ...constantDelay(PAUSE_MS), timeoutMs: PATIENCE_MS });
     for (;;) {
       try {
         const bytes = await calls.call(node, CallService.jobRuns, encodeRequest(ranges));
@@ -92,10 +94,7 @@ export class JobRuns {
         return bytes;
       } catch (error) {
         if (!isCoreError(error) || !mayPass.has(error.code)) throw error;
-        if (clock.monotonicMs() < untilMs) {
-          await sleep(clock, PAUSE_MS);
-          continue;
-        }
+        if (await retries.wait()) continue;
         const why = `node ${node} has not answered for ${PATIENCE_MS / 1_000} s`;
         throw new AlthingError("UNREACHABLE", `Cannot read ${namesOf(ranges)}: ${why}`, {
           details: { reason: NODE_AWAY },

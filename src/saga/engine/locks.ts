@@ -9,6 +9,7 @@
  *
  * Children share the locks of the run that began them, because otherwise it could wait for its own child.
  */
+import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { Deferred } from "../../base/deferred.ts";
 import type { Timer } from "../../ports/clock.ts";
 import { Cancelled, SagaAbort } from "../failure.ts";
@@ -25,9 +26,8 @@ interface Waiting {
   readonly entered: Deferred<void>;
 }
 
-/** Pauses between two looks at the lines in which runs of this process wait. */
-const LOOK_MS = 50;
-const LOOK_MS_MAX = 1_000;
+/** The interval between polls of the lock queues in which runs of this process wait. */
+const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1.5 };
 /** Runs that are checked for a deadlock at each look. */
 const CHECKS = 16;
 /** Lines of one run, and runs in a circle, that are followed. */
@@ -44,7 +44,8 @@ export class Locks implements LockService {
   readonly #waiting = new Set<Waiting>();
   #timer: Timer | undefined;
   #isLooking = false;
-  #pauseMs = LOOK_MS;
+  /** Polls since the last change. */
+  #polls = 0;
   #isClosed = false;
 
   constructor(ports: EnginePorts, share: Share, tell: (event: SagaEvent) => void) {
@@ -90,7 +91,7 @@ export class Locks implements LockService {
         if (names.length === 0) break;
         await this.#leave(run, names);
       }
-      this.#pauseMs = LOOK_MS;
+      this.#polls = 0;
       this.#look(0);
     };
     release().catch((error: unknown) => this.#tell({ type: "journal-failed", doing: "release locks", error })); // K2
@@ -134,13 +135,13 @@ export class Locks implements LockService {
     try {
       const waiting = [...this.#waiting];
       for (let at = 0; at < waiting.length; at += this.#page) await this.#settle(waiting.slice(at, at + this.#page));
-      if (this.#pauseMs > LOOK_MS) await this.#endCircles(waiting.slice(0, CHECKS));
+      if (this.#polls > 0) await this.#endCircles(waiting.slice(0, CHECKS));
     } catch (error) {
       this.#tell({ type: "journal-failed", doing: "look at locks", error });
     }
     this.#isLooking = false;
-    this.#pauseMs = Math.min(LOOK_MS_MAX, this.#pauseMs * 1.5);
-    this.#look(this.#pauseMs);
+    this.#polls++;
+    this.#look(backoffMs(POLL_BACKOFF, this.#polls + 1));
   }
 
   async #settle(waiting: readonly Waiting[]): Promise<void> {

@@ -12,6 +12,7 @@
  *
  * The rows are those of `queue-places.ts`, and `rate/<name>`: how many were let in when.
  */
+import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
@@ -24,8 +25,7 @@ import { arrayOf, isCount, isNumber, parseStored } from "../stored-data.ts";
 import { type EnginePorts, type QueueOptions, type SagaEvent, sizesOf } from "./engine-options.ts";
 import { enterQueue, lineOf, losePlace, placesOf, takePlace, withPlace } from "./queue-places.ts";
 
-const PAUSE_MS = 50;
-const PAUSE_MS_MAX = 1_000;
+const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1.5 };
 /** Whoever starts a run takes its place first. If the run is not there after this time, its starter has died. */
 const MISSING_MS = 60_000;
 const BUCKETS = 100;
@@ -106,7 +106,8 @@ class ServedQueue {
   /** Since when a run with a place is not there. */
   readonly #missing = new Map<string, number>();
   #timer: Timer | undefined;
-  #pauseMs = PAUSE_MS;
+  /** Polls since the last change. */
+  #polls = 0;
   #isBusy = false;
   #isClosed = false;
 
@@ -120,7 +121,7 @@ class ServedQueue {
   }
 
   hurry(): void {
-    this.#pauseMs = PAUSE_MS;
+    this.#polls = 0;
     if (!this.#isBusy) this.#arm(0);
   }
 
@@ -140,13 +141,12 @@ class ServedQueue {
       const over = await this.#over();
       const begun = await this.#share((rows) => this.#letIn(rows, over));
       for (const run of begun) await this.#begin(run);
-      if (begun.length > 0) this.#pauseMs = PAUSE_MS;
+      if (begun.length > 0) this.#polls = 0;
     } catch (error) {
       this.#tell({ type: "journal-failed", doing: `serve the queue ${this.#name}`, error });
     }
     this.#isBusy = false;
-    this.#arm(this.#pauseMs);
-    this.#pauseMs = Math.min(PAUSE_MS_MAX, this.#pauseMs * 1.5);
+    this.#arm(backoffMs(POLL_BACKOFF, ++this.#polls));
   }
 
   async #over(): Promise<readonly Over[]> {

@@ -2,6 +2,7 @@
  * Whoever waits for the end of a run. Runs of this process tell it themselves. For all others together there is one read of the journal at a
  * time, however many callers wait. Each run is looked at less and less often, and hardly at all while the journal will tell of its end.
  */
+import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { Deferred } from "../../base/deferred.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { JournalNews, RunView, Served } from "../journal.ts";
@@ -10,9 +11,8 @@ import type { StatusChange } from "../run/run-events.ts";
 import { type EnginePorts, type SagaEvent, sizesOf } from "./engine-options.ts";
 import { isFree, nameOf, whyUnserved } from "./unserved.ts";
 
-/** Pauses between two looks at one run: each is twice the one before. */
-const LOOK_MS = 50;
-const LOOK_MS_MAX = 1_000;
+/** The interval between polls of one run. */
+const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000 };
 /** The journal will tell of its end, but news may be lost. */
 const LOOK_MS_WITH_NEWS = 10_000;
 /** A run has no owner for so long: perhaps its saga is registered nowhere. */
@@ -29,7 +29,8 @@ interface Awaited {
   readonly run: string;
   readonly end: Deferred<RunEnd>;
   dueMs: number;
-  pauseMs: number;
+  /** Polls since the last change. */
+  polls: number;
   /** The journal will tell of its end. */
   isAnnounced: boolean;
   /** The journal has just told something, so it is looked at before anything else is done. */
@@ -67,7 +68,7 @@ export class Results {
   async of(run: string): Promise<RunEnd> {
     let awaited = this.#awaited.get(run);
     if (awaited === undefined) {
-      const look = { dueMs: 0, pauseMs: LOOK_MS, isAnnounced: false, hasNews: false };
+      const look = { dueMs: 0, polls: 0, isAnnounced: false, hasNews: false };
       awaited = { run, end: new Deferred(), ...look, freeSinceMs: undefined, unservedSinceMs: undefined };
       this.#awaited.set(run, awaited);
     }
@@ -109,7 +110,7 @@ export class Results {
 
   #lookSoon(awaited: Awaited): void {
     awaited.dueMs = this.#ports.clock.monotonicMs();
-    awaited.pauseMs = LOOK_MS;
+    awaited.polls = 0;
     this.#arm(awaited.dueMs);
   }
 
@@ -145,7 +146,7 @@ export class Results {
       if (due.length === this.#page) break;
       if (awaited.dueMs > nowMs) continue;
       awaited.dueMs = nowMs + pauseOf(awaited);
-      awaited.pauseMs = Math.min(LOOK_MS_MAX, 2 * awaited.pauseMs);
+      awaited.polls++;
       if (!this.#isLocal(awaited.run)) due.push(awaited);
     }
     return due;
@@ -223,7 +224,7 @@ export class Results {
   }
 }
 
-function pauseOf({ isAnnounced, freeSinceMs, pauseMs }: Awaited): number {
-  if (!isAnnounced) return pauseMs;
+function pauseOf({ isAnnounced, freeSinceMs, polls }: Awaited): number {
+  if (!isAnnounced) return backoffMs(POLL_BACKOFF, polls + 1);
   return freeSinceMs === undefined ? LOOK_MS_WITH_NEWS : UNSERVED_MS;
 }

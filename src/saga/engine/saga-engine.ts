@@ -4,11 +4,13 @@
  * Leaves  ownership to `worker.ts`, waiting to `results.ts`.
  */
 
+import { constantDelay } from "../../base/backoff.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { sleep } from "../../ports/clock.ts";
+import { retry } from "../../ports/retry.ts";
 import type { Saga } from "../context.ts";
 import { type RunHeader, type RunView, SEED_MARK } from "../journal.ts";
 import { encodePayload, isSamePayload } from "../payload.ts";
@@ -32,7 +34,7 @@ import { asShown } from "./unserved.ts";
 import { Worker } from "./worker.ts";
 
 /** How long an engine that is opened waits for its journal. */
-const PATIENCE_MS = 60_000;
+const JOIN_TIMEOUT_MS = 60_000;
 /** Inboxes are in the order of time, and the wall clock has whole milliseconds. */
 const SENT_APART_MS = 2 ** -10;
 
@@ -99,7 +101,7 @@ export class SagaEngine {
       if (news.type !== "ended") this.#worker?.wake();
       if (news.type !== "work") this.#results.hear(news);
     });
-    if (this.#settings.sagas.length > 0) this.#worker = await this.#joinPatiently();
+    if (this.#settings.sagas.length > 0) this.#worker = await this.#joinWithRetries();
     this.#queues?.open();
     this.#schedules?.open(schedules);
   }
@@ -275,20 +277,13 @@ export class SagaEngine {
     this.#starting.delete(run);
   }
 
-  /** The journal may be away for a moment, for example because its machines start at the same time as this process. */
-  async #joinPatiently(): Promise<Worker> {
-    const { clock } = this.#ports;
-    const endMs = clock.monotonicMs() + PATIENCE_MS;
-    for (;;) {
-      try {
-        return await this.#join();
-      } catch (error) {
-        const mayPass = error instanceof AlthingError && error.retry !== "never" && error.code !== "CLOSED";
-        if (!mayPass || this.#isClosed || clock.monotonicMs() >= endMs) throw error;
-        this.#settings.onEvent({ type: "journal-failed", doing: "join", error });
-        await sleep(clock, FAILURE_PAUSE_MS);
-      }
-    }
+  /** The journal may be briefly unavailable, for example because its nodes start together with this process. */
+  #joinWithRetries(): Promise<Worker> {
+    const retryIf = (error: unknown): boolean =>
+      error instanceof AlthingError && error.retry !== "never" && error.code !== "CLOSED" && !this.#isClosed;
+    const onRetry = (error: unknown): void => this.#settings.onEvent({ type: "journal-failed", doing: "join", error });
+    const options = { ...constantDelay(FAILURE_PAUSE_MS), timeoutMs: JOIN_TIMEOUT_MS, retryIf, onRetry };
+    return retry(this.#ports, options, () => this.#join());
   }
 
   async #join(): Promise<Worker> {

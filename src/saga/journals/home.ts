@@ -12,6 +12,7 @@
  *     … | at 0000000001 | at 0000000002 | at 0000000003 | bell, desk, history, run, state, …, ["orders", 17]
  *         node 1 leads    node 2 leads    node 3 leads
  */
+import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
@@ -46,8 +47,8 @@ export interface HomeKeyspace {
 const REPLICAS = 3;
 /** Nodes come, go and are drained. */
 const LOOK_MS = 300_000;
-/** After a failure: most often another node splits the same tablet. Each pause is twice the one before. */
-const PAUSE_MS = 200;
+/** The usual cause of a failure is that another node is splitting the same tablet. */
+const BACKOFF: Backoff = { initialDelayMs: 200, maxDelayMs: LOOK_MS };
 
 export function homeRange(node: number): { readonly from: Uint8Array; readonly to: Uint8Array } {
   const first = (of: number): Uint8Array => encodeKey("place a home", key(homePart(of)), Number.POSITIVE_INFINITY);
@@ -69,7 +70,7 @@ export class NodeHome implements Home {
     this.#keyspace = keyspace;
     this.#clock = clock;
     this.#failed = failed;
-    void this.#keep(PAUSE_MS);
+    void this.#keep(0);
   }
 
   get isPlaced(): boolean {
@@ -81,7 +82,7 @@ export class NodeHome implements Home {
     this.#timer?.cancel();
   }
 
-  async #keep(pauseMs: number): Promise<void> {
+  async #keep(previousFailures: number): Promise<void> {
     let isPlaced: boolean | undefined;
     try {
       isPlaced = await this.#place();
@@ -91,8 +92,8 @@ export class NodeHome implements Home {
     this.#isPlaced = isPlaced ?? this.#isPlaced;
     const isDone = isPlaced !== undefined;
     if (this.#isClosed) return;
-    const nextMs = isDone ? PAUSE_MS : Math.min(LOOK_MS, 2 * pauseMs);
-    this.#timer = this.#clock.timer(isDone ? LOOK_MS : pauseMs, () => void this.#keep(nextMs));
+    const failures = isDone ? 0 : previousFailures + 1;
+    this.#timer = this.#clock.timer(isDone ? LOOK_MS : backoffMs(BACKOFF, failures), () => void this.#keep(failures));
   }
 
   /** One change after the other, each from what is true then. Resolves with whether this node is to lead all of its home; undefined: the keyspace is just being made. */

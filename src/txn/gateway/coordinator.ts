@@ -64,6 +64,7 @@ import {
   RetriedKeysRequest,
   RetriedRequest,
   type SendEffect,
+  retryDelayMs,
 } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
 import type { Attempt, Decision, Refusal, TabletAnswer, TabletRequest } from "../tablet-protocol.ts";
@@ -171,7 +172,7 @@ export class Coordinator {
   #attempt: Attempt = 0;
   #laterCount = 0;
   #intentRounds = 0;
-  #pauseMs: number;
+  #pauses = 0;
   #deadlineMs = 0;
   #heartbeatAtMs = 0;
   /** C3: recovery, or a request that is still on its way, may commit the transaction. */
@@ -184,7 +185,6 @@ export class Coordinator {
     this.#routing = routing;
     this.#options = options;
     this.#ids = ids;
-    this.#pauseMs = options.retryMs;
   }
 
   /** For people who ask what the transaction is doing. */
@@ -404,14 +404,13 @@ export class Coordinator {
       return this.#abort({ type: "retry", why: "contention" }, nowMs);
     }
     // Not at the first refusal: the log may be about to give space back.
-    const hasWaited = this.#pauseMs >= this.#options.retryMsMax;
+    const hasWaited = retryDelayMs(this.#options, this.#pauses + 1) >= this.#options.retryMsMax;
     if (tally.lacksRoom && hasWaited) return this.#abort({ type: "retry", why: "disk-full" }, nowMs);
     return tally.isUnavailable || tally.isElsewhere ? this.#pause(nowMs) : this.#askTimestamp();
   }
 
   #pause(nowMs: number): readonly CoordinatorEffect[] {
-    this.#phase = { type: "pausing", untilMs: nowMs + this.#pauseMs };
-    this.#pauseMs = Math.min(this.#pauseMs * 2, this.#options.retryMsMax);
+    this.#phase = { type: "pausing", untilMs: nowMs + retryDelayMs(this.#options, ++this.#pauses) };
     return NOTHING;
   }
 

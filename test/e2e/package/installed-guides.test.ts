@@ -57,8 +57,8 @@ const inSaga: Setting = (code) => {
   }
   return `import { rehearse } from "althing/saga/testing";
     const example = saga("example", async (ctx, order) => { const { cents } = order;\n${code}});
-    const meanwhile = (run) => ${code.includes("ctx.approve") ? 'run.approve("manager", { by: "Ann" })' : "Promise.resolve()"};
-    const end = await rehearse(example, ${order}, { services: () => ({ status: 200 }), meanwhile });
+    const interact = (run) => ${code.includes("ctx.approve") ? 'run.approve("manager", { by: "Ann" })' : "Promise.resolve()"};
+    const end = await rehearse(example, ${order}, { services: () => ({ status: 200 }), interact });
     if (end.status !== "completed") throw new Error(JSON.stringify(end));`;
 };
 
