@@ -1,4 +1,4 @@
-/** The frame around all pages: navigation, the theme, and sentences about the cluster as a whole. */
+/** The layout shared by all pages: navigation, the theme switch and cluster-wide alerts. */
 import type { JSX } from "preact";
 import { Component } from "preact";
 import { useEffect, useState } from "preact/hooks";
@@ -18,22 +18,22 @@ import { Alert } from "./components/basics.tsx";
 interface Page {
   readonly name: string;
   readonly title: string;
-  readonly show: () => JSX.Element;
+  readonly Content: () => JSX.Element;
 }
 
 const pages: readonly Page[] = [
-  { name: "overview", title: "Overview", show: Overview },
-  { name: "data", title: "Data", show: Data },
-  { name: "sql", title: "SQL", show: Sql },
-  { name: "files", title: "Files", show: Files },
-  { name: "jobs", title: "Jobs", show: Jobs },
-  { name: "sagas", title: "Sagas", show: Sagas },
+  { name: "overview", title: "Overview", Content: Overview },
+  { name: "data", title: "Data", Content: Data },
+  { name: "sql", title: "SQL", Content: Sql },
+  { name: "files", title: "Files", Content: Files },
+  { name: "jobs", title: "Jobs", Content: Jobs },
+  { name: "sagas", title: "Sagas", Content: Sagas },
 ];
 
 export function Shell(): JSX.Element {
-  const { page: wanted } = useObservable(route);
+  const { page: current } = useObservable(route);
   const view = useObservable(cluster);
-  const page = pages.find(({ name }) => name === wanted);
+  const page = pages.find(({ name }) => name === current);
   useEffect(() => {
     document.title = `${page?.title ?? "Not found"} · ${view.latest?.cluster ?? "Althing"}`;
   }, [page, view.latest?.cluster]);
@@ -41,12 +41,12 @@ export function Shell(): JSX.Element {
   return (
     <>
       <a class="skip" href="#main" onClick={focusMain}>
-        To the content
+        Skip to content
       </a>
       <nav aria-label="Pages">
         <strong>{view.latest?.cluster ?? "althing"}</strong>
         {pages.map(({ name, title }, i) => (
-          <a key={name} href={hrefOf(name)} aria-current={name === wanted ? "page" : undefined}>
+          <a key={name} href={hrefOf(name)} aria-current={name === current ? "page" : undefined}>
             {title} <kbd aria-hidden="true">{i + 1}</kbd>
           </a>
         ))}
@@ -57,7 +57,9 @@ export function Shell(): JSX.Element {
       </nav>
       <main id="main" tabIndex={-1}>
         <Notices view={view} />
-        <ErrorBoundary key={wanted}>{page === undefined ? <NotFound name={wanted} /> : <page.show />}</ErrorBoundary>
+        <ErrorBoundary key={current}>
+          {page === undefined ? <NotFound name={current} /> : <page.Content />}
+        </ErrorBoundary>
       </main>
     </>
   );
@@ -75,7 +77,7 @@ function ThemeButton(): JSX.Element {
 function NotFound({ name }: { readonly name: string }): JSX.Element {
   return (
     <Alert>
-      There is no page “{name}”. <a href={hrefOf("overview")}>Go to the overview</a>
+      Page “{name}” not found. <a href={hrefOf("overview")}>Go to the overview</a>
     </Alert>
   );
 }
@@ -88,23 +90,23 @@ function Notices({ view }: { readonly view: ClusterView }): JSX.Element | null {
   if (view.isLost) {
     return (
       <Alert>
-        No node answers. This page goes on as soon as one does.
-        {view.latest?.dev === null ? "" : " If you started them with `althing dev`, press r there."}
+        All nodes are unreachable. Retrying…
+        {view.latest?.dev === null ? "" : " To restart them, press r in the terminal that runs althing dev."}
       </Alert>
     );
   }
   if (view.failoverTarget !== undefined) {
     return (
       <Alert>
-        {nameOf(view.here)} does not answer. This page goes on with {view.failoverTarget.member.name} …
+        {nameOf(view.here)} is unreachable. Switching to {view.failoverTarget.member.name}…
       </Alert>
     );
   }
   if (page !== "overview" && view.latest?.status.leader === "0") {
     return (
       <Alert>
-        The cluster has no leader now, so this page may be old or empty, and changes may fail.{" "}
-        <a href={hrefOf("overview")}>The overview</a> says why, and what to do.
+        The cluster has no leader. Data on this page may be stale, and writes may fail.{" "}
+        <a href={hrefOf("overview")}>See the overview</a> for the cause.
       </Alert>
     );
   }
@@ -115,15 +117,15 @@ function Notices({ view }: { readonly view: ClusterView }): JSX.Element | null {
   };
   return (
     <p class="notice" role="status">
-      {nameOf(Number(from))} did not answer, so this page goes on with {nameOf(view.here)}.
+      {nameOf(Number(from))} was unreachable, so the console switched to {nameOf(view.here)}.
       <button type="button" class="small" onClick={close}>
-        OK
+        Dismiss
       </button>
     </p>
   );
 }
 
-/** 1, 2, 3 … open the pages. */
+/** Keyboard shortcuts: digits open pages, and `/` focuses the search field. */
 function useKeys(): void {
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
@@ -143,11 +145,11 @@ function useKeys(): void {
 }
 
 function focusMain(event: Event): void {
-  event.preventDefault(); // the address belongs to the pages
+  event.preventDefault(); // the URL fragment is reserved for routing
   document.getElementById("main")?.focus();
 }
 
-/** A bug in one page is a sentence there, and the other pages still work. */
+/** Shows a rendering error in place of the page, so that navigation still works. */
 class ErrorBoundary extends Component<{ readonly children: JSX.Element }, { readonly error?: unknown }> {
   static override getDerivedStateFromError(error: unknown): { readonly error: unknown } {
     return { error };
@@ -156,6 +158,6 @@ class ErrorBoundary extends Component<{ readonly children: JSX.Element }, { read
   override render(): JSX.Element {
     const { error } = this.state;
     if (error === undefined) return this.props.children;
-    return <Alert>This page has failed, which is a bug of the console: {errorMessage(error)}</Alert>;
+    return <Alert>This page failed because of a bug in the console: {errorMessage(error)}</Alert>;
   }
 }

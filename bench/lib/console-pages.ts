@@ -1,20 +1,20 @@
 /**
- * What `npm run bench console` does in the browser. Times are taken inside the page, so that they contain nothing of Playwright.
- * The scripts are texts, because the compiler knows no DOM here.
+ * The browser interactions of `npm run bench console`. Times are measured inside the page, so they exclude Playwright's
+ * overhead. The scripts are strings because this project has no DOM types.
  */
 import type { Browser, Page } from "playwright-core";
 import { digits } from "./console-cluster.ts";
 
 export interface Interaction {
   readonly name: string;
-  /** The page where it begins, and what shows that the page has its answers. */
+  /** The starting route, and the condition that shows it has loaded. */
   readonly from: readonly [place: string, isReady: string];
   readonly act: string;
   readonly isDone: string;
 }
 
 const LIMIT_MS = 60_000;
-/** A person looks before the next click. Meanwhile the browser finishes painting. */
+/** Think time before the next click, during which the browser finishes painting. */
 const PAUSE_MS = 100;
 
 const HELPERS = `
@@ -27,7 +27,7 @@ const HELPERS = `
     one(selector).dispatchEvent(new Event("input", { bubbles: true }));
   };`;
 
-/** Milliseconds from the act until the frame with its result has been drawn. `before` is the first row as it was. */
+/** Returns the milliseconds from `act` until its result is painted. In `isDone`, `before` is the previous first row. */
 async function timeOf(page: Page, act: string, isDone: string): Promise<number> {
   const script = `new Promise((end, fail) => { ${HELPERS}
     const [before, from] = [first(), performance.now()];
@@ -44,7 +44,7 @@ async function timeOf(page: Page, act: string, isDone: string): Promise<number> 
 
 export interface Time {
   readonly ms: number;
-  /** CPU time of the page's thread. Other work on the machine changes it little. */
+  /** CPU time of the page's main thread, which is less sensitive to machine load. */
   readonly busyMs: number;
 }
 
@@ -61,7 +61,7 @@ export async function timesOf(
   };
   const times: Time[] = [];
   for (let round = 0; round < rounds; round++) {
-    await timeOf(page, `location.hash = "#/nowhere"`, `says("There is no page")`);
+    await timeOf(page, `location.hash = "#/nowhere"`, `says("not found")`);
     await timeOf(page, `location.hash = "#/${from[0]}"`, from[1]);
     await page.waitForTimeout(PAUSE_MS);
     const before = await busyMs();
@@ -81,7 +81,7 @@ export function keyInteractions(keys: number): readonly Interaction[] {
   return [
     { name: "open the overview", from: top, act: `click("Overview")`, isDone: `one("canvas") && says("node-3")` },
     {
-      name: "curves of 15 minutes",
+      name: "charts for 15 minutes",
       from: ["overview", `one("canvas")`],
       act: `click("15 min")`,
       isDone: `one("[aria-pressed=true]").textContent === "15 min"`,
@@ -90,9 +90,9 @@ export function keyInteractions(keys: number): readonly Interaction[] {
     { name: "open a folder with half of all keys", from: top, act: `click("flat/")`, isDone: OTHER_ROWS },
     { name: "open a folder of folders with 1,000 keys each", from: top, act: `click("tree/")`, isDone: OTHER_ROWS },
     { name: "the next 100 keys", from: flat, act: `click("Next")`, isDone: `first() === "${digits(100)}"` },
-    { name: "go to a name", from: flat, act: `fill("[type=search]", "${far}")`, isDone: `first() === "${far}"` },
+    { name: "jump to a key", from: flat, act: `fill("[type=search]", "${far}")`, isDone: `first() === "${far}"` },
     { name: "show a value", from: flat, act: `click("${digits(7)}")`, isDone: `one("textarea")?.value === "value 7"` },
-    { name: "who waits for whom", from: top, act: `click("Who waits")`, isDone: `says("Nobody waits")` },
+    { name: "open the transactions", from: top, act: `click("Transactions")`, isDone: `says("No transactions")` },
   ];
 }
 
@@ -110,10 +110,13 @@ export function tabletInteractions(which: string): readonly Interaction[] {
   ];
 }
 
-/** Milliseconds from the click on the leader's button "Kill" until the table has another leader. Starts the node again. */
+/**
+ * Returns the milliseconds from clicking the leader's Kill button until the table shows a new leader. Restarts the
+ * node.
+ */
 export async function timeToNewLeader(page: Page, leader: number): Promise<number> {
   const button = (action: string): string => `one("[aria-label='${action} node-${leader}']")`;
-  const isHealthy = `says("All 3 nodes answer")`;
+  const isHealthy = `says("All 3 nodes are healthy")`;
   await timeOf(page, "", `${isHealthy} && ${button("Kill")}`);
   const hasOther = `[...document.querySelectorAll("tbody tr")].some(({ cells }) =>
     cells[2].textContent === "leader" && !cells[0].textContent.startsWith("node-${leader}"))`;
@@ -130,7 +133,7 @@ export interface Frames {
   readonly longestMs: number;
 }
 
-/** Each system with five nodes, while a client asks for something once a second. */
+/** Measures the frame rate of each system with five nodes and one client request per second. */
 export async function framesOfLab(browser: Browser, home: string, seconds: number): Promise<readonly Frames[]> {
   const page = await browser.newPage({ viewport: { width: 1_280, height: 900 } });
   await page.goto(home);

@@ -1,10 +1,10 @@
-/** Small parts that all pages use. */
+/** Small components shared by all pages. */
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
 export type Tone = "good" | "bad" | "warn" | "quiet";
 
-/** A state as a dot and a word, because a colour alone tells some people nothing. */
+/** A status as a colored dot and a label, so that it does not depend on color alone. */
 export function State({ tone, children }: { readonly tone: Tone; readonly children: ComponentChildren }): JSX.Element {
   return (
     <span class={`state ${tone}`}>
@@ -14,7 +14,7 @@ export function State({ tone, children }: { readonly tone: Tone; readonly childr
   );
 }
 
-/** A sentence about something that went wrong. */
+/** An error message. */
 export function Alert({ children }: { readonly children: ComponentChildren }): JSX.Element {
   return (
     <p class="problem" role="alert">
@@ -23,7 +23,7 @@ export function Alert({ children }: { readonly children: ComponentChildren }): J
   );
 }
 
-/** A command that the reader may copy. */
+/** A shell command with a copy button. */
 export function Command({ text }: { readonly text: string }): JSX.Element {
   const [isCopied, setCopied] = useState(false);
   const copy = (): void => {
@@ -46,9 +46,9 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
 }
 
 interface ConfirmButtonProps {
-  /** As in `Delete`. */
+  /** The action, such as `Delete`. */
   readonly label: string;
-  /** What exactly, for those who do not see the row. */
+  /** The object of the action, for screen readers. */
   readonly of: string;
   readonly isDisabled?: boolean;
   readonly onConfirm: () => void;
@@ -56,7 +56,7 @@ interface ConfirmButtonProps {
 
 const CONFIRM_MS = 4_000;
 
-/** Asks once more in its own place. It takes the question back after a moment. */
+/** A button that requires a second click within `CONFIRM_MS`. */
 export function ConfirmButton({ label, of, isDisabled = false, onConfirm }: ConfirmButtonProps): JSX.Element {
   const [isArmed, setArmed] = useState(false);
   useEffect(() => {
@@ -73,7 +73,7 @@ export function ConfirmButton({ label, of, isDisabled = false, onConfirm }: Conf
       type="button"
       class={isArmed ? "small sure" : "small"}
       disabled={isDisabled}
-      aria-label={`${isArmed ? "Yes, " : ""}${label} ${of}`}
+      aria-label={`${isArmed ? "Confirm: " : ""}${label} ${of}`}
       onClick={click}
       onBlur={() => setArmed(false)}
     >
@@ -82,7 +82,7 @@ export function ConfirmButton({ label, of, isDisabled = false, onConfirm }: Conf
   );
 }
 
-/** How much of something is done. */
+/** A progress bar. `value` is between 0 and 1. */
 export function ProgressBar({ value, label }: { readonly value: number; readonly label: string }): JSX.Element {
   const percent = Math.round(100 * Math.min(Math.max(value, 0), 1));
   return (
@@ -93,7 +93,7 @@ export function ProgressBar({ value, label }: { readonly value: number; readonly
 }
 
 interface PagerProps {
-  /** As in `keys 201 to 400`. */
+  /** The current position, such as `Page 2`. */
   readonly text: string;
   readonly onBack: (() => void) | undefined;
   readonly onNext: (() => void) | undefined;
@@ -104,7 +104,7 @@ export function Pager({ text, onBack, onNext }: PagerProps): JSX.Element | null 
   return (
     <div class="pager">
       <button type="button" disabled={onBack === undefined} onClick={onBack}>
-        Back
+        Previous
       </button>
       <span class="quiet">{text}</span>
       <button type="button" disabled={onNext === undefined} onClick={onNext}>

@@ -1,4 +1,4 @@
-/** TimeSeries over time, with the events of the cluster as lines across them. */
+/** A time series chart, with cluster events as vertical markers. */
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { JSX } from "preact";
 import uPlot from "uplot";
@@ -11,7 +11,7 @@ import { isGood } from "./event-list.tsx";
 
 export interface Series {
   readonly name: string;
-  /** The name of a colour in `style.css`, without its dashes. */
+  /** The name of a CSS color variable, without the leading dashes. */
   readonly color: string;
   readonly values: readonly (number | null)[];
 }
@@ -22,9 +22,9 @@ interface ChartProps {
   readonly series: readonly Series[];
   readonly events: readonly ClusterEvent[];
   readonly format: (value: number) => string;
-  /** Half a request would make no sense on the axis. */
+  /** Restricts the y axis to integer ticks. */
   readonly isInteger?: boolean;
-  /** Each line of the axis stands for ten times the one below: for values that differ that much. */
+  /** Uses a base-10 logarithmic y axis. */
   readonly isLogarithmic?: boolean;
 }
 
@@ -57,7 +57,7 @@ export function Chart({
   const data = (): uPlot.AlignedData =>
     [[...shown.current.x], ...shown.current.series.map(({ values }) => [...values])] as uPlot.AlignedData;
 
-  // The plot is made when its width is known, and with its data, so that opening the page draws it only once.
+  // Create the plot once its width is known, with its data, so that the first render draws it only once.
   useLayoutEffect(() => {
     const element = container.current;
     if (element === null) return undefined;
@@ -73,7 +73,7 @@ export function Chart({
       plot.current?.destroy();
       plot.current = undefined;
     };
-  }, [colors]); // the colours are drawn into the picture
+  }, [colors]); // the canvas does not follow CSS variables, so a theme change recreates it
 
   useLayoutEffect(() => plot.current?.setData(data()), [x]);
 
@@ -162,7 +162,7 @@ function createPlot(
   return plot;
 }
 
-/** The others would hide the curves. The list below them has all. */
+/** The event types drawn as markers. Drawing all types would hide the series. */
 const drawn: ReadonlySet<ClusterEvent["type"]> = new Set([
   "leader-lost",
   "leader-won",
@@ -195,7 +195,7 @@ function drawEvents(
   ctx.restore();
 }
 
-/** What the pointer points at, as the title of the picture. */
+/** Shows the values under the pointer. */
 function updateTooltip(
   plot: uPlot,
   element: HTMLElement,

@@ -1,19 +1,19 @@
-/** What has happened in the cluster, in words. */
+/** The list of recent cluster events. */
 import type { JSX } from "preact";
 import type { ClusterEvent, ClusterEventType } from "../../src/protocols/console/recent-events.ts";
 import { formatTime } from "../data/format.ts";
 
 const texts: Readonly<Record<ClusterEventType, (name: string, event: ClusterEvent) => string>> = {
   "node-started": (name) => `${name} started`,
-  "leader-won": (name, { term }) => `${name} leads in term ${term ?? 0}`,
-  "leader-lost": (name) => `${name} does not lead any more`,
-  "node-lost": (name) => `${name} is not reached by the others`,
-  "node-back": (name) => `${name} is reached again`,
-  "disk-full": (name) => `the disk of ${name} is full`,
-  "disk-has-room": (name) => `the disk of ${name} has room again`,
-  "disk-stalled": (name) => `the disk of ${name} does not answer`,
-  "tablet-split": () => "a tablet was split",
-  "tablet-merged": () => "two tablets were merged",
+  "leader-won": (name, { term }) => `${name} was elected leader in term ${term ?? 0}`,
+  "leader-lost": (name) => `${name} is no longer the leader`,
+  "node-lost": (name) => `${name} is unreachable`,
+  "node-back": (name) => `${name} is reachable again`,
+  "disk-full": (name) => `${name} is out of disk space`,
+  "disk-has-room": (name) => `${name} has free disk space again`,
+  "disk-stalled": (name) => `${name} detected a disk stall`,
+  "tablet-split": () => "Tablet split",
+  "tablet-merged": () => "Tablets merged",
 };
 
 const bad: ReadonlySet<ClusterEventType> = new Set(["leader-lost", "node-lost", "disk-full", "disk-stalled"]);
@@ -28,7 +28,7 @@ interface EventListProps {
 const SHOWN = 40;
 
 export function EventList({ events, nameOf }: EventListProps): JSX.Element {
-  if (events.length === 0) return <p class="quiet">Nothing has happened in the last quarter of an hour.</p>;
+  if (events.length === 0) return <p class="quiet">No recent events.</p>;
   return (
     <ol class="events">
       {events

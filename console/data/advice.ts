@@ -1,4 +1,4 @@
-/** What is wrong and what to do about it, by the same rules as `althing status`. */
+/** Cluster problems and their remedies, computed by the same rules as `althing status`. */
 import type { Advice } from "../../src/client/health/judge-reports.ts";
 import { judgeReports } from "../../src/client/health/judge-reports.ts";
 import type { MemberReport } from "../../src/client/health/member-report.ts";
@@ -26,6 +26,6 @@ function reportOf({ member, report, isUp }: NodeView): MemberReport {
                 ? undefined
                 : { ...header, clusterId: BigInt(header.clusterId), memberId: BigInt(header.memberId) },
           },
-    trouble: isUp ? undefined : "this page cannot reach it",
+    trouble: isUp ? undefined : "no response to this browser",
   };
 }

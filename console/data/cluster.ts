@@ -1,10 +1,10 @@
 /**
- * The cluster as this page sees it: it asks every node once a second, each at its own address.
+ * The browser's view of the cluster. It polls every node once per second, each at its own origin.
  *
- * K1. A page whose own node is silent still shows the others, and moves to one of them after a moment: only a page of the same origin may change
- *     anything, so a page without its node could only look.
- * K2. A hidden page asks nothing.
- * K3. A node that hangs does not hold up the others: what they say is shown without its answer, and it gets one question at a time.
+ * K1. If the node that served the page is unreachable, the page still shows the other nodes and then fails over to one
+ *     of them. Only a same-origin page may write, so a page without its node would be read-only.
+ * K2. A hidden tab sends no requests.
+ * K3. A hung node does not delay the reports of the others, and has at most one request in flight.
  */
 import type { Member, StatusResponse } from "../../src/coordination/messages.ts";
 import type { ClusterEvent } from "../../src/protocols/console/recent-events.ts";
@@ -13,7 +13,7 @@ import { API } from "./request.ts";
 import { Observable } from "./observable.ts";
 import type { Seconds } from "./timeline.ts";
 
-/** As JSON has it: whole numbers of 64 bits are texts. */
+/** The JSON form of a type: 64-bit integers become strings. */
 type Plain<T> = T extends bigint
   ? string
   : T extends readonly (infer E)[]
@@ -22,7 +22,7 @@ type Plain<T> = T extends bigint
       ? { readonly [K in keyof T]: Plain<T[K]> }
       : T;
 
-/** The answer of `node-report.ts`. */
+/** The response of `GET /_althing/v1/node` (`src/protocols/console/node-report.ts`). */
 export interface NodeReport {
   readonly id: number;
   readonly name: string;
@@ -41,16 +41,16 @@ export interface NodeReport {
   readonly second: number;
   readonly traffic: readonly TrafficRow[];
   readonly events: readonly ClusterEvent[];
-  /** What `althing dev` says of the processes. Null: this is another kind of cluster. */
+  /** Process states by node id. Null unless the cluster was started by `althing dev`. */
   readonly dev: Readonly<Record<string, string>> | null;
 }
 
 export interface NodeView {
   readonly id: number;
   readonly member: Plain<Member>;
-  /** Where a page can open it. */
+  /** The origin of the node's console. */
   readonly origin: string;
-  /** The last answer, perhaps an old one. */
+  /** The last report received. It is stale if `isUp` is false. */
   readonly report: NodeReport | undefined;
   readonly isUp: boolean;
   readonly seconds: Seconds;
@@ -58,14 +58,14 @@ export interface NodeView {
 
 export interface ClusterView {
   readonly nodes: readonly NodeView[];
-  /** The node that this page came from; 0: it has not answered yet. */
+  /** The id of the node that served this page, or 0 before its first response. */
   readonly here: number;
   readonly events: readonly ClusterEvent[];
-  /** What the nodes say that was heard last. */
+  /** The report of the reachable node with the highest term. */
   readonly latest: NodeReport | undefined;
-  /** No node answers. */
+  /** True if all nodes are unreachable. */
   readonly isLost: boolean;
-  /** The node to which the page is about to go. */
+  /** The node that the page is failing over to. */
   readonly failoverTarget: NodeView | undefined;
 }
 
@@ -80,14 +80,14 @@ interface NodeState {
 }
 
 const POLL_MS = 1_000;
-/** After a change by a person, and while something is wrong. */
+/** The poll interval after a user action and while a node is unreachable. */
 const FAST_POLL_MS = 300;
 const TIMEOUT_MS = 2_000;
-/** K1 */
+/** Consecutive failed polls before the page fails over (K1). */
 const FAILURES_MAX = 4;
 const RETAINED_SECONDS = 900;
 const RETAINED_EVENTS = 200;
-/** Several nodes tell of the same event. */
+/** Equal events from different nodes within this window are shown once. */
 const SAME_EVENT_MS = 5_000;
 
 export const cluster: Observable<ClusterView> = new Observable<ClusterView>({
@@ -106,7 +106,7 @@ let events: ClusterEvent[] = [];
 let fastPollUntilMs = 0;
 let timer = 0;
 
-/** To be called once. */
+/** Starts polling. Call it once. */
 export function watchCluster(): void {
   document.addEventListener("visibilitychange", () => {
     if (!document.hidden) pollSoon(); // K2
@@ -114,7 +114,7 @@ export function watchCluster(): void {
   void poll();
 }
 
-/** Something is about to change. */
+/** Polls at the fast interval for the next 10 seconds. */
 export function pollSoon(): void {
   fastPollUntilMs = performance.now() + 10_000;
   clearTimeout(timer);
@@ -137,7 +137,7 @@ async function pollAll(): Promise<void> {
   await Promise.race([Promise.all(asked), new Promise((resolve) => setTimeout(resolve, FAST_POLL_MS))]); // K3
 }
 
-/** The first question: it finds out who is here, and who else there is. */
+/** The first poll, which discovers this node's id and the other members. */
 async function pollOwnNode(): Promise<void> {
   const report = await fetchReport(location.origin, 0, 0);
   hereFailures = report === undefined ? hereFailures + 1 : 0;
@@ -145,7 +145,7 @@ async function pollOwnNode(): Promise<void> {
   here = report.id;
   updateMembers(report);
   applyReport(report);
-  // Before each node has had its chance, the page would call a slow one dead.
+  // Wait for one poll of each node, so that a slow node is not first shown as unreachable.
   await Promise.all([...known].filter(([id]) => id !== here).map(([id, node]) => pollNode(id, node.origin)));
 }
 
@@ -167,14 +167,14 @@ async function fetchReport(origin: string, second: number, event: number): Promi
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     const response = await fetch(`${origin}${API}node?second=${second}&event=${event}`, { signal });
-    return response.ok ? ((await response.json()) as NodeReport) : undefined; // of the same version as this page
+    return response.ok ? ((await response.json()) as NodeReport) : undefined; // same version as this page
   } catch {
     return undefined;
   }
 }
 
 function updateMembers({ members, status }: NodeReport): void {
-  if (status.removedAsOf > 0) return; // its list is old
+  if (status.removedAsOf > 0) return; // a removed node has a stale member list
   const ids = new Set(members.map(({ id }) => Number(id)));
   for (const id of known.keys()) if (!ids.has(id)) known.delete(id);
   for (const member of members) {
@@ -187,7 +187,7 @@ function updateMembers({ members, status }: NodeReport): void {
   }
 }
 
-/** A page at `localhost` finds the other nodes there, too. The node's own policy for this page says the same. */
+/** A page opened at `localhost` reaches the other nodes by that name too, matching its Content-Security-Policy. */
 function originOf(url: string | undefined): string {
   if (url === undefined || !URL.canParse(url)) return "";
   const { origin } = new URL(url);
@@ -243,7 +243,7 @@ function publish(): void {
   if (mustFailOver) failOverTo(other);
 }
 
-/** K1. The address keeps the place in the page, and says from where it comes. */
+/** Opens the same route on another node (K1, failover). The `from` parameter names the unreachable node. */
 function failOverTo(node: NodeView): void {
   const [place = "", query = ""] = location.hash.split("?", 2);
   const search = new URLSearchParams(query);

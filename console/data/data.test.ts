@@ -1,4 +1,4 @@
-/** What the console works out from the answers of nodes. Its pages are tried in a browser: `test/e2e/browser/console.test.ts`. */
+/** The console's pure functions. `test/e2e/browser/console.test.ts` tests its pages in a browser. */
 import { describe, expect, test } from "vitest";
 import { classOf } from "../../src/protocols/request-metrics.ts";
 import { locksIn } from "./locks.ts";
@@ -12,7 +12,7 @@ describe("timeSeriesOf()", () => {
     return [second, [second, etcd, 0, 0, 0, errors, ...classes]];
   };
 
-  test("adds the nodes before it takes percentiles", () => {
+  test("sums the histograms of all nodes before computing percentiles", () => {
     const curves = timeSeriesOf([new Map([row(9, 99, 0, 1, 99)]), new Map([row(9, 1, 1, 1_000, 1)])], 10, 3);
     expect(curves.x).toEqual([7, 8, 9, 10]);
     expect(curves.requests[0]).toEqual([0, 0, 100, 0]);
@@ -21,7 +21,7 @@ describe("timeSeriesOf()", () => {
     expect(curves.p50[1]).toBeNull();
   });
 
-  test("makes one point of several seconds, which stay together while time goes on", () => {
+  test("merges several seconds into one point, with stable bucket boundaries", () => {
     const seconds = new Map([row(12, 6, 0, 1, 6), row(13, 0, 3, 1, 3)]);
     const [now, later] = [timeSeriesOf([seconds], 20, 9, 3), timeSeriesOf([seconds], 22, 9, 3)];
     expect(now.x).toEqual([12, 15, 18]);
@@ -29,7 +29,7 @@ describe("timeSeriesOf()", () => {
     expect(later.x.every((at) => at % 3 === 0)).toBe(true);
   });
 
-  test("percentileOf() is within a class of the truth", () => {
+  test("percentileOf() is accurate to one histogram bucket", () => {
     for (const ms of [0.2, 3, 47, 900]) {
       const classes = new Array<number>(32).fill(0);
       classes[classOf(ms)] = 10;
@@ -39,13 +39,13 @@ describe("timeSeriesOf()", () => {
   });
 });
 
-test("names are shown as text if they are text, and lead back to the same bytes", () => {
+test("formatName() decodes UTF-8 and escapes other bytes", () => {
   for (const text of ["menu/tea", "þing", "<b>"]) expect(formatName(nameOf(text))).toBe(text);
   expect(formatName("a\xff")).toBe("a\\xff");
   expect(formatKey({ tuple: ["order", 7, null] })).toBe("order / 7 / null");
 });
 
-test("locksIn() finds holders and those who wait, the oldest first", () => {
+test("locksIn() lists the holder and the waiters, oldest first", () => {
   const lease = (id: string, name: string, created: number): object => ({
     id,
     ttl: 9,
@@ -64,7 +64,7 @@ test("locksIn() finds holders and those who wait, the oldest first", () => {
   ]);
 });
 
-test("isStraggler() compares a task with those beside it", () => {
+test("isStraggler() compares a task with the median of its peers", () => {
   const tasks = [0.8, 0.1, 0.9, 0.7].map((fraction) => ({ executor: "", task: "", attempt: "", records: 0, fraction }));
   expect(tasks.map((task) => isStraggler(task, tasks))).toEqual([false, true, false, false]);
 });

@@ -1,4 +1,4 @@
-/** Numbers and times for people. */
+/** Formats sizes, counts, durations and timestamps. */
 
 const units = ["B", "KB", "MB", "GB", "TB", "PB"];
 
@@ -31,7 +31,7 @@ export function formatDuration(ms: number): string {
 
 const two = (value: number): string => String(value).padStart(2, "0");
 
-/** The browser's own time. */
+/** Formats the time of day in the browser's time zone. */
 export function formatClock(ms: number): string {
   const date = new Date(ms);
   return `${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}`;

@@ -1,12 +1,12 @@
-/** An answer that is asked for again and again while the page is seen. */
+/** Hooks for API requests: periodic polling while the tab is visible, and actions started by the user. */
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import { request, errorMessage } from "./request.ts";
 
 export interface Polled<T> {
-  /** The last answer, also while the next one fails. Undefined: there is none yet for this path. */
+  /** The last successful response, retained while later polls fail. Undefined until the first response. */
   readonly value: T | undefined;
   readonly error: string | undefined;
-  /** Asks at once, for example after a change. */
+  /** Polls immediately, for example after a write. */
   readonly refresh: () => void;
 }
 
@@ -18,9 +18,9 @@ interface PollResult<T> {
 
 export interface PollingOptions {
   readonly intervalMs?: number;
-  /** Makes it a POST. */
+  /** If set, the request is a POST with this JSON body. */
   readonly body?: unknown;
-  /** The answer for another path stays until the new one is there, so that a list does not vanish under its controls. */
+  /** Shows the previous path's response until the new one arrives, so that a list does not flicker while paging. */
   readonly keepPrevious?: boolean;
 }
 
@@ -69,7 +69,7 @@ export function usePolling<T>(
   };
 }
 
-/** Does something that a person has asked for. `error` is what went wrong the last time. */
+/** Runs an action started by the user. `error` is the message of the most recent failure. */
 export function useAction(): {
   readonly isBusy: boolean;
   readonly error: string | undefined;

@@ -1,4 +1,7 @@
-/** Who holds which lock. Locks and elections of etcd are keys `NAME/LEASE` under that lease: the oldest one holds, and the others wait. */
+/**
+ * Derives locks from leases. An etcd lock or election consists of keys `NAME/LEASE`: the oldest key holds the lock, and
+ * the others wait.
+ */
 import type { LeasePage } from "../../src/protocols/console/key-routes.ts";
 
 export interface LockEntry {
@@ -6,7 +9,7 @@ export interface LockEntry {
   readonly created: number;
 }
 
-/** By the name of the lock, those in it by age. */
+/** Returns the holder and the waiters of each lock, oldest first. */
 export function locksIn({ leases }: LeasePage): ReadonlyMap<string, readonly LockEntry[]> {
   const locks = new Map<string, LockEntry[]>();
   for (const { id, keys } of leases) {
@@ -17,9 +20,9 @@ export function locksIn({ leases }: LeasePage): ReadonlyMap<string, readonly Loc
       locks.set(lock, [...(locks.get(lock) ?? []), { lease: id, created }]);
     }
   }
-  for (const places of locks.values()) places.sort((a, b) => a.created - b.created);
+  for (const entries of locks.values()) entries.sort((a, b) => a.created - b.created);
   return locks;
 }
 
-/** As etcd's tools write it. */
+/** Formats a lease id as etcdctl does. */
 export const hexOf = (id: string): string => BigInt.asUintN(64, BigInt(id)).toString(16);

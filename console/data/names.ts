@@ -1,9 +1,9 @@
-/** Keys of both stores as people read them. */
+/** Formats etcd keys and database keys for display. */
 import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
 
 const strict = new TextDecoder("utf-8", { fatal: true });
 
-/** A name with one character for each byte (`key-routes.ts`). Bytes that are no text are shown as `\xff`. */
+/** Decodes a byte string (one character per byte, see `key-routes.ts`). Invalid UTF-8 is escaped as `\xff`. */
 export function formatName(name: string): string {
   try {
     return strict.decode(Uint8Array.from(name, (char) => char.charCodeAt(0)));
@@ -12,12 +12,12 @@ export function formatName(name: string): string {
   }
 }
 
-/** A text as such a name. */
+/** Encodes a string as a UTF-8 byte string. */
 export function nameOf(text: string): string {
   return Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join("");
 }
 
-/** A key of the database. */
+/** Formats a database key. */
 export function formatKey(key: KeyJson): string {
   if ("text" in key) return key.text;
   if ("tuple" in key)

@@ -1,4 +1,4 @@
-/** A value that parts of the page watch. */
+/** A value that components subscribe to. */
 import { useEffect, useReducer } from "preact/hooks";
 
 export class Observable<T> {
@@ -26,7 +26,7 @@ export class Observable<T> {
   }
 }
 
-/** Draws the component again whenever the value changes. */
+/** Returns the current value and renders the component again whenever it changes. */
 export function useObservable<T>(shared: Observable<T>): T {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
   useEffect(() => {

@@ -1,8 +1,8 @@
-/** Requests to the node that this page came from. */
+/** API requests to the node that served this page. */
 
 export const API = "/_althing/v1/";
 
-/** What went wrong, in the node's own words. */
+/** A failed request, with the error code and message of the node. */
 export class RequestError extends Error {
   readonly code: string;
 
@@ -13,7 +13,7 @@ export class RequestError extends Error {
 }
 
 export interface RequestOptions {
-  /** Makes it a POST. */
+  /** If set, the request is a POST with this JSON body. */
   readonly body?: unknown;
   readonly signal?: AbortSignal;
   readonly timeoutMs?: number;
@@ -21,41 +21,41 @@ export interface RequestOptions {
 
 const TIMEOUT_MS = 10_000;
 
-/** Below the prefix of the API, or from `/`. Fails with RequestError. */
+/** Sends a request and parses the JSON response. A `path` without a leading `/` is relative to `API`. */
 export async function request<T>(
   path: string,
   { body, signal, timeoutMs = TIMEOUT_MS }: RequestOptions = {},
 ): Promise<T> {
   const limit = AbortSignal.timeout(timeoutMs);
   let response: Response;
-  let answer: unknown;
+  let json: unknown;
   try {
     response = await fetch(path.startsWith("/") ? path : API + path, {
       method: body === undefined ? "GET" : "POST",
       signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
       ...(body === undefined ? {} : { body: JSON.stringify(body), headers: { "content-type": "application/json" } }),
     });
-    answer = await response.json();
+    json = await response.json();
   } catch (cause) {
-    if (signal?.aborted === true) throw new RequestError("ABORTED", "This question is not needed any more");
-    const why = limit.aborted ? `it has not answered for ${timeoutMs / 1_000} s` : "it does not answer";
+    if (signal?.aborted === true) throw new RequestError("ABORTED", "The request was canceled");
+    const why = limit.aborted ? `the request timed out after ${timeoutMs / 1_000} s` : "the connection failed";
     throw new RequestError(
       "UNREACHABLE",
-      `Cannot ask this node: ${why}${cause instanceof SyntaxError ? " in JSON" : ""}`,
+      `The node is unreachable: ${cause instanceof SyntaxError ? "the response is not JSON" : why}`,
     );
   }
-  if (response.ok) return answer as T; // the node is of the same version as this page
-  throw parseError(answer, response.status);
+  if (response.ok) return json as T; // the node and this page have the same version
+  throw parseError(json, response.status);
 }
 
-/** The API has `{error: {code, message}}`, and etcd's gateway `{error: text}`. */
-export function parseError(answer: unknown, status: number): RequestError {
-  const error = typeof answer === "object" && answer !== null && "error" in answer ? answer.error : undefined;
+/** Parses an error body: `{error: {code, message}}` from the API, or `{error: string}` from etcd's gateway. */
+export function parseError(json: unknown, status: number): RequestError {
+  const error = typeof json === "object" && json !== null && "error" in json ? json.error : undefined;
   if (typeof error === "string") return new RequestError(String(status), error);
   if (typeof error === "object" && error !== null && "message" in error) {
     return new RequestError("code" in error ? String(error.code) : String(status), String(error.message));
   }
-  return new RequestError(String(status), `The node answered with status ${status}`);
+  return new RequestError(String(status), `The node responded with status ${status}`);
 }
 
-export const errorMessage = (error: unknown): string => (error instanceof Error ? error.message : "it has no name");
+export const errorMessage = (error: unknown): string => (error instanceof Error ? error.message : "unknown error");

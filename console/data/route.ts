@@ -1,9 +1,9 @@
-/** Where in the console the reader is: `#/files/photos/2024/?from=1`. Such an address can be sent to somebody. */
+/** Hash routing. Every view has a shareable URL, such as `#/files/photos/2024/?from=1`. */
 import { Observable } from "./observable.ts";
 
 export interface Route {
   readonly page: string;
-  /** What follows the page, decoded. */
+  /** The decoded path after the page name. */
   readonly rest: string;
   readonly query: URLSearchParams;
 }
@@ -35,7 +35,7 @@ function read(): Route {
   };
 }
 
-/** An address that somebody has broken leads to the page without its details. */
+/** A malformed escape sequence opens the page at its top level. */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text);

@@ -1,4 +1,4 @@
-/** Statements of SQL that were run in this browser, the newest first. */
+/** The history of SQL text run in this browser, newest first. */
 
 const KEY = "althing-statements";
 const COUNT_MAX = 30;
@@ -14,7 +14,7 @@ export function addToHistory(text: string): void {
   try {
     localStorage.setItem(KEY, JSON.stringify(entries));
   } catch {
-    // the browser keeps nothing for this page; they are there until it is closed
+    // localStorage is blocked: the history lasts until the tab is closed
   }
 }
 
@@ -23,6 +23,6 @@ function read(): readonly string[] {
     const found: unknown = JSON.parse(localStorage.getItem(KEY) ?? "[]");
     return Array.isArray(found) ? found.filter((text) => typeof text === "string").slice(0, COUNT_MAX) : [];
   } catch {
-    return []; // storage is blocked, or somebody has changed it
+    return []; // localStorage is blocked or contains invalid JSON
   }
 }

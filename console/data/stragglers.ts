@@ -1,9 +1,9 @@
-/** Which tasks of a job lag behind. */
+/** Detects the slow tasks of a job. */
 import type { TaskView } from "../../src/mapreduce/cluster/job-book.ts";
 
-/** Beside others of its kind, a straggler has done less than half of what the middle one has. */
+/** A straggler has made less than half of the median progress. */
 export function isStraggler(task: TaskView, tasks: readonly TaskView[]): boolean {
-  const shares = tasks.map(({ fraction }) => fraction).sort((a, b) => a - b);
-  const middle = shares[Math.floor(shares.length / 2)] ?? 0;
-  return shares.length > 2 && middle > 0.1 && task.fraction < middle / 2;
+  const fractions = tasks.map(({ fraction }) => fraction).sort((a, b) => a - b);
+  const median = fractions[Math.floor(fractions.length / 2)] ?? 0;
+  return fractions.length > 2 && median > 0.1 && task.fraction < median / 2;
 }

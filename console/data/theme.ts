@@ -1,4 +1,4 @@
-/** Light or dark: as the systemTheme says, until somebody chooses. */
+/** The light or dark theme. It follows the system setting until the user selects one. */
 import { Observable } from "./observable.ts";
 
 export type Theme = "light" | "dark";
@@ -20,7 +20,7 @@ export function switchTheme(): void {
   try {
     localStorage.setItem(KEY, next);
   } catch {
-    // the browser keeps nothing for this page; the choice counts until it is closed
+    // localStorage is blocked: the selection lasts until the tab is closed
   }
   apply(next);
 }

@@ -1,15 +1,18 @@
-/** The seconds of all nodes as curves. The counts are added first, and percentiles come from the sum (F2 of `traffic.ts`). */
+/**
+ * Builds time series from the per-second request metrics of all nodes. Histograms are summed before percentiles are
+ * computed, because percentiles cannot be averaged.
+ */
 import { FIRST_CLASS_MS, LATENCY_CLASSES, services, type TrafficRow } from "../../src/protocols/request-metrics.ts";
 
 export type Seconds = Map<number, TrafficRow>;
 
 export interface TimeSeries {
-  /** Seconds since 1970. */
+  /** Unix time in seconds. */
   readonly x: readonly number[];
-  /** Requests a second, in the order of `services`. */
+  /** Requests per second, in the order of `services`. */
   readonly requests: readonly (readonly number[])[];
   readonly errors: readonly number[];
-  /** Milliseconds; null: there were no requests. */
+  /** Latency in milliseconds; null if there were no requests. */
   readonly p50: readonly (number | null)[];
   readonly p99: readonly (number | null)[];
 }
@@ -17,7 +20,7 @@ export interface TimeSeries {
 const ERRORS = services.length + 1;
 const CLASSES = ERRORS + 1;
 
-/** The last `length` seconds up to `last`. Where there are more seconds than points, some make one point. */
+/** Returns the `length` seconds that end at `last`, downsampled to at most `pointsMax` points. */
 export function timeSeriesOf(nodes: readonly Seconds[], last: number, length: number, pointsMax = 300): TimeSeries {
   const step = Math.max(1, Math.ceil(length / pointsMax));
   const x: number[] = [];
@@ -25,7 +28,7 @@ export function timeSeriesOf(nodes: readonly Seconds[], last: number, length: nu
   const errors: number[] = [];
   const p50: (number | null)[] = [];
   const p99: (number | null)[] = [];
-  const first = Math.ceil((last - length) / step) * step; // else the points would jump with each second
+  const first = Math.ceil((last - length) / step) * step; // aligned, so that points do not shift every second
   for (let at = first; at + step - 1 <= last; at += step) {
     const sum = new Array<number>(CLASSES + LATENCY_CLASSES).fill(0);
     for (const seconds of nodes) {
@@ -45,7 +48,7 @@ export function timeSeriesOf(nodes: readonly Seconds[], last: number, length: nu
   return { x, requests, errors, p50, p99 };
 }
 
-/** Milliseconds. Within a class the requests are taken as evenly spread. Null: there are none. */
+/** Returns a latency percentile in milliseconds, interpolated within its bucket; null for an empty histogram. */
 export function percentileOf(classes: readonly number[], share: number): number | null {
   const total = classes.reduce((sum, count) => sum + count, 0);
   if (total === 0) return null;

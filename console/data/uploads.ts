@@ -1,4 +1,4 @@
-/** Uploads of files, a few at a time. They go on while the reader looks at other pages. */
+/** The upload queue. Uploads continue while the user opens other pages. */
 import { API, RequestError, parseError } from "./request.ts";
 import { Observable } from "./observable.ts";
 
@@ -11,19 +11,19 @@ export interface Upload {
 }
 
 const CONCURRENCY = 3;
-/** Those that have ended stay so long in the list. */
+/** How long a finished upload stays in the list. */
 const RETENTION_MS = 4_000;
 
 export const uploads: Observable<readonly Upload[]> = new Observable<readonly Upload[]>([]);
 
-const waiting: { readonly path: string; readonly file: File; readonly ended: () => void }[] = [];
+const waiting: { readonly path: string; readonly file: File; readonly onSettled: () => void }[] = [];
 let running = 0;
 
-/** `ended` is called after each file. */
-export function upload(path: string, file: File, ended: () => void): void {
+/** Queues an upload. `onSettled` is called when it succeeds or fails. */
+export function upload(path: string, file: File, onSettled: () => void): void {
   const fresh: Upload = { path, bytes: file.size, sent: 0, state: "waiting", why: undefined };
   uploads.set([...uploads.value.filter((one) => one.path !== path), fresh]);
-  waiting.push({ path, file, ended });
+  waiting.push({ path, file, onSettled });
   next();
 }
 
@@ -35,41 +35,41 @@ function next(): void {
   const task = running < CONCURRENCY ? waiting.shift() : undefined;
   if (task === undefined) return;
   running++;
-  change(task.path, { state: "running" });
+  update(task.path, { state: "running" });
   send(task.path, task.file)
     .then(
       () => {
-        change(task.path, { state: "done", sent: task.file.size });
+        update(task.path, { state: "done", sent: task.file.size });
         setTimeout(
           () => uploads.set(uploads.value.filter((one) => one.path !== task.path || one.state !== "done")),
           RETENTION_MS,
         );
       },
       (error: unknown) =>
-        change(task.path, { state: "failed", why: error instanceof Error ? error.message : undefined }),
+        update(task.path, { state: "failed", why: error instanceof Error ? error.message : undefined }),
     )
     .finally(() => {
       running--;
-      task.ended();
+      task.onSettled();
       next();
     });
   next();
 }
 
-function change(path: string, by: Partial<Upload>): void {
+function update(path: string, by: Partial<Upload>): void {
   uploads.set(uploads.value.map((one) => (one.path === path ? { ...one, ...by } : one)));
 }
 
 export const fileUrl = (path: string): string => `${API}files/${path.split("/").map(encodeURIComponent).join("/")}`;
 
-/** `fetch` does not say how much of a body has left. */
+/** Uses XMLHttpRequest, because `fetch` does not report upload progress. */
 function send(path: string, file: File): Promise<void> {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.open("PUT", fileUrl(path));
     if (file.type !== "") request.setRequestHeader("content-type", file.type);
-    request.upload.onprogress = ({ loaded }) => change(path, { sent: loaded });
-    request.onerror = () => reject(new RequestError("UNREACHABLE", "the connection broke"));
+    request.upload.onprogress = ({ loaded }) => update(path, { sent: loaded });
+    request.onerror = () => reject(new RequestError("UNREACHABLE", "the connection was lost"));
     request.onload = () => {
       if (request.status === 200) resolve();
       else reject(parseError(parsed(request.responseText), request.status));
@@ -86,7 +86,7 @@ function parsed(text: string): unknown {
   }
 }
 
-/** What was dropped, with the files in dropped folders. Paths are relative to the place of the drop. */
+/** Lists the dropped files, including those in dropped directories. Names are relative to the drop target. */
 export async function filesIn(data: DataTransfer): Promise<readonly { readonly name: string; readonly file: File }[]> {
   const entries = [...data.items].flatMap((item) => item.webkitGetAsEntry() ?? []);
   const found: { name: string; file: File }[] = [];
@@ -103,7 +103,7 @@ async function collect(entry: FileSystemEntry, found: { name: string; file: File
   const reader = (entry as FileSystemDirectoryEntry).createReader();
   for (;;) {
     const some = await new Promise<FileSystemEntry[]>((resolve, reject) => reader.readEntries(resolve, reject));
-    if (some.length === 0) return; // it gives a hundred at a time
+    if (some.length === 0) return; // readEntries() returns at most 100 entries per call
     for (const one of some) await collect(one, found);
   }
 }

@@ -1,4 +1,4 @@
-/** etcd's keys, leases and locks; the tablets of the database; and who waits for whom. */
+/** The Data page: etcd keys, leases and locks, and the database's tablets and transactions. */
 import type { JSX } from "preact";
 import { hrefOf, route } from "../data/route.ts";
 import { useObservable } from "../data/observable.ts";
@@ -6,17 +6,17 @@ import { Tabs } from "../components/basics.tsx";
 import { Keys } from "./keys.tsx";
 import { Leases } from "./leases.tsx";
 import { Tablets } from "./tablets.tsx";
-import { Waits } from "./waits.tsx";
+import { Transactions } from "./waits.tsx";
 
 const views: readonly {
   readonly name: string;
   readonly title: string;
-  readonly show: (rest: string) => JSX.Element;
+  readonly render: (rest: string) => JSX.Element;
 }[] = [
-  { name: "keys", title: "Keys", show: (prefix) => <Keys key={prefix} prefix={prefix} /> },
-  { name: "leases", title: "Leases and locks", show: () => <Leases /> },
-  { name: "tablets", title: "Tablets", show: () => <Tablets /> },
-  { name: "waits", title: "Who waits for whom", show: () => <Waits /> },
+  { name: "keys", title: "Keys", render: (prefix) => <Keys key={prefix} prefix={prefix} /> },
+  { name: "leases", title: "Leases and locks", render: () => <Leases /> },
+  { name: "tablets", title: "Tablets", render: () => <Tablets /> },
+  { name: "transactions", title: "Transactions", render: () => <Transactions /> },
 ];
 
 export function Data(): JSX.Element {
@@ -30,7 +30,7 @@ export function Data(): JSX.Element {
         label="Data"
         tabs={views.map((one) => ({ title: one.title, address: hrefOf("data", one.name), isOpen: one === view }))}
       />
-      {view?.show(slash === -1 ? "" : rest.slice(slash + 1))}
+      {view?.render(slash === -1 ? "" : rest.slice(slash + 1))}
     </>
   );
 }

@@ -1,4 +1,4 @@
-/** Buckets and their folders: drop files to upload them, click to download. */
+/** The Files page: buckets, folders, uploads, downloads and object versions. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { BucketEntry, FileInfo } from "../../src/fs/files/file-service.ts";
@@ -43,21 +43,21 @@ function Buckets(): JSX.Element {
   return (
     <section aria-label="Buckets">
       <header>
-        <h2>Buckets</h2>
+        <h1>Buckets</h1>
         <form onSubmit={create}>
           <input
-            aria-label="Name of a new bucket"
+            aria-label="Bucket name"
             placeholder="new-bucket"
             value={name}
             onInput={(event) => setName(event.currentTarget.value)}
           />
           <button type="submit" disabled={isBusy || name === ""}>
-            Create
+            Create bucket
           </button>
         </form>
       </header>
       {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
-      {value?.buckets.length === 0 && <p class="quiet">There are no buckets. Create one, and drop files into it.</p>}
+      {value?.buckets.length === 0 && <p class="empty">No buckets yet. Create a bucket to upload files.</p>}
       {value !== undefined && value.buckets.length > 0 && (
         <div class="scroll">
           <table>
@@ -101,7 +101,7 @@ interface Listing {
 
 const ROWS = 100;
 
-/** `path` is a bucket and a folder in it, and ends in `/`. */
+/** Lists one folder. `path` starts with the bucket name and ends in `/`. */
 function Folder({ path }: { readonly path: string }): JSX.Element {
   const [starts, setStarts] = useState<readonly string[]>([""]);
   const [isOver, setOver] = useState(false);
@@ -151,7 +151,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
         </label>
       </header>
       {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
-      {value !== undefined && files.length + folders.length === 0 && <p class="quiet">Drop files or folders here.</p>}
+      {value !== undefined && files.length + folders.length === 0 && <p class="empty">Drop files or folders here.</p>}
       {files.length + folders.length > 0 && (
         <div class="scroll">
           <table>
@@ -159,7 +159,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
               <tr>
                 <th>Name</th>
                 <th class="number">Size</th>
-                <th>Changed</th>
+                <th>Last modified</th>
                 <th />
               </tr>
             </thead>
@@ -190,7 +190,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
         </div>
       )}
       <Pager
-        text={`page ${starts.length}`}
+        text={`Page ${starts.length}`}
         onBack={starts.length === 1 ? undefined : () => setStarts(starts.slice(0, -1))}
         onNext={next === undefined ? undefined : () => setStarts([...starts, next])}
       />
@@ -201,7 +201,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
 function Path({ path }: { readonly path: string }): JSX.Element {
   const parts = path.split("/").slice(0, -1);
   return (
-    <h2 class="path">
+    <h1 class="path">
       <a href={hrefOf("files")}>Buckets</a>
       {parts.map((part, i) => (
         <span key={i}>
@@ -209,7 +209,7 @@ function Path({ path }: { readonly path: string }): JSX.Element {
           <a href={hrefOf("files", `${parts.slice(0, i + 1).join("/")}/`)}>{part}</a>
         </span>
       ))}
-    </h2>
+    </h1>
   );
 }
 
@@ -262,13 +262,13 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
         <tr key={version} class="detail">
           <td>
             {isDeleteMarker ? (
-              "deleted"
+              "Delete marker"
             ) : (
               <a href={`${fileUrl(path)}?version=${encodeURIComponent(version ?? "null")}`} download={name}>
-                {version ?? "without versions"}
+                {version ?? "Unversioned"}
               </a>
             )}
-            {isLatest && <span class="quiet"> newest</span>}
+            {isLatest && <span class="badge">latest</span>}
           </td>
           <td class="number">{isDeleteMarker ? "" : formatBytes(byteCount)}</td>
           <td>{formatTime(modifiedMs)}</td>

@@ -1,4 +1,4 @@
-/** MapReduce jobs: how far they are, which tasks lag behind, what they counted and printed. */
+/** The Jobs page: progress, stragglers, counters and logs of MapReduce jobs. */
 import type { JSX } from "preact";
 import type { TaskView } from "../../src/mapreduce/cluster/job-book.ts";
 import type { JobRow } from "../../src/protocols/console/run-routes.ts";
@@ -28,11 +28,11 @@ function JobList(): JSX.Element {
   const { latest } = useObservable(cluster);
   return (
     <section aria-label="Jobs">
-      <h2>Jobs</h2>
+      <h1>Jobs</h1>
       {error !== undefined && <Alert>{error}</Alert>}
       {value?.jobs.length === 0 && (
-        <div class="quiet">
-          <p>No job has run yet. In a clone, this one counts the words of files:</p>
+        <div class="empty">
+          <p>No jobs yet. To run the word count example from a clone of the repository:</p>
           <Command
             text={`${latest?.invocation ?? "althing"} job run examples/word-count.ts --input BUCKET/ --output BUCKET/counts`}
           />
@@ -47,7 +47,7 @@ function JobList(): JSX.Element {
                 <th>Status</th>
                 <th>Progress</th>
                 <th>Submitted</th>
-                <th class="number">Took</th>
+                <th class="number">Duration</th>
                 <th>Output</th>
               </tr>
             </thead>
@@ -61,7 +61,9 @@ function JobList(): JSX.Element {
                     <State tone={tones[job.status]}>{job.status}</State>
                   </td>
                   <td>
-                    {job.status === "running" && <ProgressBar value={shareOf(job)} label={`${job.name} is done`} />}
+                    {job.status === "running" && (
+                      <ProgressBar value={progressOf(job)} label={`Progress of ${job.name}`} />
+                    )}
                   </td>
                   <td>{formatTime(job.createdMs)}</td>
                   <td class="number">{formatDuration((job.endedMs ?? Date.now()) - job.createdMs)}</td>
@@ -76,8 +78,8 @@ function JobList(): JSX.Element {
   );
 }
 
-/** Of all stages, each as large as the others. */
-function shareOf({ summary, stages }: JobRow): number {
+/** Returns the overall progress from 0 to 1, with equal weight for each stage. */
+function progressOf({ summary, stages }: JobRow): number {
   if (summary === null) return 0;
   const { map, reduce, stage } = summary;
   const inStage = reduce.total === 0 ? map.fraction : (map.fraction + reduce.fraction) / 2;
@@ -96,7 +98,7 @@ function Job({ id }: { readonly id: string }): JSX.Element {
     intervalMs: 1_000,
   });
   const { isBusy, error: failure, run } = useAction();
-  if (value === undefined) return error === undefined ? <p class="quiet">Asking …</p> : <Alert>{error}</Alert>;
+  if (value === undefined) return error === undefined ? <p class="quiet">Loading…</p> : <Alert>{error}</Alert>;
   const { job, tasks, lines, isTruncated } = value;
   const { summary, stages, counters } = job;
   const cancel = (): void =>
@@ -108,9 +110,9 @@ function Job({ id }: { readonly id: string }): JSX.Element {
     <>
       <section aria-label="Job">
         <header>
-          <h2 class="path">
+          <h1 class="path">
             <a href={hrefOf("jobs")}>Jobs</a> / {job.name}
-          </h2>
+          </h1>
           {job.status === "running" && (
             <ConfirmButton label="Cancel" of={job.name} isDisabled={isBusy} onConfirm={cancel} />
           )}
@@ -142,7 +144,7 @@ function Job({ id }: { readonly id: string }): JSX.Element {
         {summary !== null && job.status === "running" && (
           <p class="quiet">
             {formatBytes(summary.bytes)} of {formatBytes(summary.inputBytes)} read, {formatCount(summary.records)}{" "}
-            records, by {summary.executors} processes
+            records, by {summary.executors} executors
           </p>
         )}
       </section>
@@ -164,11 +166,12 @@ function Job({ id }: { readonly id: string }): JSX.Element {
         <h2>Log</h2>
         {isTruncated && (
           <p class="quiet">
-            The last {formatCount(lines.length)} lines. <code>althing job logs {id}</code> prints all.
+            Showing the last {formatCount(lines.length)} lines. <code>npx althing job logs {id}</code> prints the full
+            log.
           </p>
         )}
         {lines.length === 0 ? (
-          <p class="quiet">Its functions have printed nothing.</p>
+          <p class="empty">The job has no log output.</p>
         ) : (
           <pre tabIndex={0}>{lines.join("\n")}</pre>
         )}
@@ -178,9 +181,9 @@ function Job({ id }: { readonly id: string }): JSX.Element {
 }
 
 function phaseOf({ summary, status }: JobRow, stage: number, phase: "map" | "reduce"): JSX.Element | string {
-  if (summary === null) return status === "done" ? "done" : "waits";
+  if (summary === null) return status === "done" ? "done" : "pending";
   if (stage < summary.stage || status === "done") return "done";
-  if (stage > summary.stage) return "waits";
+  if (stage > summary.stage) return "pending";
   const { done, total, fraction } = summary[phase];
   if (total === 0) return "–";
   return (
@@ -193,7 +196,7 @@ function phaseOf({ summary, status }: JobRow, stage: number, phase: "map" | "red
 function Tasks({ tasks }: { readonly tasks: readonly TaskView[] }): JSX.Element {
   return (
     <section aria-label="Tasks">
-      <h2>Tasks under way</h2>
+      <h2>Running tasks</h2>
       <div class="scroll">
         <table>
           <thead>
@@ -201,7 +204,7 @@ function Tasks({ tasks }: { readonly tasks: readonly TaskView[] }): JSX.Element 
               <th>Task</th>
               <th>Progress</th>
               <th class="number">Records</th>
-              <th>Process</th>
+              <th>Executor</th>
               <th />
             </tr>
           </thead>

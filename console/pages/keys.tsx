@@ -1,4 +1,4 @@
-/** etcd's keys as a tree, one level at a time. Rows that have just changed light up. */
+/** The etcd key browser. It shows one level of the `/` hierarchy and highlights rows that change. */
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { KeyPage, KeyRow } from "../../src/protocols/console/key-routes.ts";
@@ -11,9 +11,9 @@ import { Pager, Alert, ConfirmButton } from "../components/basics.tsx";
 
 const ROWS = 100;
 
-/** `prefix` has one character for each byte, and ends in `/` or is empty. */
+/** `prefix` is a byte string (one character per byte) that is empty or ends in `/`. */
 export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
-  /** Where the pages begin, up to the one that is shown. */
+  /** The first key of each page visited, ending with the current page. */
   const [starts, setStarts] = useState<readonly string[]>([""]);
   const [selected, setSelected] = useState<string>();
   const query = new URLSearchParams({ prefix, limit: String(ROWS) });
@@ -30,13 +30,11 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
     <section aria-label="Keys">
       <header>
         <Path prefix={prefix} />
-        <span class="quiet">
-          {page !== undefined && `${formatCount(page.total)} keys in the store, revision ${page.revision}`}
-        </span>
+        <span class="quiet">{page !== undefined && `${formatCount(page.total)} keys · revision ${page.revision}`}</span>
         <input
           type="search"
-          aria-label="Go to a name"
-          placeholder="go to a name"
+          aria-label="Jump to key"
+          placeholder="Jump to key…"
           onInput={({ currentTarget: { value } }) => setStarts([value === "" ? "" : prefix + nameOf(value)])}
         />
         <button type="button" onClick={() => setSelected("")}>
@@ -51,7 +49,7 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
               <tr>
                 <th>Name</th>
                 <th class="number">Revision</th>
-                <th class="number">Changes</th>
+                <th class="number">Version</th>
                 <th class="number">Lease</th>
               </tr>
             </thead>
@@ -68,9 +66,9 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
               ))}
             </tbody>
           </table>
-          {page?.rows.length === 0 && <p class="quiet">There are no keys here.</p>}
+          {page?.rows.length === 0 && <p class="empty">No keys with this prefix.</p>}
           <Pager
-            text={`page ${starts.length}`}
+            text={`Page ${starts.length}`}
             onBack={starts.length === 1 ? undefined : () => setStarts(starts.slice(0, -1))}
             onNext={
               next === null || next === undefined
@@ -93,7 +91,7 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
   );
 }
 
-/** The folders above, as links. */
+/** Breadcrumbs for the prefix. */
 function Path({ prefix }: { readonly prefix: string }): JSX.Element {
   const parts = prefix.split("/").slice(0, -1);
   return (
@@ -140,7 +138,7 @@ function Row({ row, prefix, isNew, isSelected, onSelect }: RowProps): JSX.Elemen
   );
 }
 
-/** The names of rows that were written since the last answer for the same page. */
+/** Returns the names of the rows modified since the previous poll. */
 function useChanged(page: KeyPage | undefined): ReadonlySet<string> {
   const last = useRef<KeyPage>(undefined);
   const changed = useRef<ReadonlySet<string>>(new Set());
@@ -160,14 +158,14 @@ interface FoundKey {
 }
 
 interface KeyPanelProps {
-  /** "": a new one. */
+  /** Empty for a new key. */
   readonly name: string;
   readonly prefix: string;
   readonly onChanged: () => void;
   readonly onClose: () => void;
 }
 
-/** A larger value is not shown as text that can be changed. */
+/** Larger values are truncated and read-only. */
 const EDITABLE_BYTES_MAX = 100_000;
 
 function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Element {
@@ -204,7 +202,7 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
     });
   const canEdit = isNew || found?.isText === true;
   return (
-    <aside class="panel" aria-label={isNew ? "A new key" : "The value of the key"}>
+    <aside class="panel" aria-label={isNew ? "New key" : "Key details"}>
       <header>
         <h3>{isNew ? "New key" : formatName(name)}</h3>
         <button type="button" class="small" onClick={onClose}>
@@ -229,7 +227,7 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
         />
       </label>
       {found !== undefined && !canEdit && (
-        <p class="quiet">This value is no text or too long, so it cannot be changed here.</p>
+        <p class="quiet">This value is read-only because it is binary or larger than 100 KB.</p>
       )}
       {error !== undefined && <Alert>{error}</Alert>}
       <div class="buttons">

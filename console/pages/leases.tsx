@@ -1,4 +1,4 @@
-/** Leases with their keys. Locks and elections are keys `NAME/LEASE` under a lease: the oldest one holds, the others wait. */
+/** etcd leases with their keys, and the locks and elections built on them. */
 import type { JSX } from "preact";
 import type { LeasePage } from "../../src/protocols/console/key-routes.ts";
 import { usePolling, useAction } from "../data/hooks.ts";
@@ -22,15 +22,15 @@ export function Leases(): JSX.Element {
       {(error ?? failure) !== undefined && <Alert>{error ?? failure}</Alert>}
       <section aria-label="Locks">
         <h2>Locks and elections</h2>
-        {locks.size === 0 && <p class="quiet">Nobody holds a lock.</p>}
+        {locks.size === 0 && <p class="empty">No locks are held.</p>}
         {locks.size > 0 && (
           <div class="scroll">
             <table>
               <thead>
                 <tr>
                   <th>Name</th>
-                  <th>Held by the lease</th>
-                  <th>Waiting</th>
+                  <th>Holder (lease)</th>
+                  <th>Waiters</th>
                 </tr>
               </thead>
               <tbody>
@@ -50,16 +50,16 @@ export function Leases(): JSX.Element {
       </section>
       <section aria-label="Leases">
         <h2>Leases</h2>
-        {page?.leases.length === 0 && <p class="quiet">There are no leases.</p>}
+        {page?.leases.length === 0 && <p class="empty">No active leases.</p>}
         {page !== undefined && page.leases.length > 0 && (
           <div class="scroll">
             <table>
               <thead>
                 <tr>
                   <th>Lease</th>
-                  <th class="number">Time to live</th>
+                  <th class="number">TTL</th>
                   <th class="number">Keys</th>
-                  <th>Names</th>
+                  <th>Attached keys</th>
                   <th />
                 </tr>
               </thead>
@@ -84,7 +84,7 @@ export function Leases(): JSX.Element {
         )}
         {page !== undefined && page.total > page.leases.length && (
           <p class="quiet">
-            These are the oldest {page.leases.length} of {formatCount(page.total)}.
+            Showing the oldest {page.leases.length} of {formatCount(page.total)}.
           </p>
         )}
       </section>

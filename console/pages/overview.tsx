@@ -1,4 +1,4 @@
-/** The first page: what is wrong, what clients notice, and how each node is. */
+/** The Overview page: cluster health, request metrics, nodes and events. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { services } from "../../src/protocols/request-metrics.ts";
@@ -42,10 +42,10 @@ export function Overview(): JSX.Element {
   return (
     <>
       <Health view={view} />
-      <section aria-label="What clients notice">
+      <section aria-label="Client requests">
         <header>
-          <h2>What clients notice</h2>
-          <div class="choice" role="group" aria-label="Time">
+          <h2>Client requests</h2>
+          <div class="choice" role="group" aria-label="Time range">
             {ranges.map((range) => (
               <button
                 key={range.name}
@@ -60,7 +60,7 @@ export function Overview(): JSX.Element {
         </header>
         <div class="charts">
           <Chart
-            title="Requests a second"
+            title="Requests/s"
             x={x}
             events={shown}
             format={formatCount}
@@ -72,23 +72,23 @@ export function Overview(): JSX.Element {
             }))}
           />
           <Chart
-            title="Time of an report"
+            title="Latency"
             x={x}
             events={shown}
             format={formatMs}
             isLogarithmic
             series={[
-              { name: "half within", color: "curve-1", values: curves.p50 },
-              { name: "99 % within", color: "curve-2", values: curves.p99 },
+              { name: "p50", color: "curve-1", values: curves.p50 },
+              { name: "p99", color: "curve-2", values: curves.p99 },
             ]}
           />
           <Chart
-            title="Errors a second"
+            title="Errors/s"
             x={x}
             events={shown}
             format={formatCount}
             isInteger
-            series={[{ name: "not served", color: "bad", values: curves.errors }]}
+            series={[{ name: "failed requests", color: "bad", values: curves.errors }]}
           />
         </div>
       </section>
@@ -104,18 +104,18 @@ export function Overview(): JSX.Element {
   );
 }
 
-/** One sentence if all is well, else each problem with the next step. */
+/** A one-line summary if the cluster is healthy; otherwise each problem with its remedy. */
 function Health({ view }: { readonly view: ClusterView }): JSX.Element {
   const { nodes, latest } = view;
-  if (latest === undefined) return <p class="quiet">Asking the nodes …</p>;
+  if (latest === undefined) return <p class="quiet">Connecting…</p>;
   const problems = adviceFor(view);
   const leader = nodes.find(({ id }) => String(id) === latest.status.leader);
   if (problems.length === 0) {
-    const all = nodes.length === 1 ? "The node answers" : `All ${nodes.length} nodes answer`;
+    const all = nodes.length === 1 ? "The node is healthy" : `All ${nodes.length} nodes are healthy`;
     return (
       <p class="verdict" role="status">
         <State tone="good">
-          {all}. <b>{leader?.member.name ?? "Nobody"}</b> leads in term {latest.status.raftTerm}.
+          {all}. Leader: <b>{leader?.member.name ?? "none"}</b>, term {latest.status.raftTerm}.
         </State>
       </p>
     );
@@ -140,16 +140,16 @@ function NodeTable({ view }: { readonly view: ClusterView }): JSX.Element {
         <thead>
           <tr>
             <th>Node</th>
-            <th>State</th>
+            <th>Status</th>
             <th>Role</th>
             <th class="number">Requests/s</th>
             <th class="number">CPU</th>
             <th class="number">Memory</th>
             <th class="number">Disk free</th>
-            <th class="number">Rows</th>
-            <th class="number">Behind</th>
-            <th class="number">Up for</th>
-            {view.latest?.dev !== null && <th>Try it</th>}
+            <th class="number">Data size</th>
+            <th class="number">Log lag</th>
+            <th class="number">Uptime</th>
+            {view.latest?.dev !== null && <th>Fault injection</th>}
           </tr>
         </thead>
         <tbody>
@@ -179,14 +179,14 @@ function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
     <tr>
       <th scope="row">
         {id === view.here ? member.name : <a href={`${origin}${location.pathname}`}>{member.name}</a>}
-        {id === view.here && <span class="quiet"> (this page)</span>}
+        {id === view.here && <span class="quiet"> (connected)</span>}
       </th>
       <td>
         <State tone={tone}>{word}</State>
       </td>
       <td>{roleOf(node, view)}</td>
       <td class="number">{live(() => formatCount(requests))}</td>
-      <td class="number">{live(({ cpu }) => `${Math.round(cpu * 100)} %`)}</td>
+      <td class="number">{live(({ cpu }) => `${Math.round(cpu * 100)}%`)}</td>
       <td class="number">{live(({ memoryBytes }) => formatBytes(memoryBytes))}</td>
       <td class="number">
         {live(({ diskFreeBytes }) => (diskFreeBytes === undefined ? "?" : formatBytes(diskFreeBytes)))}
@@ -204,20 +204,20 @@ const buttons: Readonly<Partial<Record<string, readonly (readonly [DevAction, la
     ["kill", "Kill"],
     ["pause", "Pause"],
     ["restart", "Restart"],
-    ["cut", "Cut off"],
+    ["cut", "Isolate"],
   ],
   paused: [
     ["resume", "Resume"],
     ["kill", "Kill"],
   ],
   "cut off": [
-    ["join", "Join"],
+    ["join", "Reconnect"],
     ["kill", "Kill"],
   ],
   stopped: [["start", "Start"]],
 };
 
-/** Only in `althing dev`, whose cluster is there to be hurt. */
+/** Fault injection buttons, shown only for a cluster started by `althing dev`. */
 function NodeButtons({
   id,
   name,
@@ -254,11 +254,12 @@ function NodeButtons({
 
 function stateOf({ id, report, isUp }: NodeView, { latest }: ClusterView): readonly [Tone, string] {
   const process = latest?.dev?.[id];
-  if (process === "cut off") return ["bad", process]; // its clients still reach it
+  if (process === "cut off") return ["bad", "isolated"]; // clients can still reach it
   if (!isUp && process !== undefined && process !== "running") return ["bad", process];
-  if (!isUp) return latest?.connected.includes(id) === true ? ["warn", "not reached from here"] : ["bad", "no answer"];
+  if (!isUp)
+    return latest?.connected.includes(id) === true ? ["warn", "unreachable from browser"] : ["bad", "unreachable"];
   if (report === undefined || report.status.leader === "0") return ["bad", "no leader"];
-  return report.status.errors.length > 0 ? ["warn", "with problems"] : ["good", "ok"];
+  return report.status.errors.length > 0 ? ["warn", "degraded"] : ["good", "healthy"];
 }
 
 function roleOf({ id, member }: NodeView, { latest }: ClusterView): string {

@@ -1,4 +1,4 @@
-/** Runs of sagas: a list, and each one as a timeline with what people can do about it. */
+/** The Sagas page: the list of runs, and each run's timeline with operator actions. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { SagaPage, SagaRun } from "../../src/protocols/console/run-routes.ts";
@@ -23,7 +23,7 @@ const tones: Readonly<Record<RunStatus, Tone>> = {
 };
 const statuses = Object.keys(tones) as readonly RunStatus[]; // the keys of `tones`
 
-/** Each question wakes the tablet of the journal for a second. */
+/** Longer than the default interval, because each poll wakes the journal's tablet for a second. */
 const LIST_POLL_MS = 4_000;
 
 const hasEnded = (status: RunStatus): boolean => status === "completed" || status === "aborted";
@@ -45,7 +45,7 @@ function RunList(): JSX.Element {
   return (
     <section aria-label="Runs">
       <header>
-        <h2>Runs of sagas</h2>
+        <h1>Saga runs</h1>
         <label>
           Status{" "}
           <select
@@ -64,9 +64,7 @@ function RunList(): JSX.Element {
       </header>
       {error !== undefined && <Alert>{error}</Alert>}
       {value !== undefined && runs.length === 0 && (
-        <p class="quiet">
-          {status === "" ? "No saga has run in this cluster yet." : `There is no run that is ${status}.`}
-        </p>
+        <p class="empty">{status === "" ? "No saga runs yet." : `No ${status} runs.`}</p>
       )}
       {runs.length > 0 && (
         <div class="scroll">
@@ -99,7 +97,7 @@ function RunList(): JSX.Element {
         </div>
       )}
       <Pager
-        text={`page ${starts.length}`}
+        text={`Page ${starts.length}`}
         onBack={starts.length === 1 ? undefined : () => setStarts(starts.slice(0, -1))}
         onNext={next === null ? undefined : () => setStarts([...starts, next])}
       />
@@ -111,7 +109,7 @@ function RunPage({ id }: { readonly id: string }): JSX.Element {
   const path = `console/sagas/${encodeURIComponent(id)}`;
   const { value, error, refresh } = usePolling<SagaRun>(path, { intervalMs: 1_000 });
   const { isBusy, error: failure, run: runAction } = useAction();
-  if (value === undefined) return error === undefined ? <p class="quiet">Asking …</p> : <Alert>{error}</Alert>;
+  if (value === undefined) return error === undefined ? <p class="quiet">Loading…</p> : <Alert>{error}</Alert>;
   const { run, timeline, isTruncated } = value;
   const act = (what: string, body: object = {}): void =>
     runAction(async () => {
@@ -123,9 +121,9 @@ function RunPage({ id }: { readonly id: string }): JSX.Element {
     <>
       <section aria-label="Run">
         <header>
-          <h2 class="path">
+          <h1 class="path">
             <a href={hrefOf("sagas")}>Sagas</a> / {run.id}
-          </h2>
+          </h1>
           {!hasEnded(run.status) && (
             <div class="buttons">
               <button type="button" disabled={isBusy} onClick={() => act("retry")}>
@@ -146,18 +144,18 @@ function RunPage({ id }: { readonly id: string }): JSX.Element {
           {run.owner === "" &&
             run.status !== "parked" &&
             !hasEnded(run.status) &&
-            ` · waits for a process that has registered ${run.saga}`}
+            ` · waiting for a worker that has registered ${run.saga}`}
         </p>
       </section>
       <section aria-label="Steps">
         <h2>Steps</h2>
         {isTruncated && (
           <p class="quiet">
-            Only the newest steps are shown. <code>althing saga show {run.id}</code> prints all.
+            Only the newest steps are shown. <code>npx althing saga show {run.id}</code> prints the full history.
           </p>
         )}
         {timeline.length === 0 ? (
-          !isTruncated && <p class="quiet">It has not begun yet.</p>
+          !isTruncated && <p class="empty">No steps have started yet.</p>
         ) : (
           <Timeline
             rows={timeline}
@@ -186,7 +184,7 @@ interface TimelineProps {
   readonly onAnswer: (name: string, ok: boolean) => void;
 }
 
-/** Each operation as a bar on one axis of time. */
+/** A Gantt chart with one bar per operation. */
 function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JSX.Element {
   const first = Math.min(...rows.map(({ beganMs }) => beganMs));
   const ends = rows.map(({ beganMs, endedMs }) => endedMs ?? (isOver ? beganMs : Date.now()));
@@ -248,19 +246,19 @@ function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JS
   );
 }
 
-/** `orders/2/manager#2` waits for `manager`, the second time. */
+/** Returns the signal name in a step path: `orders/2/manager#2` is the second wait for `manager`. */
 const signalOf = ({ path }: TimelineRow): string => path.slice(path.lastIndexOf("/") + 1).replace(/#\d+$/, "");
 
 const undone: Readonly<Record<TimelineRow["undo"], string>> = {
   none: "",
   owed: "",
-  failing: ", its compensation fails",
+  failing: ", compensation failing",
   done: ", compensated",
-  skipped: ", compensated by hand",
+  skipped: ", compensation skipped",
 };
 
 function statusText({ type, state, failures, undo }: TimelineRow): string {
-  const word = state === "open" ? (type === "step" ? "runs" : "waits") : state;
+  const word = state === "open" ? (type === "step" ? "running" : "waiting") : state;
   const tries = failures === 0 ? "" : `, failed ${failures === 1 ? "once" : `${failures} times`}`;
   return `${word}${tries}${undone[undo]}`;
 }

@@ -1,4 +1,4 @@
-/** The tablets of the database in the order of their keys. */
+/** The database's tablets in key order. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
@@ -9,7 +9,7 @@ import { useObservable } from "../data/observable.ts";
 import { plural, formatBytes, formatCount } from "../data/format.ts";
 import { Pager, Alert, State } from "../components/basics.tsx";
 
-/** As `GET tablets` has it. */
+/** A row of `GET /_althing/v1/tablets`. */
 interface TabletRow {
   readonly tablet: number;
   readonly from: KeyJson | null;
@@ -44,7 +44,7 @@ export function Tablets(): JSX.Element {
         <h2>{value === undefined ? "Tablets" : plural(total, "tablet")}</h2>
         {total > ROWS && (
           <label>
-            Route among all keys{" "}
+            Position in the keyspace{" "}
             <input
               type="range"
               min={0}
@@ -57,9 +57,7 @@ export function Tablets(): JSX.Element {
         )}
       </header>
       {error !== undefined && <Alert>{error}</Alert>}
-      {value !== undefined && total === 0 && (
-        <p class="quiet">The first transaction of the database makes the first tablet.</p>
-      )}
+      {value !== undefined && total === 0 && <p class="empty">No tablets yet. The first transaction creates one.</p>}
       {tablets.length > 0 && <Ranges tablets={tablets} nodes={nodes} />}
       {tablets.length > 0 && (
         <div class="scroll">
@@ -67,8 +65,8 @@ export function Tablets(): JSX.Element {
             <thead>
               <tr>
                 <th>Tablet</th>
-                <th>From</th>
-                <th>To</th>
+                <th>Start key</th>
+                <th>End key</th>
                 <th class="number">Size</th>
                 <th class="number">Requests/s</th>
                 <th />
@@ -82,8 +80,8 @@ export function Tablets(): JSX.Element {
               {tablets.map(({ tablet, from, to, replicas, pinned, change, leader }) => (
                 <tr key={tablet}>
                   <th scope="row">{tablet}</th>
-                  <td class="key">{from === null ? <span class="quiet">beginning</span> : formatKey(from)}</td>
-                  <td class="key">{to === null ? <span class="quiet">end</span> : formatKey(to)}</td>
+                  <td class="key">{from === null ? <span class="quiet">min</span> : formatKey(from)}</td>
+                  <td class="key">{to === null ? <span class="quiet">max</span> : formatKey(to)}</td>
                   <td class="number">{leader === null ? "–" : formatBytes(leader.sizeBytes)}</td>
                   <td class="number">{leader === null ? "–" : formatCount(leader.requestsPerSecond)}</td>
                   <td>
@@ -93,11 +91,11 @@ export function Tablets(): JSX.Element {
                   </td>
                   <td class="number">
                     {leader === null ? "–" : leader.locks}
-                    {leader !== null && leader.waiting > 0 && `, ${leader.waiting} wait`}
+                    {leader !== null && leader.waiting > 0 && `, ${leader.waiting} waiting`}
                   </td>
-                  <td>{leader === null ? <State tone="bad">none answers</State> : nameOf(leader.node)}</td>
+                  <td>{leader === null ? <State tone="bad">unavailable</State> : nameOf(leader.node)}</td>
                   <td>{replicas.map(nameOf).join(", ")}</td>
-                  <td>{change === null ? (pinned ? "pinned" : "") : `${change.type} under way`}</td>
+                  <td>{change === null ? (pinned ? "pinned" : "–") : `${change.type} in progress`}</td>
                 </tr>
               ))}
             </tbody>
@@ -105,7 +103,7 @@ export function Tablets(): JSX.Element {
         </div>
       )}
       <Pager
-        text={`tablets ${offset + 1} to ${offset + tablets.length} of ${formatCount(total)}`}
+        text={`${offset + 1}–${offset + tablets.length} of ${formatCount(total)}`}
         onBack={offset === 0 ? undefined : () => setOffset(Math.max(0, offset - ROWS))}
         onNext={offset + ROWS >= total ? undefined : () => setOffset(offset + ROWS)}
       />
@@ -114,9 +112,9 @@ export function Tablets(): JSX.Element {
 }
 
 const rangeOf = ({ from, to }: Pick<TabletRow, "from" | "to">): string =>
-  `from ${from === null ? "the beginning" : formatKey(from)} to ${to === null ? "the end" : formatKey(to)}`;
+  `from ${from === null ? "min" : formatKey(from)} to ${to === null ? "max" : formatKey(to)}`;
 
-/** The keys from left to right, and a row for each node with its replicas. The table below has the same in words. */
+/** The replica map: one column per tablet and one row per node. The table contains the same information. */
 function Ranges({
   tablets,
   nodes,
@@ -137,8 +135,8 @@ function Ranges({
         </div>
       ))}
       <figcaption class="quiet">
-        The keys {rangeOf({ from: tablets[0]?.from ?? null, to: tablets.at(-1)?.to ?? null })}, a column for each
-        tablet. A filled box is its leader, an empty one another replica.
+        Replica placement for keys {rangeOf({ from: tablets[0]?.from ?? null, to: tablets.at(-1)?.to ?? null })}. Each
+        column is a tablet; the filled box is its leader.
       </figcaption>
     </figure>
   );

@@ -1,4 +1,4 @@
-/** Transactions that wait for locks of others, or have no outcome yet. */
+/** Transactions that are blocked on a lock or unresolved. */
 import type { JSX } from "preact";
 import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
 import { usePolling, useAction } from "../data/hooks.ts";
@@ -7,10 +7,10 @@ import { formatKey } from "../data/names.ts";
 import { formatDuration } from "../data/format.ts";
 import { Alert, ConfirmButton } from "../components/basics.tsx";
 
-/** As `GET transactions` has it. */
+/** A row of `GET /_althing/v1/transactions`. */
 interface TransactionRow {
   readonly transaction: string;
-  /** Microseconds since 1970. */
+  /** Unix time in microseconds. */
   readonly began: number;
   readonly gateway: number;
   readonly state: string;
@@ -18,30 +18,32 @@ interface TransactionRow {
   readonly waitsFor: readonly { readonly transaction: string; readonly key: KeyJson }[];
 }
 
-/** Each node looks into all tablets that it leads, so not as often as for other pages. */
+/** Longer than the default interval, because each poll scans every tablet leader. */
 const POLL_MS = 4_000;
 const KEYS_SHOWN = 3;
 
-/** The beginning tells them apart for people. */
+/** Abbreviates a transaction id. */
 const short = (id: string): string => id.slice(0, 12);
 
-export function Waits(): JSX.Element {
+export function Transactions(): JSX.Element {
   const { value, error, refresh } = usePolling<{ readonly transactions: readonly TransactionRow[] }>(
     "transactions?limit=100",
     { intervalMs: POLL_MS },
   );
   const { isBusy, error: failure, run } = useAction();
-  const settle = (id: string): void =>
+  const resolve = (id: string): void =>
     run(async () => {
       await request(`transactions/${id}/resolve`, { body: {} });
       refresh();
     });
   const { transactions = [] } = value ?? {};
   return (
-    <section aria-label="Who waits for whom">
-      <h2>Transactions that wait or have no outcome yet</h2>
+    <section aria-label="Transactions">
+      <h2>Blocked and unresolved transactions</h2>
       {(error ?? failure) !== undefined && <Alert>{error ?? failure}</Alert>}
-      {value !== undefined && transactions.length === 0 && <p class="quiet">Nobody waits.</p>}
+      {value !== undefined && transactions.length === 0 && (
+        <p class="empty">No transactions are blocked or unresolved.</p>
+      )}
       {transactions.length > 0 && (
         <div class="scroll">
           <table>
@@ -49,10 +51,10 @@ export function Waits(): JSX.Element {
               <tr>
                 <th>Transaction</th>
                 <th>State</th>
-                <th class="number">For</th>
-                <th class="number">Through node</th>
-                <th>Waits for</th>
-                <th>Writes</th>
+                <th class="number">Age</th>
+                <th class="number">Gateway node</th>
+                <th>Blocked by</th>
+                <th>Written keys</th>
                 <th />
               </tr>
             </thead>
@@ -64,7 +66,7 @@ export function Waits(): JSX.Element {
                   <td class="number">{formatDuration(Math.max(0, Date.now() - began / 1_000))}</td>
                   <td class="number">{gateway}</td>
                   <td>
-                    {waitsFor.map(({ transaction: other, key }) => `${short(other)} at ${formatKey(key)}`).join(", ")}
+                    {waitsFor.map(({ transaction: other, key }) => `${short(other)} on ${formatKey(key)}`).join(", ")}
                   </td>
                   <td class="key">
                     {keys.slice(0, KEYS_SHOWN).map(formatKey).join(", ")}
@@ -73,10 +75,10 @@ export function Waits(): JSX.Element {
                   <td class="number">
                     {state !== "waiting" && state !== "open" && (
                       <ConfirmButton
-                        label="Settle"
+                        label="Resolve"
                         of={short(transaction)}
                         isDisabled={isBusy}
-                        onConfirm={() => settle(transaction)}
+                        onConfirm={() => resolve(transaction)}
                       />
                     )}
                   </td>

@@ -1,8 +1,9 @@
 /**
- * The console's own files under `/_althing/`, as `npm run console` has built them: gzipped once, and sent as they are.
+ * Serves the console's static files under `/_althing/`. `npm run console` builds and gzips them.
  *
- * O1. A page loads nothing from elsewhere, and runs no script but its own. It may ask the nodes of its cluster.
- * O2. Names with a hash in them are kept by browsers for ever. The others are asked for each time.
+ * O1. The Content-Security-Policy allows only the console's own scripts and styles, and requests to the nodes of its
+ *     cluster.
+ * O2. Browsers cache files with a content hash in their name indefinitely and revalidate all others.
  */
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
@@ -28,11 +29,11 @@ const types: Readonly<Record<string, string>> = {
 };
 
 const PAGE = "index.html.gz";
-const NOT_BUILT = "The console is not built. Build it in the clone with: npm run console\n";
+const NOT_BUILT = "The console is not built. To build it, run: npm run console\n";
 
 export class ConsoleFiles {
   readonly #directory: string | undefined;
-  /** The origins that a page at this host may ask. Never fails. */
+  /** Returns the origins that a page served from `host` may connect to. Never rejects. */
   readonly #origins: (host: string) => Promise<readonly string[]>;
   #files: ReadonlyMap<string, ConsoleFile> = new Map();
   #builtMs = 0;
@@ -42,7 +43,7 @@ export class ConsoleFiles {
     this.#directory = directory;
   }
 
-  /** False: there is no such file. */
+  /** Returns false if the path is not a console file. */
   serve(path: string, request: IncomingMessage, response: ServerResponse): boolean {
     const { method } = request;
     if (method !== "GET" && method !== "HEAD") return false;
@@ -53,7 +54,7 @@ export class ConsoleFiles {
     }
     if (!path.startsWith(CONSOLE_PATH)) return false;
     const name = path.slice(CONSOLE_PATH.length);
-    if (name === "" || name.startsWith("lab/")) this.#reloadIfRebuilt(); // a link that somebody sent may be the first request
+    if (name === "" || name.startsWith("lab/")) this.#reloadIfRebuilt(); // a shared link may be the first request
     const file = this.#files.get(name === "" || name.endsWith("/") ? `${name}index.html` : name);
     if (file === undefined) {
       if (name !== "") return false;
@@ -64,7 +65,7 @@ export class ConsoleFiles {
     return true;
   }
 
-  /** Somebody may build the console while the node runs. */
+  /** Picks up a console that was rebuilt while the node is running. */
   #reloadIfRebuilt(): void {
     const directory = this.#directory ?? builtDirectory();
     if (directory === undefined || !existsSync(join(directory, PAGE))) return;
@@ -95,7 +96,7 @@ export class ConsoleFiles {
   }
 }
 
-/** O1 */
+/** Returns the Content-Security-Policy (O1). */
 function policyFor(origins: readonly string[]): string {
   return [
     "default-src 'none'",
@@ -122,7 +123,7 @@ function filesIn(directory: string): ReadonlyMap<string, ConsoleFile> {
   return files;
 }
 
-/** `dist/console` of the package, whether this runs from its sources, its modules or its bundle. */
+/** Locates `dist/console`, whether this module runs from the sources, the compiled modules or the bundle. */
 function builtDirectory(): string | undefined {
   return ["../../console", "../console", "../../../dist/console"]
     .map((up) => fileURLToPath(new URL(up, import.meta.url)))

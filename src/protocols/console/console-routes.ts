@@ -1,7 +1,7 @@
 /**
- * Everything of the console that the HTTP API does not have for others already, as routes of that API. The paths may change with each version.
+ * The routes that only the console uses. They are not a public API and may change in any release.
  *
- * R1. Only pages of this node's own origin reach them (`http/origin-guard.ts`). A POST changes something, a GET never does.
+ * R1. Browsers can call them only from the node's own origin (`http/origin-guard.ts`). A GET never changes state.
  */
 import * as v from "valibot";
 import { AlthingError } from "../../base/errors.ts";
@@ -33,7 +33,7 @@ export interface VersionRow
 }
 
 const VERSIONS_MAX = 200;
-const pathFields = fields({ path: v.string("must be a text") });
+const pathFields = fields({ path: v.string("must be a string") });
 const devFields = fields({ action: oneOf(devActions), node: whole(1) });
 
 export function consoleRoutes({ store, service, objects, guard, dev, sql }: ConsoleRoutesOptions): readonly ApiRoute[] {
@@ -46,7 +46,7 @@ export function consoleRoutes({ store, service, objects, guard, dev, sql }: Cons
   ];
 }
 
-/** Every version of one file, the newest first. */
+/** Lists the versions of one file, newest first. */
 function versionsRoute(objects: ObjectStore, guard: FileGuard | undefined): ApiRoute {
   return {
     method: "POST",
@@ -68,16 +68,19 @@ function versionsRoute(objects: ObjectStore, guard: FileGuard | undefined): ApiR
   };
 }
 
-/** The supervisor does it a moment later. The page sees it in what the nodes report. */
+/** Injects a fault. The supervisor applies it asynchronously, and later node reports show the result. */
 function devRoute(dev: DevControl): ApiRoute {
   return {
     method: "POST",
     path: "console/dev",
     isLocal: true,
     answer: async ({ input }) => {
-      const { action, node } = parseRequest(devFields, input, "do this to a node");
+      const { action, node } = parseRequest(devFields, input, "control the node");
       if (dev.states[node] === undefined) {
-        throw new AlthingError("NOT_FOUND", `Cannot ${action} node ${node}: althing dev has started no such node`);
+        throw new AlthingError(
+          "NOT_FOUND",
+          `Cannot ${action} node ${node}: althing dev did not start a node with this id`,
+        );
       }
       dev.ask(action, node);
       return {};

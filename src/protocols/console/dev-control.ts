@@ -1,12 +1,12 @@
-/** The buttons of the console in `althing dev`, which no other cluster has. */
+/** Fault injection from the console. It is available only in `althing dev`. */
 import type { Network } from "../../ports/network.ts";
 
-/** What `althing dev` lets pages do to its nodes. */
+/** A node's link to the `althing dev` supervisor. */
 export interface DevControl {
   /** The state of each node's process, by id. */
   readonly states: Readonly<Record<string, string>>;
   ask(action: DevAction, node: number): void;
-  /** Connections between nodes that it can cut. */
+  /** Wraps the network so that the supervisor can partition it. */
   around(network: Network): Network;
 }
 

@@ -1,8 +1,8 @@
 /**
- * etcd's keys and leases for the console: a level of the tree at a time, from this node's own replica. A page asks again and again for what it shows, so
- * live changes cost the same however much is written.
+ * Lists etcd keys and leases for the console from this node's replica, one level of the hierarchy at a time. The page
+ * polls what it shows, so the cost does not depend on the write rate.
  *
- * Names have one character for each byte, as in the index, so that keys which are no text survive JSON.
+ * Names are byte strings (one character per byte), as in the index, so that binary keys survive JSON.
  */
 import * as v from "valibot";
 import type { FolderRow } from "../../coordination/store/folder-page.ts";
@@ -15,7 +15,7 @@ export interface KeyRow {
   /** A folder ends in `/`. */
   readonly name: string;
   readonly isFolder: boolean;
-  /** Of a key: its last change, how many there were, and its lease; "0": none. */
+  /** Set for keys only: the last modification revision, the version, and the lease id ("0" for none). */
   readonly revision?: number;
   readonly version?: number;
   readonly lease?: string;
@@ -25,13 +25,13 @@ export interface KeyPage {
   readonly rows: readonly KeyRow[];
   readonly next: string | null;
   readonly revision: number;
-  /** Of the whole store, with keys that were deleted and not compacted yet. */
+  /** The key count of the whole store, including deleted keys that are not compacted yet. */
   readonly total: number;
 }
 
 export interface LeaseRow {
   readonly id: string;
-  /** Seconds. */
+  /** The time to live in seconds. */
   readonly ttl: number;
   readonly keyCount: number;
   readonly keys: readonly { readonly name: string; readonly created: number }[];
@@ -44,11 +44,11 @@ export interface LeasePage {
 
 const ROWS_MAX = 500;
 const LEASES_MAX = 200;
-/** Shown of each lease. */
+/** The number of keys listed per lease. */
 const LEASE_KEYS = 5;
 const LEASE_KEY_BYTES = 1_024;
 
-const text: Schema<string> = v.string("must be a text");
+const text: Schema<string> = v.string("must be a string");
 const pageFields = fields({
   prefix: v.optional(text, ""),
   from: v.exactOptional(text),

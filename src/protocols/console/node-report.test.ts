@@ -77,7 +77,7 @@ afterEach(async () => {
 });
 
 describe("GET /_althing/v1/node", () => {
-  test("tells how the node is, and numbers of 64 bits as texts", async () => {
+  test("reports the node's status, with 64-bit integers as strings", async () => {
     const { status, text } = await get("/_althing/v1/node?second=0&event=0");
     expect(status).toBe(200);
     expect(JSON.parse(text)).toMatchObject({
@@ -91,7 +91,7 @@ describe("GET /_althing/v1/node", () => {
     expect((await get("/_althing/v1/node", {}, "POST")).status).toBe(405);
   });
 
-  test("a watch of the database is not in the curves, because it waits on purpose; other calls are", async () => {
+  test("request metrics count database calls but not watches, which block by design", async () => {
     const counted = async (body: Uint8Array): Promise<number> => {
       await (await fetch(`http://${server.address}${CALLS_PATH}`, { method: "POST", body })).arrayBuffer();
       await get("/_althing/v1/node"); // the answer before has been counted by now
@@ -103,7 +103,7 @@ describe("GET /_althing/v1/node", () => {
     expect(await counted(Uint8Array.of(0))).toBe(1);
   });
 
-  test("N1: pages of the cluster's other nodes may read it, and nothing else; other pages may read nothing", async () => {
+  test("N1: other nodes' origins may read only this route, and foreign origins may read nothing", async () => {
     const own = await get("/_althing/v1/node", { origin: other });
     expect([own.status, own.headers["access-control-allow-origin"]]).toEqual([200, other]);
     for (const [path, origin, method] of [
@@ -129,7 +129,7 @@ describe("GET /_althing/v1/node", () => {
 });
 
 describe("/_althing/", () => {
-  test("says how to build the console until somebody has, and then serves it", async () => {
+  test("explains how to build the console until it is built, and then serves it", async () => {
     const before = await get("/_althing/");
     expect([before.status, before.text]).toEqual([503, expect.stringContaining("npm run console")]);
     writeFileSync(join(folder, "main-abc12345.js.gz"), gzipSync("alert()"));
@@ -151,21 +151,21 @@ describe("/_althing/", () => {
     expect((await get("/_althing/../package.json")).status).toBe(404);
   });
 
-  test("serves the laboratory also if nobody has opened the console before", async () => {
+  test("serves the laboratory as the first request", async () => {
     mkdirSync(join(folder, "lab"));
     writeFileSync(join(folder, "lab", "index.html.gz"), gzipSync("lab"));
     writeFileSync(join(folder, "index.html.gz"), gzipSync("<p>"));
     expect((await get("/_althing/lab/")).text).toBe("lab");
   });
 
-  test("O1: its policy allows its own scripts, and questions to the nodes of the cluster", async () => {
+  test("O1: the policy allows the console's own scripts and requests to the cluster's nodes", async () => {
     writeFileSync(join(folder, "index.html.gz"), gzipSync("<p>"));
     const policy = String((await get("/_althing/")).headers["content-security-policy"]);
     expect(policy).toContain("default-src 'none'; script-src 'self';");
     expect(policy).toContain(`connect-src 'self' ${other};`);
   });
 
-  test("a browser at / is sent there, other clients are not", async () => {
+  test("redirects browsers from /, but not other clients", async () => {
     const browser = await get("/", { accept: "text/html,*/*" });
     expect([browser.status, browser.headers.location]).toEqual([302, "/_althing/"]);
     expect((await get("/", { accept: "*/*" })).status).toBe(404); // S3 has it where there are files

@@ -1,11 +1,9 @@
 /**
- * `GET /_althing/v1/node`: what a node knows of itself and of the others, and what its clients noticed. The console asks each node once a second.
+ * `GET /_althing/v1/node`: a node's status, membership, request metrics and events. The console polls every node once
+ * per second. Polling needs no long-lived connection, stops in a hidden tab, and detects an unreachable node quickly.
  *
- * A page asks, and the node does not push. A poll needs no connection that stays open, a hidden page stops asking, and a node that does not answer is
- * found at once.
- *
- * N1. Pages of the cluster's other nodes may read this, and only this. So a page goes on when its own node dies, and no page of another origin can change
- *     anything.
+ * N1. This is the only route that consoles on the cluster's other nodes may read cross-origin. A page can therefore
+ *     fail over when its own node dies, and no other origin can change anything.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Member, StatusResponse } from "../../coordination/messages.ts";
@@ -24,14 +22,14 @@ export interface NodeReportOptions {
   readonly name: string;
   readonly cluster: string;
   readonly version: string;
-  /** The words before a command of the command line, as in `npx althing`. */
+  /** The command prefix shown in hints, such as `npx althing`. */
   readonly invocation: string;
   readonly traffic: Traffic;
   readonly events: RecentEvents;
   readonly status: () => Promise<StatusResponse>;
   readonly members: () => Promise<readonly Member[]>;
   readonly keys: () => number;
-  /** Bytes of rows on this node. */
+  /** Returns the size in bytes of the rows stored on this node. */
   readonly rowBytes: () => number;
   readonly dev?: DevControl | undefined;
 }
@@ -65,7 +63,7 @@ export class NodeReport {
     return true;
   }
 
-  /** The origins of the cluster's nodes, as a page that was opened at `host` knows them. */
+  /** Returns the origins of the cluster's nodes for a page served from `host`. */
   async origins(host: string): Promise<readonly string[]> {
     const urls = (await this.#options.members()).flatMap(({ clientUrls }) => clientUrls);
     return urls.flatMap((url) => originOf(url, host));
@@ -96,7 +94,7 @@ export class NodeReport {
     };
   }
 
-  /** Of one core, since the last look that is at least half a second old. */
+  /** Returns CPU usage as a fraction of one core, measured over at least 500 ms. */
   #cpuNow(): number {
     const nowMs = performance.now();
     const elapsedMs = nowMs - this.#usageAtMs;
@@ -109,7 +107,7 @@ export class NodeReport {
   }
 }
 
-/** A page at `localhost` sees the other nodes there, too: both names mean this machine. */
+/** Returns the origin of a client URL. For a page at `localhost`, `127.0.0.1` becomes `localhost`. */
 export function originOf(url: string, host: string): readonly string[] {
   if (!URL.canParse(url)) return [];
   const { protocol, hostname, port } = new URL(url);

@@ -1,9 +1,9 @@
 /**
- * The last things that happened to this node and its cluster, for the console: the curves dip, and the events say why. An Observer hears most of
- * them; `server.ts` tells the others.
+ * Recent node and cluster events for the console. Most arrive through the Observer; `server.ts` records the rest.
  *
- * V1. A fixed number of events is kept, the newest ones.
- * V2. Splits that follow each other closely are one event, and so are merges. Thousands of them would push out all others.
+ * V1. Only a fixed number of the newest events is retained.
+ * V2. Splits in quick succession are coalesced into one event, and so are merges. Otherwise thousands of them would
+ *     evict all other events.
  */
 import type { ObservedEvent, Observer } from "../../ports/observer.ts";
 
@@ -20,23 +20,23 @@ export type ClusterEventType =
   | "tablet-merged";
 
 export interface ClusterEvent {
-  /** Higher than that of the event before, also of an earlier process of this node. */
+  /** A sequence number that increases across restarts of the node. */
   readonly number: number;
   readonly atMs: number;
   readonly type: ClusterEventType;
-  /** The node that it is about. */
+  /** The node that the event concerns. */
   readonly node: number;
-  /** Of the leader that won. */
+  /** The term of the new leader. */
   readonly term?: number;
 }
 
-/** The resources of the node, as it last told them. */
+/** The most recently reported resources of the node. */
 export interface Resources {
   readonly diskFreeBytes: number | undefined;
 }
 
 export const RETAINED_EVENTS = 200;
-/** V2. */
+/** The window in which splits, or merges, are coalesced (V2). */
 const TABLETS_EVERY_MS = 5_000;
 
 export class RecentEvents implements Observer {
@@ -48,7 +48,7 @@ export class RecentEvents implements Observer {
   readonly #connected = new Set<number>();
   readonly #lost = new Set<number>();
   resources: Resources = { diskFreeBytes: undefined };
-  /** Leaders that this node has seen begin. */
+  /** The number of leader elections that this node has observed. */
   leaderChanges = 0;
 
   constructor(self: number, nowMs: () => number = Date.now) {
@@ -57,7 +57,7 @@ export class RecentEvents implements Observer {
     this.record("node-started", self);
   }
 
-  /** The nodes to which a connection stands. */
+  /** The ids of the connected peers. */
   get connected(): readonly number[] {
     return [...this.#connected].sort((a, b) => a - b);
   }
@@ -107,7 +107,7 @@ export class RecentEvents implements Observer {
     if (this.#events.length > 2 * RETAINED_EVENTS) this.#events = this.#events.slice(-RETAINED_EVENTS); // V1
   }
 
-  /** The newest events whose number is higher. */
+  /** Returns the retained events with a sequence number above `number`. */
   after(number: number): readonly ClusterEvent[] {
     return this.#events.slice(-RETAINED_EVENTS).filter((event) => event.number > number);
   }

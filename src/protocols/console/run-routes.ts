@@ -1,4 +1,4 @@
-/** Jobs and sagas for the console: what `althing job` and `althing saga` show and do. Their rows are in the cluster's database. */
+/** The console's routes for jobs and sagas, equivalent to `althing job` and `althing saga`. */
 import * as v from "valibot";
 import { type Database, openDatabase } from "../../database/database.ts";
 import { NodeClock } from "../../host/node-clock.ts";
@@ -36,25 +36,25 @@ export interface SagaPage {
 export interface SagaRun {
   readonly run: RunView;
   readonly timeline: readonly TimelineRow[];
-  /** Older steps were left out. */
+  /** True if older steps were omitted. */
   readonly isTruncated: boolean;
 }
 
 const JOBS_MAX = 200;
-/** Lines of a job's log in one answer, the newest ones. */
+/** The maximum number of log lines per response. The newest lines are returned. */
 const LINES_MAX = 2_000;
 const RUNS = 100;
-/** A filter may fit few runs, so a page ends after it has scanned at so many. */
+/** The maximum number of runs scanned per page, which bounds the cost of a selective filter. */
 const SCANNED_MAX = 1_000;
-/** Steps in one answer, the newest ones. */
+/** The maximum number of steps per response. The newest steps are returned. */
 const TIMELINE_MAX = 1_000;
-/** What one request reads of a run's journal or a job's log. Both can be far larger than the memory of the node. */
+/** Limits how much of a journal or job log one request reads. Both can exceed the node's memory. */
 const READ_LIMITS = { rows: 2_000, chars: 8_000_000 };
 
 const statuses = ["queued", "running", "compensating", "stuck", "paused", "parked", "completed", "aborted"] as const;
 statuses satisfies readonly RunStatus[];
 
-const text: Schema<string> = v.string("must be a text");
+const text: Schema<string> = v.string("must be a string");
 const none = fields({});
 const jobsFields = fields({ limit: v.exactOptional(wholeText(1)) });
 const runsFields = fields({ from: v.exactOptional(text), status: v.exactOptional(oneOf(statuses)) });
@@ -84,7 +84,7 @@ function jobRoutes(book: JobBook): readonly ApiRoute[] {
       path: "console/jobs/{}",
       answer: async (call) => {
         const id = nameOf(call);
-        parseRequest(none, call.input, "look at the job");
+        parseRequest(none, call.input, "get the job");
         const [job, tasks, log] = await Promise.all([book.look(id), book.tasks(id), book.newestLines(id, READ_LIMITS)]);
         if (job === undefined) throw unknownJob(id);
         const isTruncated = log.isTruncated || log.lines.length > LINES_MAX;
@@ -105,7 +105,7 @@ function jobRoutes(book: JobBook): readonly ApiRoute[] {
 
 function sagaRoutes(db: Database, ports: Pick<Ports, "clock" | "random">): readonly ApiRoute[] {
   let opened: SagaEngine | undefined;
-  // It executes nothing, because it knows no sagas. So it need not be opened, and holds nothing that would have to be closed.
+  // This engine has no registered sagas and executes nothing, so it is never opened or closed.
   const engine = (): SagaEngine =>
     (opened ??= new SagaEngine(
       { journal: new DatabaseJournal(db), ...ports },
@@ -133,7 +133,7 @@ function sagaRoutes(db: Database, ports: Pick<Ports, "clock" | "random">): reado
       method: "GET",
       path: "console/sagas/{}",
       answer: async (call): Promise<SagaRun> => {
-        parseRequest(none, call.input, "look at the run");
+        parseRequest(none, call.input, "get the run");
         const id = nameOf(call);
         const [view, newest] = await Promise.all([
           engine().run(id).status(),
@@ -146,8 +146,8 @@ function sagaRoutes(db: Database, ports: Pick<Ports, "clock" | "random">): reado
     },
     change("retry", none, (run) => run.retry()),
     change("resume", none, (run) => run.resume()),
-    change("pause", none, (run) => run.pause("somebody has paused it in the console")),
-    change("compensate", none, (run) => run.cancel("somebody has cancelled it in the console")),
+    change("pause", none, (run) => run.pause("paused from the console")),
+    change("compensate", none, (run) => run.cancel("cancelled from the console")),
     change("skip", stepFields, (run, { path }) => run.skip(path)),
     change("answer", answerFields, (run, { name, ok }) =>
       ok ? run.approve(name, { by: "the console" }) : run.reject(name, { by: "the console" }),
@@ -183,12 +183,12 @@ function jobOf({ header, state, summary }: JobView): JobRow {
   };
 }
 
-/** The API passes names on as they stand in the path. */
+/** Decodes the id in the path, which the API passes on URL-encoded. */
 function nameOf({ names }: ApiCall): string {
   const [name = ""] = names;
   try {
     return decodeURIComponent(name);
   } catch {
-    return name; // nothing has such a name
+    return name; // malformed, so the lookup reports NOT_FOUND
   }
 }

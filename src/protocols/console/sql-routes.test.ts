@@ -53,7 +53,7 @@ test("statements return their rows, and the tables are those of the catalog", as
   expect(outline.relations[0]?.columns[0]).toEqual({ name: "id", type: "integer", isNotNull: true, isKey: true });
 });
 
-test("without a majority the list of tables says so, and is no internal error", async () => {
+test("without a quorum, listing tables reports GROUP_NO_LEADER instead of an internal error", async () => {
   const failure = storageError(new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no majority"));
   vi.spyOn(memory.server, "databases").mockRejectedValueOnce(failure);
   await expect(call("GET", {})).rejects.toMatchObject({
@@ -62,7 +62,7 @@ test("without a majority the list of tables says so, and is no internal error", 
   });
 });
 
-test("Q2 an answer ends after 1,000 rows, and a change of more rows is kept", async () => {
+test("Q2 a response is truncated at 1,000 rows, and a larger write still commits", async () => {
   const read = await run("select * from generate_series(1, 5000) n");
   expect(read.results[0]).toMatchObject({ isTruncated: true, tag: "" });
   expect(read.results[0]?.rows.length).toBe(1_000);
@@ -75,7 +75,7 @@ test("Q2 an answer ends after 1,000 rows, and a change of more rows is kept", as
   expect(long.results[0]?.rows[0]?.[0]).toMatch(/x … \(200000 characters\)$/);
 });
 
-test("an error has its place, what came before it is shown, and an open transaction is rolled back", async () => {
+test("an error has a position, earlier results are returned, and an open transaction is rolled back", async () => {
   expect(await run("select nothing")).toMatchObject({ results: [], failure: { sqlState: "42703", position: 8 } });
   const opened = await run("begin; create table gone (id int)");
   expect(opened.notices).toEqual([expect.stringContaining("rolled back")]);
@@ -87,14 +87,14 @@ test("an error has its place, what came before it is shown, and an open transact
   await expect(call("GET", { database: "x" })).rejects.toMatchObject({ code: "NOT_FOUND" });
 });
 
-test("whoever closes the page cancels the statement", async () => {
+test("aborting the request cancels the statement", async () => {
   const abort = new AbortController();
   const outcome = call("POST", { text: "select pg_sleep(3600)" }, { signal: abort.signal });
   setImmediate(() => abort.abort());
   expect(await outcome).toMatchObject({ failure: { sqlState: "57014" } });
 });
 
-test("Q1 nobody comes in who would need a password elsewhere", async () => {
+test("Q1 access is denied if a PostgreSQL connection would need a password", async () => {
   const known: object[] = [];
   const refresh = async (): Promise<void> => void known.push({ name: "ann" }); // this node is behind
   const users = { refresh, list: () => known, passwordVerifier: () => "SCRAM-SHA-256$…" } as unknown as Users;

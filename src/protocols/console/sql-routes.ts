@@ -1,8 +1,8 @@
 /**
- * SQL for the console. A text runs in a session of its own, as `psql -c` runs it.
+ * The console's SQL routes. Each request runs in its own session, like `psql -c`.
  *
- * Q1. Whoever may open a connection of PostgreSQL's protocol without a password may use these routes, and nobody else.
- * Q2. An answer has at most `ROWS_MAX` rows and about `BYTES_MAX` bytes, however much the statements return.
+ * Q1. These routes are available only if a PostgreSQL connection would need no password.
+ * Q2. A response has at most `ROWS_MAX` rows and about `BYTES_MAX` bytes, regardless of the result size.
  */
 import * as v from "valibot";
 import { hasPasswords, type Users } from "../../access/users.ts";
@@ -16,7 +16,7 @@ import type { ApiRoute } from "../api/route.ts";
 export interface SqlRoutesOptions {
   readonly sql: SqlServer;
   readonly users?: Users | undefined;
-  /** Clients on this machine need no password, as long as no user has one. */
+  /** True if local clients need no password while no user has one. */
   readonly trustsLocal: boolean;
 }
 
@@ -30,9 +30,9 @@ export interface SqlOutline {
 export interface SqlTable {
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   readonly rows: readonly (readonly (string | null)[])[];
-  /** There are more rows than these. */
+  /** True if the statement returned more rows than `rows` contains. */
   readonly isTruncated: boolean;
-  /** `UPDATE 5`. Empty if the rows were not read to their end. */
+  /** The command tag, such as `UPDATE 5`. Empty if the result was not read to its end. */
   readonly tag: string;
 }
 
@@ -41,12 +41,12 @@ export interface SqlFailure {
   readonly message: string;
   readonly detail?: string | undefined;
   readonly hint?: string | undefined;
-  /** In characters of the text, from 1. */
+  /** The 1-based position in the SQL text, in code points. */
   readonly position?: number | undefined;
 }
 
 export interface SqlOutcome {
-  /** One for each statement that has succeeded. */
+  /** One result for each statement that succeeded. */
   readonly results: readonly SqlTable[];
   readonly notices: readonly string[];
   readonly ms: number;
@@ -55,14 +55,14 @@ export interface SqlOutcome {
 
 export const ROWS_MAX = 1_000;
 const BYTES_MAX = 4 * 1024 * 1024;
-/** Of one value. The rest is left out, and the value says so. */
+/** The maximum length of one value. Longer values are truncated and marked. */
 const VALUE_MAX = 100_000;
-/** For the remaining values of the row that exceeds `BYTES_MAX`. */
+/** The maximum length of the remaining values in the row that exceeds `BYTES_MAX`. */
 const LATE_VALUE_MAX = 100;
 const NOTICES_MAX = 100;
 const RELATIONS_MAX = 1_000;
 
-const text: Schema<string> = v.string("must be a text");
+const text: Schema<string> = v.string("must be a string");
 const outlineFields = fields({ database: v.optional(text, "althing") });
 const runFields = fields({ database: v.optional(text, "althing"), text });
 
@@ -70,9 +70,9 @@ export function sqlRoutes({ sql, users, trustsLocal }: SqlRoutesOptions): readon
   const check = async (): Promise<void> => {
     if (trustsLocal && !(await hasPasswords(users))) return;
     const why = trustsLocal
-      ? "users of this cluster have passwords, and this page cannot ask for one"
-      : "other machines can reach this port";
-    throw new AlthingError("ACCESS_DENIED", `Cannot use SQL here: ${why}; use psql or \`althing sql\``);
+      ? "this cluster requires passwords, which the console does not support"
+      : "this port is reachable from other machines";
+    throw new AlthingError("ACCESS_DENIED", `Cannot use SQL here: ${why}; use psql or \`npx althing sql\``);
   };
   return [
     {
@@ -110,7 +110,7 @@ async function outline(sql: SqlServer, database: string): Promise<SqlOutline> {
   }
 }
 
-/** Closing the page or the request cancels what runs. */
+/** Runs the statements. Aborting the request cancels the running statement. */
 async function run(
   sql: SqlServer,
   { database, text }: { readonly database: string; readonly text: string },
@@ -142,7 +142,7 @@ async function run(
       if (table.tag === "") break;
     }
     if (session.transaction !== "none")
-      notices.push("WARNING: the open transaction is rolled back: no later statement can end it");
+      notices.push("WARNING: the open transaction was rolled back, because each run uses a new session");
   } catch (error) {
     if (!(error instanceof SqlError)) throw error;
     const { message, sqlState, fields } = error;
@@ -155,13 +155,13 @@ async function run(
 }
 
 /**
- * Its rows need not be read to the end. Leaving other texts early would roll back what they have changed: a semicolon inside of a text counts as another
- * statement here, which only costs time.
+ * True if the text is a single query, whose result can be abandoned early. Abandoning other statements would roll back
+ * their writes. A semicolon inside a string literal gives a false negative, which only costs time.
  */
 const isOneQuery = (text: string): boolean => /^\s*(select|table|values)\b[^;]*;?\s*$/i.test(text);
 
 interface ReadOptions {
-  /** What is left of the answer. Changes. */
+  /** The remaining capacity of the response. Reading decrements it. */
   readonly budget: { rows: number; bytes: number };
   readonly canStopEarly: boolean;
 }
@@ -173,15 +173,15 @@ async function read(result: SqlResult, session: SqlSession, options: ReadOptions
     case "done":
       return { columns: [], rows: [], isTruncated: false, tag: result.tag };
     case "copy-in":
-      return await result.fail("COPY needs a client of PostgreSQL's protocol");
+      return await result.fail("COPY requires a PostgreSQL client such as psql");
     case "copy-out":
-      throw new SqlError("0A000", "COPY TO STDOUT needs a client of PostgreSQL's protocol");
+      throw new SqlError("0A000", "COPY TO STDOUT requires a PostgreSQL client such as psql");
     case "rows":
       return await readRows(result, session, options);
   }
 }
 
-/** Q2 */
+/** Reads rows until the budget of the response is used up (Q2). */
 async function readRows(
   result: RowsResult,
   session: SqlSession,

@@ -1,6 +1,7 @@
 /**
- * The console in a real browser, on the cluster of `althing dev`: each page and its controls, compared with what the API says; names that contain HTML;
- * keys, contrast and narrow screens; and nodes that die under an open page. The last tests leave one node, so their order counts.
+ * The console in Chromium, on an `althing dev` cluster: every page and control checked against the API, names that
+ * contain HTML, keyboard use, contrast, narrow screens, and node failures under an open page. The last tests kill
+ * nodes, so their order matters.
  */
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -18,7 +19,7 @@ import { sleep, until } from "../lib/until.ts";
 import { faintTexts, openPage, type PageGlobals, type WatchedPage } from "../lib/watched-page.ts";
 
 const HTML = '<img src="x" onerror="alert(1)">';
-const wantsPictures = process.env["ALTHING_SCREENSHOTS"] === "1";
+const wantsScreenshots = process.env["ALTHING_SCREENSHOTS"] === "1";
 
 whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
   describe("the console", () => {
@@ -32,7 +33,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     let leader = 0;
 
     const hosts = (): readonly string[] => ports.map((port) => `127.0.0.1:${port}`);
-    /** A busy machine may be without a leader for a moment, so it asks again. */
+    /** Retries, because a busy machine may briefly have no leader. */
     const api = async (path: string, body?: object): Promise<unknown> => {
       const init = body === undefined ? {} : { method: "POST", body: JSON.stringify(body) };
       return await until(path, 30_000, async () => {
@@ -97,19 +98,19 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       open = await openPage(browser, hosts());
       await open.page.goto(`http://${hosts()[0]}/`);
       const { page } = open;
-      await page.getByText("All 3 nodes answer").waitFor();
+      await page.getByText("All 3 nodes are healthy").waitFor();
       await page
         .getByRole("row", { name: `node-${leader}` })
         .getByText("leader")
         .waitFor();
       const node = (await api("/_althing/v1/node")) as { readonly status: { readonly raftTerm: number } };
-      await page.getByText(`leads in term ${node.status.raftTerm}.`).waitFor();
+      await page.getByText(`, term ${node.status.raftTerm}.`).waitFor();
       expect(await page.locator(".chart canvas").count()).toBe(3);
       await page.getByRole("link", { name: "Laboratory" }).click(); // the policy of the port lets it run
       await page.getByRole("link", { name: "Althing laboratory" }).waitFor();
     });
 
-    test("the first load has at most 150 KB, and a page of another origin can neither read nor write", async () => {
+    test("the first load is at most 150 KB, and a page of another origin can neither read nor write", async () => {
       const page = await at("overview");
       await page.locator(".chart canvas").first().waitFor();
       const sizes = `["navigation", "resource"].flatMap((type) => performance.getEntriesByType(type))
@@ -147,33 +148,33 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
         .poll(async () => (await api("/v3/kv/range", encoded)) as object)
         .toMatchObject({ kvs: [{ value: "Mg==" }] });
       await page.getByRole("button", { name: "Delete" }).click();
-      await page.getByRole("button", { name: "Yes, Delete" }).click();
-      await page.getByText("There are no keys here.").waitFor();
+      await page.getByRole("button", { name: "Confirm: Delete" }).click();
+      await page.getByText("No keys with this prefix.").waitFor();
     });
 
-    test("leases, locks, tablets and waits are those of the API", async () => {
+    test("leases, locks and tablets match the API", async () => {
       const lease = (await api("/v3/lease/grant", { TTL: "600" })) as { readonly ID: string };
       await api("/v3/lock/lock", { name: Buffer.from("door").toString("base64"), lease: lease.ID });
       const page = await at("data/leases");
       const hex = BigInt(lease.ID).toString(16);
       await page.getByRole("row", { name: `door ${hex}` }).waitFor();
       await page.getByRole("button", { name: `Revoke ${hex}` }).click();
-      await page.getByRole("button", { name: `Yes, Revoke ${hex}` }).click();
-      await page.getByText("Nobody holds a lock.").waitFor();
+      await page.getByRole("button", { name: `Confirm: Revoke ${hex}` }).click();
+      await page.getByText("No locks are held.").waitFor();
       await page.getByRole("link", { name: "Tablets" }).click();
       const { tablets } = (await api("/_althing/v1/tablets")) as { readonly tablets: { readonly tablet: number }[] };
       await page.getByRole("row", { name: String(tablets[0]?.tablet) }).waitFor();
       await expect.poll(() => page.locator(".ranges .leads").count()).toBe(tablets.length);
     });
 
-    test("a transaction that waits for a lock is shown with the one that has it", async () => {
+    test("a blocked transaction is shown with the lock holder", async () => {
       const lock = { statements: [{ type: "get", key: { text: "till" }, lock: "update", waitMs: 100_000 }] };
       const begin = async (): Promise<string> => {
         const { handle } = (await api("/_althing/v1/transactions/begin", { idleMs: 60_000 })) as { handle: string };
         return `/_althing/v1/transactions/${handle}`;
       };
-      const page = await at("data/waits");
-      await page.getByRole("heading", { name: "Transactions that wait" }).waitFor();
+      const page = await at("data/transactions");
+      await page.getByRole("heading", { name: "Blocked and unresolved transactions" }).waitFor();
       // Ten seconds after the start a tablet's leader hands over to the first replica, and its locks are lost.
       await until("the leaders that stay", 120_000, async () => {
         const { tablets } = (await api("/_althing/v1/tablets")) as {
@@ -184,38 +185,38 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const [holder, waiter] = [await begin(), await begin()];
       await api(`${holder}/run`, lock);
       const waiting = api(`${waiter}/run`, lock);
-      const shown = await page.getByRole("row", { name: "at till" }).innerText();
+      const shown = await page.getByRole("row", { name: "on till" }).innerText();
       const { transactions } = (await api("/_althing/v1/transactions")) as {
         readonly transactions: { readonly waitsFor: { readonly transaction: string }[] }[];
       };
       expect(shown).toContain(
-        `${transactions.flatMap(({ waitsFor }) => waitsFor)[0]?.transaction.slice(0, 12)} at till`,
+        `${transactions.flatMap(({ waitsFor }) => waitsFor)[0]?.transaction.slice(0, 12)} on till`,
       );
       await api(`${holder}/rollback`, {});
       await waiting;
       await api(`${waiter}/rollback`, {});
     });
 
-    test("many keys come in pages, and a name leads to its place", async () => {
+    test("keys are paginated, and the search field jumps to a key", async () => {
       for (const hundred of [1, 2, 3]) {
         const names = Array.from({ length: 100 }, (_, i) => `many/${100 * hundred + i}`);
         await api("/v3/kv/txn", { success: names.map((name) => ({ requestPut: { key: btoa(name) } })) });
       }
       const page = await at("data/keys/many/");
       const first = (): Promise<string> => page.getByRole("rowheader").first().innerText();
-      await page.getByText("page 1").waitFor();
+      await page.getByText("Page 1").waitFor();
       await page.keyboard.press("/");
       await page.keyboard.type("15");
       await expect.poll(first).toBe("150");
       await page.getByRole("button", { name: "Next" }).press("Enter");
       await expect.poll(first).toBe("250");
-      await page.getByRole("button", { name: "Back" }).press("Enter");
+      await page.getByRole("button", { name: "Previous" }).press("Enter");
       await expect.poll(first).toBe("150");
     });
 
-    test("files go in and out, and a page among them cannot use the API", async () => {
+    test("files are uploaded and downloaded, and an uploaded HTML page cannot call the API", async () => {
       const page = await at("files");
-      await page.getByLabel("Name of a new bucket").fill("drop");
+      await page.getByLabel("Bucket name").fill("drop");
       await page.getByRole("button", { name: "Create" }).click();
       await page.getByRole("link", { name: "drop" }).click();
       const script = `<script>fetch("/_althing/v1/files/remove-bucket",{method:"POST",body:'{"bucket":"drop"}'})</script>`;
@@ -227,9 +228,9 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const shown = await fetch(new URL((await link.getAttribute("href")) ?? "", page.url()));
       expect(shown.headers.get("content-security-policy")).toBe("sandbox");
       await page.getByRole("button", { name: "Versions" }).click();
-      await page.getByRole("link", { name: "without versions" }).waitFor();
+      await page.getByRole("link", { name: "Unversioned" }).waitFor();
       await page.getByRole("button", { name: "Delete" }).click();
-      await page.getByRole("button", { name: "Yes, Delete" }).click();
+      await page.getByRole("button", { name: "Confirm: Delete" }).click();
       await page.getByText("Drop files or folders here.").waitFor();
       expect(await api("/_althing/v1/files/list", { path: "drop/" })).toMatchObject({ files: [] });
     });
@@ -265,24 +266,24 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByText('Line 2: column "price" does not exist (42703)').waitFor();
     });
 
-    test("a job shows its counters and what it printed", async () => {
+    test("a job shows its counters and its log", async () => {
       const page = await at("jobs");
       await page.getByRole("link", { name: `count ${HTML}` }).click();
       await page.getByText("INPUT_RECORDS").waitFor();
       await page.getByText(`line ${HTML}`).waitFor();
     });
 
-    test("a job that runs shows its progress and its straggler, and is cancelled", async () => {
+    test("a running job shows its progress and its straggler, and can be cancelled", async () => {
       const page = await at("jobs/job2");
       await page.getByRole("cell", { name: "1/4" }).waitFor();
       await page.getByRole("row", { name: "map-2" }).getByText("straggler").waitFor();
       expect(await page.getByText("straggler").count()).toBe(1);
       await page.getByRole("button", { name: "Cancel" }).click();
-      await page.getByRole("button", { name: "Yes, Cancel" }).click();
+      await page.getByRole("button", { name: "Confirm: Cancel" }).click();
       await expect.poll(() => client.db.withValues(textValues, "own").get(key("cancel", "job2"))).toBe("");
     });
 
-    test("a saga waits for an answer, gets one, and another is compensated", async () => {
+    test("one saga run is approved, and another is compensated", async () => {
       const page = await at("sagas");
       await page.getByRole("link", { name: "order-1" }).click();
       await page.getByText(`May we ship ${HTML}?`).waitFor();
@@ -291,12 +292,12 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByText("completed").waitFor();
       await page.goto(`http://${hosts()[0]}/_althing/#/sagas/order-2`);
       await page.getByRole("button", { name: "Compensate" }).click();
-      await page.getByRole("button", { name: "Yes, Compensate" }).click();
+      await page.getByRole("button", { name: "Confirm: Compensate" }).click();
       await page.getByText("done, compensated").waitFor();
       expect(await engine.run("order-2").status()).toMatchObject({ status: "aborted" });
     });
 
-    test("a run is paused, resumed and rejected; a compensation that fails is tried again, and skipped", async () => {
+    test("a run is paused, resumed and rejected; a failing compensation is retried and skipped", async () => {
       const page = await at("sagas/order-3");
       const statusOf = async (id: string): Promise<string> => (await engine.run(id).status()).status;
       await page.getByRole("button", { name: "Pause" }).click();
@@ -305,15 +306,15 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("button", { name: "Reject" }).click();
       await expect.poll(() => statusOf("order-3")).toBe("aborted");
       await page.goto(`http://${hosts()[0]}/_althing/#/sagas/refund-1`);
-      await page.getByText("its compensation fails").waitFor();
+      await page.getByText("compensation failing").waitFor();
       const [retried] = await Promise.all([
         page.waitForResponse(/refund-1\/retry$/),
         page.getByRole("button", { name: "Retry now" }).click(),
       ]);
       expect(retried.status()).toBe(200);
       await page.getByRole("button", { name: "Skip" }).click();
-      await page.getByRole("button", { name: "Yes, Skip" }).click();
-      await page.getByText("compensated by hand").waitFor();
+      await page.getByRole("button", { name: "Confirm: Skip" }).click();
+      await page.getByText("compensation skipped").waitFor();
       await expect.poll(() => statusOf("refund-1")).toBe("aborted");
       await page.getByRole("link", { name: "Sagas" }).last().click();
       await page.getByLabel("Status").selectOption("completed");
@@ -321,11 +322,11 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     });
 
     test.each(["light", "dark"] as const)(
-      "all pages can be read in %s, also on a narrow screen",
+      "all pages have enough contrast in the %s theme and fit a narrow screen",
       async (colorScheme) => {
         const page = await at("overview", { colorScheme, viewport: { width: 400, height: 800 } });
-        await page.getByText("All 3 nodes answer").waitFor();
-        for (const [i, heading] of ["Nodes", "All keys", "Tables", "Buckets", "Jobs", "Runs of sagas"].entries()) {
+        await page.getByText("All 3 nodes are healthy").waitFor();
+        for (const [i, heading] of ["Nodes", "All keys", "Tables", "Buckets", "Jobs", "Saga runs"].entries()) {
           await page.keyboard.press(String(i + 1));
           await page.getByRole("heading", { name: heading, exact: true }).waitFor();
           expect(await faintTexts(page), heading).toEqual([]);
@@ -337,53 +338,53 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       },
     );
 
-    test("a wrong address and a browser that keeps nothing get a sentence, and the page works", async () => {
+    test("an unknown route shows an error, and the console works without localStorage", async () => {
       const page = await at("nowhere/%E0%A4%A?x=%");
-      await page.getByText("There is no page “nowhere”.").waitFor();
+      await page.getByText("Page “nowhere” not found.").waitFor();
       await page.addInitScript(BARE_BROWSER);
       await page.goto(`http://${hosts()[0]}/_althing/#/overview`);
       await page.reload();
       await page.getByRole("button", { name: "Dark" }).click();
       await page.getByRole("button", { name: "Light" }).waitFor();
-      await page.getByText("All 3 nodes answer").waitFor();
+      await page.getByText("All 3 nodes are healthy").waitFor();
     });
 
-    if (wantsPictures) {
+    if (wantsScreenshots) {
       test("pictures for the documentation", async () => {
-        await takePictures(browser, hosts(), client);
+        await takeScreenshots(browser, hosts(), client);
       }, 180_000);
     }
 
-    test("a node is cut off and joins again, by the buttons", async () => {
+    test("the buttons isolate and reconnect a node", async () => {
       const page = await at("overview");
       const other = leader === 3 ? 2 : 3;
-      await page.getByRole("button", { name: `Cut off node-${other}` }).click();
+      await page.getByRole("button", { name: `Isolate node-${other}` }).click();
       await page
         .getByRole("row", { name: `node-${other}` })
-        .getByText("cut off", { exact: true })
+        .getByText("isolated", { exact: true })
         .waitFor();
-      await page.getByText(`node-${other} is not reached by the others`).first().waitFor();
-      await page.getByRole("button", { name: `Join node-${other}` }).click();
-      await page.getByText(`node-${other} is reached again`).first().waitFor();
+      await page.getByText(`node-${other} is unreachable`).first().waitFor();
+      await page.getByRole("button", { name: `Reconnect node-${other}` }).click();
+      await page.getByText(`node-${other} is reachable again`).first().waitFor();
     });
 
-    test("a node is paused, resumed and restarted, by the buttons", async () => {
+    test("the buttons pause, resume and restart a node", async () => {
       const page = await at("overview");
       const row = page.getByRole("row", { name: "node-2" });
       await page.getByRole("button", { name: "Pause node-2" }).click();
       await row.getByText("paused", { exact: true }).waitFor();
       await page.getByRole("button", { name: "Resume node-2" }).click();
-      await page.getByText("All 3 nodes answer").waitFor();
+      await page.getByText("All 3 nodes are healthy").waitFor();
       const starts = await page.getByText("node-2 started").count();
       await page.getByRole("button", { name: "Restart node-2" }).click();
       await expect.poll(() => page.getByText("node-2 started").count()).toBeGreaterThan(starts);
-      await page.getByText("All 3 nodes answer").waitFor();
+      await page.getByText("All 3 nodes are healthy").waitFor();
     });
 
-    test("the leader is killed by its button: the page shows the new one, and goes on with another node if its own is dead", async () => {
+    test("after the leader is killed the page shows the new one, and fails over if its own node is down", async () => {
       const page = await at("overview");
-      await page.getByText("All 3 nodes answer").waitFor();
-      const [, before = ""] = /(node-\d) leads/.exec(await page.locator(".verdict").innerText()) ?? [];
+      await page.getByText("All 3 nodes are healthy").waitFor();
+      const [, before = ""] = /Leader: (node-\d)/.exec(await page.locator(".verdict").innerText()) ?? [];
       await page.getByRole("button", { name: `Kill ${before}` }).click();
       await page.getByText(`${before} does not answer`, { exact: false }).first().waitFor();
       await expect
@@ -396,14 +397,14 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
         await page.getByRole("button", { name: "Kill node-1" }).click(); // the page's own
       }
       await expect.poll(() => new URL(page.url()).host).not.toBe(hosts()[0]);
-      await page.getByText("node-1 did not answer, so this page goes on with").waitFor();
+      await page.getByText("node-1 was unreachable, so the console switched to").waitFor();
     });
 
-    test("without a majority the page says so", async () => {
+    test("the page reports the loss of quorum", async () => {
       const states = ports.map((_, i) => `Kill node-${i + 1}`);
       open = await openPage(browser, hosts());
       const { page } = open;
-      const alive = await firstThatAnswers(hosts());
+      const alive = await firstReachable(hosts());
       await page.goto(`http://${alive}/_althing/`);
       await page.getByRole("table").waitFor();
       for (const name of states) {
@@ -414,20 +415,23 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByText("1 of 3 voters answer").waitFor();
       await page.getByText("start the nodes that do not answer").waitFor();
       await page.getByRole("link", { name: "Data" }).click(); // this node's own copy of the keys looks healthy
-      await page.getByText("The cluster has no leader now").waitFor();
+      await page.getByText("The cluster has no leader.").waitFor();
     });
   }),
 );
 
-async function firstThatAnswers(hosts: readonly string[]): Promise<string> {
+async function firstReachable(hosts: readonly string[]): Promise<string> {
   for (const host of hosts) {
     const answer = await fetch(`http://${host}/_althing/v1/node`).catch(() => undefined);
     if (answer?.ok === true) return host;
   }
-  throw new Error("No node answers");
+  throw new Error("No node is reachable");
 }
 
-/** The rows of a job that has ended, and of one that runs. To run one would take longer than all other tests here. */
+/**
+ * Writes the rows of a finished job and of a running one. Running real jobs would take longer than all other tests
+ * here.
+ */
 async function putJob({ db }: Client): Promise<void> {
   const createdMs = Date.now() - 5_000;
   const stage = { name: "count", inputs: [], hasReduce: true, isSorted: false };
@@ -473,8 +477,8 @@ async function putJob({ db }: Client): Promise<void> {
   });
 }
 
-/** With ALTHING_SCREENSHOTS=1: `docs/images/`. Clients work while the leader dies and comes back. */
-async function takePictures(browser: Browser, hosts: readonly string[], { db }: Client): Promise<void> {
+/** Writes `docs/images/console.png` while clients run and the leader is killed and restarted. */
+async function takeScreenshots(browser: Browser, hosts: readonly string[], { db }: Client): Promise<void> {
   const folder = join(import.meta.dirname, "../../../docs/images");
   await mkdir(folder, { recursive: true });
   const send = async (host: string | undefined, path: string, body: object): Promise<void> => {
@@ -502,7 +506,7 @@ async function takePictures(browser: Browser, hosts: readonly string[], { db }: 
   const open = await openPage(browser, hosts, { viewport: { width: 1180, height: 640 }, colorScheme: "light" });
   await open.page.goto(`http://${other}/_althing/`);
   await open.page.getByRole("button", { name: "2 min" }).click();
-  await open.page.getByText("All 3 nodes answer").waitFor();
+  await open.page.getByText("All 3 nodes are healthy").waitFor();
   await open.page.getByRole("heading", { name: "Nodes", exact: true }).click(); // the pointer leaves the button
   await writeFile(join(folder, "console.png"), await open.page.screenshot());
   await open.close();
