@@ -4,7 +4,9 @@ import { watchCluster } from "./data/cluster.ts";
 import { watchRoute } from "./data/route.ts";
 import { startTheme } from "./data/theme.ts";
 import { Shell } from "./shell.tsx";
-import "./style.css";
+import "./styles/base.css";
+import "./styles/components.css";
+import "./styles/pages.css";
 
 startTheme();
 watchRoute();

@@ -10,13 +10,15 @@ import { switchTheme, theme } from "./data/theme.ts";
 import { Data } from "./pages/data.tsx";
 import { Files } from "./pages/files.tsx";
 import { Jobs } from "./pages/jobs.tsx";
+import { NodePage } from "./pages/node.tsx";
 import { Overview } from "./pages/overview.tsx";
 import { Sagas } from "./pages/sagas.tsx";
 import { Sql } from "./pages/sql.tsx";
 import { Alert } from "./components/basics.tsx";
+import { Icon, type IconName } from "./components/icon.tsx";
 
 interface Page {
-  readonly name: string;
+  readonly name: IconName;
   readonly title: string;
   readonly Content: () => JSX.Element;
 }
@@ -30,10 +32,13 @@ const pages: readonly Page[] = [
   { name: "sagas", title: "Sagas", Content: Sagas },
 ];
 
+/** Reached from the overview's node table, so it has no entry in the navigation. */
+const nodePage = { title: "Node", Content: NodePage };
+
 export function Shell(): JSX.Element {
   const { page: current } = useObservable(route);
   const view = useObservable(cluster);
-  const page = pages.find(({ name }) => name === current);
+  const page = current === "nodes" ? nodePage : pages.find(({ name }) => name === current);
   useEffect(() => {
     document.title = `${page?.title ?? "Not found"} · ${view.latest?.cluster ?? "Althing"}`;
   }, [page, view.latest?.cluster]);
@@ -44,14 +49,21 @@ export function Shell(): JSX.Element {
         Skip to content
       </a>
       <nav aria-label="Pages">
-        <strong>{view.latest?.cluster ?? "althing"}</strong>
+        <strong>
+          <Icon name="logo" /> {view.latest?.cluster ?? "althing"}
+        </strong>
         {pages.map(({ name, title }, i) => (
-          <a key={name} href={hrefOf(name)} aria-current={name === current ? "page" : undefined}>
-            {title} <kbd aria-hidden="true">{i + 1}</kbd>
+          <a
+            key={name}
+            href={hrefOf(name)}
+            title={`Shortcut: ${i + 1}`}
+            aria-current={name === current ? "page" : undefined}
+          >
+            <Icon name={name} /> {title}
           </a>
         ))}
         <a class="apart" href="lab/">
-          Laboratory
+          <Icon name="lab" /> <span>Laboratory</span>
         </a>
         <ThemeButton />
       </nav>
@@ -68,8 +80,8 @@ export function Shell(): JSX.Element {
 function ThemeButton(): JSX.Element {
   const now = useObservable(theme);
   return (
-    <button type="button" class="quiet" onClick={switchTheme}>
-      {now === "dark" ? "Light" : "Dark"}
+    <button type="button" onClick={switchTheme}>
+      <Icon name="theme" /> <span>{now === "dark" ? "Light" : "Dark"} theme</span>
     </button>
   );
 }
@@ -129,7 +141,9 @@ function Notices({ view }: { readonly view: ClusterView }): JSX.Element | null {
 function useKeys(): void {
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
-      const isTyping = event.target instanceof HTMLElement && event.target.matches("input, textarea, select");
+      const [target] = event.composedPath(); // `event.target` would hide the editor inside its shadow root
+      const isTyping =
+        target instanceof HTMLElement && (target.isContentEditable || target.matches("input, textarea, select"));
       if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
       const page = pages[Number(event.key) - 1];
       if (page !== undefined) navigate(page.name);

@@ -71,7 +71,7 @@ export function ConfirmButton({ label, of, isDisabled = false, onConfirm }: Conf
   return (
     <button
       type="button"
-      class={isArmed ? "small sure" : "small"}
+      class={isArmed ? "small confirm" : "small"}
       disabled={isDisabled}
       aria-label={`${isArmed ? "Confirm: " : ""}${label} ${of}`}
       onClick={click}
@@ -86,7 +86,7 @@ export function ConfirmButton({ label, of, isDisabled = false, onConfirm }: Conf
 export function ProgressBar({ value, label }: { readonly value: number; readonly label: string }): JSX.Element {
   const percent = Math.round(100 * Math.min(Math.max(value, 0), 1));
   return (
-    <span class="share" role="progressbar" aria-valuenow={percent} aria-label={label}>
+    <span class="progress" role="progressbar" aria-valuenow={percent} aria-label={label}>
       <i style={{ width: `${percent}%` }} />
     </span>
   );
@@ -95,12 +95,14 @@ export function ProgressBar({ value, label }: { readonly value: number; readonly
 interface PagerProps {
   /** The current position, such as `Page 2`. */
   readonly text: string;
+  /** By default the pager is hidden if there is only one page. */
+  readonly isAlwaysShown?: boolean;
   readonly onBack: (() => void) | undefined;
   readonly onNext: (() => void) | undefined;
 }
 
-export function Pager({ text, onBack, onNext }: PagerProps): JSX.Element | null {
-  if (onBack === undefined && onNext === undefined) return null;
+export function Pager({ text, isAlwaysShown = false, onBack, onNext }: PagerProps): JSX.Element | null {
+  if (!isAlwaysShown && onBack === undefined && onNext === undefined) return null;
   return (
     <div class="pager">
       <button type="button" disabled={onBack === undefined} onClick={onBack}>
@@ -116,18 +118,36 @@ export function Pager({ text, onBack, onNext }: PagerProps): JSX.Element | null 
 
 export interface Tab {
   readonly title: string;
-  readonly address: string;
+  readonly href: string;
   readonly isOpen: boolean;
 }
 
 export function Tabs({ tabs, label }: { readonly tabs: readonly Tab[]; readonly label: string }): JSX.Element {
   return (
     <div class="tabs" role="navigation" aria-label={label}>
-      {tabs.map(({ title, address, isOpen }) => (
-        <a key={title} href={address} aria-current={isOpen ? "page" : undefined}>
+      {tabs.map(({ title, href, isOpen }) => (
+        <a key={title} href={href} aria-current={isOpen ? "page" : undefined}>
           {title}
         </a>
       ))}
     </div>
+  );
+}
+
+/** A row of key figures. */
+export function Stats({
+  stats,
+}: {
+  readonly stats: readonly (readonly [label: string, value: string])[];
+}): JSX.Element {
+  return (
+    <dl class="stats">
+      {stats.map(([label, value]) => (
+        <div key={label}>
+          <dt>{label}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
   );
 }

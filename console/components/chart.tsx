@@ -127,14 +127,14 @@ function createPlot(
       x: { time: true },
       y: isLogarithmic
         ? { distr: 3, range: (_, min, max) => [powerBelow(min ?? 1), powerAbove(max ?? 1)] }
-        : { range: (_, __, max) => [0, Math.max(max * 1.1, 0.001)] },
+        : { range: (_, __, max) => [0, Math.max(max * 1.1, 1)] },
     },
     axes: [
       { ...axis, size: 22, space: 70, values: (_, times) => times.map((at) => formatClock(at * 1_000).slice(0, -3)) },
       {
         ...axis,
-        size: 54,
-        space: 32,
+        size: isLogarithmic ? 54 : 40,
+        space: 22,
         values: (_, values) =>
           values.map((value: number | null) => (value === null ? "" : value === 0 ? "0" : format(value))),
         ...(isInteger ? { incrs: integerSteps } : {}),

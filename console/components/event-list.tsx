@@ -1,6 +1,7 @@
 /** The list of recent cluster events. */
 import type { JSX } from "preact";
 import type { ClusterEvent, ClusterEventType } from "../../src/protocols/console/recent-events.ts";
+import type { NodeView } from "../data/cluster.ts";
 import { formatTime } from "../data/format.ts";
 
 const texts: Readonly<Record<ClusterEventType, (name: string, event: ClusterEvent) => string>> = {
@@ -22,25 +23,30 @@ export const isGood = ({ type }: ClusterEvent): boolean => !bad.has(type);
 
 interface EventListProps {
   readonly events: readonly ClusterEvent[];
-  readonly nameOf: (node: number) => string;
+  readonly nodes: readonly NodeView[];
 }
 
-const SHOWN = 40;
+const EVENTS_MAX = 40;
 
-export function EventList({ events, nameOf }: EventListProps): JSX.Element {
-  if (events.length === 0) return <p class="quiet">No recent events.</p>;
+export function EventList({ events, nodes }: EventListProps): JSX.Element {
+  const nameOf = (id: number): string => nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
+  const newest = events.slice(-EVENTS_MAX).toReversed();
   return (
-    <ol class="events">
-      {events
-        .slice(-SHOWN)
-        .toReversed()
-        .map((event) => (
-          <li key={`${event.type}${event.number}`}>
-            <time>{formatTime(event.atMs)}</time>
-            <i class={`dot ${isGood(event) ? "good" : "bad"}`} />
-            {texts[event.type](nameOf(event.node), event)}
-          </li>
-        ))}
-    </ol>
+    <section aria-label="Events">
+      <h2>Events</h2>
+      {newest.length === 0 ? (
+        <p class="empty">No recent events.</p>
+      ) : (
+        <ol class="events">
+          {newest.map((event) => (
+            <li key={`${event.type}${event.number}`}>
+              <time>{formatTime(event.atMs)}</time>
+              <i class={`dot ${isGood(event) ? "good" : "bad"}`} />
+              {texts[event.type](nameOf(event.node), event)}
+            </li>
+          ))}
+        </ol>
+      )}
+    </section>
   );
 }

@@ -4,7 +4,7 @@ import { classOf } from "../../src/protocols/request-metrics.ts";
 import { locksIn } from "./locks.ts";
 import { nameOf, formatKey, formatName } from "./names.ts";
 import { isStraggler } from "./stragglers.ts";
-import { timeSeriesOf, percentileOf } from "./timeline.ts";
+import { timeSeriesOf, percentileOf, summaryOf } from "./timeline.ts";
 
 describe("timeSeriesOf()", () => {
   const row = (second: number, etcd: number, errors: number, ms: number, count: number): [number, number[]] => {
@@ -27,6 +27,12 @@ describe("timeSeriesOf()", () => {
     expect(now.x).toEqual([12, 15, 18]);
     expect(now.requests[0]?.[0]).toBe(2);
     expect(later.x.every((at) => at % 3 === 0)).toBe(true);
+  });
+
+  test("summaryOf() averages the last ten seconds of all nodes", () => {
+    const nodes = [new Map([row(10, 500, 0, 900, 500), row(11, 30, 0, 1, 30)]), new Map([row(20, 20, 5, 1, 20)])];
+    expect(summaryOf(nodes, 20).requests).toBe(5);
+    expect(summaryOf(nodes, 20).p99).toBeLessThan(1.5);
   });
 
   test("percentileOf() is accurate to one histogram bucket", () => {

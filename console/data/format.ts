@@ -45,3 +45,5 @@ export function formatTime(ms: number): string {
 }
 
 export const plural = (count: number, word: string): string => `${formatCount(count)} ${word}${count === 1 ? "" : "s"}`;
+
+export const formatPercent = (fraction: number): string => `${Math.round(fraction * 100)}%`;

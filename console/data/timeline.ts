@@ -19,6 +19,7 @@ export interface TimeSeries {
 
 const ERRORS = services.length + 1;
 const CLASSES = ERRORS + 1;
+const SUMMARY_SECONDS = 10;
 
 /** Returns the `length` seconds that end at `last`, downsampled to at most `pointsMax` points. */
 export function timeSeriesOf(nodes: readonly Seconds[], last: number, length: number, pointsMax = 300): TimeSeries {
@@ -30,14 +31,7 @@ export function timeSeriesOf(nodes: readonly Seconds[], last: number, length: nu
   const p99: (number | null)[] = [];
   const first = Math.ceil((last - length) / step) * step; // aligned, so that points do not shift every second
   for (let at = first; at + step - 1 <= last; at += step) {
-    const sum = new Array<number>(CLASSES + LATENCY_CLASSES).fill(0);
-    for (const seconds of nodes) {
-      for (let second = at; second < at + step; second++) {
-        const row = seconds.get(second);
-        if (row === undefined) continue;
-        for (let i = 1; i < row.length; i++) sum[i] = (sum[i] ?? 0) + (row[i] ?? 0);
-      }
-    }
+    const sum = sumOf(nodes, at, step);
     x.push(at);
     for (const [i, of] of requests.entries()) of.push((sum[i + 1] ?? 0) / step);
     errors.push((sum[ERRORS] ?? 0) / step);
@@ -58,4 +52,28 @@ export function percentileOf(classes: readonly number[], share: number): number 
     left -= count;
   }
   return FIRST_CLASS_MS * 2 ** (LATENCY_CLASSES / 2);
+}
+
+/** Returns the total request rate and the latency over the `SUMMARY_SECONDS` that end at `last`. */
+export function summaryOf(
+  nodes: readonly Seconds[],
+  last: number,
+): { readonly requests: number; readonly p50: number | null; readonly p99: number | null } {
+  const sum = sumOf(nodes, last - SUMMARY_SECONDS + 1, SUMMARY_SECONDS);
+  const classes = sum.slice(CLASSES);
+  const requests = sum.slice(1, ERRORS).reduce((total, count) => total + count, 0) / SUMMARY_SECONDS;
+  return { requests, p50: percentileOf(classes, 0.5), p99: percentileOf(classes, 0.99) };
+}
+
+/** Adds the rows of all nodes for `count` seconds, starting at `first`. */
+function sumOf(nodes: readonly Seconds[], first: number, count: number): readonly number[] {
+  const sum = new Array<number>(CLASSES + LATENCY_CLASSES).fill(0);
+  for (const seconds of nodes) {
+    for (let second = first; second < first + count; second++) {
+      const row = seconds.get(second);
+      if (row === undefined) continue;
+      for (let i = 1; i < row.length; i++) sum[i] = (sum[i] ?? 0) + (row[i] ?? 0);
+    }
+  }
+  return sum;
 }

@@ -26,9 +26,12 @@ export function Data(): JSX.Element {
   const view = views.find((one) => one.name === name) ?? views[0];
   return (
     <>
+      <header>
+        <h1>Data</h1>
+      </header>
       <Tabs
         label="Data"
-        tabs={views.map((one) => ({ title: one.title, address: hrefOf("data", one.name), isOpen: one === view }))}
+        tabs={views.map((one) => ({ title: one.title, href: hrefOf("data", one.name), isOpen: one === view }))}
       />
       {view?.render(slash === -1 ? "" : rest.slice(slash + 1))}
     </>

@@ -10,6 +10,7 @@ import { useObservable } from "../data/observable.ts";
 import { formatBytes, formatTime } from "../data/format.ts";
 import { filesIn, fileUrl, clearFailures, upload, uploads } from "../data/uploads.ts";
 import { Pager, Alert, ProgressBar, ConfirmButton } from "../components/basics.tsx";
+import { Icon } from "../components/icon.tsx";
 
 export function Files(): JSX.Element {
   const { rest } = useObservable(route);
@@ -72,6 +73,7 @@ function Buckets(): JSX.Element {
               {value.buckets.map((bucket) => (
                 <tr key={bucket.name}>
                   <th scope="row">
+                    <Icon name="data" />
                     <a href={hrefOf("files", `${bucket.name}/`)}>{bucket.name}</a>
                   </th>
                   <td>{formatTime(bucket.createdMs)}</td>
@@ -167,6 +169,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
               {folders.map((folder) => (
                 <tr key={folder}>
                   <th scope="row">
+                    <Icon name="files" />
                     <a href={hrefOf("files", folder)}>{folder.slice(path.length)}</a>
                   </th>
                   <td />
@@ -227,6 +230,7 @@ function FileRows({ file, name, isOpen, isBusy, onOpen, onRemove }: FileRowsProp
     <>
       <tr>
         <th scope="row">
+          <Icon name="file" />
           <a href={fileUrl(file.path)} download={name.slice(name.lastIndexOf("/") + 1)}>
             {name === "" ? "(empty)" : name}
           </a>

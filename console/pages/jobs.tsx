@@ -28,7 +28,9 @@ function JobList(): JSX.Element {
   const { latest } = useObservable(cluster);
   return (
     <section aria-label="Jobs">
-      <h1>Jobs</h1>
+      <header>
+        <h1>Jobs</h1>
+      </header>
       {error !== undefined && <Alert>{error}</Alert>}
       {value?.jobs.length === 0 && (
         <div class="empty">
@@ -123,24 +125,26 @@ function Job({ id }: { readonly id: string }): JSX.Element {
           {job.reason !== null && `: ${job.reason}`} · submitted {formatTime(job.createdMs)} ·{" "}
           {formatDuration((job.endedMs ?? Date.now()) - job.createdMs)} · output {job.output}
         </p>
-        <table class="narrow">
-          <thead>
-            <tr>
-              <th>Stage</th>
-              <th>Map</th>
-              <th>Reduce</th>
-            </tr>
-          </thead>
-          <tbody>
-            {stages.map((name, i) => (
-              <tr key={i}>
-                <th scope="row">{name}</th>
-                <td>{phaseOf(job, i, "map")}</td>
-                <td>{phaseOf(job, i, "reduce")}</td>
+        <div class="scroll">
+          <table>
+            <thead>
+              <tr>
+                <th>Stage</th>
+                <th>Map</th>
+                <th>Reduce</th>
               </tr>
-            ))}
-          </tbody>
-        </table>
+            </thead>
+            <tbody>
+              {stages.map((name, i) => (
+                <tr key={i}>
+                  <th scope="row">{name}</th>
+                  <td>{phaseOf(job, i, "map")}</td>
+                  <td>{phaseOf(job, i, "reduce")}</td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
         {summary !== null && job.status === "running" && (
           <p class="quiet">
             {formatBytes(summary.bytes)} of {formatBytes(summary.inputBytes)} read, {formatCount(summary.records)}{" "}
@@ -152,7 +156,7 @@ function Job({ id }: { readonly id: string }): JSX.Element {
       {Object.keys(counters).length > 0 && (
         <section aria-label="Counters">
           <h2>Counters</h2>
-          <dl>
+          <dl class="counters">
             {Object.entries(counters).map(([name, count]) => (
               <div key={name}>
                 <dt>{name}</dt>

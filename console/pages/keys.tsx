@@ -8,6 +8,7 @@ import { nameOf, formatName } from "../data/names.ts";
 import { hrefOf } from "../data/route.ts";
 import { formatBytes, formatCount } from "../data/format.ts";
 import { Pager, Alert, ConfirmButton } from "../components/basics.tsx";
+import { Icon } from "../components/icon.tsx";
 
 const ROWS = 100;
 
@@ -42,30 +43,32 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
         </button>
       </header>
       {error !== undefined && <Alert>{error}</Alert>}
-      <div class={selected === undefined ? "" : "beside"}>
-        <div class="scroll">
-          <table class="rows">
-            <thead>
-              <tr>
-                <th>Name</th>
-                <th class="number">Revision</th>
-                <th class="number">Version</th>
-                <th class="number">Lease</th>
-              </tr>
-            </thead>
-            <tbody>
-              {page?.rows.map((row) => (
-                <Row
-                  key={row.name}
-                  row={row}
-                  prefix={prefix}
-                  isNew={changed.has(row.name)}
-                  isSelected={row.name === selected && !row.isFolder}
-                  onSelect={() => setSelected(row.name)}
-                />
-              ))}
-            </tbody>
-          </table>
+      <div class={selected === undefined ? "" : "with-panel"}>
+        <div>
+          <div class="scroll" hidden={page?.rows.length === 0}>
+            <table>
+              <thead>
+                <tr>
+                  <th>Name</th>
+                  <th class="number">Revision</th>
+                  <th class="number">Version</th>
+                  <th class="number">Lease</th>
+                </tr>
+              </thead>
+              <tbody>
+                {page?.rows.map((row) => (
+                  <Row
+                    key={row.name}
+                    row={row}
+                    prefix={prefix}
+                    isNew={changed.has(row.name)}
+                    isSelected={row.name === selected && !row.isFolder}
+                    onSelect={() => setSelected(row.name)}
+                  />
+                ))}
+              </tbody>
+            </table>
+          </div>
           {page?.rows.length === 0 && <p class="empty">No keys with this prefix.</p>}
           <Pager
             text={`Page ${starts.length}`}
@@ -123,6 +126,7 @@ function Row({ row, prefix, isNew, isSelected, onSelect }: RowProps): JSX.Elemen
   return (
     <tr class={isNew ? "changed" : ""} aria-selected={isSelected}>
       <th scope="row">
+        <Icon name={isFolder ? "files" : "file"} />
         {isFolder ? (
           <a href={hrefOf("data", `keys/${name}`)}>{shown}</a>
         ) : (

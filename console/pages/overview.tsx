@@ -1,134 +1,68 @@
 /** The Overview page: cluster health, request metrics, nodes and events. */
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
-import { services } from "../../src/protocols/request-metrics.ts";
-import { adviceFor } from "../data/advice.ts";
 import type { DevAction } from "../../src/protocols/console/dev-control.ts";
-import { useAction } from "../data/hooks.ts";
-import { request } from "../data/request.ts";
-import { type ClusterView, cluster, pollSoon, type NodeView } from "../data/cluster.ts";
-import { useObservable } from "../data/observable.ts";
-import { formatBytes, formatCount, formatDuration, formatMs } from "../data/format.ts";
-import { timeSeriesOf } from "../data/timeline.ts";
-import { State, type Tone } from "../components/basics.tsx";
-import { Chart } from "../components/chart.tsx";
+import { State, Stats } from "../components/basics.tsx";
 import { EventList } from "../components/event-list.tsx";
-
-const ranges = [
-  { seconds: 120, name: "2 min" },
-  { seconds: 300, name: "5 min" },
-  { seconds: 900, name: "15 min" },
-];
-
-const names: Readonly<Record<(typeof services)[number], string>> = {
-  etcd: "etcd",
-  database: "database",
-  files: "files",
-  sql: "SQL",
-};
+import { RequestCharts } from "../components/request-charts.tsx";
+import { adviceFor } from "../data/advice.ts";
+import { type ClusterView, cluster, type NodeView, pollSoon } from "../data/cluster.ts";
+import { formatBytes, formatCount, formatDuration, formatMs, formatPercent } from "../data/format.ts";
+import { useAction } from "../data/hooks.ts";
+import { roleOf, statusOf } from "../data/node-status.ts";
+import { useObservable } from "../data/observable.ts";
+import { request } from "../data/request.ts";
+import { hrefOf } from "../data/route.ts";
+import { summaryOf } from "../data/timeline.ts";
 
 export function Overview(): JSX.Element {
   const view = useObservable(cluster);
-  const [seconds, setSeconds] = useState(300);
   const { nodes, events, latest } = view;
-  const curves = timeSeriesOf(
+  if (latest === undefined) return <p class="quiet">Connecting…</p>;
+  const problems = adviceFor(view);
+  const leader = nodes.find(({ id }) => String(id) === latest.status.leader);
+  const live = nodes.filter(({ isUp }) => isUp);
+  const { requests, p50, p99 } = summaryOf(
     nodes.map((node) => node.seconds),
-    latest?.second ?? 0,
-    seconds,
+    latest.second,
   );
-  const nameOf = (id: number): string => nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
-  const shown = events.filter(({ atMs }) => atMs / 1_000 > (latest?.second ?? 0) - seconds);
-  const { x } = curves;
   return (
     <>
-      <Health view={view} />
-      <section aria-label="Client requests">
-        <header>
-          <h2>Client requests</h2>
-          <div class="choice" role="group" aria-label="Time range">
-            {ranges.map((range) => (
-              <button
-                key={range.name}
-                type="button"
-                aria-pressed={range.seconds === seconds}
-                onClick={() => setSeconds(range.seconds)}
-              >
-                {range.name}
-              </button>
-            ))}
-          </div>
-        </header>
-        <div class="charts">
-          <Chart
-            title="Requests/s"
-            x={x}
-            events={shown}
-            format={formatCount}
-            isInteger
-            series={services.map((service, i) => ({
-              name: names[service],
-              color: `curve-${i + 1}`,
-              values: curves.requests[i] ?? [],
-            }))}
-          />
-          <Chart
-            title="Latency"
-            x={x}
-            events={shown}
-            format={formatMs}
-            isLogarithmic
-            series={[
-              { name: "p50", color: "curve-1", values: curves.p50 },
-              { name: "p99", color: "curve-2", values: curves.p99 },
-            ]}
-          />
-          <Chart
-            title="Errors/s"
-            x={x}
-            events={shown}
-            format={formatCount}
-            isInteger
-            series={[{ name: "failed requests", color: "bad", values: curves.errors }]}
-          />
-        </div>
-      </section>
+      <header>
+        <h1>Overview</h1>
+        {problems.length === 0 && (
+          <span class="health" role="status">
+            <State tone="good">
+              {nodes.length === 1 ? "The node is healthy" : `All ${nodes.length} nodes are healthy`}. Leader:{" "}
+              <b>{leader?.member.name ?? "none"}</b>, term {latest.status.raftTerm}.
+            </State>
+          </span>
+        )}
+      </header>
+      <ul class="problems" aria-live="polite">
+        {problems.map(({ problem, next }) => (
+          <li key={problem}>
+            <State tone="bad">{problem}</State>
+            <span class="next">Next: {next}</span>
+          </li>
+        ))}
+      </ul>
+      <Stats
+        stats={[
+          ["Live nodes", `${live.length} of ${nodes.length}`],
+          ["Requests/s", formatCount(requests)],
+          ["Latency p50", p50 === null ? "–" : formatMs(p50)],
+          ["Latency p99", p99 === null ? "–" : formatMs(p99)],
+          ["etcd keys", formatCount(latest.keys)],
+          ["Version", latest.version],
+        ]}
+      />
+      <RequestCharts view={view} nodes={nodes} />
       <section aria-label="Nodes">
         <h2>Nodes</h2>
         <NodeTable view={view} />
       </section>
-      <section aria-label="Events">
-        <h2>Events</h2>
-        <EventList events={events} nameOf={nameOf} />
-      </section>
+      <EventList nodes={nodes} events={events} />
     </>
-  );
-}
-
-/** A one-line summary if the cluster is healthy; otherwise each problem with its remedy. */
-function Health({ view }: { readonly view: ClusterView }): JSX.Element {
-  const { nodes, latest } = view;
-  if (latest === undefined) return <p class="quiet">Connecting…</p>;
-  const problems = adviceFor(view);
-  const leader = nodes.find(({ id }) => String(id) === latest.status.leader);
-  if (problems.length === 0) {
-    const all = nodes.length === 1 ? "The node is healthy" : `All ${nodes.length} nodes are healthy`;
-    return (
-      <p class="verdict" role="status">
-        <State tone="good">
-          {all}. Leader: <b>{leader?.member.name ?? "none"}</b>, term {latest.status.raftTerm}.
-        </State>
-      </p>
-    );
-  }
-  return (
-    <ul class="verdict problems" role="status">
-      {problems.map(({ problem, next }) => (
-        <li key={problem}>
-          <State tone="bad">{problem}</State>
-          <span class="next">Next: {next}</span>
-        </li>
-      ))}
-    </ul>
   );
 }
 
@@ -169,24 +103,21 @@ interface NodeRowProps {
 }
 
 function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
-  const { id, member, origin, report, isUp, seconds } = node;
-  const [tone, word] = stateOf(node, view);
-  const row = report === undefined ? undefined : seconds.get(report.second);
-  const requests = services.reduce((sum, _, i) => sum + (row?.[i + 1] ?? 0), 0);
+  const { id, member, report, isUp, seconds } = node;
+  const [tone, word] = statusOf(node, view);
   const live = (text: (of: NonNullable<typeof report>) => string): string =>
     isUp && report !== undefined ? text(report) : "–";
   return (
     <tr>
       <th scope="row">
-        {id === view.here ? member.name : <a href={`${origin}${location.pathname}`}>{member.name}</a>}
-        {id === view.here && <span class="quiet"> (connected)</span>}
+        <a href={hrefOf("nodes", String(id))}>{member.name}</a>
       </th>
       <td>
         <State tone={tone}>{word}</State>
       </td>
       <td>{roleOf(node, view)}</td>
-      <td class="number">{live(() => formatCount(requests))}</td>
-      <td class="number">{live(({ cpu }) => `${Math.round(cpu * 100)}%`)}</td>
+      <td class="number">{live(({ second }) => formatCount(summaryOf([seconds], second).requests))}</td>
+      <td class="number">{live(({ cpu }) => formatPercent(cpu))}</td>
       <td class="number">{live(({ memoryBytes }) => formatBytes(memoryBytes))}</td>
       <td class="number">
         {live(({ diskFreeBytes }) => (diskFreeBytes === undefined ? "?" : formatBytes(diskFreeBytes)))}
@@ -234,7 +165,7 @@ function NodeButtons({
       pollSoon();
     });
   return (
-    <td class="tries">
+    <td class="actions">
       {(buttons[state] ?? []).map(([action, label]) => (
         <button
           key={action}
@@ -250,20 +181,4 @@ function NodeButtons({
       {error !== undefined && <span class="bad"> {error}</span>}
     </td>
   );
-}
-
-function stateOf({ id, report, isUp }: NodeView, { latest }: ClusterView): readonly [Tone, string] {
-  const process = latest?.dev?.[id];
-  if (process === "cut off") return ["bad", "isolated"]; // clients can still reach it
-  if (!isUp && process !== undefined && process !== "running") return ["bad", process];
-  if (!isUp)
-    return latest?.connected.includes(id) === true ? ["warn", "unreachable from browser"] : ["bad", "unreachable"];
-  if (report === undefined || report.status.leader === "0") return ["bad", "no leader"];
-  return report.status.errors.length > 0 ? ["warn", "degraded"] : ["good", "healthy"];
-}
-
-function roleOf({ id, member }: NodeView, { latest }: ClusterView): string {
-  if (String(id) === latest?.status.leader) return "leader";
-  if (member.isLearner) return "learner";
-  return member.isAcceptor ? "acceptor" : "follower";
 }

@@ -191,7 +191,17 @@ function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JS
   const span = Math.max(1, Math.max(...ends) - first);
   return (
     <div class="scroll">
-      <table class="timeline">
+      <table>
+        <thead>
+          <tr>
+            <th>Step</th>
+            <th>Status</th>
+            <th>Timeline</th>
+            <th class="number">Duration</th>
+            <th>Details</th>
+            <th />
+          </tr>
+        </thead>
         <tbody>
           {rows.map((row, i) => {
             const left = (100 * (row.beganMs - first)) / span;
@@ -206,8 +216,8 @@ function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JS
                   <i class={toneOf(row)} style={{ left: `${left}%`, width: `${width}%` }} />
                 </td>
                 <td class="number">{row.endedMs === undefined ? "" : formatMs(row.endedMs - row.beganMs)}</td>
-                <td class="why">{row.why}</td>
-                <td class="tries">
+                <td class="wrap">{row.why}</td>
+                <td class="actions">
                   {row.type === "signal" && row.state === "open" && row.why !== undefined && (
                     <>
                       <button

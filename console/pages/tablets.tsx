@@ -85,7 +85,7 @@ export function Tablets(): JSX.Element {
                   <td class="number">{leader === null ? "–" : formatBytes(leader.sizeBytes)}</td>
                   <td class="number">{leader === null ? "–" : formatCount(leader.requestsPerSecond)}</td>
                   <td>
-                    <span class="share load" aria-hidden="true">
+                    <span class="progress load" aria-hidden="true">
                       <i style={{ width: `${(100 * (leader?.requestsPerSecond ?? 0)) / loadMax}%` }} />
                     </span>
                   </td>

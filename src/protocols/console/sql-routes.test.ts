@@ -109,3 +109,22 @@ test("one row with many long values stays within the size limit (Q2)", async () 
   expect(outcome.results[0]?.rows[0]).toHaveLength(300);
   expect(JSON.stringify(outcome).length).toBeLessThan(4.5 * 1024 * 1024);
 });
+
+test("the outline lists defaults and indexes, with identifiers quoted as SQL requires", async () => {
+  const created = await run(`create schema "Läden";
+    create table "Läden"."order" (id int generated always as identity primary key, "user" text default 'x', größe int);
+    create unique index by_user on "Läden"."order" ("user" desc, größe) where größe > 0`);
+  expect(created.failure).toBeNull();
+  const { relations } = (await call("GET", {})) as SqlOutline;
+  expect(relations.find(({ schema }) => schema === "Läden")).toMatchObject({
+    columns: [
+      { default: "generated always as identity" },
+      { default: expect.stringContaining("'x'") },
+      { default: undefined },
+    ],
+    indexes: [
+      { name: "order_pkey", key: ["id"], isPrimary: true },
+      { name: "by_user", key: ['"user" desc', '"größe"'], isUnique: true, where: expect.stringContaining("> 0") },
+    ],
+  });
+});

@@ -19,6 +19,8 @@ import { sleep, until } from "../lib/until.ts";
 import { faintTexts, openPage, type PageGlobals, type WatchedPage } from "../lib/watched-page.ts";
 
 const HTML = '<img src="x" onerror="alert(1)">';
+/** CodeMirror's styles apply there only if the Content-Security-Policy does not block them. */
+const EDITOR_ROOT = 'document.querySelector(".code").shadowRoot';
 const wantsScreenshots = process.env["ALTHING_SCREENSHOTS"] === "1";
 
 whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
@@ -106,6 +108,9 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const node = (await api("/_althing/v1/node")) as { readonly status: { readonly raftTerm: number } };
       await page.getByText(`, term ${node.status.raftTerm}.`).waitFor();
       expect(await page.locator(".chart canvas").count()).toBe(3);
+      await page.getByRole("link", { name: "node-2" }).click();
+      await page.getByRole("heading", { name: "Nodes / node-2" }).waitFor();
+      await page.getByText("node-2 started").waitFor();
       await page.getByRole("link", { name: "Laboratory" }).click(); // the policy of the port lets it run
       await page.getByRole("link", { name: "Althing laboratory" }).waitFor();
     });
@@ -113,6 +118,8 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     test("the first load is at most 150 KB, and a page of another origin can neither read nor write", async () => {
       const page = await at("overview");
       await page.locator(".chart canvas").first().waitFor();
+      const loaded = `performance.getEntriesByType("resource").map(({ name }) => name).join()`;
+      expect(await page.evaluate(loaded)).not.toContain("sql-editor");
       const sizes = `["navigation", "resource"].flatMap((type) => performance.getEntriesByType(type))
         .reduce((sum, { initiatorType, encodedBodySize }) => sum + (initiatorType === "fetch" ? 0 : encodedBodySize), 0)`;
       expect(await page.evaluate(sizes)).toSatisfy((bytes: number) => bytes > 10_000 && bytes <= 150_000);
@@ -250,20 +257,70 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       expect(await api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 7 });
     });
 
-    test("statements of SQL show their rows, and an address with one does not run it", async () => {
+    test("the SQL editor runs statements, completes names and marks errors; a URL does not run its text", async () => {
       const page = await at(`sql?text=${encodeURIComponent("create table menu (id int primary key, dish text)")}`);
-      const statement = page.getByRole("textbox", { name: "Statements" });
-      await page.getByText("There are no tables yet.").waitFor();
-      await statement.press("Control+Enter");
+      const editor = page.getByRole("textbox", { name: "SQL editor" });
+      await editor.getByText("create").waitFor();
+      await page.getByText("No tables yet.").waitFor();
+      expect(await page.evaluate(`getComputedStyle(${EDITOR_ROOT}.querySelector(".cm-scroller")).display`)).toBe(
+        "flex",
+      );
+      await editor.press("Control+Enter");
       await page.getByText("CREATE TABLE", { exact: true }).waitFor();
-      await statement.fill(`insert into menu values (1, '${HTML}') returning *`);
+      await page.getByRole("link", { name: "menu" }).waitFor();
+      await editor.fill(`insert into menu values (1, '${HTML}') returning *`);
       await page.getByRole("button", { name: "Run" }).click();
       await page.getByRole("cell", { name: HTML }).waitFor();
-      await page.getByText("menu", { exact: true }).click();
-      await page.getByRole("button", { name: "Select" }).click();
-      await statement.fill("select 1;\nselect dish, price from menu");
+
+      await editor.fill("select * from menu m where 1 ");
+      await editor.pressSequentially("= 1 order by m.di"); // the digit is not a page shortcut here
+      await page.getByRole("option", { name: "dish" }).click();
+      await expect.poll(() => editor.innerText()).toBe("select * from menu m where 1 = 1 order by m.dish");
+
+      await editor.fill("select 1;\nselect '🐦', price from menu; delete from menu");
       await page.getByRole("button", { name: "Run" }).click();
-      await page.getByText('Line 2: column "price" does not exist (42703)').waitFor();
+      await page.getByText('Line 2, column 13: column "price" does not exist (SQLSTATE 42703)').waitFor();
+      expect(await page.locator(".cm-error").innerText()).toBe("price");
+      expect(await faintTexts(page)).toEqual([]);
+
+      await editor.fill("select dish from menu; delete from menu");
+      await editor.press("Home");
+      await page.getByRole("button", { name: "Explain" }).click();
+      await page.getByRole("columnheader", { name: "QUERY PLAN" }).waitFor();
+      expect(await api("/_althing/v1/console/sql", { text: "select id from menu" })).toMatchObject({
+        results: [{ rows: [["1"]] }],
+      });
+    });
+
+    test("the table browser pages and sorts rows, and lists columns and indexes, for quoted identifiers", async () => {
+      const table = '"Läden"."a ""b""/c"';
+      const text = `create schema "Läden"; create table ${table} (id int primary key, "Größe" int, "order" text);
+        insert into ${table} select n, n % 3 from generate_series(1, 120) n; create index by_size on ${table} ("Größe");
+        create sequence tickets; create view ticket as select nextval('tickets')`;
+      expect(await api("/_althing/v1/console/sql", { text })).toMatchObject({ failure: null });
+      const page = await at("sql");
+      const firstId = (): Promise<string> => page.getByRole("cell").first().innerText();
+      await page.getByRole("link", { name: 'a "b"/c' }).click();
+      await page.getByText("Rows 1–50").waitFor();
+      await page.getByRole("button", { name: "Next" }).click();
+      await expect.poll(firstId).toBe("51");
+      await page.getByRole("button", { name: "Next" }).click();
+      await page.getByText("Rows 101–120").waitFor();
+      expect(await page.getByRole("button", { name: "Next" }).isDisabled()).toBe(true);
+      for (const id of ["3", "2", "1"]) {
+        await page.getByRole("button", { name: "Größe" }).click(); // ascending, descending, primary key order
+        await expect.poll(firstId).toBe(id);
+      }
+      await page.getByRole("link", { name: "Columns" }).click();
+      await page.getByRole("row", { name: "Größe integer yes" }).waitFor();
+      await page.getByRole("link", { name: "Indexes" }).click();
+      await page.getByRole("row", { name: 'by_size "Größe" non-unique' }).waitFor();
+      await page.getByRole("link", { name: "Open in editor" }).click();
+      await page.getByRole("textbox", { name: "SQL editor" }).getByText("limit").waitFor();
+      await page.getByRole("button", { name: "Run" }).click();
+      await page.getByText("100 rows").waitFor();
+      await page.getByRole("link", { name: "ticket" }).click();
+      await page.getByText("SQLSTATE 25006").waitFor(); // browsing never writes
     });
 
     test("a job shows its counters and its log", async () => {
@@ -326,7 +383,14 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       async (colorScheme) => {
         const page = await at("overview", { colorScheme, viewport: { width: 400, height: 800 } });
         await page.getByText("All 3 nodes are healthy").waitFor();
-        for (const [i, heading] of ["Nodes", "All keys", "Tables", "Buckets", "Jobs", "Saga runs"].entries()) {
+        for (const [i, heading] of [
+          "Nodes",
+          "All keys",
+          "Tables and views",
+          "Buckets",
+          "Jobs",
+          "Saga runs",
+        ].entries()) {
           await page.keyboard.press(String(i + 1));
           await page.getByRole("heading", { name: heading, exact: true }).waitFor();
           expect(await faintTexts(page), heading).toEqual([]);
@@ -344,8 +408,8 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.addInitScript(BARE_BROWSER);
       await page.goto(`http://${hosts()[0]}/_althing/#/overview`);
       await page.reload();
-      await page.getByRole("button", { name: "Dark" }).click();
-      await page.getByRole("button", { name: "Light" }).waitFor();
+      await page.getByRole("button", { name: "Dark theme" }).click();
+      await page.getByRole("button", { name: "Light theme" }).waitFor();
       await page.getByText("All 3 nodes are healthy").waitFor();
     });
 
@@ -384,7 +448,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     test("after the leader is killed the page shows the new one, and fails over if its own node is down", async () => {
       const page = await at("overview");
       await page.getByText("All 3 nodes are healthy").waitFor();
-      const [, before = ""] = /Leader: (node-\d)/.exec(await page.locator(".verdict").innerText()) ?? [];
+      const [, before = ""] = /Leader: (node-\d)/.exec(await page.locator(".health").innerText()) ?? [];
       await page.getByRole("button", { name: `Kill ${before}` }).click();
       await page.getByText(`${before} does not answer`, { exact: false }).first().waitFor();
       await expect

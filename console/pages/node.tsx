@@ -1,0 +1,48 @@
+/** The page of one node: its status, resources, request metrics and events. */
+import type { JSX } from "preact";
+import { Alert, State, Stats } from "../components/basics.tsx";
+import { EventList } from "../components/event-list.tsx";
+import { RequestCharts } from "../components/request-charts.tsx";
+import { cluster } from "../data/cluster.ts";
+import { formatBytes, formatDuration, formatPercent } from "../data/format.ts";
+import { roleOf, statusOf } from "../data/node-status.ts";
+import { useObservable } from "../data/observable.ts";
+import { hrefOf, route } from "../data/route.ts";
+
+export function NodePage(): JSX.Element {
+  const view = useObservable(cluster);
+  const { rest } = useObservable(route);
+  const node = view.nodes.find(({ id }) => String(id) === rest);
+  if (view.latest === undefined) return <p class="quiet">Connecting…</p>;
+  if (node === undefined) return <Alert>Node “{rest}” not found.</Alert>;
+  const { id, member, origin, report, isUp } = node;
+  const [tone, status] = statusOf(node, view);
+  return (
+    <>
+      <header>
+        <h1 class="path">
+          <a href={hrefOf("overview")}>Nodes</a> / {member.name}
+          <span class="badge">{roleOf(node, view)}</span>
+        </h1>
+        <State tone={tone}>{status}</State>
+      </header>
+      {isUp && report !== undefined && (
+        <Stats
+          stats={[
+            ["CPU", formatPercent(report.cpu)],
+            ["Memory", formatBytes(report.memoryBytes)],
+            ["Data size", formatBytes(report.rowBytes)],
+            ["Disk free", report.diskFreeBytes === undefined ? "–" : formatBytes(report.diskFreeBytes)],
+            ["Uptime", formatDuration(report.upMs)],
+            ["Version", report.version],
+          ]}
+        />
+      )}
+      <p class="quiet">
+        Node ID {id} · <a href={`${origin}${location.pathname}${hrefOf("nodes", rest)}`}>{origin}</a>
+      </p>
+      <RequestCharts view={view} nodes={[node]} />
+      <EventList nodes={view.nodes} events={view.events.filter((event) => event.node === id)} />
+    </>
+  );
+}
