@@ -1,7 +1,7 @@
 /**
- * Builds the laboratory: `docs/lab/` is a static site of three files. It needs no server: open `docs/lab/index.html`.
+ * Builds the laboratory into `docs/lab/`, a static site of three files that needs no server.
  *
- *   node lab/build.ts [folder]
+ * Usage: `node lab/build.ts [directory]`
  */
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,13 +13,13 @@ const here = fileURLToPath(new URL(".", import.meta.url));
 const root = join(here, "..");
 const entry = fileURLToPath(new URL("./main.ts", import.meta.url));
 
-/** Finds a rule in its file. A text that is not there exactly once would lead readers to the wrong code. */
+/** Extracts the code of a rule. Throws unless exactly one line matches, so that a link never shows the wrong code. */
 export function excerptOf(rule: Rule, read: (path: string) => string): CodeExcerpt {
   const lines = read(rule.file).split("\n");
   const at = lines.findIndex((line) => line.startsWith(rule.find));
   if (at === -1 || lines.findLastIndex((line) => line.startsWith(rule.find)) !== at) {
     throw new Error(
-      `Cannot find a rule of the laboratory: ${rule.file} must have exactly one line that begins with "${rule.find}"`,
+      `Cannot find the code of a laboratory rule: ${rule.file} must have exactly one line that begins with "${rule.find}"`,
     );
   }
   return { path: rule.file, line: at + 1, code: lines.slice(at, at + rule.lines) };
@@ -30,7 +30,7 @@ export function excerpts(): Readonly<Record<string, CodeExcerpt>> {
   return Object.fromEntries(Object.entries(rules).map(([name, rule]) => [name, excerptOf(rule, read)]));
 }
 
-/** The program as one script, without anything of Node.js. */
+/** Bundles the laboratory into one script with no Node.js dependencies. */
 export async function program(): Promise<string> {
   const built = await build({
     root: here,
@@ -45,16 +45,16 @@ export async function program(): Promise<string> {
   return output.output.map((chunk) => (chunk.type === "chunk" ? chunk.code : "")).join("\n");
 }
 
-export async function buildLab(folder: string): Promise<void> {
+export async function buildLab(directory: string): Promise<void> {
   const code = await program();
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, "lab.js"), code);
-  copyFileSync(join(here, "index.html"), join(folder, "index.html"));
-  copyFileSync(join(here, "lab.css"), join(folder, "lab.css"));
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, "lab.js"), code);
+  copyFileSync(join(here, "index.html"), join(directory, "index.html"));
+  copyFileSync(join(here, "lab.css"), join(directory, "lab.css"));
 }
 
 if (import.meta.main) {
-  const folder = process.argv[2] ?? join(root, "docs", "lab");
-  await buildLab(folder);
-  process.stdout.write(`The laboratory is ready: open ${join(folder, "index.html")}\n`);
+  const directory = process.argv[2] ?? join(root, "docs", "lab");
+  await buildLab(directory);
+  process.stdout.write(`The laboratory is ready: open ${join(directory, "index.html")}\n`);
 }

@@ -1,4 +1,4 @@
-/** The laboratory's addresses, its links to code, and that a browser runs exactly what Node.js runs. */
+/** The laboratory's permalinks, tours and links to code, and that the browser bundle runs exactly like Node.js. */
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import { build } from "vite";
@@ -13,8 +13,8 @@ import { systems } from "./systems/systems.ts";
 
 const raft = systems.filter(({ id }) => id === "raft");
 
-describe("an address", () => {
-  it("names a moment with everything that was done", () => {
+describe("a permalink", () => {
+  it("round-trips a run with all its commands", () => {
     const address: Permalink = {
       system: "raft",
       size: 5,
@@ -35,25 +35,25 @@ describe("an address", () => {
   });
 
   it.each([
-    ["#paxoss", /no system/],
-    ["#raft?nodes=99", /no page with 99 nodes/],
+    ["#paxoss", /Unknown system/],
+    ["#raft?nodes=99", /does not support 99 nodes/],
     ["#raft?seed=x", /“seed” must be a number/],
     ["#raft?at=1e9", /“at” must be a number/],
     ["#raft?at=99999999", /“at” must be a number/],
-    ["#raft?orders=5-explode-1", /nobody understands: “5-explode-1”/],
-    ["#raft?orders=5-stop-4", /nobody understands/],
-    ["#raft?orders=5-cut-1-1", /nobody understands/],
-    ["#raft?orders=5-ask-<b>", /nobody understands/],
-    ["#raft?orders=9-stop-1,5-start-1", /not in the order/],
+    ["#raft?orders=5-explode-1", /invalid command: “5-explode-1”/],
+    ["#raft?orders=5-stop-4", /invalid command/],
+    ["#raft?orders=5-cut-1-1", /invalid command/],
+    ["#raft?orders=5-ask-<b>", /invalid command/],
+    ["#raft?orders=9-stop-1,5-start-1", /not in chronological order/],
     [`#raft?orders=${Array.from({ length: 501 }, () => "5-stop-1").join()}`, /more than 500/],
-  ])("that is broken gets a sentence: %.40s", (fragment, message) => {
+  ])("that is invalid is rejected with a reason: %.40s", (fragment, message) => {
     expect(() => parsePermalink(fragment, raft)).toThrow(InvalidPermalink);
     expect(() => parsePermalink(fragment, raft)).toThrow(message);
   });
 });
 
 describe("the tour of Raft", () => {
-  it.each([3, 4, 5])("can be done with %d nodes, and no task is done before the reader has done it", async (size) => {
+  it.each([3, 4, 5])("can be completed with %d nodes, and no task completes before the user's action", async (size) => {
     const [system] = raft as [System];
     const exhibit = system.open({ seed: 1, size, orders: [], host: nodeHost });
     const { run } = exhibit;
@@ -69,7 +69,7 @@ describe("the tour of Raft", () => {
       await give({ type, node: leaders()[0] ?? 0 });
     };
     const off = (): number[] => run.nodes().flatMap(({ node, state }) => (state === "off" ? [node] : []));
-    const deeds = [
+    const actions = [
       async () => {
         await waitFor(() => leaders().length === 1);
         await give({ type: "ask", what: "write" });
@@ -81,49 +81,54 @@ describe("the tour of Raft", () => {
       },
       async () => {
         for (const node of off()) await give({ type: "start", node });
-        expect(leaders(), "a node that starts is not drawn as the leader that it was").toEqual([]);
+        expect(leaders(), "a restarting node is not shown with its previous role").toEqual([]);
       },
       () => toLeader("isolate"),
     ];
-    expect(system.tasks(size)).toHaveLength(deeds.length);
+    expect(system.tasks(size)).toHaveLength(actions.length);
     for (const [i, { text, isDone }] of system.tasks(size).entries()) {
       expect(isDone(exhibit), text).toBe(false);
-      await deeds[i]?.();
+      await actions[i]?.();
       await waitFor(() => isDone(exhibit));
     }
   });
 });
 
-/** A machine with much else to do takes long for some simulated seconds of whole nodes. */
+/** Simulating complete nodes for several seconds is slow on a busy machine. */
 const BUSY_MS = 600_000;
 
 describe("a message above consensus", () => {
   it.each([
-    ["two-phase-commit", 5, "prepare", /^The client has its answer/],
-    ["sagas", 5, "journal", /is booked, all of it/],
+    ["two-phase-commit", 5, "prepare", /^The transfer is acknowledged/],
+    ["sagas", 5, "journal", /is fully booked/],
     ["files", 5, "blob", /^File 1 is stored/],
-    ["mapreduce", 3, "task", /begins map/],
+    ["mapreduce", 3, "task", /starts map/],
     ["sharding", 4, "write", /^All 10 are stored/],
-  ])("can be dropped on the page of %s, and the work goes on", { timeout: BUSY_MS }, async (id, size, label, end) => {
-    const [{ open, requests, beginsAtMs }] = systems.filter((system) => system.id === id) as [System];
-    const exhibit = open({ seed: 1, size, orders: [], host: nodeHost });
-    const { run, log } = exhibit;
-    const find = (): Packet | undefined => run.packets().find((packet) => packetView(packet, exhibit)?.label === label);
-    const logged = (pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
-    await run.advance(beginsAtMs);
-    run.give({ type: "ask", what: requests[0]?.what ?? "" });
-    await run.advance(run.nowMs + 5_000, () => find() !== undefined);
-    const packet = find()?.number ?? 0;
-    await run.advance(run.give({ type: "lose", packet }).atMs);
-    expect(log.findLast(({ rule }) => rule === "no-reply")?.text).toMatch(/^You dropped a message from node/);
-    expect(find()?.number).not.toBe(packet);
-    await run.advance(run.nowMs + 30_000, () => logged(end));
-    expect(logged(end)).toBe(true);
-    const entries = exhibit
-      .tables()
-      .flatMap(({ title, rows }) => (title === "Logs" ? rows.flatMap(({ cells }) => cells) : []));
-    expect(entries.map(({ text }) => text).join()).toMatch(/write|prepare/);
-  });
+  ])(
+    "can be dropped on the page of %s, and the operation still completes",
+    { timeout: BUSY_MS },
+    async (id, size, label, end) => {
+      const [{ open, requests, beginsAtMs }] = systems.filter((system) => system.id === id) as [System];
+      const exhibit = open({ seed: 1, size, orders: [], host: nodeHost });
+      const { run, log } = exhibit;
+      const find = (): Packet | undefined =>
+        run.packets().find((packet) => packetView(packet, exhibit)?.label === label);
+      const logged = (pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
+      await run.advance(beginsAtMs);
+      run.give({ type: "ask", what: requests[0]?.what ?? "" });
+      await run.advance(run.nowMs + 5_000, () => find() !== undefined);
+      const packet = find()?.number ?? 0;
+      await run.advance(run.give({ type: "lose", packet }).atMs);
+      expect(log.findLast(({ rule }) => rule === "no-reply")?.text).toMatch(/^You dropped a message from node/);
+      expect(find()?.number).not.toBe(packet);
+      await run.advance(run.nowMs + 30_000, () => logged(end));
+      expect(logged(end)).toBe(true);
+      const entries = exhibit
+        .tables()
+        .flatMap(({ title, rows }) => (title === "Logs" ? rows.flatMap(({ cells }) => cells) : []));
+      expect(entries.map(({ text }) => text).join()).toMatch(/write|prepare/);
+    },
+  );
 });
 
 describe("a link to code", () => {
@@ -133,7 +138,7 @@ describe("a link to code", () => {
       expect(place.code.join("\n").trim(), name).not.toBe("");
     }
   });
-  it("fails if the text is gone, or is there twice", () => {
+  it("fails if the text is missing or ambiguous", () => {
     const rule = { summary: "", file: "a.ts", find: "b(", lines: 2 };
     expect(excerptOf(rule, () => "a\nb(1)\nc\nd")).toEqual({ path: "a.ts", line: 2, code: ["b(1)", "c"] });
     expect(() => excerptOf(rule, () => "a\nc")).toThrow(/exactly one line/);
@@ -141,7 +146,7 @@ describe("a link to code", () => {
   });
 });
 
-/** Not until a reader would come: whole nodes take long to prepare, and what differs would differ before. */
+/** Runs a short scenario. It stops before `beginsAtMs`, because setup is slow and a divergence would show earlier. */
 async function playThrough({ sizes, requests, open }: System): Promise<Exhibit> {
   const exhibit = open({ seed: 5, size: sizes[0] ?? 3, orders: [], host: nodeHost });
   const { run } = exhibit;
@@ -157,7 +162,7 @@ async function playThrough({ sizes, requests, open }: System): Promise<Exhibit> 
   return exhibit;
 }
 
-/** What a page requests of its exhibit for each frame of the screen. */
+/** Makes the calls that a page makes for each frame. */
 function draw(exhibit: Exhibit): void {
   expect(exhibit.nodeViews()).toHaveLength(exhibit.run.nodes().length);
   expect(exhibit.tables().length).toBeGreaterThan(0);
@@ -178,7 +183,7 @@ describe("a browser", () => {
       if (output === undefined || !("output" in output)) throw new Error("Cannot bundle: the build is in watch mode");
       const code = output.output.map((chunk) => (chunk.type === "chunk" ? chunk.code : "")).join("\n");
       expect(code).not.toMatch(/["']node:|\bimport\b *\(/);
-      // In the same realm, because arrays of bytes of another one are none here; but without anything of Node.js.
+      // Run in this realm, because `instanceof Uint8Array` fails across realms, but hide the Node.js globals.
       const hidden = ["process", "Buffer", "global", "setImmediate", "setTimeout", "performance", "crypto"];
       const evaluate = compileFunction(`${code}\nreturn lab.systems;`, hidden) as () => typeof systems;
       const bundled = evaluate();

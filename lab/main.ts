@@ -1,4 +1,4 @@
-/** The laboratory: shows the page that the address names. It runs from any folder, also without a server. */
+/** The laboratory's entry point. It shows the page named by the URL fragment, and also works from `file://`. */
 import { InvalidPermalink, parsePermalink } from "./page/permalink.ts";
 import { browserHost } from "./page/browser-host.ts";
 import { html } from "./page/dom.ts";
@@ -6,7 +6,7 @@ import { ExhibitPage, errorPage } from "./page/exhibit-page.ts";
 import type { CodeExcerpt } from "./rules.ts";
 import { systems } from "./systems/systems.ts";
 
-/** The code of the rules, which `build.ts` puts here. */
+/** The code excerpts of the rules, inlined by `build.ts`. */
 declare const LAB_EXCERPTS: Readonly<Record<string, CodeExcerpt>>;
 
 let page: ExhibitPage | undefined;
@@ -20,7 +20,7 @@ function show(): void {
   try {
     const address = parsePermalink(decodeURI(location.hash), systems);
     const system = systems.find(({ id }) => id === address?.system);
-    if (address === undefined || system === undefined) element = hall();
+    if (address === undefined || system === undefined) element = homePage();
     else {
       page = new ExhibitPage(system, address, { host, excerpts: LAB_EXCERPTS, go, failed });
       element = page.element;
@@ -29,13 +29,13 @@ function show(): void {
   } catch (error) {
     if (!(error instanceof InvalidPermalink || error instanceof URIError)) return failed(error);
     element = errorPage(
-      error instanceof InvalidPermalink ? error.message : "The address has characters that nobody can read.",
+      error instanceof InvalidPermalink ? error.message : "The URL contains an invalid escape sequence.",
     );
   }
-  put(element);
+  mount(element);
 }
 
-function put(element: HTMLElement): void {
+function mount(element: HTMLElement): void {
   document.querySelector("main")?.replaceWith(element);
   for (const link of document.querySelectorAll("nav a")) {
     const isHere = page !== undefined && link.getAttribute("href") === `#${page.player.system.id}`;
@@ -48,25 +48,25 @@ function go(address: string): void {
   location.hash = address;
 }
 
-/** A node broke one of its own rules, or the laboratory has a bug. */
+/** Called when a node violates an invariant or the laboratory itself throws. */
 function failed(error: unknown): void {
   page?.close();
   const why = error instanceof Error ? error.message : String(error);
-  put(errorPage(`The run has ended, because of a bug: ${why}. The address of this page repeats it; please report it.`));
+  mount(errorPage(`The simulation stopped because of a bug: ${why}. This page's URL reproduces it; please report it.`));
 }
 
-function hall(): HTMLElement {
+function homePage(): HTMLElement {
   const cards = systems.map(({ id, name, summary }) =>
     html("li", {}, html("a", { href: `#${id}` }, html("strong", {}, name), html("span", {}, summary))),
   );
   return html(
     "main",
     { class: "hall" },
-    html("h1", {}, "Break it, and see what it does"),
+    html("h1", {}, "Break a cluster and watch it recover"),
     html(
       "p",
       {},
-      "These clusters run here, in your browser, with the code that runs in production. Network, disks and time are simulated. Switch nodes off, cut links, drop messages: you cannot do any harm.",
+      "These clusters run Althing's production code in your browser, on a simulated network, disks and clock. Crash nodes, partition the network and drop messages.",
     ),
     html("ul", {}, ...cards),
   );

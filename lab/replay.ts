@@ -1,7 +1,8 @@
 /**
- * Replays an address of the laboratory without a browser: what happens, the tables, and the hash of the run. A browser has the same hash.
+ * Replays a laboratory permalink without a browser. It prints the event log, the tables and the hash of the run, which
+ * equals the hash in a browser.
  *
- *   node lab/replay.ts '#raft?seed=1&at=4000&orders=1700-stop-1'
+ * Usage: `node lab/replay.ts '#raft?seed=1&at=4000&orders=1700-stop-1'`
  */
 import { nodeHost } from "../src/sim.ts";
 import { parsePermalink } from "./page/permalink.ts";
@@ -11,7 +12,7 @@ async function replay(fragment: string): Promise<string> {
   const address = parsePermalink(fragment, systems);
   const system = systems.find(({ id }) => id === address?.system);
   if (address === undefined || system === undefined) {
-    throw new Error(`Give an address of the laboratory, for example '#${systems[0]?.id ?? ""}?at=4000'`);
+    throw new Error(`Pass a laboratory permalink, for example '#${systems[0]?.id ?? ""}?at=4000'`);
   }
   const exhibit = system.open({ ...address, host: nodeHost });
   await exhibit.run.advance(address.atMs);
@@ -27,5 +28,5 @@ async function replay(fragment: string): Promise<string> {
 
 if (import.meta.main) {
   process.stdout.write(await replay(process.argv[2] ?? ""));
-  process.exit(); // the simulated nodes still run
+  process.exit(); // the simulated nodes are still running
 }

@@ -1,12 +1,12 @@
 /**
- * The rules that the laboratory's log cite, and where the code keeps them. `build.ts` nodeViews each text up in its file, so a link
- * never points to the wrong line: a text that is gone, or that is there twice, stops the build.
+ * The rules cited in the laboratory's event log, and the code that implements each. `build.ts` searches each file for
+ * `find`, and fails unless it matches exactly one line.
  */
 
 export interface Rule {
   readonly summary: string;
   readonly file: string;
-  /** A text in the first line that a reader sees. */
+  /** The start of the excerpt's first line. */
   readonly find: string;
   readonly lines: number;
 }
@@ -14,98 +14,99 @@ export interface Rule {
 export const rules = {
   "pre-vote": {
     summary:
-      "A node campaigns only after a majority has said that it would vote for it. So a node that was cut off disturbs nobody when it returns.",
+      "Pre-vote: a node starts an election only after a majority has agreed to vote for it. A partitioned node therefore does not disrupt the cluster when it rejoins.",
     file: "src/consensus/raft/election.ts",
     find: "  #startPreVote(why: string): void {",
     lines: 10,
   },
   "one-vote": {
-    summary: "A node gives one vote in a term. Two majorities share a node, so a term has at most one leader.",
+    summary: "A node casts one vote per term. Any two majorities overlap, so a term has at most one leader.",
     file: "src/consensus/raft/election.ts",
     find: "  #answerVote(from: NodeId, request: VoteRequest): void {",
     lines: 19,
   },
   "newer-log": {
     summary:
-      "A node votes only for a candidate whose log is at least as new as its own. So a new leader has every committed entry.",
+      "A node votes only for a candidate whose log is at least as up to date as its own. A new leader therefore has every committed entry.",
     file: "src/consensus/raft/election.ts",
     find: "  #mayVoteFor(request: VoteRequest): boolean {",
     lines: 7,
   },
   majority: {
-    summary: "More than half of the voters must agree. Two majorities always share a node, and it remembers.",
+    summary:
+      "A quorum is more than half of the voters. Any two quorums share a node, so each one learns what earlier quorums decided.",
     file: "src/consensus/quorum/quorum.ts",
     find: "export function jointVoteResult(",
     lines: 14,
   },
   "leader-starts": {
-    summary: "A candidate with a majority of the votes leads. It first appends an empty entry of its own term.",
+    summary: "A candidate with a majority of the votes becomes leader. It first appends a no-op entry in its own term.",
     file: "src/consensus/raft/election.ts",
     find: "  #becomeLeader(votes: number): void {",
     lines: 20,
   },
   "live-leader": {
-    summary: "Who heard a leader within the last election timeout refuses to vote for another one.",
+    summary: "A node that received a message from the leader within the last election timeout rejects vote requests.",
     file: "src/consensus/raft/election.ts",
     find: "  #leaderForbids(): boolean {",
     lines: 5,
   },
   commit: {
     summary:
-      "An entry of the leader's own term is committed when a majority has it on disk. From then on it can never be lost.",
+      "An entry from the leader's current term is committed once a majority has it on disk. A committed entry is never lost.",
     file: "src/consensus/raft/leader-replication.ts",
     find: "  advanceCommit(state: Leader): void {",
     lines: 17,
   },
   "check-quorum": {
     summary:
-      "A leader that has not heard a majority for an election timeout gives up, because the others may have elected another one.",
+      "Check quorum: a leader without contact to a majority for an election timeout steps down, because the others may have elected a new leader.",
     file: "src/consensus/raft/leader-replication.ts",
     find: "  #isConnected(state: Leader): boolean {",
     lines: 10,
   },
   "newer-term": {
     summary:
-      "Who sees a higher term than its own takes it over and follows. So an old leader stops as soon as it hears of the new one.",
+      "A node that sees a higher term adopts it and becomes a follower. A stale leader therefore steps down as soon as the new one reaches it.",
     file: "src/consensus/raft/replica.ts",
     find: "  becomeFollower(newTerm: Term, leader: NodeId | undefined, why: string): void {",
     lines: 8,
   },
   conflict: {
-    summary: "A follower replaces entries that differ from the leader's log. They were never committed.",
+    summary: "A follower truncates entries that conflict with the leader's log. Such entries were never committed.",
     file: "src/consensus/raft/log.ts",
     find: "  truncate(from: LogIndex): void {",
     lines: 5,
   },
   "paxos-pre-vote": {
     summary:
-      "A proposer begins only if a majority would support it. So a node that was cut off disturbs nobody when it returns.",
+      "Pre-vote: a proposer starts phase 1 only if a majority would support it. A partitioned node therefore does not disrupt the cluster when it rejoins.",
     file: "src/consensus/paxos/responder.ts",
     find: '  preVote(from: NodeId, message: Of<"pre-vote">, isStranger: boolean): void {',
     lines: 15,
   },
   "paxos-prepare": {
-    summary: "Ballots of different proposers differ, and a proposer uses each of its ballots once.",
+    summary: "Ballots are unique: no two proposers share one, and a proposer never reuses one.",
     file: "src/consensus/paxos/ballot.ts",
     find: "export function ballotAbove(",
     lines: 5,
   },
   "paxos-promise": {
-    summary: "An acceptor answers only the highest ballot that it has promised, and later ones.",
+    summary: "An acceptor rejects any ballot lower than the highest one it has promised.",
     file: "src/consensus/paxos/single-decree.ts",
     find: "export const mayAnswer",
     lines: 1,
   },
   "paxos-highest": {
     summary:
-      "In each slot, a proposer takes the reported value with the highest ballot. Only where nobody reports one may it propose its own.",
+      "For each slot, a proposer adopts the reported value with the highest ballot. It may propose its own value only if no acceptor reports one.",
     file: "src/consensus/paxos/single-decree.ts",
     find: "export function highestAccepted<",
     lines: 7,
   },
   "paxos-plan": {
     summary:
-      "With promises of a majority, the proposer knows what may have been chosen before, and proposes that first.",
+      "With promises from a majority, the proposer knows every value that may already be chosen, and proposes those first.",
     file: "src/consensus/paxos/phase-one.ts",
     find: "  conclude(chosen: LogIndex, own: Iterable<Report>): Conclusion {",
     lines: 23,
@@ -119,104 +120,106 @@ export const rules = {
   },
   "paxos-era": {
     summary:
-      "A change of members is a value too. It ends an era, and its proposer may go on without phase 1: nobody else can use that ballot.",
+      "A membership change is itself a value. It ends an era, and its proposer can skip phase 1 in the next era, because no other proposer can use that ballot.",
     file: "src/consensus/paxos/ballot.ts",
     find: "export const openingBallot",
     lines: 1,
   },
   "paxos-learn": {
-    summary: "The leading proposer tells the others how far everything is chosen.",
+    summary: "The leading proposer notifies the learners of the index up to which all slots are chosen.",
     file: "src/consensus/paxos/responder.ts",
     find: "  #hearLeader(",
     lines: 24,
   },
   prepare: {
-    summary: "A tablet that says yes has the write in its log, on a majority. It may not go back on its own.",
+    summary:
+      "A tablet votes yes only after the write is in its log on a majority of replicas. It cannot abort unilaterally afterwards.",
     file: "src/txn/tablet/participant.ts",
     find: " * T1.",
     lines: 8,
   },
   "commit-point": {
-    summary: "A transaction is committed at one moment: when the decision is durable at the tablet of its first write.",
+    summary:
+      "A transaction has a single commit point: the moment its decision is durable on the tablet of its first write.",
     file: "src/txn/gateway/coordinator.ts",
     find: " * C3.",
     lines: 8,
   },
   resolve: {
-    summary: "What was prepared becomes visible, or goes, only by a decision that is durable.",
+    summary: "A prepared write is made visible or discarded only after the decision is durable.",
     file: "src/txn/gateway/coordinator.ts",
     find: " * C4.",
     lines: 2,
   },
   recovery: {
     summary:
-      "Anyone may finish what a coordinator began, because the votes and the decision are in logs with copies. Clocks decide only when that begins.",
+      "Any node can finish a failed coordinator's transaction, because the votes and the decision are in replicated logs. Timeouts determine only when recovery starts.",
     file: "src/txn/recovery/recovery.ts",
     find: " * R1.",
     lines: 18,
   },
   "no-reply": {
     summary:
-      "A call without a reply ends when its time is over. The request may be lost, or only the reply, so the caller repeats only what may be done twice.",
+      "A call without a response times out. Either the request or only the response may be lost, so the caller retries only idempotent requests.",
     file: "src/group/peers/pending-calls.ts",
     find: "  expire(nowMs: number): number {",
     lines: 20,
   },
   ring: {
-    summary: "A key belongs to the node of the next point on the ring. The points of a node depend only on its name.",
+    summary: "A key belongs to the node that owns the next point on the ring. A node's points depend only on its name.",
     file: "src/ring/hash-ring.ts",
     find: "  locate(hash: number): number {",
     lines: 3,
   },
   split: {
     summary:
-      "The leader of a tablet has it cut when it is too large. Both halves begin on the same nodes; from then on each goes its own way.",
+      "A tablet's leader splits it when it exceeds the size limit. Both halves start on the same nodes and can then move independently.",
     file: "src/node/tablets/tablet-controller.ts",
     find: "  async #splitIfLarge(",
     lines: 14,
   },
   routing: {
-    summary: "A request names a key, and goes to whoever leads its tablet now.",
+    summary: "A request is routed by its key to the current leader of that key's tablet.",
     file: "src/node/tablets/tablet-router.ts",
     find: "  send(key: Uint8Array, request: TabletRequest",
     lines: 16,
   },
   "saga-undo": {
-    summary: "If a saga cannot go on, what it has done is undone in reverse order.",
+    summary: "If a saga aborts, its completed steps are compensated in reverse order.",
     file: "src/saga/run/run-machine.ts",
     find: "  #unwindRun(failure: Failure): void {",
     lines: 12,
   },
   "saga-owner": {
     summary:
-      "A process that was silent for a whole lease has lost its runs. Others read the journal and go on after the last step in it.",
+      "A worker whose lease expires loses its runs. Another worker replays the journal and resumes after the last recorded step.",
     file: "src/saga/engine/worker.ts",
     find: "  async #takeOver(",
     lines: 19,
   },
   copies: {
-    summary: "A blob counts as stored when a majority of its nodes has it on disk. Who has no copy gets it later.",
+    summary:
+      "A blob is stored once a majority of its replicas has it on disk. The remaining replicas are repaired later.",
     file: "src/fs/contents/copy-writer.ts",
     find: " * D1.",
     lines: 4,
   },
   home: {
     summary:
-      "The name of a blob says its slot, and a table says which nodes hold the slot. So moving a blob changes no file.",
+      "A blob's id determines its slot, and a table maps slots to nodes. Moving a blob therefore changes no file metadata.",
     file: "src/fs/contents/content-store.ts",
     find: " * Small contents are kept",
     lines: 6,
   },
   straggler: {
     summary:
-      "If nothing else is left to do, the task that will take longest is begun once more elsewhere. The first attempt that ends counts.",
+      "Speculative execution: when no tasks are pending, the slowest task is also started elsewhere. The first attempt to finish wins.",
     file: "src/mapreduce/master/job-machine.ts",
     find: "  #straggler(node: string | undefined): Task | undefined {",
     lines: 17,
   },
   "lost-task": {
-    summary:
-      "A worker that was silent for a whole lease is ended by whoever notices it, and its tasks are given to others.",
+    summary: "When a worker's lease expires, another worker removes it, and its tasks are reassigned.",
     file: "src/mapreduce/cluster/job-worker.ts",
     find: " * A process of a node that runs tasks",
     lines: 2,
@@ -225,7 +228,7 @@ export const rules = {
 
 export type RuleName = keyof typeof rules;
 
-/** The code of a rule, as `build.ts` finds it. */
+/** The code of a rule, as extracted by `build.ts`. */
 export interface CodeExcerpt {
   readonly path: string;
   /** The number of the first line. */

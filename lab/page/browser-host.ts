@@ -1,4 +1,7 @@
-/** The simulator's host in a browser: macrotasks are messages to oneself, because timers wait for 4 ms. */
+/**
+ * The simulator's host in a browser. It schedules macrotasks through a MessageChannel, because timers are clamped to 4
+ * ms.
+ */
 import { macrotaskHost } from "../../src/sim/macrotask-host.ts";
 import type { SimHost } from "../../src/sim/world.ts";
 

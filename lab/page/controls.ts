@@ -1,4 +1,4 @@
-/** The controls of time, and what begins another run: seed and number of nodes. */
+/** The playback controls, and the controls that start a new run with another seed or node count. */
 import { formatPermalink } from "./permalink.ts";
 import { button, html, set, write } from "./dom.ts";
 import { speeds } from "../systems/system.ts";
@@ -46,31 +46,31 @@ export class Controls {
       "Copy link",
       () => {
         const address = actions.address();
-        const told = (text: string): void => {
+        const showFeedback = (text: string): void => {
           write(copy, text);
           setTimeout(() => write(copy, "Copy link"), 1_500);
         };
-        if (navigator.clipboard === undefined) told("It is in the address bar");
+        if (navigator.clipboard === undefined) showFeedback("Copy the URL instead");
         else
           navigator.clipboard.writeText(address).then(
-            () => told("Copied"),
-            () => told("It is in the address bar"),
+            () => showFeedback("Copied"),
+            () => showFeedback("Copy the URL instead"),
           );
       },
-      { title: "The address has the seed and everything that you did" },
+      { title: "The link contains the seed and all your actions" },
     );
     this.element = html(
       "div",
-      { class: "controls", role: "toolbar", "aria-label": "Time" },
-      button("Back", () => player.back(), { title: "To the sentence before. Key: ←" }),
+      { class: "controls", role: "toolbar", "aria-label": "Playback" },
+      button("Back", () => player.back(), { title: "Go to the previous event. Key: ←" }),
       this.#play,
-      button("Step", () => player.step(), { title: "Until something happens. Key: →" }),
+      button("Step", () => player.step(), { title: "Go to the next event. Key: →" }),
       this.#time,
       html("label", {}, "Speed ", speed),
       html("span", { class: "space" }),
       html("label", {}, "Nodes ", size),
       button("New run", () => begin(player.seed + 1), {
-        title: `Another seed: other timeouts and delays. This is seed ${player.seed}`,
+        title: `Restart with another seed, which changes the timeouts. The current seed is ${player.seed}`,
       }),
       copy,
     );
@@ -85,7 +85,6 @@ export class Controls {
       this.#time,
       destinationMs === undefined ? timeText(nowMs) : `${timeText(nowMs)} → ${timeText(destinationMs)}`,
     );
-    if (!this.#player.isPlaying)
-      set(this.#time, { title: `Simulated time. The hash of the run up to here is ${hash}` });
+    if (!this.#player.isPlaying) set(this.#time, { title: `Simulated time. Hash of the run so far: ${hash}` });
   }
 }

@@ -1,4 +1,4 @@
-/** Makes elements. Text is always text: nothing here parses HTML. */
+/** DOM helpers. Strings always become text nodes and are never parsed as HTML. */
 
 type Child = Node | string;
 type Attributes = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -27,7 +27,7 @@ export function svg<Tag extends keyof SVGElementTagNameMap>(
   return element;
 }
 
-/** Sets what has changed. undefined and false remove an attribute. */
+/** Updates the attributes that differ. `undefined` and `false` remove an attribute. */
 export function set(element: Element, attributes: Attributes): void {
   for (const [name, value] of Object.entries(attributes)) {
     if (value === undefined || value === false) element.removeAttribute(name);

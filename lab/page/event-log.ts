@@ -1,4 +1,4 @@
-/** What has happened, newest first. A sentence leads to its moment, and its rule to the code that keeps it. */
+/** The event log, newest first. Each event links to its point in time and to the code behind its rule. */
 import { type CodeExcerpt, type RuleName, rules } from "../rules.ts";
 import type { LogEvent } from "../systems/system.ts";
 import { button, html } from "./dom.ts";
@@ -17,7 +17,7 @@ export class EventLog {
     this.#showRule = actions.showRule;
   }
 
-  /** `log` grows, or is another list after a way back. */
+  /** `log` is append-only, except that a rewind replaces it with a new array. */
   draw(log: readonly LogEvent[], fromMs: number): void {
     if (log !== this.#log) {
       this.element.replaceChildren();
@@ -25,14 +25,14 @@ export class EventLog {
       this.#count = 0;
     }
     for (; this.#count < log.length; this.#count++) {
-      const sentence = log[this.#count];
-      if (sentence !== undefined && sentence.atMs >= fromMs) this.element.prepend(this.#item(sentence));
+      const event = log[this.#count];
+      if (event !== undefined && event.atMs >= fromMs) this.element.prepend(this.#item(event));
     }
     while (this.element.childElementCount > SHOWN) this.element.lastElementChild?.remove();
   }
 
   #item({ atMs, text, tone, rule }: LogEvent): HTMLLIElement {
-    const time = button(timeText(atMs), () => this.#seek(atMs), { class: "time", title: "Go to this moment" });
+    const time = button(timeText(atMs), () => this.#seek(atMs), { class: "time", title: "Seek to this event" });
     const item = html("li", { class: tone }, time, html("span", {}, text));
     if (rule !== undefined) {
       item.append(
@@ -44,7 +44,7 @@ export class EventLog {
   }
 }
 
-/** Shows a rule with the code that keeps it. */
+/** Shows a rule and the code that implements it. */
 export class RuleDialog {
   readonly element = html("dialog", { class: "rule", "aria-label": "The rule and its code" });
   readonly #excerpts: Readonly<Record<string, CodeExcerpt>>;

@@ -1,4 +1,7 @@
-/** The page of one system: the drawing, the controls of time, what can be done to the selected node or link, the story and the tables. */
+/**
+ * The page of one system: the diagram, playback controls, actions on the selected node or link, the event log and the
+ * tables.
+ */
 import type { Order } from "../../src/sim/steered-run.ts";
 import type { SimHost } from "../../src/sim/world.ts";
 import type { CodeExcerpt } from "../rules.ts";
@@ -14,15 +17,15 @@ import { Tables } from "./tables.ts";
 import { Tour, glossaryOf } from "./tour.ts";
 
 const HOLD_MS = 400;
-/** Each drawing makes a journey through time longer. */
-const TRAVEL_FRAME_MS = 250;
-/** Browsers limit how often a page may change its address. */
-const ADDRESS_EVERY_MS = 1_000;
+/** The redraw interval while seeking. Every redraw slows the seek down. */
+const SEEK_FRAME_MS = 250;
+/** The minimum interval between URL updates, which browsers rate-limit. */
+const URL_INTERVAL_MS = 1_000;
 
 export interface PageParts {
   readonly host: SimHost;
   readonly excerpts: Readonly<Record<string, CodeExcerpt>>;
-  /** Opens another run: another seed or number of nodes. */
+  /** Navigates to a run with another seed or node count. */
   readonly go: (address: string) => void;
   readonly failed: (error: unknown) => void;
 }
@@ -47,7 +50,7 @@ export class ExhibitPage {
   #addressMs = 0;
   #drawnMs = 0;
   #hash = location.hash;
-  /** The fragment that this page has written: `main.ts` does not take it for a new address. */
+  /** The last fragment that this page wrote. `main.ts` does not treat it as a navigation. */
   written = "";
 
   constructor(system: System, address: Permalink, parts: PageParts) {
@@ -82,7 +85,7 @@ export class ExhibitPage {
         {},
         ...glossaryOf(system),
         this.#tour.element,
-        html("section", {}, html("h2", {}, "What happens"), this.#eventLog.element),
+        html("section", {}, html("h2", {}, "Event log"), this.#eventLog.element),
         ...(system.hasNetwork ? [this.#flights.element] : []),
       ),
       this.#ruleDialog.element,
@@ -101,7 +104,7 @@ export class ExhibitPage {
   #frame(ms: number): void {
     if (this.#stop.signal.aborted) return;
     try {
-      if (this.player.destinationMs === undefined || ms - this.#drawnMs > TRAVEL_FRAME_MS) {
+      if (this.player.destinationMs === undefined || ms - this.#drawnMs > SEEK_FRAME_MS) {
         this.#drawnMs = ms;
         this.#draw();
       }
@@ -109,7 +112,7 @@ export class ExhibitPage {
       this.#failed(error);
       return;
     }
-    if (ms - this.#addressMs > ADDRESS_EVERY_MS && this.#writeAddress()) this.#addressMs = ms;
+    if (ms - this.#addressMs > URL_INTERVAL_MS && this.#writeAddress()) this.#addressMs = ms;
     this.player.frame(ms - this.#frameMs);
     this.#frameMs = ms;
     requestAnimationFrame((next) => this.#frame(next));
@@ -126,10 +129,10 @@ export class ExhibitPage {
     this.#drawActions();
   }
 
-  /** Returns false while the run is between two moments. */
+  /** Returns false if the URL cannot be updated now, for example while the run is advancing. */
   #writeAddress(): boolean {
     if (this.player.isBusy) return false;
-    if (location.hash !== this.#hash) return false; // the reader has followed a link, and `hashchange` is still to come
+    if (location.hash !== this.#hash) return false; // the user followed a link, and `hashchange` has not fired yet
     const address = formatPermalink(this.player.address);
     if (address !== this.written) {
       this.written = address;
@@ -147,9 +150,9 @@ export class ExhibitPage {
     this.#selection = selection;
   }
 
-  // ── What can be done ──
+  // ── Actions ──
 
-  /** The buttons change only with what they would do, so that a focused one stays. */
+  /** Rebuilds the buttons only when their actions change, so that keyboard focus is preserved. */
   #drawActions(): void {
     const choices = this.#choices();
     const key = JSON.stringify(choices);
@@ -159,7 +162,7 @@ export class ExhibitPage {
     const selection = this.#selection;
     const title =
       selection === undefined
-        ? `Select a node${this.#system.hasNetwork ? " or a link" : ""} to do something to it.`
+        ? `Select a node${this.#system.hasNetwork ? " or a link" : ""} to inject a fault.`
         : selection.type === "node"
           ? `Node ${selection.node}`
           : `Link between node ${selection.a} and node ${selection.b}`;
@@ -185,8 +188,8 @@ export class ExhibitPage {
       const { a, b } = selection;
       const isCut = run.isCut(a, b);
       return [
-        { label: isCut ? "Mend" : "Cut", key: "c", order: { type: isCut ? "heal" : "cut", a, b } },
-        { label: "Delay its messages", key: "d", order: { type: "hold", a, b, forMs: HOLD_MS } },
+        { label: isCut ? "Restore" : "Cut", key: "c", order: { type: isCut ? "heal" : "cut", a, b } },
+        { label: "Delay messages", key: "d", order: { type: "hold", a, b, forMs: HOLD_MS } },
         ...requests,
       ];
     }
@@ -194,7 +197,7 @@ export class ExhibitPage {
     const state = run.nodes()[node - 1]?.state;
     const isOff = state === "off";
     const power = {
-      label: isOff ? "Switch on" : "Switch off",
+      label: isOff ? "Restart" : "Crash",
       key: "s",
       order: { type: isOff ? "start" : "stop", node },
     } as const;
@@ -208,13 +211,13 @@ export class ExhibitPage {
         ? []
         : [
             {
-              label: isPaused ? "Continue" : "Pause",
+              label: isPaused ? "Resume" : "Pause",
               key: "p",
               order: { type: isPaused ? "resume" : "pause", node } as const,
             },
           ]),
       {
-        label: isIsolated ? "Reconnect" : "Cut off",
+        label: isIsolated ? "Reconnect" : "Isolate",
         key: "c",
         order: { type: isIsolated ? "rejoin" : "isolate", node },
       },
@@ -242,14 +245,14 @@ export class ExhibitPage {
   }
 }
 
-/** Shown instead of a page that cannot be shown. */
+/** Returns the page shown for an invalid permalink or a failed run. */
 export function errorPage(text: string): HTMLElement {
   const line = html("p", { role: "alert" });
   write(line, text);
   return html(
     "main",
     { class: "problem" },
-    html("h1", {}, "This cannot be shown"),
+    html("h1", {}, "Cannot show this page"),
     line,
     html("p", {}, html("a", { href: "#" }, "See all systems")),
   );

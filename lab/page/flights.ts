@@ -1,4 +1,4 @@
-/** The messages on their way as a list, for those who cannot or do not want to hit a moving dot. */
+/** Lists the messages in flight, as an accessible alternative to clicking a moving dot. */
 import { packetView, type Exhibit } from "../systems/system.ts";
 import { button, html } from "./dom.ts";
 
@@ -32,9 +32,9 @@ export class Flights {
     const key = `${isPlaying}${flights.map(({ number }) => number).join()}`;
     if (key === this.#drawn) return;
     this.#drawn = key;
-    const none = isPlaying ? "Stop time to see the messages one by one." : "No message is on its way.";
+    const none = isPlaying ? "Stop playback to list the messages." : "No messages are in flight.";
     this.element.replaceChildren(
-      html("h2", {}, "On their way"),
+      html("h2", {}, "Messages in flight"),
       ...(flights.length === 0 ? [html("p", { class: "note" }, none)] : []),
       html(
         "ul",

@@ -1,7 +1,8 @@
 /**
- * The address of a moment: system, number of nodes, seed, time and orders, in the URL's fragment. Whoever opens it sees the same moment.
+ * A permalink encodes a run in the URL fragment: system, node count, seed, time and the user's commands (`orders`).
+ * Opening it reproduces the same state.
  *
- *   #raft?nodes=3&seed=7&at=4200&orders=1500-ask-write,2400-stop-1,3100-cut-2-3
+ * Example: `#raft?nodes=3&seed=7&at=4200&orders=1500-ask-write,2400-stop-1,3100-cut-2-3`
  */
 import type { Order, TimedOrder } from "../../src/sim/steered-run.ts";
 
@@ -13,7 +14,7 @@ export interface Permalink {
   readonly orders: readonly TimedOrder[];
 }
 
-/** What the address may name. */
+/** The properties of a system that a permalink is validated against. */
 export interface SystemInfo {
   readonly id: string;
   readonly sizes: readonly number[];
@@ -21,11 +22,11 @@ export interface SystemInfo {
   readonly requests: readonly { readonly what: string }[];
 }
 
-/** An address that says nothing that can be shown. The message is for the reader. */
+/** An invalid permalink. The message is shown to the user. */
 export class InvalidPermalink extends Error {}
 
 export const ORDERS_MAX = 500;
-/** A replay of so much time takes some seconds. */
+/** The latest time that a permalink can name. Replaying this much takes several seconds. */
 export const AT_MS_MAX = 600_000;
 
 export function formatPermalink({ system, size, seed, atMs, orders }: Permalink): string {
@@ -39,30 +40,30 @@ function formatOrder({ atMs, order }: TimedOrder): string {
   return [atMs, type, ...Object.values(rest).map(String)].join("-");
 }
 
-/** Throws `InvalidPermalink`. Undefined: the address names no system, so the list of systems is shown. */
+/** Returns undefined if the fragment names no system. Throws `InvalidPermalink` if it is malformed. */
 export function parsePermalink(fragment: string, systems: readonly SystemInfo[]): Permalink | undefined {
   const [name = "", query = ""] = fragment.replace(/^#/, "").split("?", 2);
   if (name === "") return undefined;
   const system = systems.find(({ id }) => id === name);
-  if (system === undefined) throw new InvalidPermalink(`There is no system “${name}” here.`);
+  if (system === undefined) throw new InvalidPermalink(`Unknown system “${name}”.`);
   const fields = new Map(query.split("&").map((part) => part.split("=", 2) as [string, string | undefined]));
-  const whole = (field: string, otherwise: number, max: number): number => {
+  const numberField = (field: string, fallback: number, max: number): number => {
     const text = fields.get(field);
-    return text === undefined ? otherwise : numberIn(text, field, max);
+    return text === undefined ? fallback : numberIn(text, field, max);
   };
-  const size = whole("nodes", system.sizes[0] ?? 3, 99);
-  if (!system.sizes.includes(size)) throw new InvalidPermalink(`“${name}” has no page with ${size} nodes.`);
+  const size = numberField("nodes", system.sizes[0] ?? 3, 99);
+  if (!system.sizes.includes(size)) throw new InvalidPermalink(`“${name}” does not support ${size} nodes.`);
   const text = fields.get("orders") ?? "";
   const orders = text === "" ? [] : text.split(",").map((one) => parseOrder(one, size, system));
-  if (orders.length > ORDERS_MAX) throw new InvalidPermalink(`The address has more than ${ORDERS_MAX} orders.`);
+  if (orders.length > ORDERS_MAX) throw new InvalidPermalink(`The URL has more than ${ORDERS_MAX} commands.`);
   if (orders.some(({ atMs }, i) => atMs < (orders[i - 1]?.atMs ?? 0))) {
-    throw new InvalidPermalink("The orders in the address are not in the order of their times.");
+    throw new InvalidPermalink("The commands in the URL are not in chronological order.");
   }
   return {
     system: name,
     size,
-    seed: whole("seed", 1, 2 ** 32 - 1),
-    atMs: whole("at", system.beginsAtMs, AT_MS_MAX),
+    seed: numberField("seed", 1, 2 ** 32 - 1),
+    atMs: numberField("at", system.beginsAtMs, AT_MS_MAX),
     orders,
   };
 }
@@ -70,17 +71,17 @@ export function parsePermalink(fragment: string, systems: readonly SystemInfo[])
 function numberIn(text: string, what: string, max: number): number {
   const value = /^\d{1,10}(\.\d{1,3})?$/.test(text) ? Number(text) : Number.NaN;
   if (!(value <= max))
-    throw new InvalidPermalink(`In the address, “${what}” must be a number up to ${max}, not “${text}”.`);
+    throw new InvalidPermalink(`In the URL, “${what}” must be a number up to ${max}, not “${text}”.`);
   return value;
 }
 
 function parseOrder(text: string, size: number, { requests }: SystemInfo): TimedOrder {
   const [time = "", type = "", first = "", second = "", third = ""] = text.split("-");
   const bad = (): never => {
-    throw new InvalidPermalink(`The address has an order that nobody understands: “${text}”.`);
+    throw new InvalidPermalink(`The URL has an invalid command: “${text}”.`);
   };
   const node = (field: string): number => (/^\d+$/.test(field) && +field >= 1 && +field <= size ? +field : bad());
-  const atMs = Math.floor(numberIn(time, "time of an order", AT_MS_MAX));
+  const atMs = Math.floor(numberIn(time, "command time", AT_MS_MAX));
   const link = (): { readonly a: number; readonly b: number } => {
     const [a, b] = [node(first), node(second)];
     return a === b ? bad() : { a, b };

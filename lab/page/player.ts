@@ -1,16 +1,16 @@
 /**
- * Plays a run: time goes on, stops, steps and goes back. Going back is another run with the same orders, up to the earlier moment.
+ * Plays, stops, steps and rewinds a run. Rewinding replays the same commands from the start up to the earlier time.
  *
- * Only one thing happens at a time: a run advances, or another one is made. What is asked for meanwhile waits.
+ * Operations are serialized: one that is requested while another is running is queued.
  */
 import type { Order } from "../../src/sim/steered-run.ts";
 import type { SimHost } from "../../src/sim/world.ts";
 import type { Exhibit, Speed, System } from "../systems/system.ts";
 import type { Permalink } from "./permalink.ts";
 
-/** A step ends here if nothing worth a sentence happens. */
+/** The maximum length of a step in which no event is logged. */
 const STEP_MS_MAX = 3_000;
-/** A frame that comes late does not make time jump. */
+/** The maximum real time that one frame accounts for, so that a late frame does not make time jump. */
 const FRAME_MS_MAX = 100;
 
 export class Player {
@@ -19,7 +19,7 @@ export class Player {
   readonly seed: number;
   speed: Speed;
   isPlaying = false;
-  /** Where it is on its way to, if that may be far: the first moment, or an earlier one. */
+  /** The target time while a seek is in progress. */
   destinationMs: number | undefined;
   #exhibit: Exhibit;
   readonly #host: SimHost;
@@ -57,45 +57,45 @@ export class Player {
     return { system: this.system.id, size: this.size, seed: this.seed, atMs: run.nowMs, orders: run.orders };
   }
 
-  /** Resolves when everything asked for so far has happened. */
+  /** Resolves when all queued operations have finished. */
   settled(): Promise<void> {
     return this.#work;
   }
 
-  /** A frame of the screen: lets `elapsedMs` of real time pass, and what earlier frames could not use. */
+  /** Advances the run by `elapsedMs` of real time, plus the time left over from earlier frames. */
   frame(elapsedMs: number): void {
     this.#owedMs = this.isPlaying ? Math.min(this.#owedMs + elapsedMs, FRAME_MS_MAX) : 0;
     if (!this.isPlaying || this.isBusy) return;
     const { run } = this.#exhibit;
     const untilMs = run.nowMs + (this.#owedMs * this.speed) / 1_000;
     this.#owedMs = 0;
-    this.#do(() => run.advance(untilMs));
+    this.#enqueue(() => run.advance(untilMs));
   }
 
-  /** Does something to the cluster, and lets the moment pass in which it happens. */
+  /** Sends a command to the cluster and advances to the time at which it takes effect. */
   give(order: Order): void {
-    this.#do(() => {
+    this.#enqueue(() => {
       const { run } = this.#exhibit;
       const { atMs } = run.give(order);
       return run.advance(atMs);
     });
   }
 
-  /** Goes on until something has happened. */
+  /** Advances to the next logged event. */
   step(): void {
     this.isPlaying = false;
-    this.#do(async () => {
+    this.#enqueue(async () => {
       const { run, log } = this.#exhibit;
       const { length } = log;
       await run.advance(run.nowMs + STEP_MS_MAX, () => log.length > length);
-      await run.advance(run.nowMs); // the rest of this moment: an address cannot name half of one
+      await run.advance(run.nowMs); // finish this instant: a permalink cannot name part of one
     });
   }
 
-  /** Goes to the moment of the sentence before the present one. */
+  /** Rewinds to the previous logged event. */
   back(): void {
     this.isPlaying = false;
-    this.#do(() => {
+    this.#enqueue(() => {
       const { run, log } = this.#exhibit;
       const before = log.findLast(({ atMs }) => atMs < run.nowMs)?.atMs ?? 0;
       const { beginsAtMs } = this.system;
@@ -104,10 +104,10 @@ export class Player {
   }
 
   seek(atMs: number): void {
-    this.#do(() => this.#seek(atMs));
+    this.#enqueue(() => this.#seek(atMs));
   }
 
-  /** Also ends a journey to a far moment, which would slow down the next page. */
+  /** Also aborts a seek in progress, which would slow down the next page. */
   close(): void {
     this.isPlaying = false;
     this.#isClosed = true;
@@ -128,7 +128,7 @@ export class Player {
     return this.system.open({ seed: this.seed, size: this.size, orders, host: this.#host });
   }
 
-  #do(work: () => Promise<void>): void {
+  #enqueue(work: () => Promise<void>): void {
     this.#waiting++;
     this.#work = this.#work
       .then(work)

@@ -1,6 +1,6 @@
 /**
- * The drawing: nodes in a circle, the links between them, and the messages that are on their way. Nodes and links can be selected with the
- * mouse and the keyboard, a message is dropped with a click.
+ * The diagram: nodes in a circle, their links, and the messages in flight. Nodes and links can be selected with the
+ * mouse or the keyboard. Clicking a message drops it.
  */
 import type { Packet } from "../../src/sim/network/sim-connection.ts";
 import { packetView, type Exhibit, type NodeView, type PacketView } from "../systems/system.ts";
@@ -17,7 +17,7 @@ export interface StageActions {
 
 export interface StageOptions {
   readonly size: number;
-  /** Nothing moves by itself: messages stand in the middle of their way. */
+  /** Disables animation: messages are drawn halfway along their link. */
   readonly reducedMotion: boolean;
   readonly hasLinks: boolean;
 }
@@ -32,7 +32,7 @@ const HEIGHT = 430;
 const NODE_RADIUS = 38;
 const TIMER_RADIUS = 45;
 const TIMER_LENGTH = 2 * Math.PI * TIMER_RADIUS;
-/** Messages keep to the right, so that those that meet do not cover each other. */
+/** The sideways offset of messages, so that those in opposite directions do not overlap. */
 const LANE = 9;
 
 export class Stage {
@@ -96,7 +96,7 @@ export class Stage {
       const view = packetView(packet, exhibit);
       if (view === undefined) continue;
       const line = `${packet.from}-${packet.to}`;
-      if (packet.isWaiting && waiting.has(line)) continue; // one stands for all that wait before a cut link
+      if (packet.isWaiting && waiting.has(line)) continue; // one dot represents all messages queued at a cut link
       if (packet.isWaiting) waiting.add(line);
       const key = `${packet.number}`;
       seen.add(key);
@@ -215,7 +215,7 @@ class PacketDrawing {
 
 function positionOf(i: number, size: number): Point {
   const angle = (2 * Math.PI * i) / size - Math.PI / 2;
-  const down = size % 2 === 1 ? 18 : 0; // an odd polygon reaches less far down than up
+  const down = size % 2 === 1 ? 18 : 0; // centers a polygon with an odd number of corners
   return { x: WIDTH / 2 + Math.cos(angle) * 210, y: HEIGHT / 2 - 8 + down + Math.sin(angle) * 148 };
 }
 

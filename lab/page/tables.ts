@@ -1,4 +1,4 @@
-/** Tables beside the drawing: logs, disks, queues. Only what has changed is made anew. */
+/** The state tables under the diagram, such as logs and disks. They are rebuilt only when their content changes. */
 import type { Table } from "../systems/system.ts";
 import { html } from "./dom.ts";
 

@@ -1,4 +1,4 @@
-/** A short tour: one task after the other, and what each one shows. */
+/** The guided tour: a sequence of tasks, each followed by an explanation. */
 import type { Exhibit, System, Task } from "../systems/system.ts";
 import { html } from "./dom.ts";
 
@@ -25,22 +25,20 @@ export class Tour {
       if (i === this.#done) return html("li", { class: "now", "aria-current": "step" }, text);
       return html("li", { class: "done" }, text, html("p", {}, lesson));
     });
-    // Earlier lessons are folded, or they would push the story off the screen.
+    // Collapse earlier explanations, which would otherwise push the event log off the screen.
     const earlier = items.splice(0, Math.max(0, this.#done - 1));
     const folded = html("details", {}, html("summary", {}, "Earlier tasks"), html("ol", {}, ...earlier));
     folded.hidden = earlier.length === 0;
     const title =
-      this.#done === this.#tasks.length
-        ? "Done: now you can explain it"
-        : `Try it: ${this.#done + 1} of ${this.#tasks.length}`;
+      this.#done === this.#tasks.length ? "Tour complete" : `Try it: ${this.#done + 1} of ${this.#tasks.length}`;
     this.element.replaceChildren(html("h2", {}, title), folded, html("ol", { start: earlier.length + 1 }, ...items));
   }
 }
 
-/** The words of a page, folded. Nothing if the system explains none. */
+/** Returns the collapsed glossary, if the system has one. */
 export function glossaryOf({ name, words }: System): readonly HTMLElement[] {
   if (words === undefined) return [];
   const lines = words.flatMap(([word, meaning]) => [html("dt", {}, word), html("dd", {}, meaning)]);
-  const summary = html("summary", {}, `New to ${name}? The words and signs`);
+  const summary = html("summary", {}, `New to ${name}? Terms and symbols`);
   return [html("details", { class: "words" }, summary, html("dl", {}, ...lines))];
 }

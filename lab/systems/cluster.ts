@@ -1,6 +1,6 @@
 /**
- * Whole production nodes for the pages above consensus: tablets, transactions, files and jobs. A page says what its clients do and what it
- * tells; this file has the nodes, and what their messages look like.
+ * A cluster of complete production nodes, for the pages about transactions, sagas, files, jobs and sharding. Each page
+ * supplies its client workload and its narration.
  */
 import { BytesError, ByteReader } from "../../src/base/bytes.ts";
 import { defaultLimits } from "../../src/config/limits.ts";
@@ -37,12 +37,12 @@ type Tuning = NonNullable<Parameters<typeof AlthingNode.open>[3]>;
 
 export interface ClusterPlan {
   readonly tuning: (node: number) => Tuning;
-  /** Fills the cluster before a reader comes. */
+  /** Loads the initial data. */
   readonly prepare: (client: ClusterClient) => Promise<void>;
   readonly ask: (client: ClusterClient, what: string) => Promise<void>;
-  /** What a message nodeViews like on the page. */
+  /** Describes a message for the diagram. */
   readonly packet: (frame: Uint8Array) => PacketView | undefined;
-  /** Opens what runs on each node besides the node itself. */
+  /** Starts a service that runs on each node, such as a saga engine. */
   readonly open?: (at: AlthingNode, ports: Ports, node: number) => Promise<{ close(): Promise<void> }>;
   readonly observe?: (node: number, event: ObservedEvent) => void;
 }
@@ -87,7 +87,7 @@ export class Cluster {
     this.log.push({ atMs: this.run.nowMs, text, tone, rule });
   };
 
-  /** `heads`: as in `TabletLogs.table`. */
+  /** Returns the tablet logs. See `TabletLogs.table` for `heads`. */
   logs(heads?: readonly string[]): Table {
     const nodes = this.run.nodes().flatMap(({ instance }) => instance?.node ?? []);
     return this.#logs.table(nodes, heads);
@@ -103,13 +103,8 @@ export class Cluster {
       return;
     }
     const dropped = `You dropped a message from node ${packet.from} to node ${packet.to}: “${view.text}”`;
-    if (view === LOG_ENTRY) this.emit(`${dropped} The leader sends it again.`, "plain", "commit");
-    else
-      this.emit(
-        `${dropped} The node that has asked hears nothing, and cannot know whether it was done.`,
-        "plain",
-        "no-reply",
-      );
+    if (view === LOG_ENTRY) this.emit(`${dropped} The leader retransmits it.`, "plain", "commit");
+    else this.emit(`${dropped} The caller receives no response, so the outcome is unknown to it.`, "plain", "no-reply");
   }
 
   #delivered(frames: readonly Uint8Array[]): void {
@@ -117,7 +112,7 @@ export class Cluster {
       const peer = isConnectionFrame(frame) ? undefined : tryDecode(() => decodePeerFrame(frame));
       if (peer?.frame.type !== "consensus" || peer.group < FIRST_TABLET) continue;
       const message = decodeRaftMessage(peer.frame.frame);
-      if (message.type === "append") this.#logs.heard(peer.group, message.entries);
+      if (message.type === "append") this.#logs.record(peer.group, message.entries);
     }
   }
 }
@@ -137,7 +132,7 @@ function configOf(id: number, size: number): NodeConfig {
   };
 }
 
-/** Calls a node until it answers. For preparations, which come while the cluster is starting. */
+/** Retries a call until it succeeds. Used for setup, which runs while the cluster is starting. */
 export async function callUntilSuccess<T>(
   client: ClusterClient,
   node: number,
@@ -151,8 +146,8 @@ export async function callUntilSuccess<T>(
 }
 
 /**
- * Goes from node to node until one answers. `isIdempotent`: also after a node has died over the call. A write may have happened then, so it
- * must not be repeated.
+ * Tries each node until one responds. If a node fails during the call, the call may have taken effect, so it is retried
+ * only if `isIdempotent`.
  */
 export async function callAnyNode<T>(
   client: ClusterClient,
@@ -169,10 +164,10 @@ export async function callAnyNode<T>(
 
 const LOG_ENTRY: PacketView = { tone: "quiet", label: "", text: "A log entry for a replica." };
 
-/** Shorter calls about blobs carry none. */
+/** A shorter call to the blob service carries no blob data. */
 const BLOB_CALL_BYTES = 1_000;
 
-/** What a message between nodes nodeViews like. Heartbeats are left out, because each tablet has its own. */
+/** Describes a message between nodes. Heartbeats are omitted, because every tablet sends its own. */
 export function clusterPacket(
   frame: Uint8Array,
   tablets: {
@@ -205,7 +200,7 @@ export function clusterPacket(
   });
 }
 
-/** undefined for a handshake, and for replies of other services. */
+/** Returns undefined for frames that do not decode: handshakes and responses of other services. */
 function tryDecode<T>(decode: () => T): T | undefined {
   try {
     return decode();

@@ -1,7 +1,7 @@
 /**
- * The page of files: each file is cut into blobs, the blobs are spread over the nodes, and each is on three of them.
- * Source  Ghemawat, Gobioff & Leung 2003, "The Google file system", section 2 (chunks and their replicas); here nobody assigns them: a blob's
- *         id says its slot, and the slot table says its nodes.
+ * The Files page: each file is split into blobs, and each blob is replicated on three nodes.
+ * Source  Ghemawat, Gobioff & Leung 2003, "The Google file system", section 2 (chunks and their replicas). Here no
+ *         master assigns them: a blob's id determines its slot, and the slot table lists the nodes.
  */
 import type { AlthingNode } from "../../src/node/node.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
@@ -13,14 +13,14 @@ import type { Cell, Exhibit, NodeView, PacketView, RunOptions, LogEvent, System,
 
 const BUCKET = "files";
 const BLOB_BYTES = 5_000;
-/** Blobs in a row that have one home (`fs/contents/content-store.ts`). */
+/** The number of consecutive blobs that share a slot (`fs/contents/content-store.ts`). */
 const GROUP_SIZE = 8;
 const FILE_BYTES = 3 * GROUP_SIZE * BLOB_BYTES;
 
-const BLOB: PacketView = { tone: "data", label: "blob", text: "A copy of a blob." };
-const ROW: PacketView = { tone: "ask", label: "row", text: "Write down which blobs there are." };
+const BLOB: PacketView = { tone: "data", label: "blob", text: "A blob replica." };
+const ROW: PacketView = { tone: "ask", label: "metadata", text: "A metadata write that lists the blobs." };
 
-/** A part of a file: blobs that are on the same nodes. */
+/** A run of a file's blobs that are stored on the same nodes. */
 interface Part {
   readonly name: string;
   readonly file: number;
@@ -31,7 +31,7 @@ class FilesExhibit implements Exhibit {
   readonly #cluster: Cluster;
   readonly #parts: Part[] = [];
   readonly #stores = new Map<AlthingNode, BlobStore>();
-  /** What a node had when it was last on. */
+  /** The last known state of each node, shown while it is down. */
   readonly #rows = new Map<number, readonly Cell[]>();
   #files = 0;
 
@@ -62,7 +62,7 @@ class FilesExhibit implements Exhibit {
       const name = `n${node}`;
       if (instance === undefined || state !== "running") {
         const shown = state === "running" ? "starting" : state;
-        return { node, name, state: shown, role: shown, fact: "", timer: undefined };
+        return { node, name, state: shown, role: shown === "off" ? "down" : shown, fact: "", timer: undefined };
       }
       const store = this.#stores.get(instance.node);
       const held = this.#parts.flatMap(({ blobs }) => blobs).filter((id) => store?.isIntact(id) === true).length;
@@ -81,7 +81,7 @@ class FilesExhibit implements Exhibit {
       if (instance !== undefined) this.#rows.set(node, this.#cellsOf(instance.node));
       return { head: `n${node}`, isOff: instance === undefined, cells: this.#rows.get(node) ?? [] };
     });
-    const note = `Each box is a part of a file, ${GROUP_SIZE} blobs. Every part is on three nodes, which its name decides. A dashed border means that some blobs of it are still missing there.`;
+    const note = `Each box is a part of a file (${GROUP_SIZE} blobs), replicated on three nodes. A dashed border means that this node is still missing some of its blobs.`;
     return [{ title: "Disks", note, rows }, this.#cluster.logs()];
   }
 
@@ -102,7 +102,7 @@ class FilesExhibit implements Exhibit {
       });
     }
     if (event.type !== "blob-copied") return;
-    const text = `Node ${node} fetches copies that it lacks from the others.`;
+    const text = `Node ${node} fetches its missing replicas from other nodes.`;
     if (this.log.at(-1)?.text !== text) this.#cluster.emit(text, "ask", "copies");
   }
 
@@ -110,7 +110,7 @@ class FilesExhibit implements Exhibit {
     const { emit } = this.#cluster;
     const file = ++this.#files;
     emit(
-      `A client stores file ${file}, ${FILE_BYTES / 1_000} kB. It is cut into ${FILE_BYTES / BLOB_BYTES} blobs.`,
+      `A client stores file ${file}, ${FILE_BYTES / 1_000} kB. It is split into ${FILE_BYTES / BLOB_BYTES} blobs.`,
       "data",
       "home",
     );
@@ -131,8 +131,7 @@ class FilesExhibit implements Exhibit {
       });
       return content.type === "blobs" ? content.extents : [];
     });
-    if (call.type !== "answer")
-      return emit(`The client is not told that file ${file} is stored: an answer is missing.`, "no", "copies");
+    if (call.type !== "answer") return emit(`The upload of file ${file} was not acknowledged.`, "no", "copies");
     const parts = new Map<number, BlobId[]>();
     for (const { session, first, byteCount } of call.value) {
       for (let counter = first; counter < first + byteCount / BLOB_BYTES; counter++) {
@@ -142,7 +141,7 @@ class FilesExhibit implements Exhibit {
     }
     for (const [i, blobs] of [...parts.values()].entries())
       this.#parts.push({ name: `${file}${"abcdefgh"[i] ?? ""}`, file, blobs });
-    emit(`File ${file} is stored: a majority of the nodes of each part has it on disk.`, "yes", "copies");
+    emit(`File ${file} is stored: each part is on disk on a majority of its replicas.`, "yes", "copies");
   }
 
   async #read(client: ClusterClient): Promise<void> {
@@ -156,8 +155,8 @@ class FilesExhibit implements Exhibit {
       return bytes;
     });
     if (call.type === "answer")
-      emit(`A client reads all ${this.#files} files, ${call.value / 1_000} kB. Every byte is there.`, "yes", "home");
-    else emit("The client cannot read all files now.", "no", "copies");
+      emit(`A client reads all ${this.#files} files, ${call.value / 1_000} kB. No data is missing.`, "yes", "home");
+    else emit("Some files are currently unavailable.", "no", "copies");
   }
 }
 
@@ -167,21 +166,21 @@ const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text 
 
 const tasks: readonly Task[] = [
   {
-    text: "Press “Store a file” twice. On which nodes are its parts?",
+    text: "Press “Store a file” twice. Which nodes store the parts?",
     isDone: (exhibit) => logged(exhibit, /^File 2 is stored/),
     lesson:
-      "Each part is on three nodes, and the parts of a file are on different ones. So a large file does not fill one disk, and several nodes send it.",
+      "Each part has three replicas, and different parts use different nodes. A large file therefore does not fill a single disk, and reads are spread over several nodes.",
   },
   {
-    text: "Switch off a node, store another file, and press “Read all”.",
-    isDone: (exhibit) => logged(exhibit, /^You switched off/) && logged(exhibit, /Every byte is there/),
-    lesson: "Two of three copies are left of everything, and new parts are on the nodes that are there.",
+    text: "Crash a node, store another file, and press “Read all”.",
+    isDone: (exhibit) => logged(exhibit, /^You crashed/) && logged(exhibit, /No data is missing/),
+    lesson: "Every part still has at least two of its three replicas, and new parts are written to the live nodes.",
   },
   {
-    text: "Switch the node on again, and give it some seconds.",
+    text: "Restart the node and wait a few seconds.",
     isDone: (exhibit) =>
-      logged(exhibit, /fetches copies/) && exhibit.run.nodes().every(({ state }) => state === "running"),
-    lesson: "It finds out what it should have, and fetches it from the others. Nobody has to tell it.",
+      logged(exhibit, /fetches its missing replicas/) && exhibit.run.nodes().every(({ state }) => state === "running"),
+    lesson: "The node detects which replicas it is missing and repairs them automatically.",
   },
 ];
 
@@ -189,7 +188,7 @@ export const files: System = {
   id: "files",
   name: "Files",
   summary:
-    "A file is cut into blobs that are spread over the nodes, three copies of each. Its name and the list of its blobs are in the database.",
+    "Files are split into blobs with three replicas each, spread over the nodes. File metadata is stored in the database.",
   sizes: [5, 4, 3],
   beginsAtMs: 5_000,
   speed: 200,

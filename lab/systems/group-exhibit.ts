@@ -1,6 +1,6 @@
 /**
- * One run of a replicated group, whatever its consensus engine: production nodes, a client that writes, and the logs. What happens inside a
- * core is told by a `Narrator`, one for each engine.
+ * One run of a replicated group with either consensus engine: production nodes, a writing client, and the logs. A
+ * `Narrator` for each engine describes what the cores do.
  */
 import { BytesError, utf8 } from "../../src/base/bytes.ts";
 import type { ConsensusEngine } from "../../src/config/node-config.ts";
@@ -19,19 +19,19 @@ import { type Watched, watchedCore } from "./watched-core.ts";
 
 export type Emit = (text: string, tone?: Tone, rule?: RuleName) => void;
 
-/** Says what a core does, in the words of its algorithm. It belongs to one run, and may remember what it has said. */
+/** Describes a core's actions in the terms of its algorithm. Each run has its own narrator, which may keep state. */
 export interface Narrator {
   readonly consensus: ConsensusEngine;
   readonly core: CoreFactory;
-  /** The rule that a client meets when there is no majority. */
+  /** The rule cited when a write fails for lack of a quorum. */
   readonly majority: RuleName;
   readonly roles: Readonly<Record<"leader" | "candidate" | "follower", string>>;
   readonly logs: { readonly title: string; readonly note: string };
   fact(core: ConsensusCore): string;
-  /** Entries with the same number have the same colour. */
+  /** Returns a color index for the entry. */
   shade(record: LogRecord): number;
   entryTitle(record: LogRecord): string;
-  /** A message between two cores. */
+  /** Describes a message between two cores. */
   view(frame: Uint8Array): PacketView;
   roleChanged(node: number, event: ObservedEvent, emit: Emit): void;
   stepped(node: number, watched: Watched, step: { readonly input: Input; readonly effects: Effects }, emit: Emit): void;
@@ -39,10 +39,10 @@ export interface Narrator {
 
 type Node = GroupSimNode<number, undefined, readonly string[]>;
 
-/** Slow enough for the eye, in the proportions of a real cluster: a message takes a third of a heartbeat's interval. */
+/** Slow enough to watch, with realistic proportions: a message takes a third of the heartbeat interval. */
 const TIMINGS = { heartbeatMs: 100, electionMs: 500, diskStallMs: 450, callTimeoutMs: 3_000 };
 export const LINK = { delayLeastMs: 32, delayMeanMs: 0, bytesPerMs: 125_000, lossChance: 0, retransmitMs: 200 };
-/** So that a reader sees the whole log. */
+/** Disables log compaction, so that the whole log stays visible. */
 const KEEP_LOG = { dirtyBytesMax: 2 ** 30, logBytesKept: 2 ** 30 };
 const ENTRIES_SHOWN = 12;
 
@@ -51,7 +51,7 @@ export class GroupExhibit implements Exhibit {
   readonly log: LogEvent[] = [];
   readonly #narrator: Narrator;
   readonly #cores = new Map<number, Watched>();
-  /** The world's time at the newest step of a core, whose own clock began elsewhere. */
+  /** The simulation time of each core's latest step. A core's own clock has a different origin. */
   readonly #steppedAtMs = new WeakMap<ConsensusCore, number>();
   #written = 0;
 
@@ -93,9 +93,9 @@ export class GroupExhibit implements Exhibit {
     const name = `n${node}`;
     const watched = this.#cores.get(node);
     if (state === "off" || state === "starting" || watched === undefined) {
-      // While a node reads its disk, `watched` is still the core of its last life.
-      const role = state === "off" ? "off" : "starting";
-      return { node, name, state: role, role, fact: "", timer: undefined };
+      // While a node is recovering from disk, `watched` is still its previous incarnation's core.
+      const shown = state === "off" ? "off" : "starting";
+      return { node, name, state: shown, role: shown === "off" ? "down" : shown, fact: "", timer: undefined };
     }
     const { core } = watched;
     const fact = this.#narrator.fact(core);
@@ -105,7 +105,7 @@ export class GroupExhibit implements Exhibit {
     return { node, name, state: role, role: this.#narrator.roles[role], fact, timer };
   }
 
-  /** The part of the timeout that is left. */
+  /** Returns the remaining fraction of the election timeout. */
   #timer({ core, timeoutSinceMs, steppedMs }: Watched): number | undefined {
     const wholeMs = core.deadlineMs - timeoutSinceMs;
     if (!Number.isFinite(wholeMs) || wholeMs <= 0) return undefined;
@@ -151,7 +151,7 @@ export class GroupExhibit implements Exhibit {
     if (event.type === "role") this.#narrator.roleChanged(node, event, this.#emit);
     else if (event.type === "majority-lost") {
       this.#emit(
-        `Node ${node} cannot reach a majority. It accepts no writes until it can.`,
+        `Node ${node} cannot reach a majority and rejects writes until it can.`,
         "no",
         this.#narrator.majority,
       );
@@ -161,30 +161,30 @@ export class GroupExhibit implements Exhibit {
     }
   }
 
-  /** A client goes from node to node until one answers. */
+  /** Sends a write, trying each node until one responds. */
   async #write(client: SimClient<Node>): Promise<void> {
     const text = `x = ${++this.#written}`;
     const first = client.anyNode();
     for (let i = 0; i < client.nodes; i++) {
       const node = ((first - 1 + i) % client.nodes) + 1;
-      const requests = i === 0 ? "A client asks" : "That node does not answer, so the client asks";
-      this.#emit(`${requests} node ${node} to write “${text}”.`, "data");
+      const prefix = i === 0 ? "A client asks" : "That node is unreachable, so the client asks";
+      this.#emit(`${prefix} node ${node} to write “${text}”.`, "data");
       const call = await client.call(node, ({ group }) => group.propose(utf8(text)));
       if (call.type === "refused") continue;
       const outcome = call.type === "answer" ? call.value : undefined;
-      if (outcome?.type === "committed") this.#emit(`The client has its answer: “${text}” is stored.`, "yes");
+      if (outcome?.type === "committed") this.#emit(`The write is acknowledged: “${text}” is stored.`, "yes");
       else if (outcome?.type === "rejected") {
         const why = outcome.reason === "no-leader" ? "there is no leader" : outcome.reason;
-        this.#emit(`Node ${node} refuses “${text}”: ${why}. It is not stored.`, "no", this.#narrator.majority);
-      } else this.#emit(`The client gets no answer. “${text}” may be stored, or not: it has to ask.`, "no");
+        this.#emit(`Node ${node} rejects “${text}”: ${why}. It is not stored.`, "no", this.#narrator.majority);
+      } else this.#emit(`The client gets no response. Whether “${text}” is stored is unknown.`, "no");
       return;
     }
-    this.#emit(`Nobody answers the client. “${text}” is not stored.`, "no");
+    this.#emit(`No node is reachable. “${text}” is not stored.`, "no");
   }
 }
 
-/** A slot that a node has nothing in. */
-const NOTHING: Cell = { text: "", shade: undefined, isOpen: false, title: "Nothing here" };
+/** The cell for an index at which a node has no entry. */
+const NOTHING: Cell = { text: "", shade: undefined, isOpen: false, title: "No entry" };
 
 function consensusFrame(frame: Uint8Array): Uint8Array | undefined {
   if (isConnectionFrame(frame)) return undefined;
@@ -197,13 +197,13 @@ function consensusFrame(frame: Uint8Array): Uint8Array | undefined {
   }
 }
 
-/** What a client wrote there; empty for entries of the group itself. */
+/** Returns the client commands in an entry, or an empty string for an internal entry. */
 export function textOf({ kind, body }: LogRecord): string {
   return kind === RecordKind.command || kind === RecordKind.acceptedCommand ? linesOf(body).join(", ") : "";
 }
 
 function whatIs({ kind }: LogRecord): string {
-  if (kind === RecordKind.noop || kind === RecordKind.acceptedNoop) return "an empty entry, with which a leader begins";
-  if (kind === RecordKind.configuration || kind === RecordKind.acceptedConfiguration) return "the members of the group";
-  return "a node opens its session";
+  if (kind === RecordKind.noop || kind === RecordKind.acceptedNoop) return "the no-op entry of a new leader";
+  if (kind === RecordKind.configuration || kind === RecordKind.acceptedConfiguration) return "the group's membership";
+  return "a session registration";
 }

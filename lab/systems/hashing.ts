@@ -1,6 +1,6 @@
 /**
- * Consistent hashing's page: the same keys on nodes that come and go, placed by the ring of `althing/ring`, and by the number of nodes for
- * comparison. The colour of a key is the node that had it before the last change, so the eye sees where it went.
+ * The consistent hashing page. The same keys are placed by the ring of `althing/ring` and by modulo hashing, while
+ * nodes join and leave. A key's color is its owner before the last change.
  * Source  Karger et al. 1997, "Consistent hashing and random trees".
  */
 import { Ring } from "../../src/ring/hash-ring.ts";
@@ -67,7 +67,7 @@ class HashingExhibit implements Exhibit {
         node,
         name: `n${node}`,
         state: isIn ? "follower" : "off",
-        role: isIn ? "" : "has left",
+        role: isIn ? "" : "removed",
         fact,
         timer: undefined,
       };
@@ -82,13 +82,13 @@ class HashingExhibit implements Exhibit {
     return [
       this.#table(
         "ring",
-        "On a ring",
-        "Each node has many points on a ring, and a key belongs to the next point. Who leaves takes only its own points along.",
+        "Hash ring",
+        "Each node owns many points (virtual nodes) on a ring, and a key belongs to the next point. Removing a node removes only its points.",
       ),
       this.#table(
         "remainder",
-        "By the remainder",
-        "The hash of a key, divided by the number of nodes: another number gives nearly every key another node. Dashed keys have moved.",
+        "Modulo hashing",
+        "The owner is hash(key) mod node count. Changing the count moves almost every key. Dashed keys have moved.",
       ),
     ];
   }
@@ -99,7 +99,7 @@ class HashingExhibit implements Exhibit {
       const cells = keys.flatMap((key, i): readonly Cell[] => {
         if (now[i] !== node) return [];
         const from = before[i] ?? 0;
-        const title = from === node ? `Key ${key} has stayed` : `Key ${key} came from node ${from}`;
+        const title = from === node ? `Key ${key} did not move` : `Key ${key} moved from node ${from}`;
         return [{ text: `${key}`, shade: from, isOpen: from !== node, title }];
       });
       return { head: `n${node}`, isOff: !this.#nodes.includes(node), cells };
@@ -112,7 +112,7 @@ class HashingExhibit implements Exhibit {
     const { node } = order;
     const isIn = order.type === "start";
     const nodes = isIn ? [...this.#nodes, node].sort((a, b) => a - b) : this.#nodes.filter((other) => other !== node);
-    if (nodes.length === 0) return; // nobody is left to take the keys
+    if (nodes.length === 0) return; // no node is left to own the keys
     this.#nodes = nodes;
     for (const method of methods) {
       const { now } = this.#placed.get(method) ?? { now: [] };
@@ -122,7 +122,7 @@ class HashingExhibit implements Exhibit {
     const what = isIn
       ? `Node ${node} joins, and takes ${onRing} keys from the others`
       : `Node ${node} leaves, and its ${onRing} keys go to the others`;
-    const text = `${what}. No other key moves. By the remainder, ${byRemainder} of ${keys.length} would move.`;
+    const text = `${what}. No other key moves. With modulo hashing, ${byRemainder} of ${keys.length} would move.`;
     this.log.push({ atMs: this.run.nowMs, text, tone: isIn ? "yes" : "no", rule: "ring" });
   }
 }
@@ -134,14 +134,14 @@ function movedOf({ before, now }: Placed = { before: [], now: [] }): number {
 function tasksFor(size: number): readonly Task[] {
   return [
     {
-      text: "Switch off a node. Which keys move, and where do they go?",
+      text: "Crash a node. Which keys move, and where do they go?",
       isDone: ({ log }) => log.length > 0,
       lesson: `Only the keys of that node move, about 1 of ${size}, and every other node takes a few of them.`,
     },
     {
-      text: "Switch it on again.",
+      text: "Restart the node.",
       isDone: ({ log }) => log.some(({ tone }) => tone === "yes"),
-      lesson: "It gets exactly its old keys back, because the place of a key depends only on the nodes that are there.",
+      lesson: "It gets exactly its old keys back, because placement depends only on the current set of nodes.",
     },
   ];
 }
@@ -149,7 +149,7 @@ function tasksFor(size: number): readonly Task[] {
 export const hashing: System = {
   id: "hashing",
   name: "Consistent hashing",
-  summary: "Keys find their node by a hash. When a node comes or goes, only the keys that must move do.",
+  summary: "Keys are assigned to nodes by hash. When a node joins or leaves, only a minimal share of the keys moves.",
   sizes: [5, 4, 6, 8],
   beginsAtMs: 1,
   speed: 100,

@@ -1,6 +1,6 @@
 /**
- * The page of MapReduce: the words of six texts are counted on several nodes. One map is a straggler, and another node does it as well.
- * Source  Dean & Ghemawat 2004, sections 3.1 (maps and reduces), 3.3 (a worker that dies) and 3.6 (backup tasks).
+ * The MapReduce page: a word count over six files. One map task is a straggler and gets a backup attempt.
+ * Source  Dean & Ghemawat 2004, sections 3.1 (execution), 3.3 (worker failure) and 3.6 (backup tasks).
  */
 import { JobBook } from "../../src/mapreduce/cluster/job-book.ts";
 import type { JobHeader, JobView } from "../../src/mapreduce/cluster/job-rows.ts";
@@ -62,7 +62,7 @@ class JobExhibit implements Exhibit, WordWorld {
       const name = `n${node}`;
       if (instance === undefined || state !== "running") {
         const shown = state === "running" ? "starting" : state;
-        return { node, name, state: shown, role: shown, fact: "", timer: undefined };
+        return { node, name, state: shown, role: shown === "off" ? "down" : shown, fact: "", timer: undefined };
       }
       const running = this.#tasks
         .filter((task) => task.node === node && task.state === "running")
@@ -72,14 +72,14 @@ class JobExhibit implements Exhibit, WordWorld {
         name,
         state: running.length > 0 ? "leader" : "follower",
         role: running.join(", "),
-        fact: running.length > 0 ? "works" : "",
+        fact: running.length > 0 ? "busy" : "",
         timer: undefined,
       };
     });
   }
 
   packet(frame: Uint8Array): PacketView | undefined {
-    const text = "Tasks and reports are rows of the database.";
+    const text = "Task assignments and reports are database rows.";
     return clusterPacket(frame, {
       request: ({ type }) =>
         type === "read" || type === "scan" || type === "watch" || type === "heartbeat"
@@ -107,20 +107,20 @@ class JobExhibit implements Exhibit, WordWorld {
     });
     const work: Table = {
       title: "Tasks",
-      note: "A dashed border means that it is under way, a cross that its work does not count. Maps read texts, reduces add up what maps have found.",
+      note: "A dashed border marks a running task, and a cross marks a discarded attempt. Map tasks read the input files; reduce tasks sum their output.",
       rows,
     };
     const result = this.#result(this.#jobs);
     return result.length === 0 ? [work, this.#cluster.logs()] : [work, resultTable(result), this.#cluster.logs()];
   }
 
-  // ── The world of the processes ──
+  // ── WordWorld ──
 
   isOn(node: number): boolean {
     return this.run.nodes()[node - 1]?.state === "running";
   }
 
-  /** The first attempt of one map takes for ever, as if its disk were dying. */
+  /** The first attempt of one map task is extremely slow, as if its disk were failing. */
   tookMs({ name }: WorkedTask): number {
     const isFirst = this.#tasks.filter((task) => task.name === name).length === 1;
     return name === this.#straggler && isFirst ? STRAGGLER_MS : TASK_MS + 100 * (this.#tasks.length % 7);
@@ -132,28 +132,28 @@ class JobExhibit implements Exhibit, WordWorld {
     const where = others.find(({ state }) => state === "running");
     const { emit } = this.#cluster;
     if (where !== undefined && this.isOn(where.node)) {
-      const slow = where.node === task.node ? "in another process there" : `on node ${where.node}`;
+      const slow = where.node === task.node ? "in another executor" : `on node ${where.node}`;
       emit(
-        `Node ${task.node} begins ${task.name} too, because it takes so long ${slow}. Whoever is done first counts.`,
+        `Node ${task.node} starts a backup attempt of ${task.name}, which is slow ${slow}. The first attempt to finish wins.`,
         "ask",
         "straggler",
       );
     } else if (others.length > 0)
-      emit(`Node ${task.node} does ${task.name} again, because its work was lost.`, "ask", "lost-task");
-    else emit(`Node ${task.node} begins ${task.name}.`, "quiet");
+      emit(`Node ${task.node} reruns ${task.name}, because its output was lost.`, "ask", "lost-task");
+    else emit(`Node ${task.node} starts ${task.name}.`, "quiet");
   }
 
   ended({ node, name, state }: WorkedTask, why?: string): void {
-    if (state === "done") this.#cluster.emit(`Node ${node} is done with ${name}.`, "quiet");
+    if (state === "done") this.#cluster.emit(`Node ${node} finishes ${name}.`, "quiet");
     else if (why !== undefined)
-      this.#cluster.emit(`Node ${node} cannot do ${name}: ${why}, and has what maps have found.`, "no", "lost-task");
-    else this.#cluster.emit(`Node ${node} stops ${name}: somebody else was faster.`, "no", "straggler");
+      this.#cluster.emit(`Node ${node} cannot run ${name}: it needs map output, but ${why}.`, "no", "lost-task");
+    else this.#cluster.emit(`Node ${node} cancels ${name}: another attempt finished first.`, "no", "straggler");
   }
 
   #openWorker(at: AlthingNode, ports: Ports, node: number): { close(): Promise<void> } {
     for (const task of this.#tasks) if (task.node === node && task.state === "running") task.state = "lost"; // its process died
     const database = at.keyspace?.database;
-    if (database === undefined) throw new Error("a node has a database");
+    if (database === undefined) throw new Error("Cannot start a job worker: the node has no database");
     const worker = new JobWorker(
       {
         board: new WorkBoard(database),
@@ -184,7 +184,7 @@ class JobExhibit implements Exhibit, WordWorld {
     const { emit } = this.#cluster;
     const id = `words-${++this.#jobs}`;
     this.#tasks.length = 0;
-    emit(`A client wants the words of ${TEXTS.length} texts counted.`, "data");
+    emit(`A client submits a word count over ${TEXTS.length} files.`, "data");
     const header = headerOf(id, client.nowMs);
     const bookOf = ({ keyspace }: AlthingNode): JobBook | undefined =>
       keyspace === undefined ? undefined : new JobBook(keyspace.database);
@@ -193,7 +193,7 @@ class JobExhibit implements Exhibit, WordWorld {
       this.files.write(`${header.staging}/program.json`, "");
       await bookOf(at)?.submit(header);
     });
-    if (begun.type !== "answer") return emit("Nobody takes the job.", "no", "majority");
+    if (begun.type !== "answer") return emit("No node accepts the job.", "no", "majority");
     let view: JobView | undefined;
     while (view === undefined || view.state.status === "running") {
       await client.sleep(POLL_MS);
@@ -202,8 +202,8 @@ class JobExhibit implements Exhibit, WordWorld {
     }
     const words = this.#result(this.#jobs).length;
     if (view.state.status === "done")
-      emit(`The job is done: ${words} different words. Each text counts exactly once.`, "yes", "lost-task");
-    else emit(`The job has ended: ${view.state.reason ?? view.state.status}.`, "no");
+      emit(`The job is done: ${words} distinct words. Each file was counted exactly once.`, "yes", "lost-task");
+    else emit(`The job did not complete: ${view.state.reason ?? view.state.status}.`, "no");
   }
 
   #result(job: number): readonly string[] {
@@ -214,9 +214,7 @@ class JobExhibit implements Exhibit, WordWorld {
 }
 
 function resultTable(lines: readonly string[]): Table {
-  const cells = lines.map(
-    (text): Cell => ({ text, shade: 3, isOpen: false, title: "A word, and how often it is there" }),
-  );
+  const cells = lines.map((text): Cell => ({ text, shade: 3, isOpen: false, title: "A word and its count" }));
   return { title: "Result", note: "", rows: [{ head: "", isOff: false, cells }] };
 }
 
@@ -255,16 +253,16 @@ const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text 
 
 const tasks: readonly Task[] = [
   {
-    text: "Press “Count words”. All maps are soon done but one: wait for what happens to it.",
-    isDone: (exhibit) => logged(exhibit, /^The job is done/) && logged(exhibit, /begins map \d too/),
+    text: "Press “Count words”. All map tasks but one finish quickly. Watch what happens to the straggler.",
+    isDone: (exhibit) => logged(exhibit, /^The job is done/) && logged(exhibit, /backup attempt of map \d/),
     lesson:
-      "One slow node would keep everybody waiting, because reduces need every map. So a second node does the same map, and the first result counts.",
+      "One slow task would delay the whole job, because reduce tasks need all map output. A backup attempt therefore runs elsewhere, and the first result wins.",
   },
   {
-    text: "Count again, and switch off a node after it has done some maps.",
-    isDone: (exhibit) => logged(exhibit, /^You switched off/) && logged(exhibit, /does (map|reduce) \d again/),
+    text: "Run the job again, and crash a node after it has finished some map tasks.",
+    isDone: (exhibit) => logged(exhibit, /^You crashed/) && logged(exhibit, /reruns (map|reduce) \d/),
     lesson:
-      "What a map has found is only on its node's disk. If that is gone, another node does the map again, and nothing is counted twice.",
+      "Map output is stored only on the local disk. If the node fails, another node reruns the task, and nothing is counted twice.",
   },
 ];
 
@@ -272,7 +270,7 @@ export const mapreduce: System = {
   id: "mapreduce",
   name: "MapReduce",
   summary:
-    "Two functions and much data: maps read the parts, reduces add up what they have found. Slow and dead nodes are worked around.",
+    "Map tasks process the input in parallel, and reduce tasks aggregate their output. The job tolerates slow and failed nodes.",
   sizes: [3, 4, 5],
   beginsAtMs: 5_000,
   speed: 2_000,

@@ -1,4 +1,4 @@
-/** The files of a job, in memory. All nodes see them, as they would see those of the cluster. */
+/** In-memory job storage, shared by all nodes like the cluster's file system. */
 import { AlthingError } from "../../src/base/errors.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import type { JobStorage, StoredFile } from "../../src/mapreduce/job-storage.ts";
@@ -7,7 +7,7 @@ export class MemoryFiles implements JobStorage {
   readonly #texts = new Map<string, string>();
   readonly #fileBytes: number;
 
-  /** `fileBytes`: how large each file claims to be, so that each is worth a task. */
+  /** `fileBytes` is the size reported for every file, chosen so that each file becomes one task. */
   constructor(fileBytes: number) {
     this.#fileBytes = fileBytes;
   }
@@ -34,14 +34,14 @@ export class MemoryFiles implements JobStorage {
 
   async renameFile(from: string, to: string): Promise<void> {
     const text = this.#texts.get(from);
-    if (text === undefined) throw new AlthingError("NOT_FOUND", `Cannot rename ${from}: it is not there`);
+    if (text === undefined) throw new AlthingError("NOT_FOUND", `Cannot rename ${from}: it does not exist`);
     this.#texts.delete(from);
     this.#texts.set(to, text);
   }
 
   async renameFolder(from: string, to: string): Promise<void> {
     if (this.below(to).length > 0) throw new AlthingError("ALREADY_EXISTS", `Cannot write ${to}: it exists`);
-    if (this.below(from).length === 0) throw new AlthingError("NOT_FOUND", `Cannot rename ${from}: it is not there`);
+    if (this.below(from).length === 0) throw new AlthingError("NOT_FOUND", `Cannot rename ${from}: it does not exist`);
     for (const name of this.below(from)) await this.renameFile(name, to + name.slice(from.length));
   }
 
@@ -59,7 +59,9 @@ export class MemoryFiles implements JobStorage {
   }
 
   put(): Promise<void> {
-    return Promise.reject(new AlthingError("REQUEST_INVALID", "Cannot store a local file: a browser has none"));
+    return Promise.reject(
+      new AlthingError("REQUEST_INVALID", "Cannot store a local file: a browser has no local files"),
+    );
   }
 
   close(): void {

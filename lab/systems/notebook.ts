@@ -36,7 +36,7 @@ export class Notebook implements StateMachine<number, undefined, readonly string
   }
 }
 
-/** The lines in the body of a log entry; none if a node opens its session there. */
+/** Returns the lines in the body of a log entry. A session registration has none. */
 export function linesOf(body: Uint8Array): readonly string[] {
   return [...decodeParts(body)].flatMap((part) => (part.type === "commands" ? part.commands.map(fromUtf8) : []));
 }

@@ -1,24 +1,24 @@
-/** Says what a reader has done to the cluster. */
+/** Describes the user's commands for the event log. */
 import type { Order } from "../../src/sim/steered-run.ts";
 
-/** Undefined: a client's request, which the system itself describes. */
+/** Returns undefined for a client request, which each system describes itself. */
 export function orderText(order: Order, done: boolean): string | undefined {
-  if (!done) return order.type === "lose" ? "The message had arrived already." : undefined;
+  if (!done) return order.type === "lose" ? "The message was already delivered." : undefined;
   switch (order.type) {
     case "stop":
-      return `You switched off node ${order.node}. What it had not written to its disk is lost.`;
+      return `You crashed node ${order.node}. Its unsynced writes are lost.`;
     case "start":
-      return `You switched on node ${order.node}. It reads its disk.`;
+      return `You restarted node ${order.node}. It recovers from its disk.`;
     case "pause":
-      return `You paused node ${order.node}. It does not know that time goes on.`;
+      return `You paused node ${order.node}. Its process is frozen while time continues.`;
     case "resume":
-      return `You let node ${order.node} continue.`;
+      return `You resumed node ${order.node}.`;
     case "cut":
       return `You cut the link between node ${order.a} and node ${order.b}.`;
     case "heal":
-      return `You mended the link between node ${order.a} and node ${order.b}.`;
+      return `You restored the link between node ${order.a} and node ${order.b}.`;
     case "isolate":
-      return `You cut off node ${order.node} from all others.`;
+      return `You isolated node ${order.node} from all other nodes.`;
     case "rejoin":
       return `You reconnected node ${order.node}.`;
     case "hold":

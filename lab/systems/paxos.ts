@@ -1,5 +1,5 @@
 /**
- * Paxos's page: proposers, acceptors and learners, which every node hosts together, and the two phases in log.
+ * The Paxos page. Every node is a proposer, an acceptor and a learner.
  * Source  Lamport 2001, "Paxos made simple", sections 2.2 (the phases) and 3 (one instance for each slot).
  */
 import type { ConsensusCore, Effects, Input } from "../../src/consensus/contract/core.ts";
@@ -21,7 +21,7 @@ class PaxosNarrator implements Narrator {
   readonly roles = { leader: "leading proposer", candidate: "proposer", follower: "acceptor, learner" };
   readonly logs = {
     title: "Slots",
-    note: "Each box is a value that an acceptor has accepted. The colour is the ballot of the proposer who had it first. A dashed border means: accepted, and not known here to be chosen.",
+    note: "Each box is an accepted value, colored by the ballot that first proposed it. A dashed border means that this node does not yet know whether the value is chosen.",
   };
   readonly #chosen = new Map<number, number>();
   readonly #roles = new Map<number, string>();
@@ -42,7 +42,7 @@ class PaxosNarrator implements Narrator {
   view(frame: Uint8Array): PacketView {
     const message = decodePaxosMessage(frame);
     const [tone, label] = labelOf(message);
-    return { tone, label, text: `${describePaxosFrame(frame) ?? "I am alive"}.` };
+    return { tone, label, text: `${describePaxosFrame(frame) ?? "Heartbeat"}.` };
   }
 
   roleChanged(node: number, { role, term, why, leader }: ObservedEvent, emit: Emit): void {
@@ -51,22 +51,18 @@ class PaxosNarrator implements Narrator {
     this.#roles.set(node, String(role));
     if (role === "leader" && was === "leader") {
       emit(
-        `The members are chosen, which begins a new era. Proposer ${node} leads on under ballot ${ballotText(term as never)}.`,
+        `The membership is chosen, which starts a new era. Proposer ${node} remains leader with ballot ${ballotText(term as never)}.`,
         "yes",
         "paxos-era",
       );
     } else if (role === "pre-candidate") {
-      const heard =
+      const cause =
         reason === "election timeout"
-          ? "has heard no leading proposer for its whole timeout"
-          : "got no majority in time";
-      emit(`Node ${node} ${heard}. It asks who would support it.`, "ask", "paxos-pre-vote");
+          ? "timed out waiting for a leading proposer"
+          : "did not get a majority in time";
+      emit(`Node ${node} ${cause}. It requests pre-votes.`, "ask", "paxos-pre-vote");
     } else if (role === "candidate") {
-      emit(
-        `Phase 1: proposer ${node} picks a ballot that nobody has used, and asks for promises.`,
-        "ask",
-        "paxos-prepare",
-      );
+      emit(`Phase 1: proposer ${node} picks a new ballot and sends prepare requests.`, "ask", "paxos-prepare");
     } else if (role === "leader") {
       emit(
         `Phase 2: proposer ${node} has ${reason}, a majority, and may propose values under ballot ${ballotText(term as never)}.`,
@@ -74,11 +70,11 @@ class PaxosNarrator implements Narrator {
         "paxos-plan",
       );
     } else if (reason.startsWith("check-quorum")) {
-      emit(`Proposer ${node} has not heard a majority for a whole timeout. It stops.`, "no", "check-quorum");
+      emit(`Proposer ${node} lost contact with the majority and steps down.`, "no", "check-quorum");
     } else if (reason === "a higher ballot was promised" && (was === "candidate" || was === "leader")) {
-      emit(`Proposer ${node} hears of a higher ballot, and gives up its own.`, "no", "paxos-promise");
+      emit(`Proposer ${node} sees a higher ballot and abandons its own.`, "no", "paxos-promise");
     } else if (reason === "a leader was heard") {
-      emit(`Node ${node} serves proposer ${String(leader)}.`, "quiet", "paxos-promise");
+      emit(`Node ${node} follows proposer ${String(leader)}.`, "quiet", "paxos-promise");
     }
   }
 
@@ -101,15 +97,15 @@ class PaxosNarrator implements Narrator {
       const had =
         reports.length === 0
           ? ""
-          : ` It tells what it has accepted in ${reports.length === 1 ? "one slot" : `${reports.length} slots`}.`;
+          : ` It reports accepted values for ${reports.length === 1 ? "one slot" : `${reports.length} slots`}.`;
       emit(
-        `Acceptor ${node} promises proposer ${to}: nothing below ballot ${ballotText(ballot)} any more.${had}`,
+        `Acceptor ${node} promises proposer ${to} to reject ballots below ${ballotText(ballot)}.${had}`,
         "yes",
         "paxos-promise",
       );
     } else if (message.type === "refusal" && message.why === "promised") {
       emit(
-        `Acceptor ${node} refuses ballot ${ballotText(message.ballot)}: it has promised ${ballotText(message.promised)}.`,
+        `Acceptor ${node} rejects ballot ${ballotText(message.ballot)}: it has promised ${ballotText(message.promised)}.`,
         "no",
         "paxos-promise",
       );
@@ -129,13 +125,13 @@ class PaxosNarrator implements Narrator {
       const text = record === undefined ? "" : textOf(record);
       if (text === "") continue;
       if (core.role === "leader")
-        emit(`A majority has accepted slot ${index}: “${text}” is chosen, for ever.`, "yes", "paxos-chosen");
+        emit(`A majority has accepted slot ${index}: “${text}” is chosen.`, "yes", "paxos-chosen");
       else emit(`Learner ${node} learns that “${text}” is chosen in slot ${index}.`, "quiet", "paxos-learn");
     }
   }
 }
 
-/** What a leading proposer stores is what it proposes. The value keeps the ballot of the proposer who had it first. */
+/** A leading proposer persists exactly what it proposes. A value retains the ballot that first proposed it. */
 function proposed(node: number, record: LogRecord, emit: Emit): void {
   const text = textOf(record);
   if (record.kind !== RecordKind.acceptedCommand || text === "" || isChosenBallot(record.term)) return;
@@ -153,15 +149,15 @@ function proposed(node: number, record: LogRecord, emit: Emit): void {
 function labelOf(message: PaxosMessage): readonly [tone: Tone, label: string] {
   switch (message.type) {
     case "pre-vote":
-      return ["ask", "would you?"];
+      return ["ask", "pre-vote"];
     case "pre-vote-response":
-      return message.granted ? ["yes", "yes"] : ["no", "no"];
+      return message.granted ? ["yes", "granted"] : ["no", "rejected"];
     case "prepare":
       return message.keepAlive ? ["quiet", ""] : ["ask", `prepare ${short(message.ballot)}`];
     case "promise":
       return ["yes", "promise"];
     case "refusal":
-      return ["no", "refused"];
+      return ["no", "rejected"];
     case "accept":
       return message.values.length === 0 ? ["quiet", ""] : ["data", `accept ${message.first}`];
     case "accepted":
@@ -171,9 +167,9 @@ function labelOf(message: PaxosMessage): readonly [tone: Tone, label: string] {
       return ["data", "values"];
     case "fetch-chosen":
     case "fetch-accepted":
-      return ["ask", "values?"];
+      return ["ask", "fetch"];
     case "timeout-now":
-      return ["ask", "you lead"];
+      return ["ask", "timeout-now"];
     case "heartbeat":
     case "heartbeat-response":
     case "move-start":
@@ -182,7 +178,7 @@ function labelOf(message: PaxosMessage): readonly [tone: Tone, label: string] {
   }
 }
 
-/** Without the era, which changes only with the members. */
+/** Formats a ballot without its era, which changes only with the membership. */
 const short = (ballot: Parameters<typeof roundOf>[0]): string => `${roundOf(ballot)}.${nodeOf(ballot)}`;
 
 // ── The tour ──
@@ -195,23 +191,23 @@ function tasksFor(): readonly Task[] {
       text: "Press “Write”. Follow the value from the proposer to a majority of acceptors, and on to the learners.",
       isDone: (exhibit) => logged(exhibit, /^Learner/),
       lesson:
-        "A value is chosen at the moment when a majority has accepted it. Nobody has to know yet: learners find out later.",
+        "A value is chosen as soon as a majority has accepted it, even if no node knows that yet. Learners find out later.",
     },
     {
-      text: "Stop time, press “Write”, and step until the proposal is on its way. Now switch off the proposer, and play.",
+      text: "Stop playback, press “Write”, and step until the proposal is in flight. Then crash the proposer and press “Play”.",
       isDone: (exhibit) =>
         logged(exhibit, /proposes the same value again/) ||
-        (logged(exhibit, /^You switched off/) && exhibit.nodeViews().some(({ state }) => state === "leader")),
+        (logged(exhibit, /^You crashed/) && exhibit.nodeViews().some(({ state }) => state === "leader")),
       lesson:
-        "The next proposer asks a majority what it has accepted. If a value could have been chosen, one of them knows it, and the proposer takes it instead of its own.",
+        "The next proposer collects the accepted values from a majority. If a value may have been chosen, at least one acceptor reports it, and the proposer adopts it instead of its own.",
     },
     {
-      text: "Cut off the leading proposer, wait for another one, and reconnect it.",
+      text: "Isolate the leading proposer, wait for a new one, and then reconnect it.",
       isDone: (exhibit) =>
-        logged(exhibit, /^You (mended|reconnected)/) &&
-        logged(exhibit, /refuses ballot|hears of a higher ballot|serves proposer/),
+        logged(exhibit, /^You (restored|reconnected)/) &&
+        logged(exhibit, /rejects ballot|sees a higher ballot|follows proposer/),
       lesson:
-        "Two may believe that they lead. It does no harm: a majority has promised the higher ballot, so the lower one can choose nothing.",
+        "Two proposers can both act as leader, and that is safe: a majority has promised the higher ballot, so the lower one cannot get a value chosen.",
     },
   ];
 }
@@ -220,7 +216,7 @@ export const paxos: System = {
   id: "paxos",
   name: "Paxos",
   summary:
-    "Proposers suggest values, acceptors choose one for each slot, and learners find out which. Every node here does all three.",
+    "Proposers propose values, acceptors choose one per slot, and learners learn the result. Every node here plays all three roles.",
   sizes: [3, 5],
   beginsAtMs: 500,
   speed: 100,

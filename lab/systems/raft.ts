@@ -1,6 +1,6 @@
 /**
- * Raft's page: its elections and its log in log.
- * Source  Ongaro & Ousterhout 2014, figure 2. The log say what the core did, not what the paper expects.
+ * The Raft page: leader election and log replication.
+ * Source  Ongaro & Ousterhout 2014, figure 2. Events describe what the core did, not what the paper prescribes.
  */
 import { ByteReader } from "../../src/base/bytes.ts";
 import type { ConsensusCore, Effects, Input } from "../../src/consensus/contract/core.ts";
@@ -19,7 +19,7 @@ class RaftNarrator implements Narrator {
   readonly roles = { leader: "leader", candidate: "candidate", follower: "follower" };
   readonly logs = {
     title: "Logs",
-    note: "Each box is an entry with its number. The colour is its term; a dashed border means not committed, as far as this node knows.",
+    note: "Each box is a log entry with its index, colored by term. A dashed border means that this node does not yet know it to be committed.",
   };
   readonly #commits = new Map<number, number>();
 
@@ -43,19 +43,23 @@ class RaftNarrator implements Narrator {
     const { role, term, why, leader } = event;
     const reason = String(why);
     if (role === "pre-candidate") {
-      const heard =
-        reason === "election timeout" ? "has heard no leader for its whole timeout" : "got no majority in time";
-      emit(`Node ${node} ${heard}. It asks who would vote for it.`, "ask", "pre-vote");
+      const cause =
+        reason === "election timeout" ? "timed out waiting for the leader" : "did not get a majority in time";
+      emit(`Node ${node} ${cause}. It requests pre-votes.`, "ask", "pre-vote");
     } else if (role === "candidate") {
       emit(`Node ${node} starts an election for term ${String(term)} and votes for itself.`, "ask", "one-vote");
     } else if (role === "leader") {
-      emit(`Node ${node} has ${reason}, a majority. It leads term ${String(term)}.`, "yes", "leader-starts");
+      emit(
+        `Node ${node} has ${reason}, a majority. It becomes leader for term ${String(term)}.`,
+        "yes",
+        "leader-starts",
+      );
     } else if (reason.startsWith("check-quorum")) {
-      emit(`Node ${node} has not heard a majority for an election timeout. It stops leading.`, "no", "check-quorum");
+      emit(`Node ${node} lost contact with the majority for an election timeout. It steps down.`, "no", "check-quorum");
     } else if (reason === "a leader was heard") {
       emit(`Node ${node} follows node ${String(leader)} in term ${String(term)}.`, "quiet", "newer-term");
     } else if (reason === "the vote was lost") {
-      emit(`Node ${node} has lost the vote in term ${String(term)}.`, "no", "majority");
+      emit(`Node ${node} lost the election in term ${String(term)}.`, "no", "majority");
     }
   }
 
@@ -73,24 +77,24 @@ class RaftNarrator implements Narrator {
     }
     for (const { to, frame } of effects.send) {
       const said = decodeRaftMessage(frame);
-      if (said.type === "vote-response" && !said.granted) this.#refused(node, to, { watched, asked }, emit);
+      if (said.type === "vote-response" && !said.granted) this.#rejected(node, to, { watched, asked }, emit);
     }
     for (const event of effects.events) {
       if (event.type === "ignored" && event.message === "vote") {
         emit(
-          `Node ${node} ignores the vote request of node ${event.from}: it hears a live leader.`,
+          `Node ${node} ignores the vote request of node ${event.from}: the leader is still alive.`,
           "no",
           "live-leader",
         );
       } else if (event.type === "truncated") {
         const range = event.from === event.to ? `entry ${event.from}` : `entries ${event.from} to ${event.to}`;
-        emit(`Node ${node} removes ${range}, which the leader does not have.`, "no", "conflict");
+        emit(`Node ${node} truncates ${range} to match the leader's log.`, "no", "conflict");
       }
     }
     if (watched.core.role === "leader") this.#committed(node, watched, emit);
   }
 
-  #refused(
+  #rejected(
     node: number,
     to: number,
     step: { readonly watched: Watched; readonly asked: RaftMessage | undefined },
@@ -102,10 +106,10 @@ class RaftNarrator implements Narrator {
     const last = Math.max(0, ...log.keys());
     const lastTerm = log.get(last)?.term ?? 0;
     const isOlder = asked.lastTerm < lastTerm || (asked.lastTerm === lastTerm && asked.lastIndex < last);
-    if (isOlder) emit(`Node ${node} refuses node ${to}, whose log is older than its own.`, "no", "newer-log");
+    if (isOlder) emit(`Node ${node} rejects candidate ${to}, whose log is less up to date.`, "no", "newer-log");
     else if (core.leader !== undefined)
-      emit(`Node ${node} refuses node ${to}: it hears a live leader.`, "no", "live-leader");
-    else emit(`Node ${node} refuses node ${to}: it has given its vote in this term.`, "no", "one-vote");
+      emit(`Node ${node} rejects candidate ${to}: the leader is still alive.`, "no", "live-leader");
+    else emit(`Node ${node} rejects candidate ${to}: it has already voted in this term.`, "no", "one-vote");
   }
 
   #committed(node: number, { core, log }: Watched, emit: Emit): void {
@@ -116,7 +120,7 @@ class RaftNarrator implements Narrator {
       if (record?.term !== core.term) continue; // committed earlier, under another leader
       const lines = textOf(record);
       if (record.kind === RecordKind.noop) {
-        emit(`A majority has the first entry of node ${node}'s term. Now it serves clients.`, "yes", "commit");
+        emit(`The no-op entry of node ${node}'s term is committed. The leader now serves clients.`, "yes", "commit");
       } else if (record.kind === RecordKind.command && lines !== "") {
         emit(`A majority has entry ${index}, “${lines}”. It is committed.`, "yes", "commit");
       }
@@ -128,28 +132,33 @@ function messageView(message: RaftMessage): PacketView {
   switch (message.type) {
     case "vote":
       return message.pre
-        ? { tone: "ask", label: "would you?", text: `Would you vote for me in term ${message.term}?` }
-        : { tone: "ask", label: "vote?", text: `Vote for me in term ${message.term}.` };
+        ? { tone: "ask", label: "pre-vote", text: `Pre-vote request for term ${message.term}?` }
+        : { tone: "ask", label: "RequestVote", text: `RequestVote for term ${message.term}.` };
     case "vote-response": {
       const tone = message.granted ? "yes" : "no";
-      return { tone, label: tone, text: `${message.granted ? "Yes" : "No"}, in term ${message.asked}.` };
+      const label = message.granted ? "granted" : "rejected";
+      return { tone, label, text: `Vote ${label} for term ${message.asked}.` };
     }
     case "append": {
       const [first, last] = [message.entries[0]?.index, message.entries.at(-1)?.index];
-      if (first === undefined) return { tone: "quiet", label: "", text: `Committed up to ${message.commit}.` };
+      if (first === undefined) return { tone: "quiet", label: "", text: `Commit index ${message.commit}.` };
       const range = first === last ? `${first}` : `${first}–${last ?? ""}`;
-      return { tone: "data", label: `entry ${range}`, text: `Append ${range}; committed up to ${message.commit}.` };
+      return {
+        tone: "data",
+        label: `append ${range}`,
+        text: `AppendEntries ${range}; commit index ${message.commit}.`,
+      };
     }
     case "append-response":
       if (message.refused > 0)
-        return { tone: "no", label: "gap", text: `I lack what comes before ${message.refused}.` };
-      return { tone: "yes", label: `has ${message.match}`, text: `My log equals yours up to ${message.match}.` };
+        return { tone: "no", label: "rejected", text: `Append rejected: log mismatch at index ${message.refused}.` };
+      return { tone: "yes", label: `ack ${message.match}`, text: `The logs match up to index ${message.match}.` };
     case "heartbeat":
-      return { tone: "quiet", label: "", text: `Heartbeat of term ${message.term}.` };
+      return { tone: "quiet", label: "", text: `Heartbeat in term ${message.term}.` };
     case "heartbeat-response":
-      return { tone: "quiet", label: "", text: "I hear you." };
+      return { tone: "quiet", label: "", text: "Heartbeat response." };
     case "timeout-now":
-      return { tone: "ask", label: "you lead", text: "Start an election now." };
+      return { tone: "ask", label: "TimeoutNow", text: "Start an election now." };
   }
 }
 
@@ -158,7 +167,7 @@ function messageView(message: RaftMessage): PacketView {
 const offCount = ({ run }: Exhibit): number => run.nodes().filter(({ state }) => state === "off").length;
 const leads = (exhibit: Exhibit): boolean => exhibit.nodeViews().some(({ state }) => state === "leader");
 
-/** Whether it was said after the last thing that the reader did to a node or a link. */
+/** True if a matching event was logged after the user's last action on a node or link. */
 const loggedSinceFault = ({ log }: Exhibit, pattern: RegExp): boolean =>
   log.findLastIndex(({ text }) => pattern.test(text)) > log.findLastIndex(({ text }) => text.startsWith("You "));
 
@@ -167,57 +176,54 @@ function tasksFor(size: number): readonly Task[] {
   const left = size - spare;
   return [
     {
-      text: "Wait until a node leads, then press “Write”. Watch the leader copy the value to the others.",
+      text: "Wait for a leader, then press “Write”. Watch the leader replicate the entry to the followers.",
       isDone: ({ log }) => log.some(({ text }) => text.endsWith("is stored.")),
-      lesson: `The client got its answer when ${left} of ${size} nodes had the value: a majority. Any two majorities share a node, so every later majority knows the value.`,
+      lesson: `The write was acknowledged once a majority, ${left} of ${size} nodes, had it. Any two majorities overlap, so every later majority includes a node with this entry.`,
     },
     {
-      text: "Switch off the leader: select it, then press “Switch off”. Wait until somebody else leads.",
-      isDone: (exhibit) => offCount(exhibit) === 1 && loggedSinceFault(exhibit, /It leads term/),
-      lesson: `${size - 1} of ${size} nodes are left: still a majority. They could elect a new leader, and its log has your value.`,
+      text: "Crash the leader: select it and press “Crash”. Wait for a new leader.",
+      isDone: (exhibit) => offCount(exhibit) === 1 && loggedSinceFault(exhibit, /It becomes leader for term/),
+      lesson: `${size - 1} of ${size} nodes are left: still a majority. They elected a new leader, and its log contains your write.`,
     },
     {
-      text: `Switch off the new leader${spare > 1 ? `, and the one after it, until ${left - 1} nodes are left` : " too"}. Then press “Write”.`,
-      isDone: (exhibit) => offCount(exhibit) > spare && loggedSinceFault(exhibit, /is not stored|gets no answer/),
-      lesson: `${left - 1} of ${size} is no majority, so nobody leads and nothing is written. Why does nobody just go on? The next two tasks show it.`,
+      text: `Crash the new leader${spare > 1 ? `, and the one after it, until ${left - 1} nodes are left` : " too"}. Then press “Write”.`,
+      isDone: (exhibit) => offCount(exhibit) > spare && loggedSinceFault(exhibit, /is not stored|gets no response/),
+      lesson: `${left - 1} of ${size} is not a majority, so there is no leader and writes fail. The next two tasks show why the remaining nodes must not continue alone.`,
     },
     {
-      text: "Switch all nodes on again, and wait for a leader.",
+      text: "Restart all crashed nodes and wait for a leader.",
       isDone: (exhibit) => offCount(exhibit) === 0 && leads(exhibit),
       lesson:
-        "As soon as a majority is there, it elects a leader. Your first value is still in the logs: the cluster had stopped, and lost nothing.",
+        "As soon as a majority is up, it elects a leader. Your first write is still in the logs: the cluster was unavailable but lost no data.",
     },
     {
-      text: "Select the leader and press “Cut off”. It stays alive, but hears nobody. Wait until somebody else leads.",
-      isDone: (exhibit) => loggedSinceFault(exhibit, /It stops leading/) && leads(exhibit),
-      lesson: `For the old leader this looks just as if the others were dead. But they are alive, and go on. If it went on too, there would be two different logs. So only a majority may go on, because there can be only one: a cluster of ${size} survives ${spare} dead ${spare === 1 ? "node" : "nodes"}, and not ${spare + 1}.`,
+      text: "Select the leader and press “Isolate”. It keeps running but cannot reach any other node. Wait for a new leader.",
+      isDone: (exhibit) => loggedSinceFault(exhibit, /It steps down/) && leads(exhibit),
+      lesson: `The old leader cannot tell a network partition from a crash of the other nodes. If both sides continued, their logs would diverge (split brain). Only a majority may continue, because there can be only one. A cluster of ${size} therefore tolerates ${spare} failed ${spare === 1 ? "node" : "nodes"}, but not ${spare + 1}.`,
     },
   ];
 }
 
 const words: System["words"] = [
-  [
-    "Log",
-    "The list of all writes, in their order. Each node has a copy, shown below the drawing. An entry is one place in it.",
-  ],
-  ["Majority", "More than half of all nodes, the dead ones counted: 2 of 3, or 3 of 5."],
-  ["Committed", "A majority has the entry on disk. Only then the client hears that it is stored."],
+  ["Log", "The ordered list of all writes, one per entry. Each node has a replica, shown below the diagram."],
+  ["Majority", "More than half of all nodes, including failed ones: 2 of 3, or 3 of 5. Also called a quorum."],
+  ["Committed", "A majority has the entry on disk. Only then is the write acknowledged."],
   [
     "Leader",
-    "The one node that adds entries. Followers copy them. A candidate asks for votes to become the leader.",
+    "The only node that appends entries. Followers replicate them. A candidate requests votes to become leader.",
   ],
-  ["Term", "The number of an election, and of the time in which its winner leads."],
-  ["Dots", "Messages. With the small grey ones, the heartbeats, the leader says that it is alive."],
+  ["Term", "A numbered period that starts with an election and has at most one leader."],
+  ["Dots", "Messages. The small gray ones are heartbeats."],
   [
     "Rings",
-    "A node's timeout. Each message of the leader fills it again. When it runs out, the node asks for votes.",
+    "A node's election timeout. Each message from the leader resets it. When it expires, the node requests votes.",
   ],
 ];
 
 export const raft: System = {
   id: "raft",
   name: "Raft",
-  summary: "A few nodes keep the same log. One of them leads; if it dies, the others elect another one.",
+  summary: "The nodes replicate one log. One node is the leader; if it fails, the others elect a new one.",
   sizes: [3, 5, 4],
   beginsAtMs: 500,
   speed: 100,

@@ -1,6 +1,6 @@
 /**
- * The page of sagas: a trip is booked at three services, one step after the other. If a step cannot be done, the earlier ones are undone; if
- * the node that runs the saga dies, another one goes on.
+ * The Sagas page: a trip is booked at three services in sequence. If a step fails, the earlier steps are compensated.
+ * If the node running the saga crashes, another node resumes it.
  * Source  Garcia-Molina & Salem 1987, "Sagas", sections 2 and 3 (compensating transactions).
  */
 import type { Database } from "../../src/database/database.ts";
@@ -18,8 +18,8 @@ import type { Cell, Exhibit, LogEvent, NodeView, PacketView, RunOptions, System,
 
 const services = ["flight", "hotel", "car"] as const;
 type Service = (typeof services)[number];
-type Booking = "asked" | "booked" | "cancelled" | "refused";
-/** How long a service takes. */
+type Booking = "pending" | "booked" | "cancelled" | "rejected";
+/** The latency of a service call. */
 const SERVICE_MS = 400;
 
 interface Trip {
@@ -30,9 +30,9 @@ interface Trip {
 class SagaExhibit implements Exhibit {
   readonly #cluster: Cluster;
   readonly #engines = new Map<AlthingNode, { readonly engine: SagaEngine; readonly trip: Saga<Trip, string> }>();
-  /** What the services know. They are outside of the cluster, and survive its nodes. */
+  /** The state of the services, which are outside the cluster and unaffected by its failures. */
   readonly #bookings: Map<Service, Booking>[] = [];
-  /** The nodes that have worked on a trip, the last one last. */
+  /** The node currently running each trip, by trip number. */
   readonly #workers = new Map<number, number>();
 
   constructor(options: RunOptions) {
@@ -59,7 +59,7 @@ class SagaExhibit implements Exhibit {
       const name = `n${node}`;
       if (instance === undefined || state !== "running") {
         const shown = state === "running" ? "starting" : state;
-        return { node, name, state: shown, role: shown, fact: "", timer: undefined };
+        return { node, name, state: shown, role: shown === "off" ? "down" : shown, fact: "", timer: undefined };
       }
       const trips = [...this.#workers].filter(([, worker]) => worker === node).map(([trip]) => `trip ${trip}`);
       const isBusy = trips.length > 0;
@@ -79,8 +79,8 @@ class SagaExhibit implements Exhibit {
       request: ({ type }) =>
         type === "heartbeat" || type === "watch"
           ? undefined
-          : { tone: "data", label: "journal", text: "The journal of the sagas." },
-      answer: () => ({ tone: "quiet", label: "", text: "An answer of the journal." }),
+          : { tone: "data", label: "journal", text: "A request to the saga journal." },
+      answer: () => ({ tone: "quiet", label: "", text: "A response from the saga journal." }),
     });
   }
 
@@ -90,19 +90,19 @@ class SagaExhibit implements Exhibit {
       isOff: false,
       cells: services.map((service): Cell => {
         const state = booked.get(service);
-        const shade = state === "booked" ? 3 : state === "refused" ? 4 : 0;
+        const shade = state === "booked" ? 3 : state === "rejected" ? 4 : 0;
         return {
           text: `${service} ${state ?? "–"}`,
           shade,
-          isOpen: state === "asked",
-          title: `What the ${service} service knows of trip ${i + 1}`,
+          isOpen: state === "pending",
+          title: `The state of trip ${i + 1} at the ${service} service`,
         };
       }),
     }));
     return [
       {
         title: "Trips",
-        note: "What the three services know. They are not part of the cluster. In the end a trip is booked as a whole, or nothing of it is left.",
+        note: "The state of the three external services. Each trip ends either fully booked or fully cancelled.",
         rows,
       },
       this.#cluster.logs(),
@@ -114,7 +114,7 @@ class SagaExhibit implements Exhibit {
       for (const service of services) {
         const work = (): Promise<void> =>
           this.#call(ports, { node, number, service, isPossible: hasCar || service !== "car" });
-        await ctx.step(service, work, { compensate: () => this.#undo(ports, { node, number, service }) });
+        await ctx.step(service, work, { compensate: () => this.#compensate(ports, { node, number, service }) });
       }
       return "booked";
     });
@@ -127,16 +127,12 @@ class SagaExhibit implements Exhibit {
         retentionMs: KEEP_MS,
         onEvent: (event) => {
           if (event.type === "worker-lost")
-            this.#cluster.emit(
-              `Node ${node} notices that another one is silent, and takes over its sagas.`,
-              "ask",
-              "saga-owner",
-            );
+            this.#cluster.emit(`Node ${node} detects a failed worker and takes over its runs.`, "ask", "saga-owner");
         },
       },
     );
     this.#engines.set(at, { engine, trip });
-    void engine.open().catch(() => undefined); // it goes on when the cluster has a leader
+    void engine.open().catch(() => undefined); // it finishes opening once the cluster has a leader
     return engine;
   }
 
@@ -148,36 +144,36 @@ class SagaExhibit implements Exhibit {
     const { emit } = this.#cluster;
     const booked = this.#bookings[number - 1];
     if (this.#workers.get(number) !== node && this.#workers.has(number)) {
-      emit(`Node ${node} goes on with trip ${number}, after the last step in the journal.`, "ask", "saga-owner");
+      emit(`Node ${node} resumes trip ${number} after the last step in the journal.`, "ask", "saga-owner");
     }
     this.#workers.set(number, node);
     const isRepeated = booked?.get(service) === "booked";
-    if (!isRepeated) booked?.set(service, "asked");
+    if (!isRepeated) booked?.set(service, "pending");
     emit(
-      `Node ${node} asks for the ${service} of trip ${number}${isRepeated ? " again. The service knows the request, and does nothing twice" : ""}.`,
+      `Node ${node} requests the ${service} of trip ${number}${isRepeated ? " again. The request is idempotent, so nothing is booked twice" : ""}.`,
       "data",
     );
     await sleep(ports.clock, SERVICE_MS);
     if (!isPossible) {
-      booked?.set(service, "refused");
-      emit(`There is no ${service} left. Trip ${number} cannot be booked as a whole.`, "no", "saga-undo");
-      throw new SagaAbort(`there is no ${service} left`);
+      booked?.set(service, "rejected");
+      emit(`No ${service} is available, so the saga for trip ${number} aborts.`, "no", "saga-undo");
+      throw new SagaAbort(`no ${service} is available`);
     }
     booked?.set(service, "booked");
     emit(`The ${service} of trip ${number} is booked.`, "yes");
     if (service === services.at(-1)) this.#workers.delete(number);
   }
 
-  async #undo(
+  async #compensate(
     ports: Ports,
     { node, number, service }: { readonly node: number; readonly number: number; readonly service: Service },
   ): Promise<void> {
     const booked = this.#bookings[number - 1];
     this.#workers.set(number, node);
-    if (booked?.get(service) !== "booked") return; // it was refused, or is cancelled
+    if (booked?.get(service) !== "booked") return; // rejected, or already cancelled
     await sleep(ports.clock, SERVICE_MS);
     booked.set(service, "cancelled");
-    this.#cluster.emit(`Node ${node} cancels the ${service} of trip ${number}.`, "no", "saga-undo");
+    this.#cluster.emit(`Node ${node} compensates: it cancels the ${service} of trip ${number}.`, "no", "saga-undo");
     if (service === services[0]) this.#workers.delete(number);
   }
 
@@ -192,15 +188,15 @@ class SagaExhibit implements Exhibit {
         const here = this.#engines.get(at);
         return await here?.engine.start(here.trip, { number, hasCar }, { id: `trip-${number}` });
       });
-      if (call.type !== "answer") continue; // to start a run again under its id starts none
+      if (call.type !== "answer") continue; // safe to retry: the id makes start() idempotent
       const run = call.value;
       const ended = await client.call(node, async () => await run?.result(), { timeoutMs: 600_000 });
-      if (ended.type === "answer") emit(`Trip ${number} is booked, all of it.`, "yes");
-      else if (ended.type === "error") emit(`Trip ${number} is off, and nothing of it is left.`, "no", "saga-undo");
-      else emit(`The client no longer hears of trip ${number}. The trip goes on without it.`, "quiet", "saga-owner");
+      if (ended.type === "answer") emit(`Trip ${number} is fully booked.`, "yes");
+      else if (ended.type === "error") emit(`Trip ${number} is aborted and fully compensated.`, "no", "saga-undo");
+      else emit(`The client lost its connection. Trip ${number} continues without it.`, "quiet", "saga-owner");
       return;
     }
-    emit(`Nobody takes trip ${number}.`, "no");
+    emit(`No node accepts trip ${number}.`, "no");
   }
 }
 
@@ -211,20 +207,20 @@ const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text 
 const tasks: readonly Task[] = [
   {
     text: "Press “Book a trip”, and watch its three steps.",
-    isDone: (exhibit) => logged(exhibit, /is booked, all of it/),
+    isDone: (exhibit) => logged(exhibit, /is fully booked/),
     lesson:
-      "Each step is in the journal before the next one begins. The services belong to others, so no transaction can hold them together.",
+      "Each step is recorded in the journal before the next one starts. The services are independent, so no single transaction can span them.",
   },
   {
-    text: "Press “Book, but no car is left”.",
-    isDone: (exhibit) => logged(exhibit, /nothing of it is left/),
-    lesson: "The hotel and the flight were booked already, so they are cancelled, the last one first.",
+    text: "Press “Book with no car available”.",
+    isDone: (exhibit) => logged(exhibit, /fully compensated/),
+    lesson: "The flight and the hotel were already booked, so they are compensated in reverse order.",
   },
   {
-    text: "Book again, and switch off the node that runs the trip before it is complete.",
-    isDone: (exhibit) => logged(exhibit, /goes on with trip/),
+    text: "Book again, and crash the node that runs the saga before it completes.",
+    isDone: (exhibit) => logged(exhibit, /resumes trip/),
     lesson:
-      "Another node reads the journal and goes on after the last step in it. What was under way is asked for again, with the same key, so a service can see that it is the same request.",
+      "Another node replays the journal and resumes after the last recorded step. The interrupted step is retried with the same idempotency key, so the service can detect the duplicate.",
   },
 ];
 
@@ -232,14 +228,14 @@ export const sagas: System = {
   id: "sagas",
   name: "Sagas",
   summary:
-    "A process of several steps at services that share no transaction. It is done as a whole, or undone, whoever dies.",
+    "A multi-step workflow across services that share no transaction. It either completes or is compensated, even if nodes crash.",
   sizes: [3, 5],
   beginsAtMs: 5_000,
   speed: 200,
   hasNetwork: true,
   requests: [
     { what: "book", label: "Book a trip", key: "b" },
-    { what: "fail", label: "Book, but no car is left", key: "n" },
+    { what: "fail", label: "Book with no car available", key: "n" },
   ],
   tasks: () => tasks,
   open: (options) => new SagaExhibit(options),

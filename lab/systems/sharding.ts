@@ -1,6 +1,7 @@
 /**
- * The page of a sharded database: rows in the order of their keys, cut into tablets, each of them a group of three nodes.
- * Source  Chang et al. 2006, "Bigtable", section 5 (tablets); each tablet is a Raft group, as in Spanner (Corbett et al. 2012, section 2).
+ * The sharding page: rows are ordered by key and split into tablets with three replicas each.
+ * Source  Chang et al. 2006, "Bigtable", section 5 (tablets). Each tablet is a consensus group, as in Spanner (Corbett
+ *         et al. 2012, section 2).
  */
 import { decodeKey, type Key } from "../../src/database/database-key.ts";
 import type { KeyRange } from "../../src/keyspace/key-range.ts";
@@ -15,9 +16,9 @@ const CITIES =
     " ",
   );
 const GROUP_SIZE = 10;
-/** The description of a city. */
+/** The value stored for each city. */
 const TEXT = "x".repeat(150);
-/** Of about a dozen cities. */
+/** The split threshold: about a dozen rows. */
 const SPLIT_BYTES = 2_500;
 
 class ShardingExhibit implements Exhibit {
@@ -54,7 +55,7 @@ class ShardingExhibit implements Exhibit {
       const name = `n${node}`;
       if (instance === undefined || state !== "running") {
         const shown = state === "running" ? "starting" : state;
-        return { node, name, state: shown, role: shown, fact: "", timer: undefined };
+        return { node, name, state: shown, role: shown === "off" ? "down" : shown, fact: "", timer: undefined };
       }
       const held = this.#known.filter(({ replicas }) => replicas.some((id) => id === node)).length;
       const led = this.#known.filter(({ tablet }) => this.#leaders.get(tablet) === node).length;
@@ -82,20 +83,20 @@ class ShardingExhibit implements Exhibit {
         .map((node): Cell => {
           const leads = this.#leaders.get(tablet) === node;
           const title = off.has(node)
-            ? `Node ${node} is off`
-            : `Node ${node} ${leads ? "leads this tablet" : "has a copy"}`;
+            ? `Node ${node} is down`
+            : `Node ${node} ${leads ? "leads this tablet" : "has a replica"}`;
           return { text: leads ? `n${node} leads` : `n${node}`, shade: leads ? 1 : 0, isOpen: off.has(node), title };
         });
       const cities: Cell = {
         text: rangeText(range),
         shade: undefined,
         isOpen: false,
-        title: "The cities of this tablet",
+        title: "The key range of this tablet",
       };
       return { head: `${i + 1}`, isOff: false, cells: [...nodes, cities] };
     });
     const note =
-      "A tablet has the rows between two keys, on three nodes. If it gets too large, it is cut in two. A dashed border means that the node is off.";
+      "A tablet holds one key range and has three replicas. It splits when it exceeds the size limit. A dashed border means that the node is down.";
     return [{ title: "Tablets", note, rows }, this.#cluster.logs()];
   }
 
@@ -108,10 +109,10 @@ class ShardingExhibit implements Exhibit {
     this.#leaders.set(tablet, node);
     const range = this.#known.find((one) => one.tablet === tablet)?.range;
     if (before === undefined || before === node || range === undefined) return;
-    this.#cluster.emit(`Node ${node} leads the tablet ${rangeText(range)} now.`, "yes", "leader-starts");
+    this.#cluster.emit(`Node ${node} is the new leader of tablet ${rangeText(range)}.`, "yes", "leader-starts");
   }
 
-  /** Nodes hear of changes one after the other. The newest map has the most tablets, or the highest epochs. */
+  /** Nodes learn of changes at different times. The newest tablet map has the most tablets or the highest epochs. */
   #compare(now: readonly TabletDescriptor[]): void {
     const ageOf = (all: readonly TabletDescriptor[]): number => all.reduce((sum, { epoch }) => sum + epoch, all.length);
     if (now === this.#known || ageOf(now) <= ageOf(this.#known)) return;
@@ -124,7 +125,7 @@ class ShardingExhibit implements Exhibit {
         one === undefined ? "" : rangeText(one.range),
       );
       this.#cluster.emit(
-        `The tablet ${whole ?? ""} has become too large. It is cut into ${first ?? ""} and ${rangeText(range)}.`,
+        `Tablet ${whole ?? ""} exceeds the size limit and is split into ${first ?? ""} and ${rangeText(range)}.`,
         "data",
         "split",
       );
@@ -135,7 +136,7 @@ class ShardingExhibit implements Exhibit {
     const { emit } = this.#cluster;
     const { random } = client;
     const cities = random.shuffle(this.#left).slice(0, GROUP_SIZE);
-    if (cities.length === 0) return emit("All cities are there.", "quiet");
+    if (cities.length === 0) return emit("All cities are already inserted.", "quiet");
     emit(`A client inserts ${cities.toSorted().join(", ")}.`, "data");
     const call = await callAnyNode(client, { isIdempotent: false }, async ({ keyspace }) => {
       await keyspace?.database.transaction((tx) => {
@@ -143,9 +144,9 @@ class ShardingExhibit implements Exhibit {
       });
     });
     if (call.type !== "answer")
-      return emit("The client gets no answer: they are all there, or none of them.", "no", "commit-point");
+      return emit("The client gets no response. Either all rows are stored or none is.", "no", "commit-point");
     for (const city of cities) this.#left.splice(this.#left.indexOf(city), 1);
-    emit(`All ${cities.length} are stored, in one transaction, whatever tablets they are in.`, "yes", "commit-point");
+    emit(`All ${cities.length} are stored in one transaction, across all their tablets.`, "yes", "commit-point");
   }
 
   async #read(client: ClusterClient): Promise<void> {
@@ -155,7 +156,7 @@ class ShardingExhibit implements Exhibit {
       for await (const [key] of keyspace?.database.scan() ?? []) found.push(nameOf(key));
       return found;
     });
-    if (call.type !== "answer") return emit("The client cannot read now.", "no", "majority");
+    if (call.type !== "answer") return emit("The read fails: a tablet is unavailable.", "no", "majority");
     const whole = call.value.length === CITIES.length - this.#left.length ? "None is missing." : "";
     emit(
       `A client reads ${call.value.length} cities in order, from ${this.#known.length} tablets. ${whole}`,
@@ -169,25 +170,25 @@ function textOf(key: Uint8Array | undefined): string {
   return key === undefined || key.length === 0 ? "" : nameOf(decodeKey(key));
 }
 
-/** All keys here are names of cities. */
+/** All keys on this page are city names. */
 const nameOf = (key: Key): string => (typeof key === "string" ? key : "");
 
 function rangeText({ from, to }: KeyRange): string {
   const [first, last] = [textOf(from), textOf(to)];
-  if (first === "" && last === "") return "of all cities";
-  if (first === "") return `before ${last}`;
-  return last === "" ? `from ${first}` : `${first} to ${last}`;
+  if (first === "" && last === "") return "[min, max)";
+  if (first === "") return `[min, ${last})`;
+  return last === "" ? `[${first}, max)` : `[${first}, ${last})`;
 }
 
 function requestView({ type }: TabletRequest): PacketView | undefined {
-  if (type === "read" || type === "scan") return { tone: "ask", label: type, text: "A client wants to read here." };
+  if (type === "read" || type === "scan") return { tone: "ask", label: type, text: "A read request." };
   if (type === "resolve" || type === "heartbeat" || type === "watch") return undefined;
-  return { tone: "data", label: type === "one-phase-commit" ? "write" : type, text: "A client wants to write here." };
+  return { tone: "data", label: type === "one-phase-commit" ? "write" : type, text: "A write request." };
 }
 
 function responseView({ type }: TabletAnswer): PacketView | undefined {
   if (type === "done" || type === "changed") return undefined;
-  return { tone: type === "no" || type === "unavailable" ? "no" : "yes", label: type, text: `The answer: ${type}.` };
+  return { tone: type === "no" || type === "unavailable" ? "no" : "yes", label: type, text: `Response: ${type}.` };
 }
 
 // ── The tour ──
@@ -196,29 +197,30 @@ const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text 
 
 const tasks: readonly Task[] = [
   {
-    text: "Press “Insert” a few times, until a tablet is cut in two.",
-    isDone: (exhibit) => logged(exhibit, /is cut into/),
+    text: "Press “Insert” a few times, until a tablet splits.",
+    isDone: (exhibit) => logged(exhibit, /is split into/),
     lesson:
-      "Rows are kept in order, so a tablet is a range of keys. A large one is cut in the middle, and the halves may go to other nodes.",
+      "Rows are stored in key order, so a tablet is a key range. A large tablet splits in the middle, and the halves can move to other nodes.",
   },
   {
-    text: "Switch off a node that leads a tablet.",
-    isDone: (exhibit) => logged(exhibit, /^You switched off/) && logged(exhibit, /leads the tablet .* now/),
+    text: "Crash a node that leads a tablet.",
+    isDone: (exhibit) => logged(exhibit, /^You crashed/) && logged(exhibit, /is the new leader of tablet/),
     lesson:
-      "Each tablet is a group with a leader of its own. Only the tablets that this node led need another one; the others notice nothing.",
+      "Each tablet is a consensus group with its own leader. Only the tablets that this node led hold an election; the others are unaffected.",
   },
   {
     text: "Press “Read all”: is any city missing?",
     isDone: (exhibit) => logged(exhibit, /None is missing/),
-    lesson: "Every tablet still has two of three copies. A read over several tablets sees all of them at one moment.",
+    lesson:
+      "Every tablet still has at least two of its three replicas. A read across tablets sees one consistent snapshot.",
   },
 ];
 
 export const sharding: System = {
   id: "sharding",
-  name: "A sharded database",
+  name: "Sharding",
   summary:
-    "Rows in the order of their keys, cut into tablets that are spread over the nodes. Each tablet has three copies and a leader.",
+    "Rows are ordered by key and split into tablets, which are spread over the nodes. Each tablet has three replicas and a leader.",
   sizes: [4, 5, 3],
   beginsAtMs: 5_000,
   speed: 500,

@@ -1,6 +1,6 @@
 /**
- * What a page of the laboratory shows: a system (Raft, Paxos …), and one run of it. Everything here is data without a DOM, so that tests
- * run the same systems on Node.js and compare the hashes.
+ * The model behind a laboratory page: a system, such as Raft, and one run of it. It does not use the DOM, so tests can
+ * run the same systems on Node.js and compare hashes.
  */
 import type { Packet } from "../../src/sim/network/sim-connection.ts";
 import type { SimNode } from "../../src/sim/sim-cluster.ts";
@@ -8,7 +8,7 @@ import type { SteeredRun, TimedOrder } from "../../src/sim/steered-run.ts";
 import type { SimHost } from "../../src/sim/world.ts";
 import type { RuleName } from "../rules.ts";
 
-/** The part of a steered run that pages use, whatever its nodes are. */
+/** The subset of `SteeredRun` that pages use, independent of the node type. */
 export type Run = Pick<
   SteeredRun<SimNode>,
   "nowMs" | "hash" | "events" | "orders" | "nodes" | "isCut" | "packets" | "give" | "advance"
@@ -21,30 +21,30 @@ export interface RunOptions {
   readonly host: SimHost;
 }
 
-/** The colour of something: what it means, not how it nodeViews. */
+/** A semantic color. */
 export type Tone = "plain" | "ask" | "yes" | "no" | "data" | "quiet";
 
 export interface NodeView {
   readonly node: number;
   readonly name: string;
   readonly state: "off" | "starting" | "paused" | "leader" | "candidate" | "follower";
-  /** A word under the name: "leader", "acceptor". */
+  /** The label under the node, such as "leader". */
   readonly role: string;
-  /** A short fact: "term 3". */
+  /** A short detail, such as "term 3". */
   readonly fact: string;
-  /** The part of a running timeout that is left, from 1 to 0. */
+  /** The remaining fraction of the node's timeout, from 1 to 0. */
   readonly timer: number | undefined;
 }
 
 export interface PacketView {
   readonly tone: Tone;
-  /** Two words at most; empty for what happens all the time, such as heartbeats. */
+  /** At most two words. Empty for routine messages such as heartbeats. */
   readonly label: string;
-  /** The whole message in words. */
+  /** A full description of the message. */
   readonly text: string;
 }
 
-/** What has happened, and the rule that it followed. */
+/** An entry of the event log, with the rule that explains it. */
 export interface LogEvent {
   readonly atMs: number;
   readonly text: string;
@@ -54,9 +54,9 @@ export interface LogEvent {
 
 export interface Cell {
   readonly text: string;
-  /** Cells with the same number have the same colour: the term of an entry, for example. */
+  /** A color index, such as the term of a log entry. */
   readonly shade: number | undefined;
-  /** Not final yet. */
+  /** True if the content is not final, such as an uncommitted entry. */
   readonly isOpen: boolean;
   readonly title: string;
 }
@@ -67,30 +67,30 @@ export interface Table {
   readonly rows: readonly { readonly head: string; readonly isOff: boolean; readonly cells: readonly Cell[] }[];
 }
 
-/** One run of a system, with what a reader sees of it at this moment. */
+/** One run of a system, and its current state for display. */
 export interface Exhibit {
   readonly run: Run;
   readonly log: readonly LogEvent[];
   nodeViews(): readonly NodeView[];
-  /** Undefined: not worth a dot. */
+  /** Describes a frame. Returns undefined for frames that are not drawn. */
   packet(frame: Uint8Array): PacketView | undefined;
   tables(): readonly Table[];
 }
 
-/** Frames that were sent together are one dot, which nodeViews like the most telling of them. */
+/** Describes a packet by its most significant frame. */
 export function packetView({ frames }: Packet, exhibit: Pick<Exhibit, "packet">): PacketView | undefined {
   const nodeViews = frames.map((frame) => exhibit.packet(frame)).filter((view) => view !== undefined);
   return nodeViews.find(({ tone }) => tone !== "quiet") ?? nodeViews[0];
 }
 
-/** A thing to try. `isDone` is asked after every step, from the moment when the task before it was done. */
+/** A task of the guided tour. Once the previous task is done, `isDone` is polled on every frame. */
 export interface Task {
   readonly text: string;
   readonly isDone: (exhibit: Exhibit) => boolean;
   readonly lesson: string;
 }
 
-/** A request of a client that a button sends. */
+/** A client request that the user sends with a button. */
 export interface ClientRequest {
   readonly what: string;
   readonly label: string;
@@ -101,20 +101,20 @@ export const speeds = [25, 50, 100, 200, 500, 1_000, 2_000] as const;
 export type Speed = (typeof speeds)[number];
 
 export interface System {
-  /** Its name in addresses. */
+  /** The system's name in permalinks. */
   readonly id: string;
   readonly name: string;
   readonly summary: string;
-  /** How many nodes a reader can choose; the first one is the default. */
+  /** The supported node counts. The first is the default. */
   readonly sizes: readonly number[];
-  /** Where a new reader begins: the nodes have found each other. */
+  /** The time at which a new run is first shown, after the nodes have connected. */
   readonly beginsAtMs: number;
-  /** Virtual milliseconds in a real second, at first. */
+  /** The initial speed, in simulated milliseconds per real second. */
   readonly speed: Speed;
-  /** False: nodes only come and go, and there is nothing between them. */
+  /** False if nodes only join and leave, and exchange no messages. */
   readonly hasNetwork: boolean;
   readonly requests: readonly ClientRequest[];
-  /** For readers who are new to it: the words and signs of its page, and what they mean. */
+  /** A glossary of the page's terms and symbols. */
   readonly words?: readonly (readonly [word: string, meaning: string])[];
   tasks(size: number): readonly Task[];
   open(options: RunOptions): Exhibit;

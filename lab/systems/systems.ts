@@ -1,4 +1,4 @@
-/** All pages of the laboratory, in the order in which a reader new to them should see them. */
+/** All systems of the laboratory, in the recommended reading order. */
 import { files } from "./files.ts";
 import { hashing } from "./hashing.ts";
 import { mapreduce } from "./mapreduce.ts";

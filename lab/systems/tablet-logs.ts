@@ -1,4 +1,4 @@
-/** The logs of the tablets, as a table. What an entry says is read from the messages that carry it to the replicas. */
+/** The tablets' logs as a table. Entry contents are decoded from the replication messages. */
 import { type LogRecord, RecordKind } from "../../src/consensus/contract/record.ts";
 import { decodeParts } from "../../src/group/batch.ts";
 import type { AlthingNode } from "../../src/node/node.ts";
@@ -7,7 +7,7 @@ import type { Cell, Table } from "./system.ts";
 
 const ENTRIES_SHOWN = 6;
 const NOTE =
-  "The newest entries of each tablet's log. A dashed border means that no majority has the entry yet; a new colour is a new leader. Point at an entry to see which nodes have it.";
+  "The latest entries of each tablet's log, colored by term. A dashed border marks an uncommitted entry. Hover over an entry to see which nodes have it.";
 
 interface Entry {
   readonly term: number;
@@ -18,12 +18,12 @@ export class TabletLogs {
   /** By tablet and index. */
   readonly #entries = new Map<string, Entry>();
 
-  heard(tablet: number, records: readonly LogRecord[]): void {
+  record(tablet: number, records: readonly LogRecord[]): void {
     for (const record of records)
       this.#entries.set(`${tablet}/${record.index}`, { term: record.term, text: textOf(record) });
   }
 
-  /** `nodes`: those that are on. `heads`: the names of the tablets in key order; default: their numbers from 1. */
+  /** `nodes` are the running nodes. `heads` are the row labels in key order, by default 1, 2, 3 and so on. */
   table(nodes: readonly AlthingNode[], heads: readonly string[] = []): Table {
     const maps = nodes.map(({ keyspace }) => keyspace?.descriptors ?? []);
     const newest = maps.reduce((longest, one) => (one.length > longest.length ? one : longest), []);
@@ -40,7 +40,7 @@ export class TabletLogs {
           text: `${index} ${text}`.trim(),
           shade: term,
           isOpen,
-          title: `The logs of ${holders.join(", ")} reach entry ${index}`,
+          title: `Entry ${index} is on ${holders.join(", ")}`,
         });
       }
       return { head: heads[i] ?? `${i + 1}`, isOff: logs.length === 0, cells };
@@ -49,7 +49,7 @@ export class TabletLogs {
   }
 }
 
-/** Empty for entries of the group itself. */
+/** Returns the command types in an entry, or an empty string for an internal entry. */
 function textOf({ kind, body }: LogRecord): string {
   if (kind !== RecordKind.command) return "";
   const commands = [...decodeParts(body)].flatMap((part) => (part.type === "commands" ? part.commands : []));

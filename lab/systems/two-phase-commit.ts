@@ -1,7 +1,8 @@
 /**
- * Two-phase commit's page: three accounts, each in a tablet that another node leads, and a coordinator that a reader stops at the worst
- * moment.
- * Source  Gray 1978 (two phases); Gray & Lamport 2006, section 4 (each vote is in the log of a group, so others can finish).
+ * The two-phase commit page: three accounts in three tablets with different leaders, and a coordinator that the user
+ * can crash between the phases.
+ * Source  Gray 1978 (two phases); Gray & Lamport 2006, section 4 (each vote is in a replicated log, so other nodes can
+ *         finish the transaction).
  */
 import { EMPTY_BYTES, equalBytes } from "../../src/base/bytes.ts";
 import { type GroupId, nodeId } from "../../src/base/ids.ts";
@@ -29,7 +30,7 @@ class CommitExhibit implements Exhibit {
   /** The node that coordinates an open transaction. */
   #coordinator = 0;
   #transfers = 0;
-  /** What a node had when it was last on. */
+  /** The last known state of each node, shown while it is down. */
   readonly #rows = new Map<number, readonly Cell[]>();
 
   constructor(options: RunOptions) {
@@ -58,7 +59,7 @@ class CommitExhibit implements Exhibit {
       const name = `n${node}`;
       if (instance === undefined || state !== "running") {
         const shown = state === "running" ? "starting" : state;
-        return { node, name, state: shown, role: shown, fact: "", timer: undefined };
+        return { node, name, state: shown, role: shown === "off" ? "down" : shown, fact: "", timer: undefined };
       }
       const led = accounts.filter((account) => replicaOf(instance.node, account)?.group.isReadyLeader === true);
       const isCoordinator = node === this.#coordinator;
@@ -80,36 +81,39 @@ class CommitExhibit implements Exhibit {
         );
       return { head: `n${node}`, isOff: instance === undefined, cells: this.#rows.get(node) ?? [] };
     });
-    const note = `Each account has copies on three nodes. A dashed border means: a new balance is prepared, and nobody knows yet whether it will count. The sum is always ${START * accounts.length}.`;
+    const note = `Each account has three replicas. A dashed border marks a prepared write whose outcome is not yet known. The total is always ${START * accounts.length}.`;
     return [{ title: "Accounts", note, rows }, this.#cluster.logs(accounts)];
   }
 
-  /** Each transfer goes to the next account. A node that leads neither of the two coordinates it. */
+  /** Transfers rotate through the accounts. The coordinator is a node that leads neither account. */
   async #transfer(client: ClusterClient): Promise<void> {
     const at = this.#transfers++;
     const [from = "alice", to = "bob"] = [accounts[at % 3], accounts[(at + 1) % 3]];
     const { emit } = this.#cluster;
     for (let i = 0; i < client.nodes; i++) {
       const node = (((at % 3) + 2 + i) % client.nodes) + 1;
-      emit(`A client asks node ${node} to move ${AMOUNT} from ${from} to ${to}. Node ${node} coordinates.`, "data");
+      emit(
+        `A client asks node ${node} to transfer ${AMOUNT} from ${from} to ${to}. Node ${node} is the coordinator.`,
+        "data",
+      );
       this.#coordinator = node;
       const call = await client.call(node, ({ node: here }) => move(here, from, to));
       if (call.type === "refused") continue;
       if (this.#coordinator === node) this.#coordinator = 0;
       if (call.type === "answer")
-        emit(`The client has its answer: ${AMOUNT} went from ${from} to ${to}.`, "yes", "commit-point");
+        emit(`The transfer is acknowledged: ${AMOUNT} moved from ${from} to ${to}.`, "yes", "commit-point");
       else
         emit(
-          "The client gets no answer. The money has moved, or it has not: both accounts will agree.",
+          "The client gets no response. The outcome is unknown, but both accounts will agree on it.",
           "no",
           "recovery",
         );
       return;
     }
-    emit("Nobody answers the client. No money has moved.", "no");
+    emit("No node is reachable. No money has moved.", "no");
   }
 
-  /** Reads all accounts at one moment. A reader that meets an open transaction has to find out how it ended. */
+  /** Reads all accounts from one snapshot. A read that finds a prepared write must determine its outcome. */
   async #count(client: ClusterClient): Promise<void> {
     const { emit } = this.#cluster;
     const call = await callAnyNode(
@@ -117,71 +121,71 @@ class CommitExhibit implements Exhibit {
       { isIdempotent: true },
       async ({ keyspace }) => await keyspace?.database.getMany(accounts),
     );
-    if (call.type !== "answer") return emit("A client cannot read the accounts now.", "no", "majority");
+    if (call.type !== "answer") return emit("The read fails: an account's tablet is unavailable.", "no", "majority");
     const balances = (call.value ?? []).map(Number);
     const sum = balances.reduce((all, one) => all + one, 0);
     const each = balances.map((balance, i) => `${accounts[i] ?? ""} ${balance}`).join(", ");
-    emit(`A client reads ${each}: ${sum} in all.`, "yes", "recovery");
+    emit(`A client reads ${each}: ${sum} in total.`, "yes", "recovery");
   }
 
   #watched(node: number, link: TabletLink): TabletLink {
     return {
       get routing() {
-        return link.routing; // it changes with the map of tablets
+        return link.routing; // changes with the tablet map
       },
       tell: (process, message) => link.tell(process, message),
       send: (key, request, timeoutMs, done) => {
-        this.#asked(node, nameOf(key), request);
+        this.#onRequest(node, nameOf(key), request);
         return link.send(key, request, timeoutMs, (answer) => {
-          this.#answered(nameOf(key), request, answer);
+          this.#onResponse(nameOf(key), request, answer);
           done(answer);
         });
       },
     };
   }
 
-  #asked(node: number, account: string, request: TabletRequest): void {
+  #onRequest(node: number, account: string, request: TabletRequest): void {
     const { emit } = this.#cluster;
     if (!isAccount(account)) return;
     if (request.type === "prepare") {
       const to = request.work.writes
         .map(({ value }) => (value === undefined ? "nothing" : jsonText(jsonValues.decode(value))))
         .join();
-      emit(`Phase 1: node ${node} asks the tablet of ${account}: can you write ${to}?`, "ask", "prepare");
+      emit(`Phase 1: node ${node} asks ${account}'s tablet to prepare the new balance ${to}.`, "ask", "prepare");
     } else if (request.type === "decide") {
       const { decision, ifAttempt } = request;
       const who = ifAttempt === undefined ? "The coordinator" : `Node ${node}`;
       emit(
-        `${who} writes the decision, ${decision.type}, into the log of ${account}'s tablet.`,
+        `${who} writes the decision (${decision.type}) to the log of ${account}'s tablet.`,
         "data",
         ifAttempt === undefined ? "commit-point" : "recovery",
       );
     } else if (request.type === "resolve") {
-      emit(`Phase 2: node ${node} tells the tablet of ${account}: ${request.decision.type}.`, "quiet", "resolve");
+      emit(
+        `Phase 2: node ${node} sends the decision (${request.decision.type}) to ${account}'s tablet.`,
+        "quiet",
+        "resolve",
+      );
     } else if (request.type === "inquire") {
       emit(
-        `Somebody waits for a transaction whose coordinator is silent. Node ${node} asks the tablet of ${account} how it ended.`,
+        `Recovery: a request is blocked by a transaction whose coordinator has timed out. Node ${node} queries ${account}'s tablet for its status.`,
         "ask",
         "recovery",
       );
     }
   }
 
-  #answered(account: string, request: TabletRequest, answer: TabletAnswer): void {
+  #onResponse(account: string, request: TabletRequest, answer: TabletAnswer): void {
     const { emit } = this.#cluster;
     if (!isAccount(account)) return;
     if (answer.type === "unknown" && ["prepare", "decide", "resolve"].includes(request.type)) {
-      emit(`The tablet of ${account} has not answered “${request.type}” in time.`, "no", "no-reply");
+      emit(`The “${request.type}” request to ${account}'s tablet timed out.`, "no", "no-reply");
     } else if (request.type === "prepare" && answer.type === "yes") {
-      emit(
-        `The tablet of ${account} says yes. The new balance is in its log, and nobody sees it yet.`,
-        "yes",
-        "prepare",
-      );
+      emit(`The tablet of ${account} votes yes. The new balance is in its log but not yet visible.`, "yes", "prepare");
     } else if (request.type === "prepare" && answer.type === "no") {
-      emit(`The tablet of ${account} says no: the transaction runs again.`, "no", "prepare");
+      emit(`The tablet of ${account} votes no, so the transaction is retried.`, "no", "prepare");
     } else if (request.type === "decide" && answer.type === "decided") {
-      emit(`The decision is durable: ${answer.decision.type}. Nothing can change it any more.`, "yes", "commit-point");
+      emit(`The decision is durable: ${answer.decision.type}. It can no longer change.`, "yes", "commit-point");
     }
   }
 }
@@ -207,17 +211,18 @@ function cellOf(node: AlthingNode, account: Account): Cell {
   const replica = replicaOf(node, account);
   const shade = accounts.indexOf(account) + 1;
   const isHere = replica?.store.isReady === true && containsKey(replica.store.range, keyOf(account)); // not while it splits
-  if (replica === undefined) return { text: `no ${account}`, shade: undefined, isOpen: false, title: "No copy here" };
-  if (!isHere) return { text: `${account} …`, shade, isOpen: false, title: "No copy here yet" };
+  if (replica === undefined)
+    return { text: `no ${account}`, shade: undefined, isOpen: false, title: "No replica here" };
+  if (!isHere) return { text: `${account} …`, shade, isOpen: false, title: "No replica here yet" };
   const value = replica.store.latest(keyOf(account))?.value;
   const text = value === undefined ? "…" : jsonText(jsonValues.decode(valueOf(value)));
   const report = replica.machine.query({ type: "intents", from: EMPTY_BYTES, limit: 1 });
   const isOpen = report.type === "intents" && report.intents.length > 0;
-  const title = isOpen ? "A new balance is prepared here" : "Nothing is open here";
+  const title = isOpen ? "A new balance is prepared here" : "No prepared writes";
   return { text: `${account} ${text}`, shade, isOpen, title };
 }
 
-/** One tablet for each account, and another leader for each tablet. */
+/** Creates one tablet per account, each with a different leader. */
 async function prepare(client: ClusterClient): Promise<void> {
   await callUntilSuccess(client, 1, async ({ keyspace }) => {
     await keyspace?.database.transaction((tx) => {
@@ -234,7 +239,7 @@ async function prepare(client: ClusterClient): Promise<void> {
   for (const [i, account] of accounts.entries()) await lead(client, account, i + 1);
 }
 
-/** Declares which node should lead the tablet of an account, and has it handed over at once. */
+/** Makes `wanted` the preferred leader of an account's tablet and transfers leadership to it immediately. */
 async function lead(client: ClusterClient, account: Account, wanted: number): Promise<void> {
   const order = Array.from({ length: REPLICAS }, (_, i) => nodeId(((wanted - 1 + i) % client.nodes) + 1));
   await callUntilSuccess(client, wanted, async (node) => {
@@ -260,11 +265,11 @@ async function move({ keyspace }: AlthingNode, from: string, to: string): Promis
 
 function requestView(request: TabletRequest): PacketView | undefined {
   const labels: Partial<Record<TabletRequest["type"], readonly [tone: Tone, text: string]>> = {
-    read: ["quiet", "What is the balance?"],
-    prepare: ["ask", "Can you write this?"],
-    decide: ["data", "Write the decision into your log."],
-    resolve: ["data", "This is how it ended."],
-    inquire: ["ask", "How did this transaction end?"],
+    read: ["quiet", "Read the balance."],
+    prepare: ["ask", "Prepare this write."],
+    decide: ["data", "Record the decision."],
+    resolve: ["data", "Apply the decision."],
+    inquire: ["ask", "Query the transaction's status."],
   };
   const [tone, text] = labels[request.type] ?? [];
   if (tone === undefined || text === undefined) return undefined;
@@ -273,9 +278,9 @@ function requestView(request: TabletRequest): PacketView | undefined {
 
 function responseView(answer: TabletAnswer): PacketView | undefined {
   if (answer.type === "yes" || answer.type === "no")
-    return { tone: answer.type, label: answer.type, text: `${answer.type}.` };
+    return { tone: answer.type, label: answer.type, text: `Vote: ${answer.type}.` };
   if (answer.type === "decided") return { tone: "yes", label: "decided", text: `Decided: ${answer.decision.type}.` };
-  return { tone: "quiet", label: "", text: "An answer." };
+  return { tone: "quiet", label: "", text: "A response." };
 }
 
 // ── The tour ──
@@ -285,21 +290,21 @@ const logged = ({ log }: Exhibit, pattern: RegExp): boolean => log.some(({ text 
 const tasks: readonly Task[] = [
   {
     text: "Press “Transfer”, and follow the two phases.",
-    isDone: (exhibit) => logged(exhibit, /^The client has its answer/),
+    isDone: (exhibit) => logged(exhibit, /^The transfer is acknowledged/),
     lesson:
-      "First every tablet promises that it can write. Only then is the decision made, at one place, and everybody follows it.",
+      "In phase 1 every tablet votes that it can commit. Only then is the decision recorded, in one place, and phase 2 applies it to all tablets.",
   },
   {
-    text: "Stop time and press “Transfer” again. Step until a tablet has said yes, and switch off the coordinator.",
+    text: "Stop playback and press “Transfer” again. Step until a tablet has voted yes, then crash the coordinator.",
     isDone: (exhibit) =>
-      logged(exhibit, /^The client gets no answer/) && exhibit.run.nodes().some(({ state }) => state === "off"),
+      logged(exhibit, /^The client gets no response/) && exhibit.run.nodes().some(({ state }) => state === "off"),
     lesson:
-      "Now nobody can say how it ends: the tablets that said yes may not go back, and who could decide is gone. In the textbook, everybody waits for the coordinator.",
+      "The transaction is now in doubt: tablets that voted yes cannot abort on their own, and the coordinator is down. Classic two-phase commit blocks until the coordinator recovers.",
   },
   {
-    text: "Press “Count the money”, and let time run.",
-    isDone: (exhibit) => logged(exhibit, /^Somebody waits/) && logged(exhibit, /^A client reads/),
-    lesson: `Here the votes and the decision are in logs with copies, so another node finds out how it ended. The sum is ${START * accounts.length}: both balances changed, or neither.`,
+    text: "Press “Read balances”, then “Play”.",
+    isDone: (exhibit) => logged(exhibit, /^Recovery:/) && logged(exhibit, /^A client reads/),
+    lesson: `Here the votes and the decision are in replicated logs, so another node can determine the outcome. The total is ${START * accounts.length}: either both balances changed or neither did.`,
   },
 ];
 
@@ -307,14 +312,14 @@ export const twoPhaseCommit: System = {
   id: "two-phase-commit",
   name: "Two-phase commit",
   summary:
-    "Money moves between accounts on different nodes: both balances change, or neither, even if the coordinator dies.",
+    "A transfer between accounts on different nodes is atomic: both balances change or neither does, even if the coordinator crashes.",
   sizes: [3, 5],
   beginsAtMs: 6_000,
   speed: 100,
   hasNetwork: true,
   requests: [
     { what: "transfer", label: "Transfer", key: "t" },
-    { what: "count", label: "Count the money", key: "m" },
+    { what: "count", label: "Read balances", key: "m" },
   ],
   tasks: () => tasks,
   open: (options) => new CommitExhibit(options),

@@ -1,7 +1,4 @@
-/**
- * Lets somebody look over the shoulder of a consensus core: each step with its effects, the log as the core writes it, and the timeout that
- * runs. The core is the production one, and does not notice.
- */
+/** Wraps an unmodified production consensus core to expose its steps and effects, its log, and its current timeout. */
 import type { LogRecord } from "../../src/consensus/contract/record.ts";
 import { isEntry, isSlot } from "../../src/consensus/contract/record.ts";
 import type { ConsensusCore, CoreFactory, Effects, Input } from "../../src/consensus/contract/core.ts";
@@ -10,7 +7,7 @@ export interface Watched {
   readonly core: ConsensusCore;
   /** The entries (Raft) or the accepted values (Paxos), by index. */
   readonly log: ReadonlyMap<number, LogRecord>;
-  /** On the node's monotonic clock: when the present timeout began, and the newest step. */
+  /** The start of the current timeout and the time of the latest step, on the node's monotonic clock. */
   readonly timeoutSinceMs: number;
   readonly steppedMs: number;
 }
@@ -41,7 +38,7 @@ export function watchedCore(factory: CoreFactory, listener: CoreListener): CoreF
   };
 }
 
-/** An entry replaces what the log had from its index on; a slot only replaces itself. */
+/** A Raft entry replaces the log from its index onward. A Paxos slot replaces only itself. */
 function write(log: Map<number, LogRecord>, record: LogRecord): void {
   if (isEntry(record.kind)) for (let index = record.index + 1; log.delete(index); index++);
   if (isEntry(record.kind) || isSlot(record.kind)) log.set(record.index, record);

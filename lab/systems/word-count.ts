@@ -1,6 +1,6 @@
 /**
- * The processes that count words for the page of MapReduce. They work in memory and take simulated time; one of the maps is a straggler.
- * Who gives them their tasks, and what happens when one of them is slow or gone, is the production code of `mapreduce/`.
+ * Simulated executors for the MapReduce page. They count words in memory and take simulated time. Scheduling, backup
+ * attempts and failure handling are the production code in `mapreduce/`.
  */
 import type { JobProcesses } from "../../src/mapreduce/cluster/job-tasks.ts";
 import type { ExecutorUser, LostRuns, TaskOrder, TaskReport } from "../../src/mapreduce/master/task-messages.ts";
@@ -19,13 +19,13 @@ export interface WorkedTask {
 
 export interface WordWorld {
   readonly files: MemoryFiles;
-  /** What maps have left on the disks of their nodes: by attempt, the words of each partition. */
+  /** The map output on the nodes' disks: the words of each partition, by attempt. */
   readonly runs: Map<string, readonly (readonly string[])[]>;
   isOn(node: number): boolean;
-  /** How long this attempt takes. */
+  /** Returns the duration of an attempt. */
   tookMs(task: WorkedTask): number;
   began(task: WorkedTask): void;
-  /** `why`: it could not be done. */
+  /** `why` is set if the attempt failed. */
   ended(task: WorkedTask, why?: string): void;
 }
 
@@ -53,7 +53,7 @@ export class WordProcesses implements JobProcesses {
     while (this.#tasks.size < this.#size) {
       const name = `e${this.#count++}`;
       this.#tasks.set(name, undefined);
-      this.#later(name, 50, () => this.#user?.onJoined(name, `${this.#node}`));
+      this.#schedule(name, 50, () => this.#user?.onJoined(name, `${this.#node}`));
     }
   }
 
@@ -76,15 +76,15 @@ export class WordProcesses implements JobProcesses {
     const task: WorkedTask = { node: this.#node, name: nameOf(order), isMap: order.type === "map", state: "running" };
     this.#tasks.set(name, task);
     this.#world.began(task);
-    this.#later(name, this.#world.tookMs(task), () => {
-      const report = this.#do(order);
+    this.#schedule(name, this.#world.tookMs(task), () => {
+      const report = this.#execute(order);
       task.state = report.type === "done" ? "done" : "lost";
       this.#world.ended(task, report.type === "failed" ? report.reason : undefined);
       this.#user?.onReport(name, report);
     });
   }
 
-  #do(order: TaskOrder): TaskReport {
+  #execute(order: TaskOrder): TaskReport {
     if (order.type === "align") return { type: "aligned", starts: order.splits.map(({ start }) => ({ start })) };
     if (order.type === "sample") return { type: "sampled", bounds: [] };
     return order.type === "map" ? this.#map(order) : this.#reduce(order);
@@ -105,7 +105,7 @@ export class WordProcesses implements JobProcesses {
       const run = this.#world.isOn(Number(node)) ? this.#world.runs.get(map) : undefined;
       if (run === undefined) {
         const lost: LostRuns = { type: "node", node };
-        return { type: "failed", attempt, reason: `node ${node} does not answer`, isFinal: false, lost };
+        return { type: "failed", attempt, reason: `node ${node} is unreachable`, isFinal: false, lost };
       }
       for (const word of run[partition] ?? []) counts.set(word, (counts.get(word) ?? 0) + 1);
     }
@@ -116,7 +116,7 @@ export class WordProcesses implements JobProcesses {
     return { type: "done", attempt, output: { runs: [], kept: [], files: ["part"] }, counters: {} };
   }
 
-  #later(name: string, ms: number, work: () => void): void {
+  #schedule(name: string, ms: number, work: () => void): void {
     this.#clock.timer(ms, () => {
       if (this.#tasks.has(name)) work();
     });

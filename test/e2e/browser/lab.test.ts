@@ -1,6 +1,6 @@
 /**
- * The laboratory in Chromium, opened from its folder as a reader does. `ALTHING_SCREENSHOTS=1` writes the picture of the guide anew;
- * `ALTHING_LONG=1` also counts the frames a second.
+ * The laboratory in Chromium, opened from `file://`. `ALTHING_SCREENSHOTS=1` regenerates the guide's screenshot, and
+ * `ALTHING_LONG=1` also measures the frame rate.
  */
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -59,14 +59,14 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       rmSync(folder, { recursive: true, force: true });
     });
 
-    it("lets a reader stop the leader, and another node lead", async () => {
+    it("elects a new leader after the user crashes the old one", async () => {
       const page = await open("#raft?at=1500&orders=1000-ask-write");
       await page.getByText("New to Raft?").click();
       await page.getByText("More than half of all nodes").waitFor();
       const leader = page.getByRole("button", { name: /^Node n\d: leader/ });
       await expect.poll(() => leader.count(), WAIT).toBe(1);
       await page.keyboard.press(/n(\d)/.exec((await leader.getAttribute("aria-label")) ?? "")?.[1] ?? "");
-      await press(page, "Switch off");
+      await press(page, "Crash");
       await page.getByRole("slider").fill("5");
       await press(page, "Play");
       await expect.poll(() => page.locator(".tour").innerText(), WAIT).toContain("2 of 3 nodes are left");
@@ -74,7 +74,7 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       await says(page, /Node \d has 2 votes of 3, a majority/);
     });
 
-    it("steps, goes back, drops messages, and shows the same moment to whoever gets the address", async () => {
+    it("steps, rewinds and drops messages, and its permalink reproduces the state", async () => {
       const page = await open("#raft?at=1500");
       const clock = async (): Promise<number> => Number.parseFloat(await page.locator(".clock").innerText());
       await expect.poll(clock, WAIT).toBe(1.5);
@@ -111,7 +111,7 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       expect(await page.locator("dialog").isVisible()).toBe(false);
     });
 
-    it.each(systems)("does what each button of %s says, and Node.js comes to the same hash", async (system) => {
+    it.each(systems)("executes each button of %s, and Node.js computes the same hash", async (system) => {
       const page = await open(`#${system}`);
       const orders = (): string[] => [...page.url().matchAll(/[=,]\d+-([a-z][^,]*)/g)].map(([, order]) => order ?? "");
       const expected: unknown[] = [];
@@ -125,17 +125,17 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
         expected.push(expect.stringMatching(/^ask-/));
       }
       await page.locator(".node").nth(1).click();
-      await use("Switch off", "stop-2");
-      await use("Switch on", "start-2");
+      await use("Crash", "stop-2");
+      await use("Restart", "start-2");
       if (system !== "hashing") {
         await use("Pause", "pause-2");
-        await use("Continue", "resume-2");
-        await use("Cut off", "isolate-2");
+        await use("Resume", "resume-2");
+        await use("Isolate", "isolate-2");
         await use("Reconnect", "rejoin-2");
         await page.getByRole("button", { name: "Link between node 1 and node 2" }).press("Enter");
         await use("Cut", "cut-1-2");
-        await use("Mend", "heal-1-2");
-        await use("Delay its messages", "hold-1-2-400");
+        await use("Restore", "heal-1-2");
+        await use("Delay messages", "hold-1-2-400");
       }
       await expect.poll(orders, WAIT).toEqual(expected);
 
@@ -148,12 +148,12 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       await page.close();
     });
 
-    it("goes to the moment of a sentence, copies its address, and begins other runs", async () => {
+    it("seeks to an event, copies the permalink, and starts new runs", async () => {
       const page = await open("#raft?at=2400&orders=1000-ask-write,1700-stop-1");
       await expect.poll(() => page.locator(".clock").innerText(), WAIT).toBe("2.40 s");
-      await page.getByRole("listitem").filter({ hasText: "You switched off node 1" }).locator(".time").click();
+      await page.getByRole("listitem").filter({ hasText: "You crashed node 1" }).locator(".time").click();
       await expect.poll(() => page.locator(".clock").innerText(), WAIT).toBe("1.70 s");
-      await says(page, /^1.70 s\nYou switched off node 1/);
+      await says(page, /^1.70 s\nYou crashed node 1/);
 
       await page.evaluate("navigator.clipboard.writeText = async (text) => { window.copied = text; }");
       await press(page, "Copy link");
@@ -187,27 +187,27 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
         complaints.push(complaintsOf(page));
         await page.addInitScript(BARE_BROWSER);
         await page.goto(`${home}#raft?at=2400&orders=1000-ask-write,1700-stop-1`);
-        await says(page, /Node 3 has heard no leader/);
+        await says(page, /Node 3 timed out waiting for the leader/);
         expect(await faintTexts(page)).toEqual([]);
         await page.close();
       },
     );
 
-    it("says what is wrong with an address, and takes nothing in it for HTML", async () => {
+    it("explains an invalid permalink and never parses it as HTML", async () => {
       const page = await open("#rafft");
       const says = async (sentence: string): Promise<void> => {
         await expect.poll(() => page.getByRole("alert").innerText(), WAIT).toContain(sentence);
       };
-      await says("There is no system");
+      await says("Unknown system");
       await page.evaluate("location.hash = '#raft?orders=5-explode-<img src=x onerror=alert(1)>'");
-      await says("nobody understands");
+      await says("invalid command");
       expect(await page.locator("img").count()).toBe(0);
       await page.evaluate("location.hash = '#raft?seed=%E0%A4%A'");
-      await says("characters that nobody can read");
+      await says("invalid escape sequence");
     });
 
     if (process.env["ALTHING_LONG"] === "1") {
-      it("can draw 30 frames a second with five nodes, counted by the processor time of a frame", async () => {
+      it("can draw 30 frames per second with five nodes, measured in CPU time", async () => {
         const page = await browser.newPage({ viewport: { width: 1_280, height: 900 } });
         const tools = await page.context().newCDPSession(page);
         await tools.send("Performance.enable", { timeDomain: "threadTicks" });
@@ -224,13 +224,13 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
     }
 
     if (process.env["ALTHING_SCREENSHOTS"] === "1") {
-      it("has its picture taken", async () => {
+      it("takes the screenshot for the guide", async () => {
         const page = await open("#raft?at=2400&orders=1000-ask-write,1700-stop-1");
-        await says(page, /Node 3 has heard no leader/);
+        await says(page, /Node 3 timed out waiting for the leader/);
         await page.screenshot({ path: join(root, "docs/images/laboratory.png") });
       });
     }
 
-    it("has complained of nothing", () => expect(complaints.flat()).toEqual([]));
+    it("logs no errors", () => expect(complaints.flat()).toEqual([]));
   });
 });
