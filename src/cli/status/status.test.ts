@@ -29,13 +29,13 @@ describe("judge()", () => {
   test("a member that is down is named, with the command that removes it", () => {
     const [advice, ...more] = judge([up(1n), up(2n), down(3n)]);
     expect(more).toEqual([]);
-    expect(advice?.problem).toBe("node-3 does not answer: connection refused");
+    expect(advice?.problem).toBe("node-3 is unreachable: connection refused");
     expect(advice?.next).toContain("member remove 3");
   });
 
   test("a lost majority is the first problem", () => {
     const [first, ...each] = judge([up(1n), down(2n), down(3n)]);
-    expect(first?.problem).toContain("1 of 3 voters answer, 2 are needed");
+    expect(first?.problem).toContain("1 of 3 voters are reachable, 2 are required");
     expect(each.map(({ next }) => next)).toEqual(["start it", "start it"]); // a removal needs a majority
   });
 
@@ -44,7 +44,7 @@ describe("judge()", () => {
   });
 
   test("no leader, an alarm and a lag are each named", () => {
-    expect(judge([up(1n, { leader: 0n })])[0]?.problem).toBe("no member leads");
+    expect(judge([up(1n, { leader: 0n })])[0]?.problem).toBe("the cluster has no leader");
     expect(judge([up(1n, { errors: ["memberID:1 alarm:NOSPACE"] })])[0]?.problem).toContain("NOSPACE");
     expect(judge([up(1n, { raftIndex: 9_000, raftAppliedIndex: 9_000 }), up(2n)])[0]?.problem).toContain(
       "8900 entries behind",
@@ -61,11 +61,11 @@ describe("judge() advises by what a member reports", () => {
     ["from etcd", "etcdserver: no leader", "peer ports"],
     ["from etcd", "memberID:2 alarm:NOSPACE ", "delete keys and compact, or free disk space"],
     ["from etcd", "memberID:2 alarm:CORRUPT ", "member remove 2 --endpoints a:1,"],
-    ["engine-mismatch", "node 3 runs raft, and node 2 runs paxos", "with the others' engine"],
+    ["engine-mismatch", "node 3 runs raft, and node 2 runs paxos", "with the cluster's consensus engine"],
     [
       "foreign-cluster",
       "node 1 belongs to cluster 38ba460a, and node 3 to cluster d752b891",
-      "stop the node that is not of this cluster",
+      "belongs to another cluster",
     ],
     ["no-majority", "no majority: nodes 1 and 3 do not answer", "peer ports of those nodes"],
     ["secret-mismatch", "node 4 was told another secret", "same --cluster-secret-file"],
@@ -74,8 +74,8 @@ describe("judge() advises by what a member reports", () => {
       "a new cluster begins when all its initial members have met, and node 3 did not answer yet",
       "start every node",
     ],
-    ["a-future-code", "something new", "read the log"],
-    ["other", "no secret and no leader: the wording does not matter", "read the log"],
+    ["a-future-code", "something new", "check that node's log"],
+    ["other", "no secret and no leader: the wording does not matter", "check that node's log"],
   ])("%s: %s", (code, error, next) => {
     const [advice, ...more] = judge(reporting(error, code), "a:1");
     expect(more).toEqual([]);
@@ -91,7 +91,7 @@ describe("judge() advises by what a member reports", () => {
     });
     const problems = judge([lost, down(2n), down(3n)]).map((advice) => advice.problem);
     expect(problems).toHaveLength(3);
-    expect(problems[0]).toContain("1 of 3 voters answer");
+    expect(problems[0]).toContain("1 of 3 voters are reachable");
     expect(problems.filter((problem) => problem.includes("no majority"))).toEqual([]);
   });
 
@@ -101,7 +101,7 @@ describe("judge() advises by what a member reports", () => {
 
   test("a missing leader is reported only once", () => {
     const lost = { leader: 0n, errors: ["etcdserver: no leader"] };
-    expect(judge([up(1n, lost), up(2n, lost)]).map((advice) => advice.problem)).toEqual(["no member leads"]);
+    expect(judge([up(1n, lost), up(2n, lost)]).map((advice) => advice.problem)).toEqual(["the cluster has no leader"]);
   });
 });
 
@@ -128,7 +128,7 @@ describe("a node that is no member", () => {
     const [advice, ...more] = judge([up(1n), up(2n), removed]);
     expect(more).toEqual([]);
     expect(advice?.problem).toBe("node-3 was removed from the cluster (at index 42) and still runs");
-    expect(advice?.next).toContain("stop it and delete its data folder");
+    expect(advice?.next).toContain("stop it and delete its data directory");
     const ahead = up(3n, { removedAsOf: 42, raftIndex: 90_000, raftAppliedIndex: 90_000 });
     expect(judge([up(1n), up(2n), ahead])).toHaveLength(1);
     expect(appliedBy([up(1n), ahead])).toBe(100);
@@ -146,7 +146,7 @@ describe("a node that is no member", () => {
     expect(cells(stray)).toMatchObject({ ROLE: "no member", HEALTH: "not a member", LAG: "-" });
     const [same, ...more] = judge([up(1n, of(7n)), stray]);
     expect(more).toEqual([]);
-    expect(same?.problem).toBe("http://127.0.0.1:7420 answers, but is not a member of this cluster");
+    expect(same?.problem).toBe("http://127.0.0.1:7420 responds, but is not a member of this cluster");
     expect(same?.next).toBe("stop that node if it was removed");
     expect(judge([up(1n, of(8n)), stray])[0]?.next).toContain("another cluster");
   });

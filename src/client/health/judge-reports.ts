@@ -1,6 +1,6 @@
 /**
- * Finds problems of a cluster in the reports of its members, and names the next command for each. `althing status` and the console say the same, so
- * nothing here needs Node.js.
+ * Derives a cluster's problems, each with a remedy, from its members' reports. Both `althing status` and the console
+ * use it, so it must not depend on Node.js.
  */
 import { nodeId } from "../../base/ids.ts";
 import { namedVoters } from "../../consensus/quorum/quorum-spec.ts";
@@ -19,58 +19,61 @@ export interface Advice {
   readonly next: string;
 }
 
-/** How the reader can run a command. */
+/** Formats commands for the remedies. */
 export interface Commands {
-  /** On this machine. */
+  /** Formats a local command. */
   readonly here: (words: string) => string;
-  /** For the cluster that was asked. */
+  /** Formats a command that connects to the cluster being checked. */
   readonly there: (words: string) => string;
 }
 
-/** The problems, the most important one first. */
+/** Returns the problems, most severe first. */
 export function judgeReports(reports: readonly MemberReport[], commands: Commands): readonly Advice[] {
   const { here: hint, there: command } = commands;
   const advice: Advice[] = [];
   const members = reports.filter((report) => report.isOutsider !== true && !isRemoved(report.status));
-  const answered = members.flatMap((report) =>
+  const reachable = members.flatMap((report) =>
     report.status === undefined ? [] : [{ ...report, status: report.status }],
   );
   const voters = members.filter((report) => !report.member.isLearner);
   const votersUp = voters.filter((report) => report.status !== undefined).length;
-  const lacking = whatLacks(voters, answered.find(({ status }) => status.leader !== 0n)?.status ?? answered[0]?.status);
-  const leaderless = !answered.some(({ status }) => status.leader !== 0n);
-  if (lacking !== undefined) {
+  const shortfall = quorumShortfall(
+    voters,
+    reachable.find(({ status }) => status.leader !== 0n)?.status ?? reachable[0]?.status,
+  );
+  const leaderless = !reachable.some(({ status }) => status.leader !== 0n);
+  if (shortfall !== undefined) {
     advice.push({
-      problem: `${votersUp} of ${voters.length} voters answer, ${lacking}: no write is possible`,
-      next: `start the nodes that do not answer; if their disks are lost for good: ${hint("recover FOLDER")} on one that is left`,
+      problem: `${votersUp} of ${voters.length} voters are reachable, ${shortfall}: writes are unavailable`,
+      next: `start the unreachable nodes; if their disks are permanently lost, run ${hint("recover DIR")} on a surviving node`,
     });
   } else if (leaderless) {
     advice.push({
-      problem: "no member leads",
-      next: `${command("status")}, again in a second; then look into the logs of the nodes`,
+      problem: "the cluster has no leader",
+      next: `run ${command("status")} again in a second; then check the nodes' logs`,
     });
   }
-  const canRemove = lacking === undefined && !leaderless;
+  const canRemove = shortfall === undefined && !leaderless;
   for (const { member, status, trouble } of members) {
     const name = nameOf(member);
     if (status === undefined)
       advice.push({
-        problem: `${name} does not answer: ${trouble ?? ""}`,
+        problem: `${name} is unreachable: ${trouble ?? ""}`,
         next: canRemove ? `start it, or ${command(`member remove ${showId(member.id)}`)}` : "start it",
       });
     for (const [i, error] of (status?.errors ?? []).entries()) {
       const text = error.trim(); // etcd's alarm text ends in a space
       const code = status?.errorCodes[i] ?? etcdErrorCode(text);
       if (code === "no-leader" && leaderless) continue; // reported once for all members
-      if (code === "no-majority" && lacking !== undefined) continue; // the same
+      if (code === "no-majority" && shortfall !== undefined) continue; // also reported once
       advice.push({
         problem: `${name} reports ${text}`,
-        next: nextOfMemberError(code, command(`member remove ${showId(member.id)}`)),
+        next: remedyFor(code, command(`member remove ${showId(member.id)}`)),
       });
     }
   }
-  const applied = Math.max(0, ...answered.map(({ status }) => status.raftIndex));
-  for (const { member, status } of answered) {
+  const applied = Math.max(0, ...reachable.map(({ status }) => status.raftIndex));
+  for (const { member, status } of reachable) {
     const lag = applied - status.raftAppliedIndex;
     if (lag > LAG_MAX)
       advice.push({
@@ -83,13 +86,13 @@ export function judgeReports(reports: readonly MemberReport[], commands: Command
     if (isRemoved(status)) {
       advice.push({
         problem: `${nameOf(member)} was removed from the cluster (at index ${status?.removedAsOf}) and still runs`,
-        next: `stop it and delete its data folder; ${command("member add NAME --peer HOST:PORT")} makes a new member`,
+        next: `stop it and delete its data directory; ${command("member add NAME --peer HOST:PORT")} adds a new member`,
       });
     } else if (isOutsider === true) {
       const address = member.clientUrls[0] ?? showId(member.id);
       const isForeign = own !== undefined && status?.header?.clusterId !== own;
       advice.push({
-        problem: `${address} answers, but is not a member of this cluster`,
+        problem: `${address} responds, but is not a member of this cluster`,
         next: isForeign
           ? "check --endpoints: that node belongs to another cluster"
           : "stop that node if it was removed",
@@ -106,21 +109,21 @@ function nameOf({ id, name, clientUrls }: MemberReport["member"]): string {
   return url === undefined ? `member ${showId(id)}` : `member ${showId(id)} at ${url.replace(/^https?:\/\//, "")}`;
 }
 
-/** Why the answering voters are too few; undefined: they are enough for a quorum. */
-function whatLacks(voters: readonly MemberReport[], known: StatusResponse | undefined): string | undefined {
+/** Explains why the reachable voters are not a quorum. Returns undefined if they are one. */
+function quorumShortfall(voters: readonly MemberReport[], known: StatusResponse | undefined): string | undefined {
   const up = voters.filter((report) => report.status !== undefined).map((report) => Number(report.member.id));
   const quorums = known?.quorums ?? "";
   if (quorums === "") {
     const majority = Math.floor(voters.length / 2) + 1;
-    return up.length < majority ? `${majority} are needed` : undefined;
+    return up.length < majority ? `${majority} are required` : undefined;
   }
   const spec = parseQuorums(quorums);
   const ids = voters.map((report) => nodeId(Number(report.member.id)));
   const verdict = quorumSystem(spec, ids, namedVoters(spec));
-  if (verdict.type === "refused") return undefined; // the members changed between two answers
+  if (verdict.type === "refused") return undefined; // the members changed between two responses
   const { system } = verdict;
   const mask = system.voters.reduce((all, id, i) => (up.includes(id) ? all | (1 << i) : all), 0);
-  return system.isPhase2(mask) ? undefined : `and they are no phase-2 quorum of ${quorums}`;
+  return system.isPhase2(mask) ? undefined : `which is not a phase-2 quorum of ${quorums}`;
 }
 
 /** etcd sends no codes, but its error strings are part of its protocol. */
@@ -130,25 +133,25 @@ function etcdErrorCode(text: string): MemberErrorCode {
   return text.endsWith("alarm:CORRUPT") ? "corrupt" : "other";
 }
 
-function nextOfMemberError(code: string, remove: string): string {
+function remedyFor(code: string, remove: string): string {
   switch (code) {
     case "no-leader":
       return "check that this node and the leader can reach each other's peer ports";
     case "no-majority":
-      return "check that this node reaches the peer ports of those nodes";
+      return "check that this node can reach the peer ports of those nodes";
     case "no-space":
       return "delete keys and compact, or free disk space on that node";
     case "corrupt":
-      return `${remove}, then add it again with an empty data folder`;
+      return `${remove}, then add it again with an empty data directory`;
     case "engine-mismatch":
-      return "restart the node that differs with the others' engine and an empty data folder";
+      return "restart the mismatched node with the cluster's consensus engine and an empty data directory";
     case "foreign-cluster":
-      return "stop the node that is not of this cluster: its data folder is from another one";
+      return "stop the node whose data directory belongs to another cluster";
     case "secret-mismatch":
       return "start every node with the same --cluster-secret-file, or stop the node that does not belong here";
     case "bootstrap-pending":
-      return "start every node of --initial-cluster, and check that they reach each other's peer ports";
+      return "start every node of --initial-cluster, and check that they can reach each other's peer ports";
     default:
-      return "read the log of that node";
+      return "check that node's log";
   }
 }

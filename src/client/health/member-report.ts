@@ -1,12 +1,12 @@
-/** What one member says of itself, or why it says nothing. */
+/** One member's status, or the reason why it is unavailable. */
 import type { Member, StatusResponse } from "../../coordination/messages.ts";
 
 export interface MemberReport {
   readonly member: Member;
-  /** Undefined: the member does not answer, because of `trouble`. */
+  /** Undefined if the member is unreachable; `trouble` then gives the reason. */
   readonly status: StatusResponse | undefined;
   readonly trouble: string | undefined;
-  /** True for a node that answers at an endpoint but is not a member. */
+  /** True for a node that responds at an endpoint but is not a member. */
   readonly isOutsider?: boolean;
 }
 

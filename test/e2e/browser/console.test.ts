@@ -450,7 +450,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByText("All 3 nodes are healthy").waitFor();
       const [, before = ""] = /Leader: (node-\d)/.exec(await page.locator(".health").innerText()) ?? [];
       await page.getByRole("button", { name: `Kill ${before}` }).click();
-      await page.getByText(`${before} does not answer`, { exact: false }).first().waitFor();
+      await page.getByText(`${before} is unreachable`, { exact: false }).first().waitFor();
       await expect
         .poll(async () => {
           const rows = await page.getByRole("row").allInnerTexts();
@@ -476,8 +476,8 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
         const isOwn = name.endsWith(String(1 + hosts().indexOf(alive)));
         if (!isOwn && (await button.count()) > 0) await button.click();
       }
-      await page.getByText("1 of 3 voters answer").waitFor();
-      await page.getByText("start the nodes that do not answer").waitFor();
+      await page.getByText("1 of 3 voters are reachable").waitFor();
+      await page.getByText("start the unreachable nodes").waitFor();
       await page.getByRole("link", { name: "Data" }).click(); // this node's own copy of the keys looks healthy
       await page.getByText("The cluster has no leader.").waitFor();
     });

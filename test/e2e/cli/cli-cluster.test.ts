@@ -263,7 +263,7 @@ describe.each(makes)("against $make", ({ make, open }) => {
         expect(put.stderr).toContain("a write may still happen");
         const status = await runCli(["status"], there);
         expect(status.code).toBe(3);
-        expect(status.stderr).toContain("1 of 2 voters answer, 2 are needed");
+        expect(status.stderr).toContain("1 of 2 voters are reachable, 2 are required");
       } finally {
         await lonely.close();
       }

@@ -188,7 +188,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     expect(code).toBe(3);
     expect(stdout).toMatch(/node-2 .*connection refused$/m);
     expect(stdout.split("\n")).toHaveLength(5); // the header, three members, the last line break
-    expect(stderr).toContain(`node-2 does not answer: connection refused. Next: start it, or ${AGAIN} `);
+    expect(stderr).toContain(`node-2 is unreachable: connection refused. Next: start it, or ${AGAIN} `);
     expect(stdout + stderr).not.toMatch(/Bug in althing|\bat .*\.ts/);
   });
 
