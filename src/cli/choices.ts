@@ -10,3 +10,7 @@ export type ValueForm = (typeof valueForms)[number];
  */
 export const planAlgorithms = ["slot-table", "ring", "rendezvous", "maglev", "multi-probe"] as const;
 export type PlanAlgorithm = (typeof planAlgorithms)[number];
+
+/** The systems that `althing demo` shows, in the order of its scenarios. */
+export const demoSystems = ["paxos", "raft", "ring", "2pc", "sagas", "files", "mapreduce", "sql"] as const;
+export type DemoSystem = (typeof demoSystems)[number];

@@ -1,179 +1,194 @@
-/** `althing demo`: runs the tour. The exit code is 0 only if no acknowledged write was lost. */
-
+/** `althing demo`: runs one scenario for each of the eight systems. The exit code is 0 only if every check passes. */
+import { setMaxListeners } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
+import { messageOf } from "../../base/errors.ts";
+import { sleep } from "../../ports/clock.ts";
+import { type DemoSystem, demoSystems } from "../choices.ts";
+import { clock } from "../clock.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
-import { drawSummary, drawTimeline } from "../demo/drawing.ts";
-import { fileRecords, installedPackages } from "../demo/records.ts";
-import { Tour, type TourCluster, type TourResult, type TourStep } from "../demo/tour.ts";
+import { consensus } from "../demo/consensus.ts";
+import { type DemoInput, loadInput } from "../demo/input.ts";
+import { count, type Outcome, type Scenario, type Stage } from "../demo/scenario.ts";
+import { sql } from "../demo/sql.ts";
+import { consistentHashing, fileSystem, mapReduce } from "../demo/storage.ts";
+import { sagas, twoPhaseCommit } from "../demo/transactions.ts";
 import { DevCluster } from "../dev/cluster.ts";
 import type { NodeCommand } from "../dev/node-process.ts";
 import { type ClusterPlan, endpointOf, nodeFlags, planCluster } from "../dev/plan.ts";
 import { freePorts } from "../dev/port-check.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { mainFile } from "../invocation.ts";
+import { hint, mainFile } from "../invocation.ts";
 import type { Output } from "../output.ts";
-import { showDuration } from "../parse.ts";
+import { showBytes, showDuration } from "../parse.ts";
 import type { ProfileNode } from "../profile.ts";
 import { nodeV8Flags } from "../v8-flags.ts";
 
 export interface DemoOptions extends GlobalOptions {
-  readonly kills: number;
-  readonly seconds: number;
-  readonly records: number;
+  readonly input?: string;
+  readonly only?: readonly DemoSystem[];
+  readonly port?: number;
+  /** The limit for each scenario, in milliseconds. */
+  readonly timeout?: number;
+  readonly corrupt?: boolean;
   readonly keep?: boolean;
 }
 
-const NODES = 3;
-const DRAW_MS = 200;
+interface Result extends Outcome {
+  readonly system: DemoSystem;
+  /** The ids of the nodes that were killed. */
+  readonly killed: readonly number[];
+  readonly durationMs: number;
+}
+
+type CommandFor = (plan: ClusterPlan) => (node: ProfileNode) => NodeCommand;
+
+const scenarios: Readonly<Record<DemoSystem, readonly [title: string, workload: string, run: Scenario]>> = {
+  paxos: ["Paxos", "write each line through the etcd API", consensus],
+  raft: ["Raft", "write each line through the etcd API", consensus],
+  ring: ["Consistent hashing", "store objects on four nodes, then add a fifth", consistentHashing],
+  "2pc": ["Two-phase commit", "transfer amounts between accounts on two tablets", twoPhaseCommit],
+  sagas: ["Sagas", "publish each file in three steps, and compensate the rejected ones", sagas],
+  files: ["File system", "upload and download every file", fileSystem],
+  mapreduce: ["MapReduce", "count the words on the nodes", mapReduce],
+  sql: ["SQL", "load two tables over the PostgreSQL protocol, and join them", sql],
+};
+
+/** With three replicas, the ring needs five nodes to show that replicas do not move between the old ones. */
+const NODES = { paxos: 3, raft: 5 } as const;
+/** Only these nodes run MapReduce tasks, so that the killed one has work and a small machine is not overloaded. */
+const WORKERS = 2;
+const TIMEOUT_MS = 120_000;
+const PROBLEMS_SHOWN = 5;
+const BAR_WIDTH = 20;
 
 export async function demo(context: CommandContext, options: DemoOptions): Promise<ExitName> {
   return await runDemo(context, options, (plan) => (node) => ({
     file: process.execPath,
-    args: [...nodeV8Flags, mainFile(), ...nodeFlags(plan, node)],
+    args: [...nodeV8Flags, mainFile(), ...nodeFlags(plan, node), "--job-slots", node.id <= WORKERS ? "1" : "0"],
   }));
 }
 
-/** The same with another program for the nodes: the tests run it with etcd. */
-export async function runDemo(
-  context: CommandContext,
-  options: DemoOptions,
-  commandFor: (plan: ClusterPlan) => (node: ProfileNode) => NodeCommand,
-): Promise<ExitName> {
-  const { output, signal } = context;
-  const folder = await mkdtemp(path.join(os.tmpdir(), "althing-demo-"));
-  const plan = planCluster({ folder, nodes: NODES, port: await freePorts(NODES), consensus: undefined }, undefined);
-  const cluster = new DevCluster({ plan, command: commandFor(plan), onEvent: () => undefined });
-  const view = new TourView(output);
+/** Runs the demo with any program as the nodes. The tests also use etcd. */
+export async function runDemo(context: CommandContext, options: DemoOptions, nodes: CommandFor): Promise<ExitName> {
+  const { output } = context;
+  const startedAt = performance.now();
+  const input = await loadInput(options.input);
+  const skipped = input.skipped === 0 ? "" : ` (${input.skipped} skipped: empty, binary or over the limits)`;
+  output.note(`Input: ${input.files.length} files, ${showBytes(input.bytes)}, from ${input.source}${skipped}`);
+  const selected = demoSystems.filter((system) => options.only?.includes(system) ?? true);
+  const directory = await mkdtemp(path.join(os.tmpdir(), "althing-demo-"));
+  const results: Result[] = [];
   try {
-    view.note(`Starting a cluster of ${NODES} nodes in ${folder}`);
-    const started = performance.now();
-    await cluster.start();
-    view.note(`Ready after ${showDuration(performance.now() - started)}; node ${cluster.leader} leads`);
-    const tour = new Tour(asTourCluster(cluster), {
-      records: fileRecords(installedPackages(), { max: options.records, signal }),
-      kills: options.kills,
-      boundMs: options.seconds * 1_000,
-      signal,
-      onStep: (step) => view.step(step),
-    });
-    view.follow(tour);
-    let result: TourResult;
-    try {
-      result = await tour.run();
-    } finally {
-      view.stop();
-    }
-    view.result(tour, result);
-    return result.lost === 0 && result.wrongReads === 0 ? "success" : "failure";
-  } finally {
-    await cluster.close();
-    if (options.keep === true) view.note(`The data folder is kept: ${folder}`);
-    else await rm(folder, { recursive: true, force: true });
-  }
-}
-
-function asTourCluster(cluster: DevCluster): TourCluster {
-  return {
-    endpoints: cluster.plan.nodes.map((node) => endpointOf(node)),
-    leader: () => cluster.awaitLeader(),
-    kill: async (id) => {
-      await cluster.kill(id);
-    },
-    restart: (id) => cluster.startNode(id),
-  };
-}
-
-/**
- * Redraws the timeline below the messages while the tour runs. In a pipe it prints only the messages and the result.
- */
-class TourView {
-  readonly #output: Output;
-  #tour: Tour | undefined;
-  #timer: NodeJS.Timeout | undefined;
-  /** How many lines of the drawing are on the terminal. */
-  #drawn = 0;
-
-  constructor(output: Output) {
-    this.#output = output;
-  }
-
-  note(text: string): void {
-    this.#erase();
-    this.#output.note(text);
-    this.#draw();
-  }
-
-  follow(tour: Tour): void {
-    this.#tour = tour;
-    if (!this.#output.noteStyle.live) return;
-    this.#timer = setInterval(() => {
-      this.#draw();
-    }, DRAW_MS);
-  }
-
-  stop(): void {
-    clearInterval(this.#timer);
-    this.#erase();
-    this.#tour = undefined;
-  }
-
-  step(step: TourStep): void {
-    const style = this.#output.noteStyle;
-    const at = style.dim(showDuration(this.#tour?.now() ?? 0).padStart(7));
-    const { type, ...fields } = step;
-    if (type !== "loading") this.#output.record({ event: type, ...fields });
-    switch (step.type) {
-      case "loading":
-        return; // shown in the timeline
-      case "loaded": {
-        const what = step.complete
-          ? "files of the installed packages, each with its digest"
-          : "files; then the time for loading ran out";
-        this.note(`${at}  loaded ${step.count} records in ${showDuration(step.tookMs)}: ${what}`);
-        return;
+    for (const [engine, systems] of Map.groupBy(selected, (system) => (system === "paxos" ? "paxos" : "raft"))) {
+      const port = options.port ?? (await freePorts(NODES[engine]));
+      const folder = path.join(directory, engine);
+      const plan = planCluster({ folder, nodes: NODES[engine], port, consensus: engine }, undefined);
+      const cluster = new DevCluster({ plan, command: nodes(plan), onEvent: () => undefined });
+      try {
+        output.note(output.noteStyle.dim(`\nStarting ${plan.nodes.length} nodes with ${scenarios[engine][0]}`));
+        await cluster.start();
+        for (const system of systems) {
+          const [title, workload] = scenarios[system];
+          output.note(`\n[${results.length + 1}/${selected.length}] ${output.noteStyle.strong(title)}: ${workload}`);
+          const result = await runScenario(system, { context, cluster, input }, options);
+          report(output, result);
+          results.push(result);
+        }
+      } finally {
+        await cluster.close();
       }
-      case "killed":
-        this.note(`${at}  ${style.bad("▼")} kill -9 of the leader, node ${step.id} (${step.round})`);
-        return;
-      case "led":
-        this.note(`${at}  ${style.accent("★")} node ${step.id} leads, ${showDuration(step.afterMs)} after the kill`);
-        return;
-      case "restarted":
-        this.note(`${at}  ${style.ok("△")} node ${step.id} is back`);
-        return;
-      case "verifying":
-        this.note(`${at}  reading back every acknowledged write from every node`);
-        return;
     }
+  } finally {
+    if (options.keep === true) output.note(`\nData and logs are in ${directory}`);
+    else await rm(directory, { recursive: true, force: true, maxRetries: 5 });
   }
+  return summarize(output, results, performance.now() - startedAt);
+}
 
-  result(tour: Tour, result: TourResult): void {
-    const { style } = this.#output;
-    const end = Math.max(0, ...result.kills.map((kill) => kill.atMs + (kill.backAfterMs ?? 0))) + 2_000;
-    for (const line of drawTimeline(tour.timeline, Math.min(end, result.tookMs), style, style.width ?? 100))
-      this.#output.line(line);
-    for (const line of drawSummary(result, style)) this.#output.line(line);
-    this.#output.record({
-      event: "result",
-      ...result,
-      timeline: tour.timeline.buckets(0),
-    });
-  }
+/** An error or a timeout fails the scenario, and the demo continues with the next one. */
+async function runScenario(
+  system: DemoSystem,
+  { context, cluster, input }: { context: CommandContext; cluster: DevCluster; input: DemoInput },
+  options: DemoOptions,
+): Promise<Result> {
+  const { output } = context;
+  const style = output.noteStyle;
+  const startedAt = performance.now();
+  const ended = new AbortController();
+  const signal = AbortSignal.any([context.signal, ended.signal]);
+  setMaxListeners(0, signal);
+  const killed: number[] = [];
+  const stage: Stage = {
+    context: { ...context, signal },
+    cluster,
+    endpoints: cluster.plan.nodes.map(endpointOf),
+    input,
+    corrupt: options.corrupt === true,
+    progress: (done, total, unit) => {
+      const bar = "█".repeat(Math.floor((BAR_WIDTH * done) / Math.max(1, total))).padEnd(BAR_WIDTH, "·");
+      if (!signal.aborted) output.progress(`      ${style.accent(bar)} ${count(done)}/${count(total)} ${unit}`);
+    },
+    kill: async (id, role) => {
+      if (signal.aborted || !(await cluster.kill(id))) return;
+      killed.push(id);
+      output.record({ event: "killed", system, node: id });
+      output.note(`      ${style.warn("▼")} kill -9 node ${id} (${role})`);
+    },
+    restart: async () => {
+      const stopped = cluster.nodes().filter(({ state }) => state === "stopped");
+      await Promise.all(stopped.map(({ node }) => cluster.startNode(node.id)));
+    },
+  };
+  const timeoutMs = options.timeout ?? TIMEOUT_MS;
+  const timeout = async (): Promise<never> => {
+    await sleep(clock, timeoutMs, signal);
+    ended.abort();
+    await sleep(clock, 1_000, context.signal); // lets the scenario fail with its own, more specific error
+    throw new Error(`timed out after ${showDuration(timeoutMs)}`);
+  };
+  const outcome = await Promise.race([scenarios[system][2](stage), timeout()]).catch(
+    (error: unknown): Outcome => ({ verified: "the scenario did not finish", problems: [messageOf(error)] }),
+  );
+  ended.abort();
+  context.signal.throwIfAborted();
+  await stage.restart();
+  return { system, ...outcome, killed, durationMs: Math.round(performance.now() - startedAt) };
+}
 
-  #draw(): void {
-    const tour = this.#tour;
-    const { live, width } = this.#output.noteStyle;
-    if (tour === undefined || !live) return;
-    const lines = drawTimeline(tour.timeline, tour.now(), this.#output.noteStyle, width ?? 80);
-    this.#output.redraw(lines, this.#drawn);
-    this.#drawn = lines.length;
-  }
+function report(output: Output, result: Result): void {
+  const style = output.noteStyle;
+  const { problems } = result;
+  const shown = problems.slice(0, PROBLEMS_SHOWN);
+  const passed = problems.length === 0;
+  output.record({ event: "checked", ...result, passed, problems: shown, problemCount: problems.length });
+  if (passed) output.note(`      ${style.ok("✓")} ${result.verified}`);
+  for (const problem of shown) output.note(`      ${style.bad("✗")} ${problem}`);
+  if (problems.length > shown.length) output.note(`        and ${count(problems.length - shown.length)} more`);
+}
 
-  #erase(): void {
-    if (this.#drawn === 0) return;
-    this.#output.redraw([], this.#drawn);
-    this.#drawn = 0;
-  }
+function summarize(output: Output, results: readonly Result[], durationMs: number): ExitName {
+  const { style } = output;
+  const failed = results.filter(({ problems }) => problems.length > 0).map(({ system }) => system);
+  const kills = results.flatMap(({ killed }) => killed).length;
+  output.record({ event: "result", passed: failed.length === 0, failed, kills, durationMs: Math.round(durationMs) });
+  output.note();
+  output.table(
+    [{ title: "SYSTEM" }, { title: "RESULT" }, { title: "TIME", align: "right" }, { title: "CHECK", shrink: true }],
+    results.map(({ system, problems: [problem], verified, durationMs: ms }) => [
+      scenarios[system][0],
+      problem === undefined
+        ? { text: "passed", paint: (text) => style.ok(text) }
+        : { text: "FAILED", paint: (text) => style.bad(text) },
+      showDuration(ms),
+      problem ?? verified,
+    ]),
+  );
+  const passed = `${results.length - failed.length} of ${results.length} checks passed in ${showDuration(durationMs)}`;
+  output.line();
+  output.line(`${passed}, with ${kills} ${kills === 1 ? "node" : "nodes"} killed.`);
+  const next = failed.length === 0 ? "dev" : `demo --only ${failed.join()} --keep`;
+  output.note(`Next: ${hint(next)} ${failed.length === 0 ? "starts a cluster for your own data" : "keeps the logs"}`);
+  return failed.length === 0 ? "success" : "failure";
 }

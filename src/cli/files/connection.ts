@@ -22,11 +22,11 @@ export interface FilesConnection {
 const PATIENCE_MS = 15_000;
 
 /** Does the work of one command, and gives errors about files a next step. */
-export async function withFiles(
+export async function withFiles<T extends ExitName | object>(
   context: CommandContext,
   options: ClientOptions,
-  work: (connection: FilesConnection) => Promise<ExitName>,
-): Promise<ExitName> {
+  work: (connection: FilesConnection) => Promise<T>,
+): Promise<T> {
   const { urls } = await resolveEndpoints(options.endpoints, context.env, process.cwd());
   const service = new HttpFiles({
     urls,

@@ -1,10 +1,11 @@
 /** The grammar of the commands that run nodes: `dev`, `node` and `demo`. */
-import { type Command, Option } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import { consensusEngines } from "../../config/consensus-engine.ts";
+import { type DemoSystem, demoSystems } from "../choices.ts";
 import type { DemoOptions } from "../commands/demo.ts";
 import type { DevOptions } from "../commands/dev.ts";
 import type { NodeFlags } from "../commands/node.ts";
-import { wholeNumber } from "../parse.ts";
+import { duration, wholeNumber } from "../parse.ts";
 import { common, oneShot, server } from "./command.ts";
 
 export function defineDev(program: Command): void {
@@ -79,13 +80,24 @@ export function defineNode(program: Command): void {
     );
 }
 
+function systemList(text: string, earlier: readonly DemoSystem[] = []): readonly DemoSystem[] {
+  const named = commaList(text).map((name) => {
+    const system = demoSystems.find((candidate) => candidate === name);
+    if (system === undefined) throw new InvalidArgumentError(`Allowed choices are ${demoSystems.join(", ")}.`);
+    return system;
+  });
+  return [...earlier, ...named];
+}
+
 export function defineDemo(program: Command): void {
   common(program.command("demo"))
-    .description("load real records, kill the leader three times, verify every acknowledged write")
-    .option("--kills <count>", "how often to kill the leader", wholeNumber(1, 20), 3)
-    .option("--seconds <count>", "longest duration of the demo", wholeNumber(15, 600), 60)
-    .option("--records <count>", "number of records to load at most", wholeNumber(1, 1_000_000), 20_000)
-    .option("--keep", "keep the data folder")
+    .description("run all eight systems on real input, kill nodes, and verify the results")
+    .option("--input <path>", "a text file or a directory of text files (default: Althing's documentation)")
+    .option("--only <list>", `run only these systems: ${demoSystems.join(", ")}`, systemList)
+    .option("--port <port>", "public port of the first node (default: a free port)", wholeNumber(1, 65_535))
+    .option("--timeout <duration>", "time limit for each system (default: 2m)", duration)
+    .option("--corrupt", "change a stored value before each check, to show that the checks can fail")
+    .option("--keep", "keep the data directories and logs")
     .action((options: DemoOptions) =>
       oneShot(options, async (context) => (await import("../commands/demo.ts")).demo(context, options)),
     );

@@ -2,6 +2,7 @@
 
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { demoSystems } from "../choices.ts";
 import { runDemo } from "../commands/demo.ts";
 import { runDev } from "../commands/dev.ts";
 import { runCommand } from "../context.ts";
@@ -16,8 +17,7 @@ const { values, positionals } = parseArgs({
     dir: { type: "string", default: ".althing" },
     port: { type: "string" },
     nodes: { type: "string" },
-    records: { type: "string", default: "500" },
-    kills: { type: "string", default: "1" },
+    only: { type: "string" },
   },
 });
 const script = fileURLToPath(new URL("./etcd-node.ts", import.meta.url));
@@ -26,7 +26,7 @@ const commandFor =
   (node: ProfileNode): NodeCommand => ({ file: process.execPath, args: [script, ...nodeFlags(plan, node).slice(1)] });
 
 if (positionals[0] === "demo") {
-  const options = { json: values.json, kills: Number(values.kills), seconds: 60, records: Number(values.records) };
+  const options = { json: values.json, only: demoSystems.filter((system) => system === values.only) };
   await runCommand("one-shot", options, (context) => runDemo(context, options, commandFor));
 } else {
   const options = {

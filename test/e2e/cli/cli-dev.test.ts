@@ -320,21 +320,16 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     await expect.poll(() => nodes.filter(isAlive), { timeout: 30_000 }).toEqual([]);
   });
 
-  test("demo loads records, kills the leader, verifies every write on every node, and exits 0", async () => {
-    const demo = startCli(["demo", "--json", "--kills", "1", "--records", "300"], { script });
+  test("demo kills the leader, verifies every write on every node, and exits 0", async () => {
+    const demo = startCli(["demo", "--json", "--only", "raft"], { script });
     running.push(demo);
     const { code, stdout, stderr } = await demo.done;
-    const result = jsonLines(stdout).at(-1);
-    expect([code, result?.["event"]], stderr).toEqual([0, "result"]);
-    expect(result).toMatchObject({
-      records: 300,
-      lost: 0,
-      wrongReads: 0,
-      kills: [{ clusterGapMs: expect.any(Number) }],
-    });
-    expect(Number(result?.["acknowledged"])).toBeGreaterThan(300);
-    const nodes = result?.["nodes"] as readonly { readonly found: number }[]; // as documented
-    expect(nodes.map((node) => node.found)).toEqual(Array(3).fill(result?.["acknowledged"]));
+    expect(code, stderr).toBe(0);
+    expect(jsonLines(stdout)).toMatchObject([
+      { event: "killed", system: "raft" },
+      { event: "checked", passed: true, verified: expect.stringContaining("2,000 writes are on all 5 nodes") },
+      { event: "result", passed: true, kills: 1 },
+    ]);
     expect(stdout).not.toContain("\u001b");
   });
 });
