@@ -14,3 +14,6 @@ export type PlanAlgorithm = (typeof planAlgorithms)[number];
 /** The systems that `althing demo` shows, in the order of its scenarios. */
 export const demoSystems = ["paxos", "raft", "ring", "2pc", "sagas", "files", "mapreduce", "sql"] as const;
 export type DemoSystem = (typeof demoSystems)[number];
+
+export const shells = ["bash", "zsh", "fish"] as const;
+export type Shell = (typeof shells)[number];

@@ -4,11 +4,14 @@
  * `--help` must be fast, so a command's own module (`commands/`) is imported only when the command runs. This file and
  * the grammars import only commander, the values that flags may have, and what is needed to report an error.
  */
-import { Command, CommanderError } from "commander";
+import { Argument, Command, CommanderError } from "commander";
+import { type Shell, shells } from "./choices.ts";
 import { endOnClosedPipe } from "./closed-pipe.ts";
+import type { GlobalOptions } from "./context.ts";
 import { exitCodes, exitCodesHelp } from "./exit-codes.ts";
 import { defineBackup, defineRecover, defineRestore } from "./grammar/backup.ts";
 import { defineDoctor, defineMember, defineStatus } from "./grammar/cluster.ts";
+import { common, oneShot } from "./grammar/command.ts";
 import { defineFs } from "./grammar/files.ts";
 import { defineJob } from "./grammar/job.ts";
 import { defineSaga } from "./grammar/saga.ts";
@@ -123,5 +126,15 @@ export function createProgram(): Command {
   defineRing(program);
   program.commandsGroup("Test:");
   defineSim(program);
+  program.commandsGroup("Shell:");
+  common(program.command("completion"))
+    .description("print a completion script for bash, zsh or fish")
+    .addArgument(new Argument("<shell>").choices(shells))
+    .addHelpText("after", "\nFor example, add this line to ~/.bashrc: source <(althing completion bash)")
+    .action((shell: Shell, options: GlobalOptions) =>
+      oneShot(options, async (context) =>
+        (await import("./commands/completion.ts")).completion(context, program, shell),
+      ),
+    );
   return program;
 }
