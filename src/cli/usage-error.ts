@@ -1,7 +1,8 @@
-/** Reports wrong arguments. This module is loaded only when there are any. */
+/** Reports invalid arguments. This module is loaded only after a usage error. */
 import type { Command, CommanderError } from "commander";
 import { createOutput } from "./context.ts";
 import { CliFailure } from "./failure.ts";
+import { replacementOf } from "./flag-names.ts";
 import { hint } from "./invocation.ts";
 
 export function reportUsageError(program: Command, argv: readonly string[], error: CommanderError): void {
@@ -9,21 +10,35 @@ export function reportUsageError(program: Command, argv: readonly string[], erro
 }
 
 /** Commander's message on one line. The next step is the help of the command that the arguments name. */
-function usageFailure(program: Command, argv: readonly string[], error: CommanderError): CliFailure {
+export function usageFailure(program: Command, argv: readonly string[], error: CommanderError): CliFailure {
   let command = program;
+  const names: string[] = [];
   for (const word of argv) {
     const found = command.commands.find((candidate) => candidate.name() === word);
-    if (found !== undefined) command = found;
+    if (found === undefined) continue;
+    command = found;
+    names.push(word);
   }
-  const names: string[] = [];
-  for (let at: Command | null = command; at !== null; at = at.parent) names.unshift(at.name());
-  const path = names.join(" ");
-  const why = error.message
+  const message = error.message
     .replace(/^error: /, "")
     .replaceAll("\n", " ")
     .replace(/\.$/, "");
-  return new CliFailure("usage", `Cannot run ${path}: ${why}`, {
-    next: hint([...names.slice(1), "--help"].join(" ")),
+  const why = renamedFlag(command, names.join(" "), argv) ?? message;
+  return new CliFailure("usage", `Cannot run ${["althing", ...names].join(" ")}: ${why}`, {
+    next: hint([...names, "--help"].join(" ")),
     code: "USAGE",
   });
+}
+
+/** Searches the arguments, because commander reports a missing required flag before an unknown one. */
+function renamedFlag(command: Command, path: string, argv: readonly string[]): string | undefined {
+  for (const word of argv) {
+    if (word === "--") break;
+    const flag = word.replace(/=.*/s, "");
+    const replacement = replacementOf(path, flag);
+    if (replacement !== undefined && command.options.some(({ long }) => long === replacement)) {
+      return `unknown option '${flag}' (Did you mean ${replacement}?)`;
+    }
+  }
+  return undefined;
 }

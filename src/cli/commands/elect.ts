@@ -16,8 +16,8 @@ import { untilAborted } from "../stop-signal.ts";
 
 export interface ElectOptions extends ClientOptions {
   readonly ttl: number;
-  readonly listen?: boolean;
-  readonly count?: number;
+  readonly observe?: boolean;
+  readonly limit?: number;
 }
 
 /** A campaign may take any time; only Ctrl-C ends it. */
@@ -31,14 +31,14 @@ export async function elect(
   options: ElectOptions,
 ): Promise<ExitName> {
   const client = await context.client(options);
-  if (options.listen === true) {
+  if (options.observe === true) {
     if (value !== undefined)
-      throw new CliFailure("usage", "Cannot campaign and listen at once: --listen takes no value");
-    return await listen(context, client, name, options.count ?? Number.POSITIVE_INFINITY);
+      throw new CliFailure("usage", "Cannot campaign and listen at once: --observe takes no value");
+    return await listen(context, client, name, options.limit ?? Number.POSITIVE_INFINITY);
   }
   if (value === undefined) {
     throw new CliFailure("usage", "Cannot campaign without a value to publish", {
-      next: `${hint(`kv elect ${shellWord(name)} VALUE`)}, or --listen`,
+      next: `${hint(`kv elect ${shellWord(name)} VALUE`)}, or --observe`,
     });
   }
   return await campaign(context, client, name, value, options);

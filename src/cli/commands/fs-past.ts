@@ -10,14 +10,14 @@ import { showBytes, showTime } from "../parse.ts";
 import type { MoveOptions, RecursiveOptions } from "./fs.ts";
 
 export interface SnapshotOptions extends ClientOptions {
-  readonly remove?: boolean;
+  readonly delete?: boolean;
 }
 
 export async function snapshot(
   context: CommandContext,
   typed: string,
   name: string | undefined,
-  { remove = false, ...options }: SnapshotOptions,
+  { delete: remove = false, ...options }: SnapshotOptions,
 ): Promise<ExitName> {
   const { output, signal } = context;
   const path = folderPath(typed);

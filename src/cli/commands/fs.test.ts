@@ -162,7 +162,7 @@ test("a folder comes back from a snapshot, deleted files from the trash, and quo
   });
   expect(await run("snapshot", "box/a/", "monday")).toMatchObject({ code: 5 });
   expect(await run("rm", "-r", "box")).toMatchObject({ stderr: expect.stringContaining("it has 1 snapshots") });
-  await ok("snapshot", "box/a/", "monday", "--remove");
+  await ok("snapshot", "box/a/", "monday", "--delete");
 
   expect(await ok("trash", "keep", "box", "1")).toBe("box: deleted files can be brought back for 1 day\n");
   await ok("append", "box/a/one", "1");

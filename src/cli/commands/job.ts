@@ -23,7 +23,6 @@ export interface JobRunOptions extends GlobalOptions {
   /** MiB. */
   readonly split?: number;
   readonly endpoints?: string;
-  readonly endpoint?: string;
   readonly executors?: number;
   readonly memory: number;
   /** Milliseconds. */
@@ -41,15 +40,14 @@ export async function run(
   options: JobRunOptions,
 ): Promise<void> {
   const { input, param = [], executors, memory, taskTimeout } = options;
-  const named = options.endpoints ?? options.endpoint;
-  const { urls, source } = await resolveEndpoints(named, env, process.cwd());
+  const { urls, source } = await resolveEndpoints(options.endpoints, env, process.cwd());
   const accessKey = accessKeyFor(urls, env);
   const startedMs = performance.now();
   const progress = new ProgressLine();
   const result = await runJobFile(programOf(file, options), {
     params: Object.fromEntries(param.map(paramOf)),
     endpoints: source === "the default" ? [] : urls,
-    clusterOptional: named === undefined,
+    clusterOptional: options.endpoints === undefined,
     s3: s3AccessOf(env),
     memoryMb: memory,
     signal,

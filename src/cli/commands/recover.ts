@@ -1,5 +1,5 @@
 /**
- * `althing recover FOLDER`: says what the data folder of a stopped node has, and what may be missing. With `--to` it makes a
+ * `althing recover FOLDER`: says what the data folder of a stopped node has, and what may be missing. With `--dir` it makes a
  * new cluster of one node from it. For a cluster that has lost its majority for good. The old folder is not changed.
  * Source  `etcdctl snapshot restore` from a member's own database; `cockroach debug recover`, which also plans first.
  */
@@ -32,7 +32,7 @@ import { showId } from "../../client/etcd/show-id.ts";
 import type { Column } from "../table.ts";
 
 export interface RecoverOptions extends GlobalOptions {
-  readonly to?: string;
+  readonly dir?: string;
   readonly cluster?: string;
   readonly clusterSecretFile?: string;
   readonly force?: boolean;
@@ -53,10 +53,10 @@ export async function recover(context: CommandContext, name: string, options: Re
   const secret =
     options.clusterSecretFile === undefined ? undefined : await readClusterSecret(options.clusterSecretFile);
   await demandNode(from, name);
-  const to = options.to === undefined ? undefined : path.resolve(options.to);
+  const to = options.dir === undefined ? undefined : path.resolve(options.dir);
   if (to !== undefined) {
-    demandOutside(from, to, options.to ?? "");
-    await demandEmpty(to, options.to ?? "");
+    demandOutside(from, to, options.dir ?? "");
+    await demandEmpty(to, options.dir ?? "");
   }
   output.progress("Reading the folder");
   const ports = await openNodePorts({ folder: from, observer: silentObserver });
@@ -68,7 +68,7 @@ export async function recover(context: CommandContext, name: string, options: Re
     const cluster = options.cluster ?? identity.cluster;
     if (to === undefined) {
       output.record(planOf(from, survivor));
-      output.note(`Nothing was changed. Make a new cluster of it: ${hint(`recover ${shellWord(name)} --to FOLDER`)}`);
+      output.note(`Nothing was changed. Make a new cluster of it: ${hint(`recover ${shellWord(name)} --dir FOLDER`)}`);
       return "success";
     }
     if (lostKeys.length > 0 && options.force !== true) {
@@ -83,7 +83,7 @@ export async function recover(context: CommandContext, name: string, options: Re
       newCluster: cluster,
       keyspace: { keys: made.keyspace.keys, bytes: made.keyspace.bytes },
     });
-    output.line(`made cluster ${cluster} of node ${identity.nodeId} in ${options.to}`);
+    output.line(`made cluster ${cluster} of node ${identity.nodeId} in ${options.dir}`);
     sayHowToStart(context, survivor, { to, cluster, made });
     return "success";
   } finally {
@@ -155,7 +155,7 @@ async function demandRoom(folder: string, usedBytes: number): Promise<void> {
   const why = `the copy needs about ${showBytes(needed)}, and its disk has ${showBytes(free)} free`;
   throw new CliFailure("failure", `Cannot recover into ${path.dirname(folder)}: ${why}; nothing was changed`, {
     code: "DISK_FULL",
-    next: "name a folder on another disk with --to",
+    next: "name a folder on another disk with --dir",
   });
 }
 
@@ -293,14 +293,14 @@ const notNode = (name: string): CliFailure =>
 function demandOutside(from: string, to: string, name: string): void {
   if (!to.startsWith(`${from}${path.sep}`)) return;
   throw new CliFailure("usage", `Cannot recover into ${name}: it is inside the old folder, which stays as it is`, {
-    next: "choose another with --to; nothing was changed",
+    next: "choose another with --dir; nothing was changed",
   });
 }
 
 async function demandEmpty(folder: string, name: string): Promise<void> {
   if (((await namesIn(folder)) ?? []).length === 0) return;
   throw new CliFailure("conflict", `Cannot recover into ${name}: the folder is not empty`, {
-    next: "choose another with --to; nothing was changed",
+    next: "choose another with --dir; nothing was changed",
   });
 }
 

@@ -11,7 +11,7 @@ import type { Style } from "../style.ts";
 import type { Cell } from "../table.ts";
 
 export interface RingPlanOptions extends GlobalOptions, ChangeFlags {
-  readonly nodes: string;
+  readonly current: string;
   readonly algorithm: PlanAlgorithm;
   readonly slots?: number;
   readonly replicas?: number;
@@ -27,7 +27,7 @@ export function ringPlan(context: CommandContext, options: RingPlanOptions): Pro
   const { output } = context;
   const plan = planChange({
     algorithm: options.algorithm,
-    nodes: parseNodes("--nodes", options.nodes),
+    nodes: parseNodes("--current", options.current),
     changes: parseChanges(options),
     ...(options.slots === undefined ? {} : { slots: options.slots }),
     ...(options.replicas === undefined ? {} : { replicas: options.replicas }),

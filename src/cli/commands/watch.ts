@@ -21,7 +21,7 @@ import { GrpcError } from "../../client/grpc/status.ts";
 export interface WatchOptions extends ClientOptions, RangeOptions {
   readonly rev?: number;
   readonly prev?: boolean;
-  readonly count?: number;
+  readonly limit?: number;
 }
 
 const RETRY_MS = 250;
@@ -36,7 +36,7 @@ export async function watch(
   const range = keyRange(key, end, options);
   const client = await context.client(options);
   let next = options.rev ?? 0;
-  let left = options.count ?? Number.POSITIVE_INFINITY;
+  let left = options.limit ?? Number.POSITIVE_INFINITY;
   let opened = false;
   while (!signal.aborted) {
     try {

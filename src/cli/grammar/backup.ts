@@ -49,7 +49,7 @@ export function defineRecover(program: Command): void {
   common(program.command("recover"))
     .description("after the loss of a majority: make a new cluster from the data folder of one node")
     .argument("<folder>", "the data folder of a stopped node; it is not changed")
-    .option("--to <folder>", "the data folder to make (default: only say what there is, and what may be missing)")
+    .option("--dir <folder>", "the data folder to make (default: only say what there is, and what may be missing)")
     .option("--cluster <name>", "the new cluster's name (default: the old one)")
     .option("--cluster-secret-file <file>", "the new cluster's secret (default: a random one)")
     .option("--force", "even if some keys were only on lost nodes")

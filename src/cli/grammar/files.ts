@@ -85,7 +85,7 @@ export function defineFs(program: Command): void {
   )
     .argument("<path>", "a bucket, or bucket/folder/")
     .argument("[name]", "without it, the snapshots are listed")
-    .option("--remove", "remove the snapshot; what only it has is deleted")
+    .option("--delete", "remove the snapshot; what only it has is deleted")
     .action((path: string, name: string | undefined, options: SnapshotOptions) =>
       oneShot(options, async (context) =>
         (await import("../commands/fs-past.ts")).snapshot(context, path, name, options),

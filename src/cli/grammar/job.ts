@@ -1,5 +1,5 @@
 /** The grammar of `job`: MapReduce over files. */
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
 import type { JobExportOptions, JobRunOptions } from "../commands/job.ts";
 import type { JobLsOptions } from "../commands/jobs.ts";
 import type { ClientOptions } from "../context.ts";
@@ -18,7 +18,7 @@ export function defineJob(program: Command): void {
       "a file, a folder, a pattern like logs/*.gz, s3://… or table:NAME; may be repeated",
       collect,
     )
-    .option("--output <folder>", "the folder for the result; it must not exist")
+    .option("--output <path>", "the folder for the result; it must not exist")
     .option("--pointer <key>", "for rows of any number: the row that names them when all are there")
     .option("--mapper <command>", "instead of a file: a program that gets lines and prints key, TAB, value")
     .option("--reducer <command>", "with --mapper: a program that gets those lines, sorted")
@@ -32,7 +32,6 @@ export function defineJob(program: Command): void {
     .option("--split <mib>", "input for each map, in MiB (default: 8 to 128)", wholeNumber(1, 65_536))
     .option("--param <name=value>", "a parameter for the job's functions; may be repeated", collect)
     .option("--endpoints <list>", "a cluster: paths that begin with one of its buckets are there")
-    .addOption(new Option("--endpoint <list>").hideHelp())
     .option("--executors <count>", "tasks at a time (default: one for each processor)", wholeNumber(1, 64))
     .option("--memory <mib>", "memory for the objects of a task, in MiB", wholeNumber(64, 65_536), 512)
     .option("--task-timeout <duration>", "stop a task that finishes no record for so long (default: 2m)", duration)
@@ -71,7 +70,7 @@ export function defineJob(program: Command): void {
   common(job.command("export"))
     .description("write a job as one file that runs under Hadoop Streaming, Spark's pipe, or in a shell")
     .argument("<file>", "the job's file")
-    .option("--output <file>", "the new file", "job.mjs")
+    .option("--output <path>", "the new file", "job.mjs")
     .action((file: string, options: JobExportOptions) =>
       oneShot(options, async (context) => (await import("../commands/job.ts")).exportTo(context, file, options)),
     );

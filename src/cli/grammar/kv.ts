@@ -77,7 +77,7 @@ export function defineKv(program: Command): void {
   ranged(watch)
     .option("--rev <revision>", "start with the changes of this revision", wholeNumber(1))
     .option("--prev", "also print the value before each change")
-    .option("--count <events>", "end after this many events", wholeNumber(1))
+    .option("--limit <count>", "end after this many events", wholeNumber(1))
     .action((key: string, end: string | undefined, options: WatchOptions) =>
       oneShot(options, async (context) => (await import("../commands/watch.ts")).watch(context, key, end, options)),
     );
@@ -99,8 +99,8 @@ export function defineKv(program: Command): void {
     .description("campaign for leadership and lead until Ctrl-C, or watch who leads")
     .argument("<election>")
     .argument("[value]", "the value that the leader publishes, for example its address")
-    .option("--listen", "do not campaign; print each new leader")
-    .option("--count <wins>", "with --listen: end after this many leaders", wholeNumber(1))
+    .option("--observe", "do not campaign; print each new leader")
+    .option("--limit <count>", "with --observe: end after this many leaders", wholeNumber(1))
     .option("--ttl <seconds>", "if this process dies, another candidate can lead after this time", wholeNumber(1), 10)
     .action((name: string, value: string | undefined, options: ElectOptions) =>
       oneShot(options, async (context) => (await import("../commands/elect.ts")).elect(context, name, value, options)),

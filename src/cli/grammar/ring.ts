@@ -31,10 +31,10 @@ export function defineRing(program: Command): void {
     );
   common(ring.command("plan"))
     .description("compute what moves when nodes are added, removed or reweighted; changes nothing")
-    .requiredOption("--nodes <list>", "the present nodes, as ID[=WEIGHT][@ZONE], for example a@east,b=2@west")
+    .requiredOption("--current <list>", "the present nodes, as ID[=WEIGHT][@ZONE], for example a@east,b=2@west")
     .option("--add <list>", "nodes to add, in the same form")
     .option("--remove <list>", "ids of the nodes to remove")
-    .option("--weight <list>", "new weights, as ID=WEIGHT,ID=WEIGHT")
+    .option("--reweight <list>", "new weights, as ID=WEIGHT,ID=WEIGHT")
     .addOption(new Option("--algorithm <name>", "placement algorithm").choices(planAlgorithms).default("slot-table"))
     .option("--slots <count>", "number of slots in the table, a power of two (default: 4096)", wholeNumber(2, 65_536))
     .option("--replicas <count>", "copies of each slot or key (default: 3 with slot-table, else 1)", wholeNumber(1, 16))

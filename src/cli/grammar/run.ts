@@ -38,7 +38,7 @@ export function defineNode(program: Command): void {
   common(program.command("node"))
     .description("run one node of a cluster in this process")
     .option("--config <file>", "a .json, .ts or .js file; flags and ALTHING_* variables override it")
-    .option("--id <number>", "the node's id; no other node of the cluster may ever use it", wholeNumber(1))
+    .option("--id <id>", "the node's id; no other node of the cluster may ever use it", wholeNumber(1))
     .option("--name <name>", "the node's name (default: node-ID)")
     .option("--cluster <name>", "the cluster's name; nodes of another cluster are refused (default: althing)")
     .option(

@@ -5,7 +5,7 @@ import { CliFailure } from "../failure.ts";
 export interface ChangeFlags {
   readonly add?: string;
   readonly remove?: string;
-  readonly weight?: string;
+  readonly reweight?: string;
 }
 
 /** The nodes of a list. Fails with the exit code for wrong usage. */
@@ -26,7 +26,7 @@ export function parseNodes(flag: string, list: string): readonly NodeSpec[] {
 /** The changes in their order: removals, then new weights, then additions. */
 export function parseChanges(flags: ChangeFlags): readonly NodeChange[] {
   const removed = flags.remove === undefined ? [] : parseIds(flags.remove);
-  const reweighted = flags.weight === undefined ? [] : parseWeights(flags.weight);
+  const reweighted = flags.reweight === undefined ? [] : parseWeights(flags.reweight);
   const added = flags.add === undefined ? [] : parseNodes("--add", flags.add);
   return [
     ...removed.map((id): NodeChange => ({ type: "remove", id })),
@@ -44,7 +44,7 @@ function parseWeights(list: string): readonly { readonly id: string; readonly we
     const match = /^([^=@]+)=([^=@]+)$/.exec(text.trim());
     const weight = Number(match?.[2]);
     if (match === null || Number.isNaN(weight)) {
-      throw new CliFailure("usage", `Cannot read --weight "${text}": it must be ID=WEIGHT`);
+      throw new CliFailure("usage", `Cannot read --reweight "${text}": it must be ID=WEIGHT`);
     }
     return { id: match[1] ?? "", weight };
   });

@@ -11,7 +11,7 @@ import { planChange } from "./placement-change.ts";
 
 const nodes = "a@x,b@x,c@y,d@y,e@z,f=2@z";
 
-async function run(options: Omit<RingPlanOptions, "algorithm" | "nodes"> & Partial<RingPlanOptions>): Promise<string> {
+async function run(options: Omit<RingPlanOptions, "algorithm" | "current"> & Partial<RingPlanOptions>): Promise<string> {
   let text = "";
   const stdout = { write: (data: string | Uint8Array) => (text += String(data)) };
   const output = new Output({
@@ -27,38 +27,38 @@ async function run(options: Omit<RingPlanOptions, "algorithm" | "nodes"> & Parti
     signal: new AbortController().signal,
     client: () => Promise.reject(new Error("a plan makes no calls")),
   };
-  await ringPlan(context, { algorithm: "slot-table", nodes, ...options });
+  await ringPlan(context, { algorithm: "slot-table", current: nodes, ...options });
   return text;
 }
 
 describe("parseNodes()", () => {
   test("reads ids with ports, weights and zones", () => {
-    expect(parseNodes("--nodes", "a, 10.0.0.1:7400=2.5@west,c@")).toEqual([
+    expect(parseNodes("--current", "a, 10.0.0.1:7400=2.5@west,c@")).toEqual([
       { id: "a", weight: 1, zone: "" },
       { id: "10.0.0.1:7400", weight: 2.5, zone: "west" },
       { id: "c", weight: 1, zone: "" },
     ]);
   });
   test.each(["", "a,,b", "=2", "a=", "a=x", "a@b@c", "a=1=2"])("refuses %j", (list) => {
-    expect(() => parseNodes("--nodes", list)).toThrow(/^Cannot read --nodes/);
+    expect(() => parseNodes("--current", list)).toThrow(/^Cannot read --current/);
   });
 });
 
 describe("parseChanges()", () => {
   test("removes nodes before it changes weights and adds nodes", () => {
-    expect(parseChanges({ add: "n@z", remove: "a,b", weight: "c=3" })).toEqual([
+    expect(parseChanges({ add: "n@z", remove: "a,b", reweight: "c=3" })).toEqual([
       { type: "remove", id: "a" },
       { type: "remove", id: "b" },
       { type: "reweight", id: "c", weight: 3 },
       { type: "add", node: { id: "n", weight: 1, zone: "z" } },
     ]);
-    expect(() => parseChanges({ weight: "c" })).toThrow(/^Cannot read --weight/);
+    expect(() => parseChanges({ reweight: "c" })).toThrow(/^Cannot read --reweight/);
   });
 });
 
 describe("planChange()", () => {
   test("counts what the slot table moves", () => {
-    const specs = parseNodes("--nodes", nodes);
+    const specs = parseNodes("--current", nodes);
     const changes = parseChanges({ add: "g@x", remove: "d" });
     const plan = planChange({ algorithm: "slot-table", nodes: specs, changes, slots: 256 });
     const { moves } = new SlotTable({ nodes: specs, slots: 256 }).next(...changes);
@@ -69,7 +69,7 @@ describe("planChange()", () => {
     expect(plan.nodes.find(({ id }) => id === "g")).toMatchObject({ state: "comes", before: 0 });
   });
   test.each(planAlgorithms)("%s: moves everything off a removed node, and little more", (algorithm) => {
-    const specs = parseNodes("--nodes", "a,b,c,d");
+    const specs = parseNodes("--current", "a,b,c,d");
     const plan = planChange({ algorithm, nodes: specs, changes: [{ type: "remove", id: "b" }], replicas: 1 });
     expect(plan.moves.length).toBeGreaterThanOrEqual(plan.least);
     expect(plan.moves.length / plan.copies).toBeLessThan(0.4);
@@ -101,7 +101,7 @@ describe("ringPlan()", () => {
   test.each([
     [{ remove: "nobody" }, "Cannot change the node nobody"],
     [{ add: "a" }, "Cannot add the node a"],
-    [{ weight: "a=0" }, "Cannot give the node a the weight 0"],
+    [{ reweight: "a=0" }, "Cannot give the node a the weight 0"],
     [{ zones: 4, replicas: 4 }, "Cannot spread every slot over 4 zones"],
     [{ replicas: 7 }, "Cannot hold 7 copies"],
     [{ slots: 100 }, "Cannot make 100 slots"],

@@ -317,7 +317,7 @@ describe("a snapshot taken under load", () => {
       5,
       expect.stringMatching(/holds it; stop it first.*run this again/),
     ]);
-    const inside = await runCli(["recover", first, "--to", path.join(first, "new")], { cwd: folder });
+    const inside = await runCli(["recover", first, "--dir", path.join(first, "new")], { cwd: folder });
     expect([inside.code, inside.stderr]).toEqual([2, expect.stringContaining("inside the old folder")]);
     const files = (node: string, call: string, init: RequestInit): Promise<Response> =>
       fetch(`http://${node.replace(/^http:\/\//, "")}/_althing/v1/files/${call}`, init);
@@ -336,7 +336,7 @@ describe("a snapshot taken under load", () => {
     expect(plan).toMatchObject({ node: 1, revision, lost: [] });
     expect(plan["groups"]).toContainEqual(expect.objectContaining({ group: 1, damaged: false, voter: true }));
     expect(plan["members"]).toHaveLength(3);
-    const text = await runCli(["recover", first, "--to", "last/node-1"], { cwd: folder });
+    const text = await runCli(["recover", first, "--dir", "last/node-1"], { cwd: folder });
     expect([text.code, text.stderr]).toEqual([0, expect.stringContaining("Then add nodes with new ids")]);
     expect(text.stdout).toContain("Writes that the other nodes have acknowledged");
     expect(await readdir(file("last"))).toEqual(["node-1"]);

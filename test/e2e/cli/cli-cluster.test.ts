@@ -116,7 +116,7 @@ describe.each(makes)("against $make", ({ make, open }) => {
       "--rev",
       String(revision),
       "--prev",
-      "--count",
+      "--limit",
       "3",
       "--json",
     );
@@ -180,8 +180,8 @@ describe.each(makes)("against $make", ({ make, open }) => {
     expect((await run("kv", "get", "door", "--prefix", "--count-only")).stdout).toBe("0\n");
   });
 
-  test("an election has one leader at a time, and --listen prints each one", async () => {
-    const listening = start("kv", "elect", "king", "--listen", "--count", "2");
+  test("an election has one leader at a time, and --observe prints each one", async () => {
+    const listening = start("kv", "elect", "king", "--observe", "--limit", "2");
     const first = start("kv", "elect", "king", "arthur", "--json");
     await first.waitFor('"elected"');
     await listening.waitFor("arthur");

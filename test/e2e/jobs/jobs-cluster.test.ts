@@ -73,7 +73,7 @@ it("V1 counts words as `tr | sort | uniq -c` does, although the only node that i
     "books/counts",
     "--json",
     "--quiet",
-    "--endpoint",
+    "--endpoints",
     cluster.node(2).endpoint,
   ];
   const running = startCli(job, { input: "" });

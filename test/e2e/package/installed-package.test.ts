@@ -87,7 +87,7 @@ test("a job with CommonJS and ES module dependencies gives the same output here 
   });
   await althing("fs", "put", "trees.txt", "buecher/trees.txt");
   for (const [output, ...flags] of [["here", "--here"], ["nodes"]] as const) {
-    const args = ["--input", "buecher/trees.txt", "--output", `buecher/${output}`, "--endpoint", endpoint, ...flags];
+    const args = ["--input", "buecher/trees.txt", "--output", `buecher/${output}`, "--endpoints", endpoint, ...flags];
     const { code, stdout, stderr } = await project.althing("job", "run", "loud.ts", ...args);
     expect([code, (stdout + stderr).includes("runs on the nodes")], stderr).toEqual([0, output === "nodes"]);
     expect(await althing("fs", "cat", `buecher/${output}/part-00000`)).toBe("ÉRABLE5\t2\n");
