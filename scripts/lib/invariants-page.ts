@@ -245,7 +245,6 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "backup/saved-blobs.ts": ["src/backup/saved-files.test.ts"],
   "backup/blob-download.ts": ["src/backup/saved-files.test.ts"],
   "cli/commands": ["test/e2e/cli/cli-cluster.test.ts"],
-  "cli/demo": ["test/e2e/cli/cli-dev.test.ts"],
   "cli/dev": ["test/e2e/cli/cli-dev.test.ts"],
   "cli/simulation": ["test/e2e/cli/cli-sim.test.ts"],
   ring: ["src/ring/placements.test.ts", "src/ring/golden.test.ts"],

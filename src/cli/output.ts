@@ -94,13 +94,6 @@ export class Output {
     this.#open = text !== "";
   }
 
-  /** Prints several lines over the `above` lines drawn before. Only on a terminal that can do this. */
-  redraw(lines: readonly string[], above: number): void {
-    if (this.#quiet || !this.noteStyle.live) return;
-    const up = above > 0 ? `\u001b[${above}A` : "";
-    this.#stderr.write(`${up}\r\u001b[0J${lines.map((line) => `${line}\n`).join("")}`);
-  }
-
   /** Prints the error of a failed command on stderr. */
   failure(failure: CliFailure): void {
     this.#endProgress();
