@@ -267,7 +267,7 @@ function troublesOf({ group, store }: AlthingNode): KnownTroubles {
 
 function reportOf(
   { node: { id, name, cluster }, version, invocation = "althing", dev }: ServerOptions,
-  { coordination, store, keyspace }: AlthingNode,
+  { coordination, store, keyspace, files }: AlthingNode,
   parts: Pick<NodeReportOptions, "traffic" | "events">,
 ): NodeReportOptions {
   return {
@@ -276,6 +276,7 @@ function reportOf(
     members: async () => (await coordination.cluster.list({ linearizable: false })).members,
     keys: () => store.keyCount,
     rowBytes: () => keyspace?.size().usedBytes ?? 0,
+    fileBytes: async () => (await files?.state())?.bytes ?? 0,
   };
 }
 

@@ -10,6 +10,7 @@ import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import { judge } from "../status/advice.ts";
 import type { Advice } from "../../client/health/judge-reports.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
+import { nodeDetails } from "../status/node-details.ts";
 import { survey } from "../status/survey.ts";
 import { appliedBy, reportJson, reportRow, statusColumns } from "../status/view.ts";
 
@@ -20,17 +21,20 @@ export async function status(context: CommandContext, options: ClientOptions): P
   const client = await context.client(options);
   const timeoutMs = Math.min(options.timeout ?? PER_MEMBER_MS, PER_MEMBER_MS);
   const reports = await survey(client, { timeoutMs, signal: context.signal });
-  const tablets = await tabletAdvice(reports, context, { ...options, timeout: timeoutMs });
+  const [tablets, details] = await Promise.all([
+    tabletAdvice(reports, context, { ...options, timeout: timeoutMs }),
+    Promise.all(reports.map((report) => nodeDetails(report, { timeoutMs, signal: context.signal }))),
+  ]);
   const advice = [...judge(reports, options.endpoints), ...tablets];
   const applied = appliedBy(reports);
   output.record({
     healthy: advice.length === 0,
-    members: reports.map((report) => reportJson(report, applied)),
+    members: reports.map((report, i) => reportJson(report, applied, details[i])),
     problems: advice.map(({ problem, next }) => ({ problem, next })),
   });
   output.table(
     statusColumns,
-    reports.map((report) => reportRow(report, applied, output.style)),
+    reports.map((report, i) => reportRow(report, applied, output.style, details[i])),
   );
   for (const { problem, next } of advice) output.note(`${output.noteStyle.bad("!")} ${problem}. Next: ${next}`);
   return advice.length === 0 ? "success" : "unhealthy";

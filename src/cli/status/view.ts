@@ -4,6 +4,7 @@ import { showId } from "../../client/etcd/show-id.ts";
 import { showTerm } from "../show-term.ts";
 import type { Cell, Column } from "../table.ts";
 import { isRemoved, type MemberReport } from "../../client/health/member-report.ts";
+import type { NodeDetails } from "./node-details.ts";
 
 export const statusColumns: readonly Column[] = [
   { title: "ID" },
@@ -12,7 +13,7 @@ export const statusColumns: readonly Column[] = [
   { title: "ADDRESS", shrink: true },
   { title: "VERSION" },
   { title: "ENGINE" },
-  { title: "DB SIZE", align: "right" },
+  { title: "DATA SIZE", align: "right" },
   { title: "REVISION", align: "right" },
   { title: "TERM", align: "right" },
   { title: "APPLIED", align: "right" },
@@ -50,6 +51,24 @@ function engineCell(report: MemberReport): string {
   return quorums === "" ? engineOf(report) : `${engineOf(report)} ${quorums}`;
 }
 
+/** Only Althing reports its consensus engine. */
+const isEtcd = ({ status }: MemberReport): boolean => status?.consensus === "";
+
+function versionOf(report: MemberReport, details: NodeDetails | undefined): string | undefined {
+  return isEtcd(report) ? `etcd ${report.status?.version}` : details?.version;
+}
+
+/** The data on one member. Undefined if a part is unknown, because a partial sum would be misleading. */
+function sizeOf(
+  report: MemberReport,
+  details: NodeDetails | undefined,
+): Readonly<Record<"totalBytes" | "kvBytes" | "keyspaceBytes" | "fileBytes", number>> | undefined {
+  if (report.status === undefined || (details === undefined && !isEtcd(report))) return undefined;
+  const { rowBytes: keyspaceBytes = 0, fileBytes = 0 } = details ?? {};
+  const kvBytes = report.status.dbSizeInUse;
+  return { totalBytes: kvBytes + keyspaceBytes + fileBytes, kvBytes, keyspaceBytes, fileBytes };
+}
+
 function healthOf({ status, trouble, isOutsider }: MemberReport): string {
   if (status === undefined) return trouble ?? "no answer";
   if (isRemoved(status)) return `removed at index ${status.removedAsOf}`;
@@ -66,18 +85,20 @@ export function reportRow(
     readonly bad: (text: string) => string;
     readonly accent: (text: string) => string;
   },
+  details?: NodeDetails,
 ): readonly Cell[] {
   const { member, status } = report;
   const role = roleOf(report);
   const health = healthOf(report);
+  const size = sizeOf(report, details);
   return [
     showId(member.id),
     member.name === "" ? "-" : member.name,
     role === "leader" ? { text: role, paint: style.accent } : role,
     member.clientUrls[0]?.replace(/^https?:\/\//, "") ?? "-",
-    status?.version ?? "-",
+    versionOf(report, details) ?? "-",
     engineCell(report),
-    status === undefined ? "-" : showBytes(status.dbSize),
+    size === undefined ? "-" : showBytes(size.totalBytes),
     status === undefined ? "-" : String(status.header?.revision ?? 0),
     status === undefined ? "-" : showTerm(status.raftTerm, engineOf(report)),
     status === undefined ? "-" : String(status.raftAppliedIndex),
@@ -86,7 +107,11 @@ export function reportRow(
   ];
 }
 
-export function reportJson(report: MemberReport, applied: number): Readonly<Record<string, unknown>> {
+export function reportJson(
+  report: MemberReport,
+  applied: number,
+  details?: NodeDetails,
+): Readonly<Record<string, unknown>> {
   const { member, status } = report;
   return {
     id: showId(member.id),
@@ -97,10 +122,10 @@ export function reportJson(report: MemberReport, applied: number): Readonly<Reco
     ...(status === undefined
       ? {}
       : {
-          version: status.version,
+          version: versionOf(report, details),
           consensus: engineOf(report),
           ...(status.quorums === "" ? {} : { quorums: status.quorums }),
-          dbSizeBytes: status.dbSize,
+          size: sizeOf(report, details),
           revision: status.header?.revision ?? 0,
           term: status.raftTerm,
           appliedIndex: status.raftAppliedIndex,

@@ -67,6 +67,7 @@ beforeEach(async () => {
       members: async () => [Member.make({ id: 2n, clientUrls: [other] })],
       keys: () => 3,
       rowBytes: () => 4,
+      fileBytes: () => Promise.resolve(5),
     },
   });
 });
@@ -84,6 +85,7 @@ describe("GET /_althing/v1/node", () => {
       id: 1,
       name: "<b>one</b>",
       keys: 3,
+      fileBytes: 5,
       status: { leader: "2" },
       members: [{ id: "2" }],
       events: [{ type: "node-started" }],

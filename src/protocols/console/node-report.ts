@@ -31,6 +31,8 @@ export interface NodeReportOptions {
   readonly keys: () => number;
   /** Returns the size in bytes of the rows stored on this node. */
   readonly rowBytes: () => number;
+  /** Bytes of file contents on this node. */
+  readonly fileBytes: () => Promise<number>;
   readonly dev?: DevControl | undefined;
 }
 
@@ -83,6 +85,7 @@ export class NodeReport {
       connected: events.connected,
       keys: this.#options.keys(),
       rowBytes: this.#options.rowBytes(),
+      fileBytes: await this.#options.fileBytes(),
       memoryBytes: process.memoryUsage.rss(),
       cpu: this.#cpuNow(),
       upMs: Math.round(process.uptime() * 1_000),

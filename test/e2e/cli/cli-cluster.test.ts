@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { startAlthing } from "../../../src/cli/testing/real-althing.ts";
 import { hasEtcd, type RealServer, startEtcd } from "../../../src/cli/testing/real-etcd.ts";
 import { type CliResult, jsonLines, type RunningCli, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
+import { VERSION } from "../../../src/cli/version.ts";
 
 if (!hasEtcd)
   console.error(
@@ -23,6 +24,7 @@ const makes: readonly { readonly make: string; readonly open: () => Promise<Real
 describe.each(makes)("against $make", ({ make, open }) => {
   /** Tests of features that only etcd has. They are not registered for Althing. */
   const onEtcd = make === "etcd" ? test : undefined;
+  const onAlthing = make === "althing" ? test : undefined;
   let server: RealServer;
   const env = (): Record<string, string> => ({ ALTHING_ENDPOINTS: server.endpoint });
   const run = (...args: readonly string[]): Promise<CliResult> => runCli(args, { env: env() });
@@ -200,12 +202,25 @@ describe.each(makes)("against $make", ({ make, open }) => {
     expect(members["members"]).toMatchObject([{ name: "real", learner: false, clientUrls: [server.endpoint] }]);
     const status = await run("status");
     expect(status.code).toBe(0);
-    expect(status.stdout).toMatch(/real +leader +127\.0\.0\.1:\d+ +3\.\d+\.\d+/);
+    const version = make === "etcd" ? "etcd 3\\." : `${VERSION} `;
+    expect(status.stdout).toMatch(new RegExp(`real +leader +127\\.0\\.0\\.1:\\d+ +${version}`));
     expect(await json("status")).toMatchObject({
       healthy: true,
       problems: [],
       members: [{ role: "leader", health: "ok", lag: 0 }],
     });
+  });
+
+  onAlthing?.("status counts keys, SQL rows and files in the data size", async () => {
+    const sizes = async (): Promise<Readonly<Record<string, number>>> =>
+      ((await json("status"))["members"] as readonly { size: Record<string, number> }[])[0]?.size ?? {}; // as documented
+    await run("fs", "mkdir", "sized");
+    await runCli(["fs", "put", "-", "sized/file"], { env: env(), input: "x".repeat(300_000) });
+    await run("sql", "-c", "create table sized as select i, repeat('x', 100) as s from generate_series(1, 3000) i");
+    await expect.poll(async () => (await sizes())["keyspaceBytes"], { timeout: 30_000 }).toBeGreaterThan(300_000);
+    const { totalBytes, kvBytes = 0, keyspaceBytes = 0, fileBytes = 0 } = await sizes();
+    expect(fileBytes).toBeGreaterThanOrEqual(300_000);
+    expect(totalBytes).toBe(kvBytes + keyspaceBytes + fileBytes);
   });
 
   test("exit 3: status and writes after a member was added that does not run; it names the next step", async () => {

@@ -1,0 +1,27 @@
+/** Reads a node's Althing version and data sizes from its JSON API. The etcd API reports only etcd's share of both. */
+import * as v from "valibot";
+import { AlthingError } from "../../base/errors.ts";
+import type { MemberReport } from "../../client/health/member-report.ts";
+import { ApiClient } from "../../client/http/api-client.ts";
+import type { SurveyOptions } from "./survey.ts";
+
+export interface NodeDetails {
+  readonly version: string;
+  /** The node's replicas of the transactional keyspace, which also holds SQL tables, sagas and file metadata. */
+  readonly rowBytes: number;
+  /** The node's replicas of file contents. */
+  readonly fileBytes: number;
+}
+
+const schema = v.object({ version: v.string(), rowBytes: v.number(), fileBytes: v.number() });
+
+/** Undefined if the member is unreachable, or is an etcd server. */
+export async function nodeDetails(report: MemberReport, options: SurveyOptions): Promise<NodeDetails | undefined> {
+  if (report.status === undefined) return undefined;
+  try {
+    return await new ApiClient(report.member.clientUrls, options).get("node", schema);
+  } catch (error) {
+    if (options.signal.aborted || !(error instanceof AlthingError)) throw error;
+    return undefined;
+  }
+}
