@@ -19,7 +19,7 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
   if (error.progress === "not-sent") {
     return new CliFailure("unreachable", `Cannot reach ${where}: ${error.message}`, {
       code,
-      next: `${hint("dev")} starts a local cluster; --endpoints HOST:PORT names another`,
+      next: `${hint("dev")} starts a local cluster; --endpoints HOST:PORT selects another`,
       cause: error,
     });
   }
@@ -27,7 +27,7 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
     const why = error.detail ?? error.message;
     return new CliFailure(
       "timeout",
-      `Cannot finish in time at ${error.endpoint}: ${why}${error.ofRead ? "" : "; a write may still happen"}`,
+      `Request to ${error.endpoint} timed out: ${why}${error.ofRead ? "" : "; a write may still happen"}`,
       {
         code,
         next: `${hint("status")}; --timeout 30s waits longer`,
@@ -36,16 +36,16 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
     );
   }
   if (error.progress === "lost" && error.ofRead) {
-    return new CliFailure("failure", `Cannot complete the call at ${error.endpoint}: ${error.message}`, {
+    return new CliFailure("failure", `Cannot complete the request at ${error.endpoint}: ${error.message}`, {
       code,
-      next: `run it again; ${hint("status")} shows which nodes answer`,
+      next: `retry; ${hint("status")} shows which nodes are reachable`,
       cause: error,
     });
   }
   if (error.progress === "lost") {
     return new CliFailure(
       "failure",
-      `Cannot tell the outcome: ${error.endpoint} ${error.message}; a write may or may not have happened`,
+      `Cannot determine the outcome: ${error.endpoint} ${error.message}; a write may or may not have happened`,
       {
         code: "OUTCOME_UNKNOWN",
         next: "read the key to see whether the write happened",
@@ -55,14 +55,18 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
   }
   if (error.message === "etcdserver: user name is empty") {
     // etcd reports a missing token as an invalid argument; for the person it is a missing permission.
-    return new CliFailure("permission", `Cannot do this at ${error.endpoint}: it requires a user`, {
-      code: "UNAUTHENTICATED",
-      next: "althing has no --user yet; use etcdctl --user",
-      cause: error,
-    });
+    return new CliFailure(
+      "permission",
+      `Cannot complete the request at ${error.endpoint}: authentication is required`,
+      {
+        code: "UNAUTHENTICATED",
+        next: "althing does not support etcd authentication; use etcdctl --user",
+        cause: error,
+      },
+    );
   }
   const why = error.detail ?? error.message;
-  const message = why.startsWith("Cannot ") ? why : `Cannot do this at ${error.endpoint}: ${why}`;
+  const message = why.startsWith("Cannot ") ? why : `Cannot complete the request at ${error.endpoint}: ${why}`;
   return new CliFailure(exitOfStatus(error), message, {
     code,
     next: nextOf(error.message),
@@ -76,7 +80,7 @@ function nextOf(text: string): string | undefined {
     case etcdErrors.NO_LEADER.text:
       return hint("status");
     case REMOVED_TEXT:
-      return "name another node with --endpoints; nothing was changed";
+      return "select another node with --endpoints; nothing was changed";
     case etcdErrors.COMPACTED.text:
       return "this revision was compacted; use a later one, or none";
     case etcdErrors.FUTURE_REVISION.text:
@@ -84,18 +88,18 @@ function nextOf(text: string): string | undefined {
     case etcdErrors.LEASE_NOT_FOUND.text:
       return `it expired or was revoked; ${hint("kv lease list")} shows the existing leases`;
     case etcdErrors.LEASE_EXISTS.text:
-      return "choose another --id, or leave it out";
+      return "choose another --id, or omit it";
     case etcdErrors.LEASE_TTL_TOO_LARGE.text:
       return "use at most 9000000000 seconds";
     case etcdErrors.MEMBER_NOT_FOUND.text:
     case etcdErrors.PEER_URL_EXISTS.text:
       return hint("member list");
     case etcdErrors.MEMBER_NOT_LEARNER.text:
-      return `it already has a vote; ${hint("member list")} shows the learners`;
+      return `it is already a voter; ${hint("member list")} shows the learners`;
     case etcdErrors.LEARNER_NOT_READY.text:
-      return `run it again when the learner has caught up; ${hint("status")} shows the lag`;
+      return `retry when the learner has caught up; ${hint("status")} shows the lag`;
     case etcdErrors.REQUEST_TOO_LARGE.text:
-      return "send less at once, or raise limits.requestBytesMax of the nodes";
+      return "send a smaller request, or raise limits.requestBytesMax on the nodes";
     case etcdErrors.NO_SPACE.text:
       return "delete keys and compact, or free space on the disks of the nodes";
     case etcdErrors.KEY_NOT_FOUND.text:

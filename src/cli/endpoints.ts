@@ -38,7 +38,7 @@ export function parseEndpoints(list: string, source: EndpointSource): readonly s
     .map((part) => part.trim())
     .filter((part) => part !== "")
     .map((part) => parseEndpoint(part, source));
-  if (urls.length === 0) throw new CliFailure("usage", `Cannot use ${source}: it names no endpoint`);
+  if (urls.length === 0) throw new CliFailure("usage", `Cannot use ${source}: it contains no endpoint`);
   return [...new Set(urls)];
 }
 
@@ -46,6 +46,6 @@ function parseEndpoint(text: string, source: EndpointSource): string {
   const read = readEndpoint(text);
   if ("url" in read) return read.url;
   throw new CliFailure("usage", `Cannot use the endpoint ${text} of ${source}: ${read.why}`, {
-    next: "name it as host:port, for example 127.0.0.1:7400",
+    next: "use host:port, for example 127.0.0.1:7400",
   });
 }

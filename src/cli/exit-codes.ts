@@ -20,13 +20,13 @@ export type ExitName = keyof typeof exitCodes;
 const meanings: Readonly<Record<ExitName, string>> = {
   success: "success",
   failure: "failure",
-  usage: "wrong flag, argument or configuration",
+  usage: "invalid flag, argument or configuration",
   unhealthy: "the cluster or a check is unhealthy",
   notFound: "not found",
-  conflict: "conflict with the present state",
-  permission: "not permitted",
-  unreachable: "no node answers",
-  timeout: "the deadline passed",
+  conflict: "conflict with the current state",
+  permission: "permission denied",
+  unreachable: "no node is reachable",
+  timeout: "timeout",
   interrupted: "interrupted",
 };
 

@@ -78,14 +78,15 @@ const exitOfCode: Readonly<Record<ErrorCode, ExitName>> = {
 const nextOfCode = (): Partial<Readonly<Record<ErrorCode, string>>> => ({
   GROUP_NO_LEADER: hint("status"),
   TXN_TIMEOUT: `${hint("tx ls")} shows which transactions hold locks, ${hint("tablet ls")} whether each tablet has a leader, ${hint("status")} whether a disk is full`,
-  GROUP_DAMAGED: `restore a backup; or see with ${hint("recover FOLDER")} what is left`,
+  GROUP_DAMAGED: `restore a backup, or check what remains with ${hint("recover DIR")}`,
   DATA_LOCKED: "stop the process that holds it, or choose another --dir",
   DATA_NEWER: "run the newer version of althing that wrote the data",
-  DATA_FOREIGN: "check --id, --dir and --consensus: each node needs its own folder",
-  DATA_CORRUPT: "if other nodes run, start this one with an empty folder and the same id; else restore a backup",
-  DISK_FULL: "free space on that disk, then try again",
-  UNREACHABLE: `${hint("dev")} starts a local cluster; --endpoints HOST:PORT names another`,
-  DISK_FAILED: "look at the disk of the data folder, and whether it is mounted read-only",
+  DATA_FOREIGN: "check --id, --dir and --consensus: each node needs its own data directory",
+  DATA_CORRUPT:
+    "if other nodes are running, start this one with an empty data directory and the same id; otherwise restore a backup",
+  DISK_FULL: "free space on that disk, then retry",
+  UNREACHABLE: `${hint("dev")} starts a local cluster; --endpoints HOST:PORT selects another`,
+  DISK_FAILED: "check the disk of the data directory, and whether it is mounted read-only",
 });
 
 /** The next step for an error of `host/make-folder.ts`. */
@@ -95,9 +96,9 @@ function folderTrouble({ code, details }: CoreError): { readonly exit: ExitName;
     case "EACCES":
     case "EPERM":
     case "EROFS":
-      return { exit: "permission", next: "choose another folder, or change who may write there" };
+      return { exit: "permission", next: "choose another directory, or change its permissions" };
     default:
-      return { exit: exitOfCode[code], next: "choose another folder" };
+      return { exit: exitOfCode[code], next: "choose another directory" };
   }
 }
 
@@ -130,14 +131,14 @@ function systemTrouble(code: string, where: string | undefined): { readonly exit
     case "EACCES":
     case "EPERM":
     case "EROFS":
-      return { exit: "permission", next: "choose another place, or change who may use this one" };
+      return { exit: "permission", next: "choose another path, or change its permissions" };
     case "ENOENT":
       // npm runs the command in the clone's folder, wherever the user is.
       return where === undefined || path.isAbsolute(where)
         ? { exit: "notFound" }
         : { exit: "notFound", next: `check the name; relative paths start in ${process.cwd()}` };
     case "ENOSPC":
-      return { exit: "failure", next: "free some space, or choose another place" };
+      return { exit: "failure", next: "free some space, or choose another path" };
     default:
       return { exit: "failure" };
   }

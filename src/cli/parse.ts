@@ -7,7 +7,7 @@ export function wholeNumber(least: number, most: number = Number.MAX_SAFE_INTEGE
     const value = Number(text);
     if (!/^-?\d+$/.test(text) || !Number.isSafeInteger(value) || value < least || value > most) {
       const range = most === Number.MAX_SAFE_INTEGER ? `from ${least}` : `from ${least} to ${most}`;
-      throw new InvalidArgumentError(`It must be a whole number ${range}.`);
+      throw new InvalidArgumentError(`It must be an integer ${range}.`);
     }
     return value;
   };

@@ -89,7 +89,7 @@ function createNodeProgram(): Command {
 function emptyProgram(): Command {
   return new Command("althing")
     .description(
-      "A distributed data platform in one package: etcd's API, transactions, files behind the S3 API, sagas and MapReduce.",
+      "A distributed data platform in one package: PostgreSQL-compatible SQL, S3-compatible object storage, an etcd-compatible key-value store, transactions, sagas and MapReduce.",
     )
     .version(VERSION, "-V, --version", "print the version")
     .helpOption("-h, --help", "print this help")

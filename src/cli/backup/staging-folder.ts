@@ -98,16 +98,20 @@ async function hold(site: string, destination: string): Promise<DiskLock> {
     const who = typeof owner === "string" ? owner : "another process";
     throw new CliFailure("conflict", `Cannot restore into ${destination}: ${who} is restoring into it`, {
       code: "DATA_LOCKED",
-      next: "wait for that one, or name another folder with --dir",
+      next: "wait until it finishes, or choose another --dir",
       cause: error,
     });
   }
 }
 
 function foreign(site: string): CliFailure {
-  return new CliFailure("conflict", `Cannot restore: ${site} is needed, but it holds files that no restore made`, {
-    next: "move that folder away, or name another with --dir; nothing was deleted",
-  });
+  return new CliFailure(
+    "conflict",
+    `Cannot restore: the staging directory ${site} contains files that no restore created`,
+    {
+      next: "move that directory away, or choose another --dir; nothing was deleted",
+    },
+  );
 }
 
 /** Empty if the folder is missing. */

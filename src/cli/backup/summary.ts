@@ -6,7 +6,7 @@ export function summaryText({ revision, keys, changes, leases, bytes, keyspace, 
   const contents = blobs === undefined || blobs.blobs === 0 ? "" : `, with ${showBytes(blobs.bytes)} of files`;
   const etcd = `${count(keys, "key")}, ${count(changes, "change")}, ${count(leases, "lease")}`;
   if (keyspace === undefined || keyspace.keys === 0) return `revision ${revision} (${etcd}, ${showBytes(bytes)})`;
-  return `revision ${revision} (${etcd}) and ${count(keyspace.keys, "key")} of the keyspace${contents} (${showBytes(bytes)} in all)`;
+  return `revision ${revision} (${etcd}) and ${count(keyspace.keys, "key")} of the keyspace${contents} (${showBytes(bytes)} in total)`;
 }
 
 export function summaryJson(summary: BackupSummary): Readonly<Record<string, unknown>> {

@@ -27,8 +27,8 @@ export async function backup(context: CommandContext, name: string, options: Bac
   }
   const into = path.dirname(file);
   if (!existsSync(into)) {
-    throw new CliFailure("notFound", `Cannot save to ${name}: the folder ${into} does not exist`, {
-      next: "create the folder first",
+    throw new CliFailure("notFound", `Cannot save to ${name}: the directory ${into} does not exist`, {
+      next: "create the directory first",
     });
   }
   const client = await context.client(options);
@@ -40,6 +40,6 @@ export async function backup(context: CommandContext, name: string, options: Bac
   output.progress("");
   output.record({ file, endpoint: client.endpoint, ...summaryJson(summary) });
   output.line(`saved ${summaryText(summary)} to ${name}`);
-  output.note(`Make a new cluster from it: ${hint(`restore ${shellWord(file)} --dir FOLDER`)}`);
+  output.note(`Restore it as a new cluster: ${hint(`restore ${shellWord(file)} --dir DIR`)}`);
   return "success";
 }

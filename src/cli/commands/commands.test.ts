@@ -179,13 +179,13 @@ describe("toFailure()", () => {
     expect(toFailure(system("EIO")).exit).toBe("failure");
     const denied = Object.assign(system("EACCES"), { message: "EACCES: permission denied, open '/a/f'", path: "/a/f" });
     expect(toFailure(denied).line).toBe(
-      "Cannot use /a/f: permission denied. Next: choose another place, or change who may use this one",
+      "Cannot use /a/f: permission denied. Next: choose another path, or change its permissions",
     );
     const folder = (errno: string): AlthingError =>
       new AlthingError("CONFIG_INVALID", "Cannot use the folder d", { details: { folder: "d", errno } });
     expect([folder("EACCES"), folder("ENOTDIR")].map((error) => toFailure(error))).toMatchObject([
-      { exit: "permission", next: expect.stringContaining("who may write") },
-      { exit: "usage", next: expect.stringContaining("another folder") },
+      { exit: "permission", next: expect.stringContaining("change its permissions") },
+      { exit: "usage", next: expect.stringContaining("another directory") },
     ]);
   });
 });

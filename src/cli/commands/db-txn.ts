@@ -144,8 +144,8 @@ function unquoted(typed: string, form: ValueForm): string {
     return typeof parsed === "string" ? parsed : typed;
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
-    throw new CliFailure("usage", `Cannot read the transaction: ${typed.slice(0, SHOWN_MAX)} has wrong quotes`, {
-      next: "quote text as in JSON",
+    throw new CliFailure("usage", `Cannot read the transaction: ${typed.slice(0, SHOWN_MAX)} has invalid quotes`, {
+      next: "quote strings as in JSON",
     });
   }
 }

@@ -59,7 +59,7 @@ const scenarios: Readonly<Record<DemoSystem, readonly [title: string, workload: 
 const NODES = { paxos: 3, raft: 5 } as const;
 /** Only these nodes run MapReduce tasks, so that the killed one has work and a small machine is not overloaded. */
 const WORKERS = 2;
-const TIMEOUT_MS = 120_000;
+const TIMEOUT_MS = 300_000;
 const PROBLEMS_SHOWN = 5;
 const BAR_WIDTH = 20;
 

@@ -108,8 +108,8 @@ export async function runDev(
 /** A cluster's folder inside the data folder of a node would look like a part of it, and would be deleted with it. */
 function demandNoNode(folder: string, name: string): void {
   if (!["identity", "wal"].every((part) => existsSync(path.join(folder, part)))) return;
-  throw new CliFailure("conflict", `Cannot start a cluster in ${name}: it is the data folder of one node`, {
-    next: `choose another --dir; ${hint("node --dir FOLDER")} starts a single node`,
+  throw new CliFailure("conflict", `Cannot start a cluster in ${name}: it is the data directory of one node`, {
+    next: `choose another --dir; ${hint("node --dir DIR")} starts a single node`,
   });
 }
 
@@ -251,7 +251,7 @@ function listenForActions(output: Output, onAction: (action: DevAction) => void)
   lines.on("line", (line) => {
     const action = actionOfLine(line);
     if (action !== undefined) onAction(action);
-    else output.failure(new CliFailure("usage", `Cannot do "${line}": use kill, restart, status or quit`));
+    else output.failure(new CliFailure("usage", `Cannot run "${line}": use kill, restart, status or quit`));
   });
   return () => {
     lines.close();
@@ -265,7 +265,7 @@ async function demandFreePorts(plan: ClusterPlan, hasData: boolean): Promise<voi
       const trouble = await portTrouble(HOST, port);
       if (trouble === undefined) continue;
       if (trouble === "not-permitted") {
-        throw new CliFailure("permission", `Cannot listen on ${HOST}:${port}: the system does not allow it`, {
+        throw new CliFailure("permission", `Cannot listen on ${HOST}:${port}: permission denied`, {
           next: "choose ports above 1023 with --port",
         });
       }
@@ -317,7 +317,9 @@ class Narrator {
   starting(): void {
     const { nodes, folder } = this.#plan;
     const what = nodes.length === 1 ? "a cluster of one node" : `a cluster of ${nodes.length} nodes`;
-    this.#output.note(`Starting ${what}, ${this.#hadData ? "with the data of" : "data in"} ${this.#shown(folder)}`);
+    this.#output.note(
+      `Starting ${what}, ${this.#hadData ? "with existing data in" : "data in"} ${this.#shown(folder)}`,
+    );
   }
 
   onEvent(event: ClusterEvent): void {
@@ -327,7 +329,7 @@ class Narrator {
       case "node-started":
         return;
       case "asked":
-        this.#say(`${style.dim("◌")} the console: ${event.action} node ${event.id}`);
+        this.#say(`${style.dim("◌")} console request: ${event.action} node ${event.id}`);
         return;
       case "node-ready":
         this.#say(
@@ -346,20 +348,20 @@ class Narrator {
             : ` after ${showDuration(now - this.#leaderlessSince)} without a leader`;
         this.#leaderlessSince = undefined;
         this.#say(
-          `${style.accent("★")} node ${event.leader} leads in term ${showTerm(event.term, this.#plan.consensus)}${style.dim(without)}`,
+          `${style.accent("★")} node ${event.leader} is the leader in term ${showTerm(event.term, this.#plan.consensus)}${style.dim(without)}`,
         );
         return;
       }
       case "node-exited": {
         const { exit } = event;
-        const how = exit.signal === null ? `ended with code ${exit.code}` : `was killed (${exit.signal})`;
+        const how = exit.signal === null ? `exited with code ${exit.code}` : `was killed (${exit.signal})`;
         const why = exit.why === undefined ? "" : `: ${exit.why}`;
         const down = event.expected && !this.#closing ? style.dim(" and stays down; r restarts it") : "";
         this.#say(`${style.bad("○")} node ${event.id} ${how}${why}${down}`);
         return;
       }
       case "node-restarts": {
-        const which = event.attempt === 1 ? "" : ` (${event.attempt} of ${event.attemptsMax})`;
+        const which = event.attempt === 1 ? "" : ` (${event.attempt} of ${event.maxAttempts})`;
         this.#say(`${style.dim("↻")} node ${event.id} restarts in ${showDuration(event.inMs)}${which}`);
         return;
       }
@@ -368,7 +370,7 @@ class Narrator {
         return;
       case "node-given-up":
         this.#say(
-          `${style.bad("✗")} node ${event.id} ended after each of ${event.attempts} starts and stays down. Next: read ${this.#shown(event.log)}; r restarts it`,
+          `${style.bad("✗")} node ${event.id} exited after each of ${event.attempts} starts and stays down. Next: read ${this.#shown(event.log)}; r restarts it`,
         );
         return;
     }
@@ -409,7 +411,7 @@ class Narrator {
     row("curl", `curl -s http://${first}/v3/kv/range -d '{"key":"${Buffer.from("greeting").toString("base64")}"}'`);
     row("etcd3", `new Etcd3({ hosts: [${endpoints.map((endpoint) => `"http://${endpoint}"`).join(", ")}] })`);
     row("database", clientHint(endpoints.join(",")));
-    const rest = nodes.length > 1 ? ` … node-${nodes.length}, logs beside them in node-N.log` : ", log in node-1.log";
+    const rest = nodes.length > 1 ? ` … node-${nodes.length}, logs in node-N.log` : ", log in node-1.log";
     row("data", `${this.#shown(folder)}/node-1${rest}`);
     this.#output.note();
     this.help();
@@ -434,13 +436,11 @@ class Narrator {
 
   /** Confirms the key press at once, because a node needs a second or two until it listens. */
   restarting(ids: readonly number[]): void {
-    this.#say(
-      `${this.#output.noteStyle.dim("◌")} node ${ids.join(" and node ")} ${ids.length === 1 ? "starts" : "start"} again`,
-    );
+    this.#say(`${this.#output.noteStyle.dim("◌")} restarting node ${ids.join(" and node ")}`);
   }
 
   opening(url: string, isOpen: boolean): void {
-    this.#output.note(isOpen ? `The console is at ${url}` : `Open ${url} in a browser: there is none to start here`);
+    this.#output.note(isOpen ? `The console is at ${url}` : `Open ${url} in a browser: none was found on this machine`);
   }
 
   nothingToRestart(): void {
@@ -449,12 +449,12 @@ class Narrator {
 
   closing(): void {
     this.#closing = true;
-    this.#output.note("Draining; repeat to stop at once");
+    this.#output.note("Shutting down; signal again to stop immediately");
   }
 
   closed(): void {
     this.#output.record({ event: "stopped" });
-    this.#output.note(`Stopped. The data is in ${this.#shown(this.#plan.folder)}; the same command continues with it`);
+    this.#output.note(`Stopped. The data is in ${this.#shown(this.#plan.folder)}; run the same command to resume`);
   }
 
   #say(text: string): void {

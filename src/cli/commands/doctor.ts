@@ -49,7 +49,7 @@ export async function doctor(context: CommandContext, options: DoctorOptions): P
     const finding = await check();
     findings.push(finding);
     const { result, name, text, next } = finding;
-    output.line(`${marks[result]}  ${name.padEnd(12)} ${text}${next === undefined ? "" : `. Next: ${next}`}`);
+    output.line(`${marks[result]}  ${name.padEnd(14)} ${text}${next === undefined ? "" : `. Next: ${next}`}`);
   }
   const failed = findings.filter((finding) => finding.result === "fail").length;
   const warned = findings.filter((finding) => finding.result === "warn").length;

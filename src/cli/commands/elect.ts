@@ -33,7 +33,7 @@ export async function elect(
   const client = await context.client(options);
   if (options.observe === true) {
     if (value !== undefined)
-      throw new CliFailure("usage", "Cannot campaign and listen at once: --observe takes no value");
+      throw new CliFailure("usage", "Cannot campaign and observe together: --observe takes no value");
     return await listen(context, client, name, options.limit ?? Number.POSITIVE_INFINITY);
   }
   if (value === undefined) {
@@ -81,7 +81,7 @@ async function campaign(
   } finally {
     holding.abort();
     await client.unary(lease.revoke, { id: granted.id }).catch((error: unknown) => {
-      output.note(`The leadership ends by itself within ${options.ttl} s: ${callTrouble(error)}`);
+      output.note(`The leadership expires within ${options.ttl} s: ${callTrouble(error)}`);
     });
   }
 }
@@ -116,7 +116,7 @@ async function listen(context: CommandContext, client: GrpcClient, name: string,
       if (!(error instanceof GrpcError) || (error.progress === "answered" && error.code !== grpcCode.unavailable))
         throw error;
       if (!opened) throw error;
-      output.note(`The stream from ${error.endpoint} broke: ${error.message}`);
+      output.note(`The stream from ${error.endpoint} was interrupted: ${error.message}`);
     }
     client.avoid();
     await sleep(clock, RETRY_MS, signal);

@@ -66,7 +66,7 @@ class Copying {
     const { output } = this.#context;
     const { progress } = this.job;
     progress.end();
-    const unchanged = this.#unchanged === 0 ? "" : `; ${this.#unchanged} were there already`;
+    const unchanged = this.#unchanged === 0 ? "" : `; ${this.#unchanged} unchanged`;
     output.line(`${this.#done} ${progress.summary}${unchanged}`);
     return this.#failed === 0 ? "success" : "failure";
   }
@@ -88,7 +88,7 @@ export async function put(
   const target = typed.at(-1) ?? "";
   const sources = typed.slice(0, -1);
   if (sources.length === 0)
-    throw new CliFailure("usage", "Cannot store: name a file, and then where it goes, as in cat.jpg photos/");
+    throw new CliFailure("usage", "Cannot store: give a source and a destination, as in cat.jpg photos/");
   return await withFiles(context, options, async (connection) => {
     const { files } = connection;
     const copying = new Copying(context, connection, ["Storing", "stored"]);
@@ -103,8 +103,8 @@ export async function put(
       }
       const isFolder = (await stat(source)).isDirectory();
       if (isFolder && !recursive) {
-        throw new CliFailure("usage", `Cannot store ${source}: it is a folder`, {
-          next: "add -r to copy all that is in it",
+        throw new CliFailure("usage", `Cannot store ${source}: it is a directory`, {
+          next: "add -r to copy its contents",
         });
       }
       const name = source.endsWith("/") ? "" : path.basename(path.resolve(source));
@@ -156,7 +156,7 @@ async function* filesIn(
     else if (isPartial(entry.name)) continue;
     else if (entry.isFile() || (entry.isSymbolicLink() && !(await isFolderLink(local)))) {
       yield { local, path: name, known: known.get(name) };
-    } else context.output.note(`left out ${local}: it is neither a file nor a folder`);
+    } else context.output.note(`skipped ${local}: it is neither a file nor a directory`);
   }
 }
 
@@ -215,7 +215,7 @@ export async function get(
   const [sources, target] = typed.length === 1 ? [typed, "."] : [typed.slice(0, -1), typed.at(-1) ?? "."];
   const isPlace = target.endsWith("/") || (await stat(target).catch(() => undefined))?.isDirectory() === true;
   if (!isPlace && sources.length > 1) {
-    throw new CliFailure("usage", `Cannot fetch several files to ${target}: it is not a folder`, {
+    throw new CliFailure("usage", `Cannot fetch several files to ${target}: it is not a directory`, {
       next: "create it first",
     });
   }
@@ -226,7 +226,7 @@ export async function get(
     const fetch = (file: FileInfo, local: string | undefined): Promise<void> =>
       copying.file(async () => {
         if (local === undefined) {
-          throw new CliFailure("failure", `Cannot fetch ${file.path}: its name is no path on this machine`, {
+          throw new CliFailure("failure", `Cannot fetch ${file.path}: its name is not a valid local path`, {
             next: `althing fs cat prints it`,
           });
         }

@@ -23,7 +23,7 @@ export async function snapshot(
   const path = folderPath(typed);
   return await withFiles(context, options, async ({ files }) => {
     if (name === undefined) {
-      if (remove) throw new CliFailure("usage", "Cannot remove a snapshot: say which one, behind the path");
+      if (remove) throw new CliFailure("usage", "Cannot delete a snapshot: give its name after the path");
       const snapshots = await files.snapshots(path, { signal });
       for (const one of snapshots) output.record({ ...one });
       output.table(
@@ -36,7 +36,7 @@ export async function snapshot(
     else await files.snapshot(path, name, { signal });
     const at = `${path.includes("/") ? path : `${path}/`}.snapshot/${name}/`;
     output.record({ path, name, files: at, ...(remove && { removed: true }) });
-    output.line(remove ? `removed the snapshot ${name} of ${path}` : `made ${at}`);
+    output.line(remove ? `removed the snapshot ${name} of ${path}` : `created ${at}`);
     return "success";
   });
 }
@@ -54,8 +54,8 @@ export async function keepTrash(
     output.record({ bucket, days });
     output.line(
       days === null
-        ? `${bucket}: deleted files are gone at once`
-        : `${bucket}: deleted files can be brought back for ${days} ${days === 1 ? "day" : "days"}`,
+        ? `${bucket}: the trash is disabled`
+        : `${bucket}: deleted files can be restored for ${days} ${days === 1 ? "day" : "days"}`,
     );
     return "success";
   });
@@ -70,7 +70,7 @@ export async function listTrash(context: CommandContext, path: string, options: 
       if (!output.json) rows.push([showBytes(file.size), showTime(file.untilMs), file.path]);
     }
     output.table(
-      [{ title: "SIZE", align: "right" }, { title: "KEPT UNTIL (UTC)" }, { title: "PATH", shrink: true }],
+      [{ title: "SIZE", align: "right" }, { title: "EXPIRES (UTC)" }, { title: "PATH", shrink: true }],
       rows,
     );
     return "success";
@@ -105,9 +105,10 @@ export async function restore(
           kept++;
         }
       }
-      if (last === undefined) throw new CliFailure("notFound", `Cannot restore ${path}: nothing of it is in the trash`);
+      if (last === undefined)
+        throw new CliFailure("notFound", `Cannot restore ${path}: no matching file is in the trash`);
       output.record({ path, restored, kept });
-      const others = kept === 0 ? "" : `; ${kept} have newer files in their place, which -f replaces`;
+      const others = kept === 0 ? "" : `; skipped ${kept} that have a newer file, which -f replaces`;
       output.line(`restored ${restored} files of ${path}${others}`);
     }
     return "success";
@@ -119,7 +120,7 @@ export async function emptyTrash(context: CommandContext, path: string, options:
   return await withFiles(context, options, async ({ files }) => {
     const removed = await files.emptyTrash(path, { signal });
     output.record({ path, removed });
-    output.line(`deleted ${removed} files for good`);
+    output.line(`permanently deleted ${removed} files`);
     return "success";
   });
 }

@@ -66,7 +66,7 @@ test("a file goes in, is listed and described, moves, and comes back", async () 
     "",
   ]);
   expect(await ok("stat", "box/cat.txt")).toMatch(
-    /^path {6}box\/cat.txt\nsize {6}9 B .*on nodes {2}all, as part of the metadata\n$/s,
+    /^path {6}box\/cat.txt\nsize {6}9 B .*on nodes {2}inline in the metadata\n$/s,
   );
   expect(await ok("du")).toMatch(/18 B +2 +box\n$/);
   expect(await ok("get", "box/2024/cat.txt", at("back"))).toMatch(/^fetched 1 file/);
@@ -88,7 +88,7 @@ describe("a folder", () => {
     expect(await run("put", at("site"), "box")).toMatchObject({ code: 2, stderr: expect.stringContaining("add -r") });
     expect(await ok("put", "-r", at("site"), "box")).toMatch(/^stored 3 files, 20 MiB in [^;]*\n$/);
     expect(await ok("put", "-r", `${at("site")}/`, "box/site/")).toMatch(
-      /^stored 3 files, 20 MiB in .*; 3 were there already\n$/,
+      /^stored 3 files, 20 MiB in .*; 3 unchanged\n$/,
     );
     await ok("get", "-r", "box/site", at("."));
     expect(await ok("get", "-r", "box/site", at("copy"))).toMatch(/^fetched 3 files/);
@@ -141,7 +141,7 @@ describe("a folder", () => {
     await ok("append", "box/x/good", "good");
     expect(await run("get", "-r", "box/x", at("out"))).toMatchObject({
       code: 1,
-      stderr: expect.stringMatching(/^error: Cannot fetch box\/x\/..\/..\/evil: its name is no path on this machine/),
+      stderr: expect.stringMatching(/^error: Cannot fetch box\/x\/..\/..\/evil: its name is not a valid local path/),
     });
     expect(await readdir(folder, { recursive: true })).not.toContain("evil");
     expect(await readFile(at("out", "good"), "utf8")).toBe("good");
@@ -151,7 +151,7 @@ describe("a folder", () => {
 test("a folder comes back from a snapshot, deleted files from the trash, and quotas say which limit it was", async () => {
   await ok("append", "box/a/one", "1");
   await ok("append", "box/a/two", "2");
-  expect(await ok("snapshot", "box/a", "monday")).toBe("made box/a/.snapshot/monday/\n");
+  expect(await ok("snapshot", "box/a", "monday")).toBe("created box/a/.snapshot/monday/\n");
   await ok("rm", "-r", "box/a/");
   expect(await ok("snapshot", "box")).toMatch(/box\/a\/\.snapshot\/monday\/\n$/);
   expect(await ok("ls", "box/a/.snapshot/monday/")).toMatch(/ one\n.* two\n$/);
@@ -164,7 +164,7 @@ test("a folder comes back from a snapshot, deleted files from the trash, and quo
   expect(await run("rm", "-r", "box")).toMatchObject({ stderr: expect.stringContaining("it has 1 snapshots") });
   await ok("snapshot", "box/a/", "monday", "--delete");
 
-  expect(await ok("trash", "keep", "box", "1")).toBe("box: deleted files can be brought back for 1 day\n");
+  expect(await ok("trash", "keep", "box", "1")).toBe("box: deleted files can be restored for 1 day\n");
   await ok("append", "box/a/one", "1");
   await ok("append", "box/a/two", "two");
   await ok("rm", "-r", "box/a/");
@@ -172,12 +172,14 @@ test("a folder comes back from a snapshot, deleted files from the trash, and quo
   expect(await ok("trash", "restore", "box/a/two")).toBe("restored box/a/two\n");
   expect(await ok("cat", "box/a/two")).toBe("two");
   await ok("append", "box/a/one", "new");
-  expect(await ok("trash", "restore", "-r", "box")).toMatch(/^restored 0 files of box; 1 have newer files/);
+  expect(await ok("trash", "restore", "-r", "box")).toMatch(
+    /^restored 0 files of box; skipped 1 that have a newer file/,
+  );
   expect(await ok("trash", "restore", "-rf", "box/a")).toBe("restored 1 files of box/a/\n");
-  expect(await ok("trash", "empty", "box")).toBe("deleted 1 files for good\n");
-  expect(await ok("trash", "keep", "box", "none")).toBe("box: deleted files are gone at once\n");
+  expect(await ok("trash", "empty", "box")).toBe("permanently deleted 1 files\n");
+  expect(await ok("trash", "keep", "box", "none")).toBe("box: the trash is disabled\n");
 
-  expect(await ok("quota", "box/a", "--files", "2")).toBe("box/a/: 4 B of any size\n        2 of 2 files\n");
+  expect(await ok("quota", "box/a", "--files", "2")).toBe("box/a/: 4 B used, limit none\n        2 files, limit 2\n");
   expect(await run("append", "box/a/b/c", "1")).toMatchObject({
     stderr: expect.stringMatching(/the quota of the folder a\/ is 2 objects, and 2 are there.*--files COUNT/),
   });
@@ -191,7 +193,7 @@ test("errors say what to do next, and have their exit codes", async () => {
   await ok("append", "box/a", "12345");
   expect(await run("rm", "box")).toMatchObject({ code: 5, stderr: expect.stringContaining("fs rm -r BUCKET") });
   expect(JSON.parse(await ok("doctor", "--json"))).toMatchObject({ isHealthy: true, problems: [] });
-  expect(await ok("quota", "box", "--bytes", "6")).toBe("box: 5 B of 6 B\n     1 of any number of files\n");
+  expect(await ok("quota", "box", "--bytes", "6")).toBe("box: 5 B used, limit 6 B\n     1 files, limit none\n");
   expect(await run("append", "box/a", "123")).toMatchObject({
     code: 1,
     stderr: expect.stringContaining("fs quota PATH"),

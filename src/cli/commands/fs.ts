@@ -215,7 +215,7 @@ export async function doctor(context: CommandContext, options: ClientOptions): P
     const titles = ["NODE", "SIZE", "TO FREE", "MISSING", "DAMAGED", "LOST"];
     const rows = report.nodes.map(({ node, state }) =>
       state === undefined
-        ? [String(node), "no answer", "", "", "", ""]
+        ? [String(node), "unreachable", "", "", "", ""]
         : [
             String(node),
             showBytes(state.bytes),
@@ -228,7 +228,9 @@ export async function doctor(context: CommandContext, options: ClientOptions): P
       rows,
     );
     for (const problem of report.problems) output.line(problem);
-    output.line(report.isHealthy ? "Every file has all its copies" : "Copies are completed by the nodes themselves");
+    output.line(
+      report.isHealthy ? "Every file is fully replicated" : "The nodes repair missing replicas automatically",
+    );
     return report.isHealthy ? "success" : "unhealthy";
   });
 }
@@ -247,7 +249,7 @@ export async function stat(context: CommandContext, path: string, options: Clien
       ["etag", file.etag],
       ["type", file.contentType ?? ""],
       ...Object.entries(file.metadata),
-      ["on nodes", nodes.length === 0 ? "all, as part of the metadata" : nodes.join(", ")],
+      ["on nodes", nodes.length === 0 ? "inline in the metadata" : nodes.join(", ")],
     ];
     for (const [name = "", value = ""] of lines) if (value !== "") output.line(`${name.padEnd(10)}${value}`);
     return "success";
@@ -284,8 +286,10 @@ export async function quota(
     const used = await files.usage(path, { signal });
     const folders = (await files.folderQuotas(path, { signal })).filter((folder) => folder.path !== path);
     output.record({ path, ...limit, used, folders });
-    output.line(`${path}: ${showBytes(used.bytes)} of ${limit.bytes === null ? "any size" : showBytes(limit.bytes)}`);
-    output.line(`${" ".repeat(path.length)}  ${used.files} of ${limit.files ?? "any number of"} files`);
+    output.line(
+      `${path}: ${showBytes(used.bytes)} used, limit ${limit.bytes === null ? "none" : showBytes(limit.bytes)}`,
+    );
+    output.line(`${" ".repeat(path.length)}  ${used.files} files, limit ${limit.files ?? "none"}`);
     if (used.pendingBytes !== undefined) {
       output.line(`${" ".repeat(path.length)}  ${showBytes(used.pendingBytes)} of deleted files are being freed`);
     }

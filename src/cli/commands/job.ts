@@ -116,7 +116,7 @@ function programOf(file: string | undefined, options: JobRunOptions): string | S
   if (file === undefined && mapper !== undefined) {
     return { mapper, reducer: reducer === "NONE" ? undefined : reducer, combiner, files, folder: process.cwd() };
   }
-  throw new CliFailure("usage", "Cannot run the job: name a file, or a --mapper with or without a --reducer");
+  throw new CliFailure("usage", "Cannot run the job: give either a file or --mapper");
 }
 
 function paramOf(text: string): readonly [string, string] {
@@ -137,12 +137,12 @@ class ProgressLine {
       case "submitted":
         return `job ${event.job} runs on the nodes`;
       case "resumed":
-        return `goes on with a run that was killed: ${event.tasks} of its tasks are done`;
+        return `resuming an interrupted run: ${event.tasks} tasks are already done`;
       case "line":
       case "warning":
         return event.text;
       case "retry":
-        return `${event.task} is tried again: ${event.reason}`;
+        return `retrying ${event.task}: ${event.reason}`;
       case "stage": {
         this.#name = event.stages === 1 ? event.name : `${event.name} (${event.stage + 1} of ${event.stages})`;
         this.#startedMs = performance.now();

@@ -51,14 +51,14 @@ export async function show(context: CommandContext, id: string, options: ClientO
   const { header, state, summary } = job;
   output.record(recordOf(job));
   output.line(`${header.name}: ${state.status}${state.reason === null ? "" : `: ${state.reason}`}`);
-  output.line(`output: ${outputOf(header)}${state.status === "done" ? "" : " (not there)"}`);
+  output.line(`output: ${outputOf(header)}${state.status === "done" ? "" : " (not published)"}`);
   if (summary !== undefined && state.status === "running") {
     const { map, reduce, bytes, inputBytes, executors } = summary;
     const stage = header.stages.length === 1 ? "" : `stage ${summary.stage + 1} of ${header.stages.length}, `;
     output.line(`${stage}map ${map.done}/${map.total}, reduce ${reduce.done}/${reduce.total}`);
     output.line(`${sizeText(bytes)} of ${sizeText(inputBytes)} read, by ${executors} processes`);
   }
-  if (summary === undefined && state.status === "running") output.line("no node has begun with it yet");
+  if (summary === undefined && state.status === "running") output.line("no node has started it yet");
   for (const [name, value] of Object.entries(state.counters)) output.line(`${name.toLowerCase()}: ${value}`);
 }
 

@@ -23,7 +23,7 @@ export async function create(context: CommandContext, user: string, options: Key
   output.record({ ...key });
   output.line(`AWS_ACCESS_KEY_ID=${key.id}`);
   output.line(`AWS_SECRET_ACCESS_KEY=${key.secret}`);
-  output.note("Keep the secret now: nothing shows it again");
+  output.note("Save the secret now: it is not shown again");
   return "success";
 }
 
@@ -45,7 +45,7 @@ export async function list(
       keys.map(({ id, user: name, usable }) => [
         id,
         name,
-        usable ? "" : "not usable: another cluster has stored its secret",
+        usable ? "" : "not usable: its secret was encrypted by another cluster",
       ]),
     );
   return "success";

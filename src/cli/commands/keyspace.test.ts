@@ -92,7 +92,7 @@ describe("db", () => {
     });
     expect(await run("db", "get", "0xf")).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining("two digits each"),
+      stderr: expect.stringContaining("two hexadecimal digits per byte"),
     });
     expect(await run("db", "get", "[1.5]")).toMatchObject({
       code: 2,
@@ -188,7 +188,7 @@ describe("tablet", () => {
       stdout: [
         "TABLET  FROM        TO          NODES        SIZE            REQ/S       LOCKS  STATE",
         '     4  (first)     ["user",7]  2* b+ 1-  4.0 KiB  ████████     12  2 (1 wait)  pinned',
-        '     5  ["user",7]  m           1 2* 3    1.0 KiB  ██           12           2  splits before g',
+        '     5  ["user",7]  m           1 2* 3    1.0 KiB  ██           12           2  splitting at g',
         "",
       ].join("\n"),
       stderr: "* leads  + learns  - leaves\n",
@@ -197,7 +197,10 @@ describe("tablet", () => {
       { tablets: [{ tablet: 4, leader: { node: 2 } }, { tablet: 5 }] },
     ]);
     keyspace.admin.tabletViews = [tabletView(4, undefined, undefined)];
-    expect(await run("tablet", "ls")).toMatchObject({ code: 3, stdout: expect.stringContaining("no leader answers") });
+    expect(await run("tablet", "ls")).toMatchObject({
+      code: 3,
+      stdout: expect.stringContaining("no reachable leader"),
+    });
     keyspace.admin.tabletViews = [];
     expect(await run("tablet", "ls")).toMatchObject({
       code: 0,
@@ -229,7 +232,7 @@ describe("tablet", () => {
     keyspace.admin.tabletViews = [tabletView(4, undefined, undefined, { replicas: [1, 2, 3].map(nodeId) })];
     expect(await run("tablet", "move", "4", "3")).toMatchObject({
       code: 5,
-      stderr: expect.stringContaining("one copy would remain of 3; nothing was changed"),
+      stderr: expect.stringContaining("one replica would remain of 3; nothing was changed"),
     });
     expect(keyspace.admin.changes).toEqual([]);
     expect((await run("tablet", "move", "4", "3", "--force")).code).toBe(0);
@@ -285,9 +288,9 @@ describe("tx", () => {
       `  k4 is held by ${transactionNumber(4)}: open, on node 1`,
       "",
       expect.stringMatching(
-        new RegExp(`^${first} is being committed by node 1; .* To do it now: .*tx resolve ${first}$`),
+        new RegExp(`^${first} is being committed by node 1; .* To resolve it now: .*tx resolve ${first}$`),
       ),
-      `${transactionNumber(4)} holds its locks until its client on node 1 commits, rolls back, or is idle for too long.`,
+      `${transactionNumber(4)} holds its locks until its client on node 1 commits, rolls back, or reaches the idle timeout.`,
       "",
     ]);
     expect(await json("tx", "why", String(second))).toMatchObject([
@@ -298,7 +301,7 @@ describe("tx", () => {
       },
     ]);
     keyspace.admin.transactionViews = [view(1, "waiting", 2), view(2, "waiting", 1)];
-    expect((await run("tx", "why", String(first))).stdout).toContain("They wait for each other");
+    expect((await run("tx", "why", String(first))).stdout).toContain("These transactions are deadlocked");
     expect(await run("tx", "why", String(third))).toMatchObject({
       code: 4,
       stderr: expect.stringContaining("has ended, or never existed"),

@@ -178,13 +178,13 @@ function unquote(text: string): string {
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
   }
-  throw bad(`${text} has wrong quotes`, "quote text as in JSON");
+  throw bad(`${text} has invalid quotes`, "quote strings as in JSON");
 }
 
 function whole(text: string, line: string): number {
   const value = Number(text);
   if (!/^\d+$/.test(text) || !Number.isSafeInteger(value))
-    throw bad(`"${line}" does not compare with a whole number`, 'for example version("key") > "1"');
+    throw bad(`"${line}" does not compare with an integer`, 'for example version("key") > "1"');
   return value;
 }
 

@@ -171,7 +171,7 @@ export async function put(
   output.record({ succeeded: false, revision: answer.header?.revision ?? 0, modRevision: found?.modRevision ?? 0 });
   throw new CliFailure("conflict", `Cannot put ${key}: ${state}`, {
     code: "CONFLICT",
-    next: "read the key again, then decide",
+    next: "read the key again before you retry",
   });
 }
 

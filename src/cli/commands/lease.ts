@@ -43,7 +43,7 @@ export async function keepAlive(context: CommandContext, id: bigint, options: Ke
   for await (const ttl of keepLease(client, signed(id), signal)) {
     if (ttl <= 0) throw leaseGone(id);
     output.record({ id: showId(id), ttl });
-    output.line(`${showId(id)} lives ${ttl} s more`);
+    output.line(`renewed ${showId(id)}, TTL ${ttl} s`);
     if (options.once === true) break;
   }
   return "success";

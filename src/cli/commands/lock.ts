@@ -51,7 +51,7 @@ export async function lock(
     // Revoking the lease deletes the lock's key. This call has no signal, because the command's own may have aborted
     // already.
     await client.unary(lease.revoke, { id: granted.id }).catch((error: unknown) => {
-      output.note(`The lock is released by itself within ${options.ttl} s: ${callTrouble(error)}`);
+      output.note(`The lock expires within ${options.ttl} s: ${callTrouble(error)}`);
     });
   }
 }

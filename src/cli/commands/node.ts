@@ -127,7 +127,7 @@ async function serve(
       // On a terminal a person reads this. Elsewhere the log says the same, as JSON.
       if (isTerminal)
         context.output.note(
-          `Node ${settings.node.id} of althing ${VERSION} serves on ${address}, peers on ${peerAddress}, data in ${settings.dir}`,
+          `Node ${settings.node.id} (althing ${VERSION}) listens on ${address}, peers on ${peerAddress}, data in ${settings.dir}`,
         );
       else log.observe({ type: "ready", level: "info", version: VERSION, address, peerAddress, dir: settings.dir });
       await notifySystemd("READY=1");
@@ -140,7 +140,7 @@ async function serve(
         throw ending.error;
       }
       tell({ event: "draining" });
-      if (isTerminal) context.output.note("Draining; repeat to stop at once");
+      if (isTerminal) context.output.note("Shutting down; signal again to stop immediately");
       else log.observe({ type: "draining", level: "info" });
       await notifySystemd("STOPPING=1");
     } finally {

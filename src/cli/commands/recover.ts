@@ -58,7 +58,7 @@ export async function recover(context: CommandContext, name: string, options: Re
     demandOutside(from, to, options.dir ?? "");
     await demandEmpty(to, options.dir ?? "");
   }
-  output.progress("Reading the folder");
+  output.progress("Reading the data directory");
   const ports = await openNodePorts({ folder: from, observer: silentObserver });
   const survivor = await openSurvivor(from, ports);
   if (survivor === undefined) throw notNode(name);
@@ -68,22 +68,24 @@ export async function recover(context: CommandContext, name: string, options: Re
     const cluster = options.cluster ?? identity.cluster;
     if (to === undefined) {
       output.record(planOf(from, survivor));
-      output.note(`Nothing was changed. Make a new cluster of it: ${hint(`recover ${shellWord(name)} --dir FOLDER`)}`);
+      output.note(
+        `Nothing was changed. To create a new cluster from it: ${hint(`recover ${shellWord(name)} --dir DIR`)}`,
+      );
       return "success";
     }
     if (lostKeys.length > 0 && options.force !== true) {
       throw new CliFailure("conflict", `Cannot recover all of ${name}: some keys were only on lost nodes`, {
-        next: "look at the list above, then add --force to go on without them; nothing was changed",
+        next: "review the list above, then add --force to continue without them; nothing was changed",
       });
     }
     const made = await make(context, { survivor, from, to, cluster, secret, ports });
     output.record({
       ...planOf(from, survivor),
-      to,
+      dir: to,
       newCluster: cluster,
       keyspace: { keys: made.keyspace.keys, bytes: made.keyspace.bytes },
     });
-    output.line(`made cluster ${cluster} of node ${identity.nodeId} in ${options.dir}`);
+    output.line(`created cluster ${cluster} from node ${identity.nodeId} in ${options.dir}`);
     sayHowToStart(context, survivor, { to, cluster, made });
     return "success";
   } finally {
@@ -101,7 +103,7 @@ async function openSurvivor(
   } catch (error) {
     if (!hasCode(error, "DATA_LOCKED")) throw error;
     const { message, code, exit } = toFailure(error);
-    const next = "stop the node, and run this again; nothing was changed";
+    const next = "stop the node and retry; nothing was changed";
     throw new CliFailure(exit, message, { code, next, cause: error });
   }
 }
@@ -155,7 +157,7 @@ async function demandRoom(folder: string, usedBytes: number): Promise<void> {
   const why = `the copy needs about ${showBytes(needed)}, and its disk has ${showBytes(free)} free`;
   throw new CliFailure("failure", `Cannot recover into ${path.dirname(folder)}: ${why}; nothing was changed`, {
     code: "DISK_FULL",
-    next: "name a folder on another disk with --dir",
+    next: "choose a --dir on another disk",
   });
 }
 
@@ -171,22 +173,27 @@ function describe({ output }: CommandContext, survivor: SurvivingFolder): void {
   output.table(columns, groups.map(rowOf));
   output.line();
   if (others.length === 0) output.line("This node was the only member. If it still starts, it needs no recovery.");
-  output.line("What may be missing, or may be there although it should not:");
+  output.line("Possible data loss and inconsistencies:");
   output.line(
     others.length === 0
       ? "- Writes in the damaged part of the log, if it is damaged."
-      : "- Writes that the other nodes have acknowledged, if this one had not received them yet.",
+      : "- Writes that the other nodes acknowledged before this node received them.",
   );
-  if (others.length > 2) output.line("- Contents of files that were only on other nodes: `althing fs doctor` tells.");
+  if (others.length > 2)
+    output.line("- File contents that were only on other nodes; `althing fs doctor` reports them.");
   const open = groups.filter(({ committed, last }) => last > committed).length;
   if (open > 0) {
     const where = open === 1 ? "1 group has" : `${open} groups have`;
-    output.line(`- ${where} entries after the last one that is known to be committed. They are kept, because they may`);
-    output.line("  have been acknowledged. So a write that was never acknowledged may be there too.");
+    output.line(
+      `- ${where} entries after the last one that is known to be committed. They are retained, because they may`,
+    );
+    output.line("  have been acknowledged. A write that was never acknowledged may therefore also be present.");
   }
   const { kept, rolledBack } = keyspace.unfinished;
   if (kept + rolledBack > 0) {
-    output.line(`- ${count(kept + rolledBack, "transaction")} did not end: ${kept} kept, ${rolledBack} rolled back.`);
+    output.line(
+      `- ${count(kept + rolledBack, "transaction")} did not finish: ${kept} committed, ${rolledBack} rolled back.`,
+    );
   }
   for (const range of lostKeys) output.line(`- LOST: this node has no tablet with ${rangeText(range)}.`);
   output.line();
@@ -207,7 +214,7 @@ function rowOf(group: SurvivingGroup): readonly string[] {
 function stateOf({ isDamaged, isVoter }: SurvivingGroup): string {
   const state = [
     ...(isDamaged ? ["has lost acknowledged entries"] : []),
-    ...(isVoter ? [] : ["had no vote: others may have had more"]),
+    ...(isVoter ? [] : ["was not a voter: other nodes may have had more entries"]),
   ];
   return state.length === 0 ? "ok" : state.join(", ");
 }
@@ -228,7 +235,7 @@ function planOf(folder: string, survivor: SurvivingFolder): Readonly<Record<stri
     to: to === undefined ? null : keyToJson(to),
   });
   return {
-    folder,
+    source: folder,
     node: identity.nodeId,
     cluster: identity.cluster,
     consensus: identity.consensus,
@@ -270,37 +277,41 @@ function sayHowToStart(
   output.note(`The keyspace has ${count(made.keyspace.keys, "key")}, ${showBytes(made.keyspace.bytes)}`);
   output.note(`Start it, or set "dir" in the node's configuration file: ${hint(`node ${flags.join(" ")}`)}`);
   output.note(`Then add nodes with new ids: ${hint("member add NAME --peer HOST:PORT")}`);
-  output.note("Never start a node on a folder of the old cluster again. The new cluster refuses it.");
+  output.note("Never restart a node on a data directory of the old cluster. The new cluster rejects it.");
 }
 
 async function demandNode(folder: string, name: string): Promise<void> {
   const names = await namesIn(folder);
-  if (names === undefined) throw new CliFailure("notFound", `Cannot read ${name}: there is no such folder`);
+  if (names === undefined) throw new CliFailure("notFound", `Cannot read ${name}: there is no such directory`);
   if (names.includes("identity")) return;
   const nodes = names.filter((one) => /^node-[0-9]+$/.test(one));
   if (nodes.length === 0) throw notNode(name);
-  throw new CliFailure("usage", `Cannot recover ${name}: it holds the folders of several nodes`, {
-    next: `name one of them: ${nodes.map((one) => path.join(name, one)).join(", ")}`,
+  throw new CliFailure("usage", `Cannot recover ${name}: it contains the data directories of several nodes`, {
+    next: `choose one of them: ${nodes.map((one) => path.join(name, one)).join(", ")}`,
   });
 }
 
 const notNode = (name: string): CliFailure =>
-  new CliFailure("notFound", `Cannot recover ${name}: it is not the data folder of a node`, {
-    next: "name the folder that the node had as --dir; it has a file `identity`",
+  new CliFailure("notFound", `Cannot recover ${name}: it is not the data directory of a node`, {
+    next: "give the node's --dir, which contains the file `identity`",
   });
 
 /** The old folder stays as it is, and is deleted some day. */
 function demandOutside(from: string, to: string, name: string): void {
   if (!to.startsWith(`${from}${path.sep}`)) return;
-  throw new CliFailure("usage", `Cannot recover into ${name}: it is inside the old folder, which stays as it is`, {
-    next: "choose another with --dir; nothing was changed",
-  });
+  throw new CliFailure(
+    "usage",
+    `Cannot recover into ${name}: it is inside the old data directory, which must stay unchanged`,
+    {
+      next: "choose another --dir; nothing was changed",
+    },
+  );
 }
 
 async function demandEmpty(folder: string, name: string): Promise<void> {
   if (((await namesIn(folder)) ?? []).length === 0) return;
-  throw new CliFailure("conflict", `Cannot recover into ${name}: the folder is not empty`, {
-    next: "choose another with --dir; nothing was changed",
+  throw new CliFailure("conflict", `Cannot recover into ${name}: the directory is not empty`, {
+    next: "choose another --dir; nothing was changed",
   });
 }
 

@@ -56,7 +56,7 @@ export async function restore(context: CommandContext, name: string, options: Re
   const summary = await check(file, name);
   if (options.check === true) {
     output.record({ file, ...summaryJson(summary) });
-    output.line(`${name} is whole: ${summaryText(summary)}`);
+    output.line(`${name} is valid: ${summaryText(summary)}`);
     return "success";
   }
   const { dir, keepHistory = false } = options;
@@ -111,7 +111,7 @@ async function check(file: string, name: string): Promise<BackupSummary> {
       throw new CliFailure("notFound", `Cannot read ${name}: the file does not exist`, { cause: error });
     }
     if (hasErrno(error) && error.code === "EISDIR") {
-      throw new CliFailure("usage", `Cannot read ${name}: it is a folder`, { cause: error });
+      throw new CliFailure("usage", `Cannot read ${name}: it is a directory`, { cause: error });
     }
     if (hasCode(error, "DATA_CORRUPT")) {
       throw new CliFailure("failure", `Cannot restore ${name}: ${error.message.replace(/^Cannot [^:]*: /, "")}`, {
@@ -137,8 +137,8 @@ async function demandEmpty(folder: string, name: string): Promise<void> {
     throw error;
   }
   if (held.length === 0) return;
-  throw new CliFailure("conflict", `Cannot restore into ${name}: the folder is not empty`, {
-    next: "choose another with --dir; nothing was changed",
+  throw new CliFailure("conflict", `Cannot restore into ${name}: the directory is not empty`, {
+    next: "choose another --dir; nothing was changed",
   });
 }
 
@@ -184,19 +184,21 @@ async function make(
     output.progress("");
     if (lacksKeyspace) {
       output.note(
-        "This file does not contain the keyspace of the old cluster, so the new one's is empty. `althing backup` saves both",
+        "This file does not contain the transactional keyspace, so it is empty in the new cluster. `althing backup` includes it",
       );
     }
     if (summary.hadEtcdUsers === true) {
       output.note(
-        "The users and roles of etcd were left out: everybody who reaches the new cluster can read and change its keys",
+        "The users and roles of etcd were not restored: every client can read and write the keys of the new cluster",
       );
     }
     if (lostKeys > 0) {
       const which = lostKeys === 1 ? "1 access key does" : `${lostKeys} access keys do`;
       const why =
-        oldSecret === undefined ? "reading their secrets needs --old-secret-file" : "that file has another secret";
-      output.note(`${which} not work in the new cluster: ${why}. Users and passwords are complete`);
+        oldSecret === undefined
+          ? "decrypting their secrets requires --old-secret-file"
+          : "that file contains a different secret";
+      output.note(`${which} not work in the new cluster: ${why}. All users and passwords were restored`);
     }
     if (target.local !== undefined) await writeProfile(site.path, profileOf(target.local));
     await site.finish({ isLocalCluster: target.local !== undefined });
@@ -212,10 +214,10 @@ function fillingText(
   { keyspace, blobs }: BackupSummary,
 ): string {
   if (bytes !== undefined && blobs !== undefined) {
-    return `Filling the folder of node ${id}, ${showBytes(bytes)} of ${showBytes(blobs.bytes)} of files`;
+    return `Restoring node ${id}, ${showBytes(bytes)} of ${showBytes(blobs.bytes)} of files`;
   }
   const of = keyspace === undefined || keyspace.keys === 0 ? "" : `, ${keys} of ${keyspace.keys} keys of the keyspace`;
-  return `Filling the folder of node ${id}${of}`;
+  return `Restoring node ${id}${of}`;
 }
 
 function sayHowToStart({ output }: CommandContext, folder: string, target: Target): void {
@@ -223,7 +225,7 @@ function sayHowToStart({ output }: CommandContext, folder: string, target: Targe
     output.note(`Start it: ${hint(`dev${dirFlag(folder)}`)}`);
     return;
   }
-  output.note("Move each folder to its machine, then start its node:");
+  output.note("Move each directory to its machine, then start its node:");
   const first = target.members.map(({ id, address }) => `${id}=${address}`).join(",");
   for (const { id, address, clientUrls, dir } of target.members) {
     const listen = clientUrls[0]?.replace("http://", "") ?? "";

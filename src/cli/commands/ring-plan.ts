@@ -51,7 +51,7 @@ export function ringPlan(context: CommandContext, options: RingPlanOptions): Pro
       { title: "AFTER", align: "right" },
       { title: "IN", align: "right" },
       { title: "OUT", align: "right" },
-      { title: "COPIES" },
+      { title: "REPLICAS" },
     ],
     plan.nodes.map((row) => cellsOf(row, plan, output.style)),
   );
@@ -62,7 +62,7 @@ export function ringPlan(context: CommandContext, options: RingPlanOptions): Pro
   }
   output.line();
   for (const line of wordsOf(plan, isTable)) output.line(line);
-  output.note("█ stays  ▓ comes  ░ goes");
+  output.note("█ unchanged  ▓ added  ░ removed");
   return Promise.resolve();
 }
 
@@ -110,9 +110,9 @@ function wordsOf(plan: ChangePlan, isTable: boolean): readonly string[] {
   const percent = ((100 * moved) / plan.copies).toFixed(2);
   const extra = moved === plan.least ? "the minimum for these loads" : `the minimum for these loads is ${plan.least}`;
   const peak = `${plan.before.peakToAverage.toFixed(3)} → ${plan.after.peakToAverage.toFixed(3)}`;
-  const what = isTable ? "copies" : "sampled copies";
+  const what = isTable ? "replicas" : "sampled replicas";
   return [
     `${moved} of ${plan.copies} ${what} move (${percent} %): ${isTable ? "the minimum" : extra}`,
-    `${plan.firstChanged} of ${plan.units} ${isTable ? "slots" : "samples"} get another first node; highest load ${peak} of its share`,
+    `${plan.firstChanged} of ${plan.units} ${isTable ? "slots" : "samples"} get a new primary; peak-to-average load ${peak}`,
   ];
 }

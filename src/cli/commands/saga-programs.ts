@@ -62,7 +62,7 @@ export async function run(
     options,
     async (engine) => {
       const started = await engine.start(chosen, jsonOrText(input), given(options));
-      output.note(`${started.id} goes on if this process ends: another one that has ${chosen.name} takes it over`);
+      output.note(`${started.id} survives this process: another worker that has registered ${chosen.name} resumes it`);
       try {
         const result = (await started.result()) ?? null;
         output.record({ run: started.id, status: "completed", result });
@@ -84,7 +84,7 @@ export async function fork(
   options: SagaForkOptions,
 ): Promise<ExitName> {
   const { before, id, all } = options;
-  if (all === true && id !== undefined) throw new CliFailure("usage", "Cannot give many runs one id: leave --id out");
+  if (all === true && id !== undefined) throw new CliFailure("usage", "Cannot use one id for several runs: omit --id");
   const chosen = { ...(before === undefined ? {} : { before }), ...(id === undefined ? {} : { id }) };
   return await withSagas(context, options, async (engine) => {
     const sources: string[] = []; // all of them first, or the new runs would be forked too
@@ -96,7 +96,7 @@ export async function fork(
         context.output.line(run === undefined ? `${forked.id} from ${from}` : forked.id);
       } catch (error) {
         if (run !== undefined || !(hasCode(error, "CONFLICT") || hasCode(error, "NOT_FOUND"))) throw error;
-        context.output.note(`${from} is left out: ${error.message}`);
+        context.output.note(`skipped ${from}: ${error.message}`);
       }
     }
     return "success";
@@ -149,7 +149,7 @@ export async function replay(
     output.record({ run: id, saga, difference: difference ?? null });
     if (difference !== undefined) output.line(`${id}: ${difference}`);
   }
-  output.line(`${count - wrong} of ${count} runs can go on with ${file}`);
+  output.line(`${count - wrong} of ${count} runs are compatible with ${file}`);
   return wrong === 0 ? "success" : "failure";
 }
 
@@ -160,7 +160,7 @@ function parsed(line: string, where: string): ExportedRun {
   } catch {
     // the same message
   }
-  throw new CliFailure("usage", `Cannot read ${where}: it is no line of \`althing saga export\``);
+  throw new CliFailure("usage", `Cannot read ${where}: it is not output of \`althing saga export\``);
 }
 
 function chosenSaga(
@@ -172,9 +172,9 @@ function chosenSaga(
   const fitting = sagas.filter((one) => (name ?? one.name) === one.name && (version ?? one.version) === one.version);
   const newest = fitting.toSorted((a, b) => b.version - a.version)[0];
   const names = [...new Set(sagas.map((one) => one.name))].join(", ");
-  if (newest === undefined) throw new CliFailure("usage", `Cannot find that saga in ${file}: it has ${names}`);
+  if (newest === undefined) throw new CliFailure("usage", `Cannot find that saga in ${file}: it exports ${names}`);
   if (new Set(fitting.map((one) => one.name)).size === 1) return newest;
-  throw new CliFailure("usage", `Cannot tell which saga of ${file} to run: it has ${names}`);
+  throw new CliFailure("usage", `Cannot choose a saga of ${file}: it exports ${names}`);
 }
 
 const given = ({ id, queue }: SagaStartOptions): { readonly id?: string; readonly queue?: string } => ({

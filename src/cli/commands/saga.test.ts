@@ -117,7 +117,7 @@ test("executes a saga of a file, and starts one that others execute", async () =
   expect(await run("run", file)).toMatchObject({ code: 2, stderr: expect.stringContaining("greet, refuse, trip") });
   expect((await run("start", "payout", "--id", "p1")).stdout).toBe("p1\n");
   await expect.poll(async () => (await engine.run("p1").timeline()).length, { timeout: 20_000 }).toBe(1);
-  expect((await run("approve", "p1", "bos")).stderr).toContain("p1 has not asked for bos yet; it waits for boss");
+  expect((await run("approve", "p1", "bos")).stderr).toContain("p1 has not requested bos yet; it waits for boss");
   expect(await run("approve", "p1", "boss", "--by", "Ann")).toMatchObject({ code: 0, stderr: "" });
   expect(await engine.run("p1").result()).toMatchObject({ ok: true, by: "Ann" });
 });
@@ -131,9 +131,7 @@ test("shows a run as parked whose saga or version no process knows", async () =>
 
 test("pauses and resumes all runs that fit", async () => {
   await engine.start(trip, undefined, { id: "t5" });
-  expect((await run("pause", "--all", "--saga", "trip", "--status", "running")).stdout).toBe(
-    "t5 is paused until somebody resumes it\n",
-  );
+  expect((await run("pause", "--all", "--saga", "trip", "--status", "running")).stdout).toBe("t5 is paused\n");
   await expect.poll(() => json("ls", "--status", "paused")).toMatchObject([{ run: "t5" }]);
   expect((await run("resume", "--all", "--status", "paused")).code).toBe(0);
   await engine.run("t5").signal("approval", "yes");

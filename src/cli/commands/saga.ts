@@ -129,9 +129,7 @@ export async function pause(
   id: string | undefined,
   options: ClientOptions & RunFilter,
 ): Promise<ExitName> {
-  return await changeAll(context, id, options, { paused: true }, "is paused until somebody resumes it", (run) =>
-    run.pause(),
-  );
+  return await changeAll(context, id, options, { paused: true }, "is paused", (run) => run.pause());
 }
 
 export async function resume(
@@ -139,7 +137,7 @@ export async function resume(
   id: string | undefined,
   options: ClientOptions & RunFilter,
 ): Promise<ExitName> {
-  return await changeAll(context, id, options, { resumed: true }, "goes on", (run) => run.resume());
+  return await changeAll(context, id, options, { resumed: true }, "is resumed", (run) => run.resume());
 }
 
 export async function retry(
@@ -147,7 +145,7 @@ export async function retry(
   id: string | undefined,
   options: ClientOptions & RunFilter,
 ): Promise<ExitName> {
-  return await changeAll(context, id, options, { retried: true }, "tries again now", (run) => run.retry());
+  return await changeAll(context, id, options, { retried: true }, "is being retried", (run) => run.retry());
 }
 
 export async function decide(
@@ -166,7 +164,7 @@ export async function decide(
     await (isApproved ? run.approve(name, answer) : run.reject(name, answer));
     if (asked.includes(name)) return;
     const others = asked.length === 0 ? "" : `; it waits for ${asked.join(", ")}`;
-    context.output.note(`${id} has not asked for ${name} yet${others}`);
+    context.output.note(`${id} has not requested ${name} yet${others}`);
   });
 }
 
@@ -180,8 +178,9 @@ export async function skip(
   options: ClientOptions & RunFilter,
 ): Promise<ExitName> {
   const [id, step] = idAndText(first, second, options);
-  if (step === undefined) throw new CliFailure("usage", "Cannot tell which step: give it as `saga show` prints it");
-  const text = `takes the compensation of ${step} as done`;
+  if (step === undefined)
+    throw new CliFailure("usage", "Cannot skip a step without its name: `saga show` prints the names");
+  const text = `skips the compensation of ${step}`;
   return await changeAll(context, id, options, { skipped: step }, text, async (run) => {
     // Of all runs, only those that have a reason: in the others it may yet succeed.
     const isFailing = ({ path, undo }: TimelineRow): boolean => path === step && undo === "failing";
@@ -283,7 +282,7 @@ function cellsOf({ path, beganMs, endedMs, state, failures, undo, why, untilMs }
 function noteOf({ saga, version, status, note, owner }: RunView): string {
   const isWaiting = owner === "" && (status === "running" || status === "compensating" || status === "stuck");
   const wait = isWaiting
-    ? [`it waits for a process that has registered ${saga}, version ${version}, and has room`]
+    ? [`it waits for a worker that has registered ${saga}, version ${version}, and has free capacity`]
     : [];
   return [...(note === undefined ? [] : [note]), ...wait].join("; ");
 }

@@ -270,6 +270,6 @@ async function runCommand(shell: SqlShell, command: string, output: Output): Pro
   if (word === "\\i" && argument !== undefined) return await shell.runAll(await textOfFile(argument));
   if (word === "\\d" && argument !== undefined) return await shell.run(columnsQuery(argument));
   const query = described[word === "\\dt" ? "\\d" : word];
-  if (query === undefined) throw new CliFailure("usage", `${word} is not a command here; \\? shows those that are`);
+  if (query === undefined) throw new CliFailure("usage", `${word} is not a shell command; \\? lists the commands`);
   await shell.run(query);
 }

@@ -41,7 +41,7 @@ export async function ls(context: CommandContext, options: ClientOptions): Promi
     columns,
     tablets.map((tablet) => rowOf(tablet, largest, output.style)),
   );
-  output.note("* leads  + learns  - leaves");
+  output.note("* leader  + learner  - leaving");
   return tablets.every(({ leader }) => leader !== null) ? "success" : "unhealthy";
 }
 
@@ -58,7 +58,7 @@ function rowOf(tablet: TabletJson, largest: number, style: Style): readonly Cell
     leader === null ? "" : showBytes(size),
     { text: bar, paint: (text) => style.accent(text) },
     leader === null ? "" : leader.requestsPerSecond.toFixed(leader.requestsPerSecond < 10 ? 1 : 0),
-    leader === null ? "" : `${leader.locks}${leader.waiting > 0 ? ` (${leader.waiting} wait)` : ""}`,
+    leader === null ? "" : `${leader.locks}${leader.waiting > 0 ? ` (${leader.waiting} waiting)` : ""}`,
     { text: stateOf(tablet), paint: (text) => (leader === null ? style.bad(text) : isCalm ? text : style.warn(text)) },
   ];
 }
@@ -77,12 +77,12 @@ function nodesOf({ leader, replicas }: TabletJson): string {
 }
 
 function stateOf({ change, leader, pinned }: TabletJson): string {
-  if (leader === null) return "no leader answers";
+  if (leader === null) return "no reachable leader";
   const state = [
-    ...(change?.type === "split" ? [`splits before ${showKey(change.at)}`] : []),
-    ...(change?.type === "merge" ? [`takes in ${change.right}`] : []),
-    ...(change?.type === "merged" ? [`goes into ${change.left}`] : []),
-    ...(leader.intents > 0 ? [`${leader.intents} undecided writes`] : []),
+    ...(change?.type === "split" ? [`splitting at ${showKey(change.at)}`] : []),
+    ...(change?.type === "merge" ? [`merging with ${change.right}`] : []),
+    ...(change?.type === "merged" ? [`merging into ${change.left}`] : []),
+    ...(leader.intents > 0 ? [`${leader.intents} write intents`] : []),
     ...(pinned ? ["pinned"] : []),
   ];
   return state.join(", ");
@@ -134,9 +134,9 @@ async function demandCopies(client: ApiClient, tablet: number, copies: number): 
   const { tablets } = await client.get("tablets", tabletsAnswer);
   const now = tablets.find((each) => each.tablet === tablet)?.replicas.length ?? 0;
   if (copies >= now) return;
-  const what = `${copies === 1 ? "one copy" : `${copies} copies`} would remain of ${now}; nothing was changed`;
+  const what = `${copies === 1 ? "one replica" : `${copies} replicas`} would remain of ${now}; nothing was changed`;
   throw new CliFailure("conflict", `Cannot move tablet ${tablet}: ${what}`, {
-    next: `name ${now} nodes, or add --force`,
+    next: `give ${now} nodes, or add --force`,
   });
 }
 

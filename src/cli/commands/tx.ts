@@ -131,8 +131,7 @@ export async function why(context: CommandContext, typed: string, options: Clien
   });
   for (const step of steps) output.line(`${"  ".repeat(step.depth)}${lineOf(step)}`);
   output.line();
-  if (ends.length === 0)
-    output.line("They wait for each other (a deadlock): the youngest one will be aborted in a moment.");
+  if (ends.length === 0) output.line("These transactions are deadlocked: the youngest one will be aborted shortly.");
   for (const { text } of ends) output.line(text);
   return "success";
 }
@@ -155,13 +154,13 @@ function endOf({ transaction, view }: WaitStep): string {
   switch (view?.state) {
     case "prepared":
     case "staging":
-      return `${transaction} is being committed by node ${node}; if that node has failed, the others resolve it within seconds. To do it now: ${hint(`tx resolve ${transaction}`)}`;
+      return `${transaction} is being committed by node ${node}; if that node has failed, the others resolve it within seconds. To resolve it now: ${hint(`tx resolve ${transaction}`)}`;
     case "committed":
     case "aborted":
     case "forgotten":
-      return `${transaction} is ${view.state}; the tablets are being informed, and its locks will be released in a moment.`;
+      return `${transaction} is ${view.state}; the tablets are being notified, and its locks will be released shortly.`;
     default:
-      return `${transaction} holds its locks until its client on node ${node} commits, rolls back, or is idle for too long.`;
+      return `${transaction} holds its locks until its client on node ${node} commits, rolls back, or reaches the idle timeout.`;
   }
 }
 

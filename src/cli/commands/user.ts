@@ -17,7 +17,7 @@ export interface UserCreateOptions extends ClientOptions {
 
 const columns: readonly Column[] = [
   { title: "NAME" },
-  { title: "RIGHTS", shrink: true },
+  { title: "PERMISSIONS", shrink: true },
   { title: "KEYS", align: "right" },
   { title: "PASSWORD" },
 ];
@@ -32,8 +32,8 @@ export async function create(context: CommandContext, name: string, options: Use
   await client.post("users", { name, admin, ...password }, doneAnswer);
   output.record({ name, admin });
   output.line(`created ${name}`);
-  if (!admin) output.note(`Give ${name} rights: ${hint(`user grant ${name} all BUCKET`)}`);
-  output.note(`Make an access key for S3: ${hint(`key create ${name}`)}`);
+  if (!admin) output.note(`Grant ${name} permissions: ${hint(`user grant ${name} all BUCKET`)}`);
+  output.note(`Create an access key for S3: ${hint(`key create ${name}`)}`);
   return "success";
 }
 
@@ -42,7 +42,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
   const users = await allUsers(await apiClient(context, options));
   output.record({ users });
   if (users.length === 0) {
-    output.note(`No users yet, so S3 serves everybody on the machines of the nodes: ${hint("user create NAME")}`);
+    output.note(`No users yet, so S3 accepts every client on a node's own machine: ${hint("user create NAME")}`);
     return "success";
   }
   output.table(
@@ -74,9 +74,9 @@ export async function show(context: CommandContext, name: string, options: Clien
   const user = await (await apiClient(context, options)).get(pathOf(name), userAnswer);
   output.record({ ...user });
   output.line(`${user.name}${user.admin ? ", an administrator" : ""}${user.password ? ", with a password" : ""}`);
-  for (const right of user.rights) output.line(`  may   ${showRight(right)}`);
+  for (const right of user.rights) output.line(`  allow ${showRight(right)}`);
   for (const { id, usable } of user.accessKeys)
-    output.line(`  key   ${id}${usable ? "" : " (not usable: another cluster has stored its secret)"}`);
+    output.line(`  key   ${id}${usable ? "" : " (not usable: its secret was encrypted by another cluster)"}`);
   return "success";
 }
 
@@ -106,7 +106,7 @@ export async function changeRights(
 ): Promise<ExitName> {
   const { output } = context;
   if ((actions === "admin") !== (place === undefined)) {
-    const why = place === undefined ? "there is no bucket" : "an administrator may use all buckets";
+    const why = place === undefined ? "a bucket is required" : "an administrator has access to all buckets";
     throw new CliFailure("usage", `Cannot ${change} this: ${why}`, {
       next: `${hint(`user ${change} ${name} read,list BUCKET/PREFIX`)}, or ${hint(`user ${change} ${name} admin`)}`,
     });
@@ -115,6 +115,6 @@ export async function changeRights(
   const user = await (await apiClient(context, options)).post(`${pathOf(name)}/${change}`, request, userAnswer);
   output.record({ ...user });
   const rights = user.admin ? ["everything"] : user.rights.map(showRight);
-  output.line(`${name} may ${rights.length === 0 ? "do nothing" : rights.join("; ")}`);
+  output.line(`${name} has ${rights.length === 0 ? "no permissions" : `permissions: ${rights.join("; ")}`}`);
   return "success";
 }

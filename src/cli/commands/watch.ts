@@ -45,7 +45,9 @@ export async function watch(
         if (answer.created) {
           // A watch from "now" starts after the revision at which the server created it.
           if (next === 0) next = (answer.header?.revision ?? 0) + 1;
-          output.note(opened ? `Watching again, at ${client.endpoint}` : `Watching at ${client.endpoint}, Ctrl-C ends`);
+          output.note(
+            opened ? `Resumed the watch at ${client.endpoint}` : `Watching at ${client.endpoint}; Ctrl-C stops`,
+          );
           opened = true;
         }
         for (const event of answer.events) {
@@ -60,7 +62,7 @@ export async function watch(
       if (!(error instanceof GrpcError) || (error.progress === "answered" && error.code !== grpcCode.unavailable))
         throw error;
       if (!opened) throw error;
-      output.note(`The watch at ${error.endpoint} broke: ${error.message}`);
+      output.note(`The watch at ${error.endpoint} was interrupted: ${error.message}`);
     }
     if (signal.aborted) break;
     client.avoid();
@@ -104,7 +106,7 @@ function refuseEnd(answer: WatchResponse): void {
   if (answer.compactRevision > 0) {
     throw new CliFailure(
       "conflict",
-      `Cannot watch from there: the history before revision ${answer.compactRevision} was compacted`,
+      `Cannot watch from that revision: the history before revision ${answer.compactRevision} was compacted`,
       {
         code: "COMPACTED",
         next: `read the keys, then watch with --rev ${answer.compactRevision}`,

@@ -43,7 +43,7 @@ describe("DevCluster", () => {
       plan: planCluster({ folder, nodes: 1, port: 7400, consensus: undefined }, undefined),
       command: () => ({ file: program, args: ["-e", PROGRAM, broken()] }),
       onEvent: (event) => events.push(event),
-      restarts: { firstMs: 5, attemptsMax: 3, steadyMs: 60_000 },
+      restarts: { firstMs: 5, maxAttempts: 3, steadyMs: 60_000 },
     });
   });
   afterEach(async () => {
@@ -63,7 +63,7 @@ describe("DevCluster", () => {
         exit: expect.objectContaining({ signal: "SIGKILL" }),
       }),
     );
-    expect(events).toContainEqual({ type: "node-restarts", id: 1, attempt: 1, attemptsMax: 3, inMs: 5 });
+    expect(events).toContainEqual({ type: "node-restarts", id: 1, attempt: 1, maxAttempts: 3, inMs: 5 });
     expect(types().filter((type) => type === "node-ready")).toHaveLength(2);
   });
 
@@ -76,7 +76,7 @@ describe("DevCluster", () => {
     expect(state()).toBe("ready");
   });
 
-  test("gives up after `attemptsMax` starts in a row, reports each cause, and can start the node later", async () => {
+  test("gives up after `maxAttempts` starts in a row, reports each cause, and can start the node later", async () => {
     await cluster.start();
     await writeFile(broken(), "");
     process.kill(pid(), "SIGKILL");
@@ -115,7 +115,7 @@ describe("DevCluster", () => {
       plan: cluster.plan,
       command: () => ({ file: program, args: ["-e", PROGRAM, broken()] }),
       onEvent: (event) => events.push(event),
-      restarts: { firstMs: 50, attemptsMax: 3, steadyMs: 60_000 },
+      restarts: { firstMs: 50, maxAttempts: 3, steadyMs: 60_000 },
     });
     await cluster.start();
     process.kill(pid(), "SIGKILL");

@@ -27,7 +27,7 @@ export type ClusterEvent =
       readonly type: "node-restarts";
       readonly id: number;
       readonly attempt: number;
-      readonly attemptsMax: number;
+      readonly maxAttempts: number;
       readonly inMs: number;
     }
   /** The system could not create the process. */
@@ -152,7 +152,7 @@ export class DevCluster {
   /** Creates the process. The returned promise resolves when the node listens. Fails if no process could be created. */
   async #spawn(id: number): Promise<Deferred<void>> {
     const node = this.#node(id);
-    if (this.#closing) throw new CliFailure("failure", `Cannot start node ${id}: the cluster is closing`);
+    if (this.#closing) throw new CliFailure("failure", `Cannot start node ${id}: the cluster is shutting down`);
     const state = this.#state(id);
     if (state.type === "waiting") clearTimeout(state.timer);
     else if (state.type !== "stopped") throw new CliFailure("conflict", `Cannot start node ${id}: it is running`);
@@ -238,7 +238,7 @@ export class DevCluster {
   async close(): Promise<void> {
     const again = this.#closing;
     this.#closing = true;
-    this.#leaderChange.reject(new CliFailure("interrupted", "Cannot go on: the cluster is closing"));
+    this.#leaderChange.reject(new CliFailure("interrupted", "Cannot continue: the cluster is shutting down"));
     const ends: Promise<unknown>[] = [];
     for (const [id, state] of this.#states) {
       if (state.type === "waiting") {
@@ -295,7 +295,7 @@ export class DevCluster {
     this.#onEvent({ type: "node-exited", id: node.id, expected, exit });
     if (this.#leaders.ended(node.id)) this.#announceLeader();
     const how =
-      exit.why ?? (exit.signal === null ? `it ended with code ${exit.code}` : `it was ended by ${exit.signal}`);
+      exit.why ?? (exit.signal === null ? `it exited with code ${exit.code}` : `it was killed by ${exit.signal}`);
     ready.reject(
       new CliFailure("failure", exit.why ?? `Cannot start node ${node.id}: ${how}`, {
         next: exit.next ?? `read ${this.logFile(node.id)}`,
@@ -312,12 +312,12 @@ export class DevCluster {
     if (restarts === undefined || this.#closing) return;
     const next = restarts.next(id, servedMs);
     if (next === undefined) {
-      this.#onEvent({ type: "node-given-up", id, attempts: restarts.attemptsMax, log: this.logFile(id) });
+      this.#onEvent({ type: "node-given-up", id, attempts: restarts.maxAttempts, log: this.logFile(id) });
       return;
     }
     const timer = setTimeout(() => void this.#restart(id), next.inMs);
     this.#states.set(id, { type: "waiting", timer });
-    this.#onEvent({ type: "node-restarts", id, attemptsMax: restarts.attemptsMax, ...next });
+    this.#onEvent({ type: "node-restarts", id, maxAttempts: restarts.maxAttempts, ...next });
   }
 
   async #restart(id: number): Promise<void> {

@@ -61,9 +61,9 @@ export function planCluster(options: PlanOptions, existing: Profile | undefined)
   if (held !== undefined && options.port !== undefined && options.port !== held) {
     throw new CliFailure(
       "conflict",
-      `Cannot use --port ${options.port}: the nodes in ${folder} know each other by ports from ${held}`,
+      `Cannot use --port ${options.port}: the cluster in ${folder} was created with port ${held}`,
       {
-        next: "leave --port out, or choose another --dir",
+        next: "omit --port, or choose another --dir",
       },
     );
   }
@@ -109,7 +109,7 @@ function plannedQuorums(
   if (consensus !== "paxos") {
     throw new CliFailure(
       "usage",
-      `Cannot use the quorums ${asked} with ${consensus}: only Paxos has others than majorities`,
+      `Cannot use the quorums ${asked} with ${consensus}: only Paxos supports non-majority quorums`,
       {
         next: "add --consensus paxos",
       },

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { Restarts } from "./restarts.ts";
 
-const policy = { firstMs: 100, attemptsMax: 3, steadyMs: 1_000 };
+const policy = { firstMs: 100, maxAttempts: 3, steadyMs: 1_000 };
 
 test("Restarts.next() doubles the delay after each failure in a row, and then gives up", () => {
   const restarts = new Restarts(policy);

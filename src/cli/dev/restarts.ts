@@ -7,12 +7,12 @@ export interface RestartPolicy {
   /** Milliseconds before the first restart; the delay doubles with each further restart in a row. */
   readonly firstMs: number;
   /** The number of restarts in a row. */
-  readonly attemptsMax: number;
+  readonly maxAttempts: number;
   /** After serving for so many milliseconds, a node's next end counts as the first again. */
   readonly steadyMs: number;
 }
 
-export const devRestarts: RestartPolicy = { firstMs: 1_000, attemptsMax: 5, steadyMs: 10_000 };
+export const devRestarts: RestartPolicy = { firstMs: 1_000, maxAttempts: 5, steadyMs: 10_000 };
 
 export interface Restart {
   /** Counts from 1. */
@@ -29,8 +29,8 @@ export class Restarts {
     this.#policy = policy;
   }
 
-  get attemptsMax(): number {
-    return this.#policy.attemptsMax;
+  get maxAttempts(): number {
+    return this.#policy.maxAttempts;
   }
 
   /** True if the node's last start was a restart from here. */
@@ -41,7 +41,7 @@ export class Restarts {
   /** The node ended after it had served for `servedMs`. Undefined: there were enough restarts. */
   next(id: number, servedMs: number): Restart | undefined {
     const before = servedMs >= this.#policy.steadyMs ? 0 : (this.#attempts.get(id) ?? 0);
-    if (before >= this.#policy.attemptsMax) {
+    if (before >= this.#policy.maxAttempts) {
       this.forget(id);
       return undefined;
     }

@@ -22,7 +22,8 @@ const finding = (name: string, result: Finding["result"], text: string, next?: s
 export function checkNode(): Finding {
   const [major = 0] = process.versions.node.split(".").map(Number);
   const here = `Node.js ${process.versions.node} on ${process.platform} ${process.arch}`;
-  if (major % 2 === 1) return finding("node", "warn", `${here}, a line without long-term support`, "use 22, 24 or 26");
+  if (major % 2 === 1)
+    return finding("node", "warn", `${here}, a release without long-term support`, "use 22, 24 or 26");
   return finding("node", "ok", here);
 }
 
@@ -61,7 +62,7 @@ export async function checkDiskSpace(folder: string): Promise<Finding> {
       return finding(
         name,
         "fail",
-        `${text}, less than the reserve of ${showBytes(defaultLimits.diskReserveBytes)}: writes are refused`,
+        `${text}, less than the reserve of ${showBytes(defaultLimits.diskReserveBytes)}: writes are rejected`,
         "free some space",
       );
     }
@@ -155,7 +156,7 @@ export async function checkDescriptors(): Promise<Finding> {
   return finding(
     name,
     "warn",
-    `limit ${soft}: the most connections that a node can have`,
+    `limit ${soft}, which also limits a node's connections`,
     "ulimit -n 65536, or LimitNOFILE in the unit",
   );
 }
@@ -200,8 +201,8 @@ export async function checkClock(): Promise<Finding> {
     return finding(
       name,
       "warn",
-      `the wall clock says ${new Date().toISOString()}`,
-      "set the clock: log lines carry it",
+      `the wall clock shows ${new Date().toISOString()}`,
+      "set the clock: log timestamps depend on it",
     );
   return finding(name, "ok", new Date().toISOString());
 }

@@ -32,9 +32,9 @@ describe("checkDataFolder()", () => {
     async (engine) => {
       await cluster(engine);
       const text = `${folder} holds a local cluster of 3 on ${engine}`;
-      expect(await checkDataFolder(folder)).toEqual({ name: "data folder", result: "ok", text });
+      expect(await checkDataFolder(folder)).toEqual({ name: "data directory", result: "ok", text });
       for (const id of [1, 2]) writeIdentity(`node-${id}`, id, engine);
-      expect(await checkDataFolder(folder)).toEqual({ name: "data folder", result: "ok", text });
+      expect(await checkDataFolder(folder)).toEqual({ name: "data directory", result: "ok", text });
     },
   );
 
@@ -69,16 +69,16 @@ describe("checkDataFolder()", () => {
   it.each(consensusEngines)("names node, cluster and engine of a single node's folder on %s", async (engine) => {
     writeIdentity("", 7, engine);
     const text = `${folder} holds node 7 of cluster "althing" on ${engine}`;
-    expect(await checkDataFolder(folder)).toEqual({ name: "data folder", result: "ok", text });
+    expect(await checkDataFolder(folder)).toEqual({ name: "data directory", result: "ok", text });
   });
 
   it("tells an empty folder from a missing one, and refuses an invalid identity", async () => {
-    expect((await checkDataFolder(folder)).text).toBe(`${folder} can be written`);
-    expect((await checkDataFolder(join(folder, "a/b"))).text).toMatch(/does not exist yet and can be made$/);
+    expect((await checkDataFolder(folder)).text).toBe(`${folder} is writable`);
+    expect((await checkDataFolder(join(folder, "a/b"))).text).toMatch(/does not exist yet and can be created$/);
     writeFileSync(join(folder, "identity"), "{}");
     expect(await checkDataFolder(folder)).toMatchObject({
       result: "fail",
-      text: expect.stringContaining("does not name a node"),
+      text: expect.stringContaining("does not identify a node"),
     });
   });
 });

@@ -16,7 +16,7 @@ import { type Profile, readProfile } from "../profile.ts";
 import type { Finding } from "./finding.ts";
 import { nearestExisting } from "./nearest-existing.ts";
 
-const NAME = "data folder";
+const NAME = "data directory";
 /** The engine of folders that name none: they were written when there was only Raft. */
 const UNSAID = "raft";
 
@@ -44,13 +44,13 @@ export async function checkDataFolder(folder: string): Promise<Finding> {
       return ok(`${folder} holds node ${node.nodeId} of cluster "${node.cluster}" on ${node.consensus ?? UNSAID}`);
     }
     return nearest === path.resolve(folder)
-      ? ok(`${folder} can be written`)
-      : ok(`${folder} does not exist yet and can be made`);
+      ? ok(`${folder} is writable`)
+      : ok(`${folder} does not exist yet and can be created`);
   } catch (error) {
     if (hasErrno(error)) {
-      return fail(`${folder} cannot be written: ${error.code}`, "choose another with --dir, or change its owner");
+      return fail(`${folder} is not writable: ${error.code}`, "choose another with --dir, or change its owner");
     }
-    return fail(toFailure(error).message, "move the folder away, or choose another with --dir");
+    return fail(toFailure(error).message, "move the directory away, or choose another with --dir");
   }
 }
 
@@ -64,13 +64,13 @@ async function checkCluster(folder: string, profile: Profile): Promise<Finding> 
     if (written !== consensus) {
       return fail(
         `${folder} holds a local cluster on ${consensus}, but the log in ${dir} was written by ${written}`,
-        `bring back the ${dir} that belongs here, or move it away: the other nodes will send it all data`,
+        `restore the original ${dir}, or move it away: the other nodes will resynchronize it`,
       );
     }
     if (node.nodeId !== id) {
       return fail(
-        `${folder} names ${dir} as node ${id}, but it holds the data of node ${node.nodeId}`,
-        `bring back the ${dir} that belongs here, or move it away: the other nodes will send it all data`,
+        `${folder} lists ${dir} as node ${id}, but it holds the data of node ${node.nodeId}`,
+        `restore the original ${dir}, or move it away: the other nodes will resynchronize it`,
       );
     }
   }
@@ -94,7 +94,7 @@ async function readNodeFolder(folder: string): Promise<NodeFolder | undefined> {
     throw new CliFailure("failure", `Cannot read ${file}: it is not JSON`, { cause });
   }
   const parsed = v.safeParse(schema, content);
-  if (!parsed.success) throw new CliFailure("failure", `Cannot read ${file}: it does not name a node`);
+  if (!parsed.success) throw new CliFailure("failure", `Cannot read ${file}: it does not identify a node`);
   return parsed.output;
 }
 

@@ -64,15 +64,15 @@ function explained(error: unknown): unknown {
 
 function nextStep({ code, details }: AlthingError): string | undefined {
   if (code === "ACCESS_DENIED") {
-    return `on the node's machine, ${hint("key create USER")} prints a key; put it into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY here`;
+    return `on the node's machine, ${hint("key create USER")} prints a key; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to it here`;
   }
   switch (details["reason"]) {
     case "no-such-bucket":
-      return `${hint("fs ls")} lists the buckets; ${hint("fs mkdir BUCKET")} makes one`;
+      return `${hint("fs ls")} lists the buckets; ${hint("fs mkdir BUCKET")} creates one`;
     case "no-such-object":
-      return `${hint("fs ls BUCKET")} lists what is there; names of folders end in /`;
+      return `${hint("fs ls BUCKET")} lists the files; folder names end in /`;
     case "bucket-not-empty":
-      return `look with ${hint("fs ls BUCKET")}, or remove it with everything in it: ${hint("fs rm -r BUCKET")}`;
+      return `list it with ${hint("fs ls BUCKET")}, or remove it recursively: ${hint("fs rm -r BUCKET")}`;
     case "quota-exceeded":
       return `remove something, or raise the limit: ${hint("fs quota PATH")} with --bytes SIZE or --files COUNT`;
     case "space-pending":

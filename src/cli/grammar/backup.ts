@@ -9,7 +9,7 @@ import { calling, common, oneShot } from "./command.ts";
 
 export function defineBackup(program: Command): void {
   calling(program.command("backup"))
-    .description("save all data of a cluster to a file")
+    .description("save all data of a cluster to a backup file")
     .argument("<file>", "the backup file to write")
     .option("--force", "replace the file if it exists")
     .action((file: string, options: BackupOptions) =>
@@ -19,13 +19,17 @@ export function defineBackup(program: Command): void {
 
 export function defineRestore(program: Command): void {
   common(program.command("restore"))
-    .description("make the data folders of a new cluster from a backup")
-    .argument("<file>", "a file from `althing backup`, or from `etcdctl snapshot save`, also of an etcd cluster")
-    .option("--dir <folder>", "the folder for node-1, node-2 …; it must be missing or empty", ".althing")
+    .description("create the data directories of a new cluster from a backup")
+    .argument("<file>", "a file from `althing backup` or `etcdctl snapshot save`; etcd's own snapshots work too")
+    .option("--dir <directory>", "the directory for node-1, node-2 …; it must be missing or empty", ".althing")
     .option("--initial-cluster <list>", "the members, as 1=HOST:PEERPORT,2=HOST:PEERPORT (default: a local cluster)")
     .option("--cluster <name>", "the new cluster's name (default: restored- with a random suffix)")
-    .option("--nodes <count>", "without --initial-cluster: how many nodes (default: 3)", wholeNumber(1, 9))
-    .option("--port <port>", "without --initial-cluster: as for `dev` (default: 7400)", wholeNumber(1, 65_535))
+    .option("--nodes <count>", "without --initial-cluster: number of nodes (default: 3)", wholeNumber(1, 9))
+    .option(
+      "--port <port>",
+      "without --initial-cluster: public port of the first node (default: 7400)",
+      wholeNumber(1, 65_535),
+    )
     .addOption(
       new Option("--consensus <engine>", "consensus engine of the new cluster (default: raft)").choices(
         consensusEngines,
@@ -33,13 +37,13 @@ export function defineRestore(program: Command): void {
     )
     .option(
       "--old-secret-file <file>",
-      "the old cluster's secret, or the file `identity` of one of its nodes: then its access keys go on working",
+      "the old cluster's secret, or the `identity` file of one of its nodes; needed to restore access keys",
     )
     .option(
       "--keep-history",
-      "keep old revisions readable, and go on with the next one: then watches of the old cluster do not hear of the restore",
+      "keep old revisions readable and continue with the next one; watchers then do not notice the restore",
     )
-    .option("--check", "only check the file and describe its content; make no folder")
+    .option("--check", "only verify the backup and describe its contents")
     .action((file: string, options: RestoreOptions) =>
       oneShot(options, async (context) => (await import("../commands/restore.ts")).restore(context, file, options)),
     );
@@ -47,12 +51,12 @@ export function defineRestore(program: Command): void {
 
 export function defineRecover(program: Command): void {
   common(program.command("recover"))
-    .description("after the loss of a majority: make a new cluster from the data folder of one node")
-    .argument("<folder>", "the data folder of a stopped node; it is not changed")
-    .option("--dir <folder>", "the data folder to make (default: only say what there is, and what may be missing)")
+    .description("create a new cluster from one node's data directory, after a permanent loss of quorum")
+    .argument("<source>", "the data directory of a stopped node; it is not changed")
+    .option("--dir <directory>", "the data directory to create (default: only report what can be recovered)")
     .option("--cluster <name>", "the new cluster's name (default: the old one)")
     .option("--cluster-secret-file <file>", "the new cluster's secret (default: a random one)")
-    .option("--force", "even if some keys were only on lost nodes")
+    .option("--force", "continue even if some keys were only on lost nodes")
     .action((folder: string, options: RecoverOptions) =>
       oneShot(options, async (context) => (await import("../commands/recover.ts")).recover(context, folder, options)),
     );

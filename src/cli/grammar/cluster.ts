@@ -14,7 +14,7 @@ import { calling, common, oneShot } from "./command.ts";
 
 export function defineStatus(program: Command): void {
   calling(program.command("status"))
-    .description("show the members with their roles, health and problems")
+    .description("show each member's role, version, data size and health")
     .action((options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/status.ts")).status(context, options)),
     );
@@ -22,11 +22,11 @@ export function defineStatus(program: Command): void {
 
 export function defineDoctor(program: Command): void {
   common(program.command("doctor"))
-    .description("check this machine and a data folder")
-    .option("--dir <folder>", "the data folder to check", ".althing")
+    .description("check this machine and a data directory")
+    .option("--dir <directory>", "the data directory to check", ".althing")
     .option(
       "--port <port>",
-      "the port that a node will use (default: the port of the folder's local cluster, else 7400)",
+      "the port to check (default: the port of the local cluster in --dir, otherwise 7400)",
       wholeNumber(1, 65_535),
     )
     .action((options: DoctorOptions) =>
@@ -45,30 +45,30 @@ export function defineMember(program: Command): void {
     .description("add a member; then start its node with --join")
     .argument("<name>", "the new node's name")
     .requiredOption("--peer <address>", "host:port of the new node's peer port")
-    .option("--learner", "add it without a vote; `member promote` gives it one later")
-    .option("--acceptor", "with Paxos: it votes and keeps the log, but no copy of the data")
+    .option("--learner", "add it as a non-voting member; `member promote` makes it a voter")
+    .option("--acceptor", "with Paxos: add a voter that stores the log but no data")
     .option("--quorums <spec>", "with Paxos: the quorums after this change, for example sizes:3,2")
     .option("--cluster <name>", "the cluster's name, for the start command that is printed (default: althing)")
     .action((name: string, options: MemberAddOptions) =>
       oneShot(options, async (context) => (await import("../commands/member.ts")).add(context, name, options)),
     );
   calling(member.command("promote"))
-    .description("give a learner a vote")
+    .description("promote a learner to a voter")
     .argument("<id>", "the member's id, as `member list` prints it", hexId)
     .option("--quorums <spec>", "with Paxos: the quorums after this change, for example sizes:3,2")
     .action((id: bigint, options: MemberChangeOptions) =>
       oneShot(options, async (context) => (await import("../commands/member.ts")).promote(context, id, options)),
     );
   calling(member.command("remove"))
-    .description("remove a member; its data folder cannot be used again")
+    .description("remove a member; its data directory cannot be reused")
     .argument("<id>", "the member's id, as `member list` prints it", hexId)
     .option("--quorums <spec>", "with Paxos: the quorums after this change, for example sizes:3,2")
-    .option("--force", "even if it holds replicas of tablets; data that only this member has is lost")
+    .option("--force", "remove it even if it holds tablet replicas; data that exists only there is lost")
     .action((id: bigint, options: MemberRemoveOptions) =>
       oneShot(options, async (context) => (await import("../commands/member.ts")).remove(context, id, options)),
     );
   calling(member.command("quorums"))
-    .description("with Paxos: change the quorums: which sets of voters must agree")
+    .description("with Paxos: change which sets of voters form a quorum")
     .argument("<spec>", "majority, sizes:P1,P2, weighted:P1,P2/ID=W,…, grid:ID,…/ID,… or zones:LOST/ID,…/ID,…")
     .action((spec: string, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/member.ts")).quorums(context, spec, options)),

@@ -15,10 +15,13 @@ export function common(command: Command): Command {
 /** Adds the flags of the commands that call a cluster. */
 export function calling(command: Command): Command {
   return common(command)
-    .option("--endpoints <list>", "nodes to call, as host:port,host:port (env ALTHING_ENDPOINTS, ETCDCTL_ENDPOINTS)")
+    .option(
+      "--endpoints <list>",
+      "nodes to connect to, as host:port,host:port (env ALTHING_ENDPOINTS, ETCDCTL_ENDPOINTS)",
+    )
     .option(
       "--timeout <duration>",
-      "give up after this time, for example 500ms, 10s or 2m (default: 5s; some commands wait longer)",
+      "request timeout, for example 500ms, 10s or 2m (default: 5s; longer for some commands)",
       duration,
     );
 }

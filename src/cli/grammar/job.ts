@@ -9,68 +9,71 @@ import { calling, common, oneShot } from "./command.ts";
 const collect = (value: string, before: readonly string[] | undefined): readonly string[] => [...(before ?? []), value];
 
 export function defineJob(program: Command): void {
-  const job = program.command("job").helpCommand(false).description("run MapReduce jobs over files");
+  const job = program.command("job").helpCommand(false).description("run and manage MapReduce jobs");
   common(job.command("run"))
     .description("run the job that a TypeScript or JavaScript file exports")
-    .argument("[file]", "the file; its default export is `job({ … })`, or a list of jobs that follow each other")
+    .argument("[file]", "the job file; its default export is `job({ … })`, or an array of jobs to run in sequence")
     .option(
       "--input <path>",
-      "a file, a folder, a pattern like logs/*.gz, s3://… or table:NAME; may be repeated",
+      "a file, a directory, a pattern like logs/*.gz, s3://… or table:NAME; repeatable",
       collect,
     )
-    .option("--output <path>", "the folder for the result; it must not exist")
-    .option("--pointer <key>", "for rows of any number: the row that names them when all are there")
-    .option("--mapper <command>", "instead of a file: a program that gets lines and prints key, TAB, value")
-    .option("--reducer <command>", "with --mapper: a program that gets those lines, sorted")
-    .option("--combiner <command>", "with --reducer: a program that gets the sorted lines of one map, and prints fewer")
-    .option("--file <path>", "with --mapper: a file or folder that the programs need; may be repeated", collect)
+    .option("--output <path>", "the output directory; it must not exist")
+    .option("--pointer <key>", "for large keyspace output: the key that points to the rows once all are written")
+    .option("--mapper <command>", "instead of a job file: a program that reads lines and prints key, TAB, value")
+    .option("--reducer <command>", "with --mapper: a program that reads the sorted map output")
+    .option("--combiner <command>", "with --reducer: a program that aggregates the sorted output of one map task")
+    .option("--file <path>", "with --mapper: a file or directory that the programs need; repeatable", collect)
     .option(
       "--partitions <count>",
-      "reduce tasks, and so output files, if the job does not say it",
+      "number of reduce tasks and output files, unless the job sets it",
       wholeNumber(1, 10_000),
     )
-    .option("--split <mib>", "input for each map, in MiB (default: 8 to 128)", wholeNumber(1, 65_536))
-    .option("--param <name=value>", "a parameter for the job's functions; may be repeated", collect)
-    .option("--endpoints <list>", "a cluster: paths that begin with one of its buckets are there")
-    .option("--executors <count>", "tasks at a time (default: one for each processor)", wholeNumber(1, 64))
-    .option("--memory <mib>", "memory for the objects of a task, in MiB", wholeNumber(64, 65_536), 512)
-    .option("--task-timeout <duration>", "stop a task that finishes no record for so long (default: 2m)", duration)
-    .option("--priority <number>", "on nodes: with 3 it gets three times as many slots as with 1", wholeNumber(1, 100))
-    .option("--compress", "pack what maps emit: for networks of 1 Gbit/s and less")
-    .option("--detach", "with all input and output in the cluster: print the job's id, and do not wait")
-    .option("--send-key", "let the nodes have the key for s3:// until the job ends, so that they can run it")
-    .option("--fresh", "do not go on with the tasks of a run that was killed")
-    .option("--here", "run the tasks on this machine, also if the nodes could")
+    .option("--split <mib>", "input size per map task, in MiB (default: 8 to 128)", wholeNumber(1, 65_536))
+    .option("--param <name=value>", "a parameter for the job's functions; repeatable", collect)
+    .option(
+      "--endpoints <list>",
+      "nodes to connect to; paths that start with a bucket's name then refer to the cluster",
+    )
+    .option("--executors <count>", "number of concurrent local tasks (default: one per CPU)", wholeNumber(1, 64))
+    .option("--memory <mib>", "heap limit per task, in MiB", wholeNumber(64, 65_536), 512)
+    .option("--task-timeout <duration>", "stop a task that completes no record in this time (default: 2m)", duration)
+    .option("--priority <number>", "relative share of the nodes' task slots (default: 1)", wholeNumber(1, 100))
+    .option("--compress", "compress map output; useful on networks of 1 Gbit/s or less")
+    .option("--detach", "submit the job to the nodes, print its id, and exit")
+    .option("--send-key", "store the key for s3:// in the cluster until the job ends, so that the nodes can run it")
+    .option("--fresh", "do not resume an interrupted run")
+    .option("--here", "run the tasks on this machine, even if the nodes could run them")
     .action((file: string | undefined, options: JobRunOptions) =>
       oneShot(options, async (context) => (await import("../commands/job.ts")).run(context, file, options)),
     );
   calling(job.command("ls"))
-    .description("list the jobs of the cluster: those that run, and then the last ones")
-    .option("--limit <count>", "jobs at most", wholeNumber(1, 10_000), 20)
+    .description("list running jobs, then the most recent finished ones")
+    .option("--limit <count>", "print at most this many jobs", wholeNumber(1, 10_000), 20)
     .action((options: JobLsOptions) =>
       oneShot(options, async (context) => (await import("../commands/jobs.ts")).ls(context, options)),
     );
   const one = (name: string): Command =>
     calling(job.command(name)).argument("<job>", "the id of the job, as `job ls` prints it");
   one("show")
-    .description("show how far a job is, or how it has ended")
+    .description("show a job's progress or result")
     .action((id: string, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/jobs.ts")).show(context, id, options)),
     );
   one("logs")
-    .description("print what the functions of a job have printed, and why tasks were tried again")
+    .description("print a job's log output and the reasons for task retries")
     .action((id: string, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/jobs.ts")).logs(context, id, options)),
     );
   one("cancel")
-    .description("end a job; there will be no output, unless it is being published already")
+    .description("cancel a job; it produces no output unless it is already being published")
     .action((id: string, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/jobs.ts")).cancel(context, id, options)),
     );
   common(job.command("export"))
-    .description("write a job as one file that runs under Hadoop Streaming, Spark's pipe, or in a shell")
+    .description("bundle a job into one file for Hadoop Streaming, Spark's pipe, or a shell pipeline")
     .argument("<file>", "the job's file")
-    .option("--output <path>", "the new file", "job.mjs")
+    .option("--output <path>", "the file to write", "job.mjs")
     .action((file: string, options: JobExportOptions) =>
       oneShot(options, async (context) => (await import("../commands/job.ts")).exportTo(context, file, options)),
     );

@@ -7,7 +7,7 @@ import type { ClientOptions } from "../context.ts";
 import { hexId, wholeNumber } from "../parse.ts";
 import { calling, oneShot } from "./command.ts";
 
-const KEY_HELP = 'text, a tuple like ["user",7], or bytes like 0x00ff';
+const KEY_HELP = 'a string, a tuple like ["user",7], or bytes like 0x00ff';
 
 export function defineTablet(program: Command): void {
   const tablet = program
@@ -28,7 +28,7 @@ export function defineTablet(program: Command): void {
       oneShot(options, async (context) => (await import("../commands/tablet.ts")).split(context, id, key, options)),
     );
   one("merge")
-    .description("merge a tablet with the next one to its right")
+    .description("merge a tablet with its right neighbor")
     .action((id: number, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/tablet.ts")).merge(context, id, options)),
     );
@@ -47,7 +47,7 @@ export function defineTablet(program: Command): void {
       oneShot(options, async (context) => (await import("../commands/tablet.ts")).move(context, id, nodes, options)),
     );
   one("unpin")
-    .description("end the pin of `tablet move`: the cluster places the tablet again")
+    .description("undo the pin of `tablet move`, and resume automatic placement")
     .action((id: number, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/tablet.ts")).unpin(context, id, options)),
     );
@@ -64,13 +64,13 @@ export function defineTx(program: Command): void {
       oneShot(options, async (context) => (await import("../commands/tx.ts")).ls(context, options)),
     );
   calling(tx.command("why"))
-    .description("show which transactions block this one, down to the first of the chain, and what ends that one")
+    .description("show the chain of transactions that block this one, and what will release it")
     .argument("<id>", "32 hexadecimal digits, as `tx ls` prints them")
     .action((id: string, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/tx.ts")).why(context, id, options)),
     );
   calling(tx.command("resolve"))
-    .description("resolve a transaction whose node has failed now, without waiting for its timeout")
+    .description("resolve a transaction whose node has failed, without waiting for its timeout")
     .argument("<id>", "32 hexadecimal digits, as `tx ls` prints them")
     .action((id: string, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/tx.ts")).resolve(context, id, options)),
@@ -81,7 +81,7 @@ export function defineDb(program: Command): void {
   const db = program.command("db").helpCommand(false).description("read and write the transactional keyspace");
   const valued = (command: Command): Command =>
     command.addOption(
-      new Option("--as <form>", "the form of values: text, JSON, or raw bytes").choices(valueForms).default("text"),
+      new Option("--as <form>", "the value format: text, JSON, or raw bytes").choices(valueForms).default("text"),
     );
   valued(calling(db.command("get")))
     .description("print a key's value")
@@ -93,8 +93,8 @@ export function defineDb(program: Command): void {
     .description("set a key")
     .argument("<key>", KEY_HELP)
     .argument("[value]", "read from stdin if missing or -")
-    .option("--create", "only if the key does not exist (else exit code 5)")
-    .option("--if <value>", "only if the key has this value (else exit code 5)")
+    .option("--create", "only if the key does not exist (otherwise exit code 5)")
+    .option("--if <value>", "only if the key has this value (otherwise exit code 5)")
     .action((key: string, value: string | undefined, options: DbPutOptions) =>
       oneShot(options, async (context) => (await import("../commands/db.ts")).put(context, key, value, options)),
     );

@@ -13,7 +13,7 @@ export function defineKv(program: Command): void {
   const kv = program
     .command("kv")
     .helpCommand(false)
-    .description("read and write keys as in etcd; works with any etcd v3 cluster too");
+    .description("use the etcd-compatible key-value store; also works with any etcd v3 cluster");
   const get = calling(kv.command("get"))
     .description("print a key's value, or a table of a range of keys")
     .argument("<key>")
@@ -33,7 +33,7 @@ export function defineKv(program: Command): void {
     .option("--descend", "in descending order")
     .option("--keys-only", "print no values")
     .option("--count-only", "print only the number of keys")
-    .option("--stale", "read from the called node without the leader; the answer may be old")
+    .option("--stale", "read the node's local state without contacting the leader; the result may be stale")
     .action((key: string, end: string | undefined, options: GetOptions) =>
       oneShot(options, async (context) => (await import("../commands/kv.ts")).get(context, key, end, options)),
     );
@@ -45,10 +45,10 @@ export function defineKv(program: Command): void {
     .option("--prev", "print the previous value")
     .option("--ignore-value", "keep the value, change the lease")
     .option("--ignore-lease", "keep the lease, change the value")
-    .option("--create", "only if the key does not exist (else exit code 5)")
+    .option("--create", "only if the key does not exist (otherwise exit code 5)")
     .option(
       "--if-rev <revision>",
-      "only if the key was last changed at this revision (else exit code 5)",
+      "only if the key was last modified at this revision (otherwise exit code 5)",
       wholeNumber(1),
     )
     .action((key: string, value: string | undefined, options: PutOptions) =>
@@ -71,13 +71,13 @@ export function defineKv(program: Command): void {
       oneShot(options, async (context) => (await import("../commands/kv-txn.ts")).txn(context, options)),
     );
   const watch = calling(kv.command("watch"))
-    .description("print changes as they happen; continue at another node when one fails")
+    .description("print changes as they happen, with failover to another node")
     .argument("<key>")
     .argument("[end]", "end of the range (exclusive)");
   ranged(watch)
     .option("--rev <revision>", "start with the changes of this revision", wholeNumber(1))
     .option("--prev", "also print the value before each change")
-    .option("--limit <count>", "end after this many events", wholeNumber(1))
+    .option("--limit <count>", "exit after this many events", wholeNumber(1))
     .action((key: string, end: string | undefined, options: WatchOptions) =>
       oneShot(options, async (context) => (await import("../commands/watch.ts")).watch(context, key, end, options)),
     );
@@ -88,7 +88,7 @@ export function defineKv(program: Command): void {
       oneShot(options, async (context) => (await import("../commands/kv.ts")).compact(context, revision, options)),
     );
   calling(kv.command("lock"))
-    .description("take a lock and hold it while a command runs, or until Ctrl-C")
+    .description("acquire a lock and hold it while a command runs, or until Ctrl-C")
     .argument("<name>")
     .argument("[command...]", "the command to run, after --")
     .option("--ttl <seconds>", "if this process dies, the lock is released after this time", wholeNumber(1), 10)
@@ -96,11 +96,11 @@ export function defineKv(program: Command): void {
       oneShot(options, async (context) => (await import("../commands/lock.ts")).lock(context, name, command, options)),
     );
   calling(kv.command("elect"))
-    .description("campaign for leadership and lead until Ctrl-C, or watch who leads")
+    .description("campaign for leadership and hold it until Ctrl-C, or observe the leader")
     .argument("<election>")
     .argument("[value]", "the value that the leader publishes, for example its address")
     .option("--observe", "do not campaign; print each new leader")
-    .option("--limit <count>", "with --observe: end after this many leaders", wholeNumber(1))
+    .option("--limit <count>", "with --observe: exit after this many leaders", wholeNumber(1))
     .option("--ttl <seconds>", "if this process dies, another candidate can lead after this time", wholeNumber(1), 10)
     .action((name: string, value: string | undefined, options: ElectOptions) =>
       oneShot(options, async (context) => (await import("../commands/elect.ts")).elect(context, name, value, options)),

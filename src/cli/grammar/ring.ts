@@ -11,7 +11,7 @@ export function defineRing(program: Command): void {
   const ring = program
     .command("ring")
     .helpCommand(false)
-    .description("show, change and plan how data are placed on nodes");
+    .description("show, change and plan the placement of data on nodes (consistent hashing)");
   calling(ring.command("ls"))
     .description("list the nodes with zone, weight and number of tablets")
     .action((options: ClientOptions) =>
@@ -20,10 +20,10 @@ export function defineRing(program: Command): void {
   calling(ring.command("place"))
     .description("set a node's zone and weight")
     .argument("<id>", "the node's id, as `member list` prints it", hexId)
-    .option("--zone <name>", "the rack or data centre: nodes of one zone may fail together")
+    .option("--zone <name>", "the failure domain, for example a rack or data center")
     .option(
       "--weight <number>",
-      "its share of the data: a node of weight 2 gets twice as much as one of weight 1",
+      "the node's relative share of the data; weight 2 gets twice as much as weight 1",
       positiveNumber,
     )
     .action((id: bigint, options: PlaceOptions) =>
@@ -31,16 +31,20 @@ export function defineRing(program: Command): void {
     );
   common(ring.command("plan"))
     .description("compute what moves when nodes are added, removed or reweighted; changes nothing")
-    .requiredOption("--current <list>", "the present nodes, as ID[=WEIGHT][@ZONE], for example a@east,b=2@west")
+    .requiredOption("--current <list>", "the current nodes, as ID[=WEIGHT][@ZONE], for example a@east,b=2@west")
     .option("--add <list>", "nodes to add, in the same form")
     .option("--remove <list>", "ids of the nodes to remove")
     .option("--reweight <list>", "new weights, as ID=WEIGHT,ID=WEIGHT")
     .addOption(new Option("--algorithm <name>", "placement algorithm").choices(planAlgorithms).default("slot-table"))
     .option("--slots <count>", "number of slots in the table, a power of two (default: 4096)", wholeNumber(2, 65_536))
-    .option("--replicas <count>", "copies of each slot or key (default: 3 with slot-table, else 1)", wholeNumber(1, 16))
+    .option(
+      "--replicas <count>",
+      "replicas of each slot or key (default: 3 with slot-table, otherwise 1)",
+      wholeNumber(1, 16),
+    )
     .option(
       "--zones <count>",
-      "least number of zones for the copies of a slot (default: as many as possible)",
+      "minimum number of zones for the replicas of a slot (default: as many as possible)",
       wholeNumber(1, 16),
     )
     .option(

@@ -13,27 +13,27 @@ export function defineSaga(program: Command): void {
   const saga = program
     .command("saga")
     .helpCommand(false)
-    .description("start the runs of sagas, show them, and decide about them");
+    .description("start, inspect and manage saga runs (durable workflows)");
   const one = (name: string): Command =>
     calling(saga.command(name)).argument("<run>", "the id of the run, as `saga ls` prints it");
   calling(saga.command("ls"))
-    .description("list runs, in the order of their ids")
+    .description("list runs, ordered by id")
     .addOption(new Option("--status <status>", "only runs in this state").choices(statuses))
     .option("--saga <name>", "only runs of this saga")
-    .option("--limit <count>", "runs at most", wholeNumber(1, 100_000), 100)
+    .option("--limit <count>", "print at most this many runs", wholeNumber(1, 100_000), 100)
     .action((options: SagaLsOptions) =>
       oneShot(options, async (context) => (await import("../commands/saga.ts")).ls(context, options)),
     );
   one("show")
-    .description("show the steps of a run: what was done, what it waits for, what is to be undone")
+    .description("show the steps of a run: completed, waiting, and to be compensated")
     .action((run: string, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/saga.ts")).show(context, run, options)),
     );
   one("signal")
     .description("send a signal to a run")
     .argument("<name>", "the name that the saga waits for")
-    .argument("[data]", "JSON, or text")
-    .option("--id <id>", "two signals with one id count once")
+    .argument("[data]", "JSON, or a plain string")
+    .option("--id <id>", "idempotency key: signals with the same id are delivered once")
     .action((run: string, name: string, data: string | undefined, options: ClientOptions & { readonly id?: string }) =>
       oneShot(options, async (context) =>
         (await import("../commands/saga.ts")).signal(context, run, name, data, options),
@@ -43,46 +43,46 @@ export function defineSaga(program: Command): void {
     one(name)
       .description(does)
       .argument("<name>", "the name that the saga waits for")
-      .option("--by <person>", "who has decided")
-      .option("--note <text>", "why")
+      .option("--by <person>", "the person who decided")
+      .option("--note <text>", "a comment on the decision")
       .action((run: string, asked: string, options: ClientOptions & { readonly by?: string; readonly note?: string }) =>
         oneShot(options, async (context) =>
           (await import("../commands/saga.ts")).decide(context, run, asked, isApproved, options),
         ),
       );
   };
-  decision("approve", "say yes to a saga that waits for an approval", true);
-  decision("reject", "say no to a saga that waits for an approval", false);
+  decision("approve", "approve a request that a run is waiting for", true);
+  decision("reject", "reject a request that a run is waiting for", false);
   const many = (name: string): Command =>
     calling(saga.command(name))
       .argument("[run]", "the id of the run, as `saga ls` prints it; or --all")
-      .option("--all", "all runs, or those of --status and --saga")
+      .option("--all", "all runs that match --status and --saga")
       .addOption(new Option("--status <status>", "with --all: only runs in this state").choices(statuses))
       .option("--saga <name>", "with --all: only runs of this saga");
   many("cancel")
     .alias("compensate")
-    .description("undo what a run has done, unless it has passed its pivot")
-    .argument("[reason]", "why")
+    .description("cancel a run and compensate its steps, unless it has passed its pivot")
+    .argument("[reason]", "the reason, which the journal records")
     .action((run: string | undefined, reason: string | undefined, options: ClientOptions & RunFilter) =>
       oneShot(options, async (context) => (await import("../commands/saga.ts")).cancel(context, run, reason, options)),
     );
   many("pause")
-    .description("stop a run until somebody resumes it")
+    .description("pause a run until it is resumed")
     .action((run: string | undefined, options: ClientOptions & RunFilter) =>
       oneShot(options, async (context) => (await import("../commands/saga.ts")).pause(context, run, options)),
     );
   many("resume")
-    .description("go on with a run that is paused, or parked and its cause was repaired")
+    .description("resume a paused run, or a parked run whose cause is fixed")
     .action((run: string | undefined, options: ClientOptions & RunFilter) =>
       oneShot(options, async (context) => (await import("../commands/saga.ts")).resume(context, run, options)),
     );
   many("retry")
-    .description("do not wait for the next attempt of what fails, and go on with a parked run")
+    .description("retry a failing step immediately, and resume a parked run")
     .action((run: string | undefined, options: ClientOptions & RunFilter) =>
       oneShot(options, async (context) => (await import("../commands/saga.ts")).retry(context, run, options)),
     );
   many("skip")
-    .description("say that the compensation of a step is not needed, because you have made it by hand")
+    .description("skip the compensation of a step that you have undone manually")
     .argument("[step]", "the step, as `saga show` prints it; with --all: in the runs where its compensation fails")
     .action((run: string | undefined, step: string | undefined, options: ClientOptions & RunFilter) =>
       oneShot(options, async (context) => (await import("../commands/saga.ts")).skip(context, run, step, options)),
@@ -94,45 +94,45 @@ export function defineSaga(program: Command): void {
 function definePrograms(saga: Command, many: (name: string) => Command): void {
   const starting = (command: Command): Command =>
     command
-      .option("--id <id>", "starting twice under one id gives the same run")
+      .option("--id <id>", "the id of the run; starting the same id twice returns the same run")
       .option("--saga-version <version>", "the version of the saga", wholeNumber(1, Number.MAX_SAFE_INTEGER))
-      .option("--queue <name>", "begin when it is the run's turn in this queue");
+      .option("--queue <name>", "enqueue the run in this queue");
   starting(calling(saga.command("start")))
-    .description("start a run, which a process that has registered the saga executes")
+    .description("start a run, for a worker that has registered the saga")
     .argument("<saga>", "the name of the saga")
-    .argument("[input]", "JSON, or text")
+    .argument("[input]", "JSON, or a plain string")
     .action((name: string, input: string | undefined, options: SagaStartOptions) =>
       oneShot(options, async (context) =>
         (await import("../commands/saga-programs.ts")).start(context, name, input, options),
       ),
     );
   starting(calling(saga.command("run")))
-    .description("execute a saga of a file here, and print its result")
+    .description("execute a saga from a file in this process, and print its result")
     .argument("<file>", "a TypeScript or JavaScript file that exports sagas")
     .argument("[saga]", "its name, if the file has several")
-    .argument("[input]", "JSON, or text")
-    .option("--allow-private", "let it call services on this machine and in its network")
+    .argument("[input]", "JSON, or a plain string")
+    .option("--allow-private", "allow HTTP steps to call loopback and private addresses")
     .action((file: string, name: string | undefined, input: string | undefined, options: SagaRunOptions) =>
       oneShot(options, async (context) =>
         (await import("../commands/saga-programs.ts")).run(context, file, name, input, options),
       ),
     );
   many("fork")
-    .description("start a new run with the first part of another one's history")
-    .option("--before <step>", "the first step that is done anew (default: the first that failed or was undone)")
+    .description("start a new run from the beginning of another run's history")
+    .option("--before <step>", "the first step to execute again (default: the first that failed or was compensated)")
     .option("--id <id>", "the id of the new run")
     .action((run: string | undefined, options: SagaForkOptions) =>
       oneShot(options, async (context) => (await import("../commands/saga-programs.ts")).fork(context, run, options)),
     );
   many("export")
-    .description("print journals, one run a line, for `saga replay`")
+    .description("print journals for `saga replay`, one run per line")
     .action((run: string | undefined, options: ClientOptions & RunFilter) =>
       oneShot(options, async (context) =>
         (await import("../commands/saga-programs.ts")).exportRuns(context, run, options),
       ),
     );
   common(saga.command("replay"))
-    .description("try exported runs with the sagas of a file, and fail if one of them could not go on")
+    .description("replay exported runs against the sagas of a file, and fail if one is incompatible")
     .argument("<file>", "a TypeScript or JavaScript file that exports sagas")
     .argument("<journals>", "a file that `saga export` has written")
     .action((file: string, journals: string, options: GlobalOptions) =>

@@ -7,13 +7,13 @@ import { common, oneShot } from "./command.ts";
 
 export function defineSim(program: Command): void {
   common(program.command("sim"))
-    .description("simulate whole clusters with network and disk faults, drawn from a seed")
+    .description("run deterministic simulations of whole clusters with network and disk faults")
     .option("--seed <number>", "the first seed", wholeNumber(0), 1)
-    .option("--seeds <count>", "number of seeds to run, one after the other", wholeNumber(1), 1)
+    .option("--seeds <count>", "number of consecutive seeds to run", wholeNumber(1), 1)
     .option("--nodes <count>", "number of nodes in each cluster", wholeNumber(1, 9), 3)
     .option("--seconds <count>", "simulated seconds per run", wholeNumber(1, 86_400), 30)
     .option("--twice", "run each seed twice and check that every event is equal")
-    .option("--stale-reads", "read without the leader: a deliberate error that the check must find")
+    .option("--stale-reads", "use stale reads: a deliberate error that the linearizability check must find")
     .addOption(new Option("--consensus <engine>", "consensus engine (default: raft)").choices(consensusEngines))
     .option(
       "--faults <list>",

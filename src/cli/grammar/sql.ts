@@ -7,12 +7,12 @@ const collect = (value: string, before: readonly string[] = []): readonly string
 
 export function defineSql(program: Command): void {
   calling(program.command("sql"))
-    .description("run SQL: statements, files, or a shell to type in")
-    .option("-c, --command <text>", "run this and end; may be given several times", collect)
-    .option("-f, --file <path>", "run the statements of a file and end", collect)
+    .description("run SQL statements or files, or open an interactive shell")
+    .option("-c, --command <sql>", "run this SQL and exit; repeatable", collect)
+    .option("-f, --file <path>", "run the statements in a file and exit; repeatable", collect)
     .option("--csv", "print rows as CSV, with a header")
-    .option("-U, --user <name>", "who logs in; PGPASSWORD has the password", "althing")
-    .option("-d, --database <name>", "which database", "althing")
+    .option("-U, --user <name>", "the user name; the password is read from PGPASSWORD", "althing")
+    .option("-d, --database <name>", "the database name", "althing")
     .action((options: SqlOptions) =>
       oneShot(options, async (context) => (await import("../commands/sql.ts")).sql(context, options)),
     );

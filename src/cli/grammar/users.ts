@@ -9,22 +9,22 @@ import { calling, oneShot } from "./command.ts";
 const NAME = "the user's name";
 
 export function defineUser(program: Command): void {
-  const user = program.command("user").helpCommand(false).description("say who may use the files of the cluster");
+  const user = program.command("user").helpCommand(false).description("manage users and their permissions");
   calling(user.command("create"))
-    .description("make a user")
+    .description("create a user")
     .argument("<name>", NAME)
-    .option("--admin", "the user may do everything")
-    .option("--password", "ask for a password, or read it from stdin")
+    .option("--admin", "grant all permissions")
+    .option("--password", "prompt for a password, or read it from stdin")
     .action((name: string, options: UserCreateOptions) =>
       oneShot(options, async (context) => (await import("../commands/user.ts")).create(context, name, options)),
     );
   calling(user.command("list"))
-    .description("list the users and what they may do")
+    .description("list the users and their permissions")
     .action((options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/user.ts")).list(context, options)),
     );
   calling(user.command("show"))
-    .description("show one user: rights and access keys")
+    .description("show a user's permissions and access keys")
     .argument("<name>", NAME)
     .action((name: string, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/user.ts")).show(context, name, options)),
@@ -36,7 +36,7 @@ export function defineUser(program: Command): void {
       oneShot(options, async (context) => (await import("../commands/user.ts")).remove(context, name, options)),
     );
   calling(user.command("password"))
-    .description("set a user's password: asks for it, or reads it from stdin")
+    .description("set a user's password, from a prompt or stdin")
     .argument("<name>", NAME)
     .action((name: string, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/user.ts")).password(context, name, options)),
@@ -45,7 +45,11 @@ export function defineUser(program: Command): void {
     calling(user.command(change))
       .description(description)
       .argument("<name>", NAME)
-      .argument("<actions>", "some of read,write,delete,list,manage; or all; or admin", parseActions)
+      .argument(
+        "<actions>",
+        "a comma-separated list of read, write, delete, list and manage; or all; or admin",
+        parseActions,
+      )
       .argument("[place]", "BUCKET, BUCKET/PREFIX, or '*' for all buckets", parsePlace)
       .action((name: string, actions: GivenActions, place: Place | undefined, options: ClientOptions) =>
         oneShot(options, async (context) =>
@@ -53,16 +57,16 @@ export function defineUser(program: Command): void {
         ),
       );
   };
-  rights("grant", "allow a user to do something");
-  rights("revoke", "take back what `grant` has allowed, for exactly the same place");
+  rights("grant", "grant permissions to a user");
+  rights("revoke", "revoke permissions that were granted for exactly this bucket and prefix");
 }
 
 export function defineKey(program: Command): void {
-  const key = program.command("key").helpCommand(false).description("make and remove the access keys of S3 clients");
+  const key = program.command("key").helpCommand(false).description("manage the access keys of S3 clients");
   calling(key.command("create"))
-    .description("make an access key; its secret is printed once")
-    .argument("<user>", "whose key it is")
-    .option("--id <id>", "an id that clients have already; its secret is asked for, or read from stdin")
+    .description("create an access key; its secret is printed once")
+    .argument("<user>", "the user who owns the key")
+    .option("--id <id>", "import an existing key id; its secret is read from a prompt or stdin")
     .action((user: string, options: KeyCreateOptions) =>
       oneShot(options, async (context) => (await import("../commands/key.ts")).create(context, user, options)),
     );
@@ -73,7 +77,7 @@ export function defineKey(program: Command): void {
       oneShot(options, async (context) => (await import("../commands/key.ts")).list(context, user, options)),
     );
   calling(key.command("remove"))
-    .description("remove an access key; requests with it are refused from then on")
+    .description("remove an access key; requests signed with it are then rejected")
     .argument("<id>", "the key's id, as `key list` prints it")
     .action((id: string, options: ClientOptions) =>
       oneShot(options, async (context) => (await import("../commands/key.ts")).remove(context, id, options)),

@@ -16,7 +16,7 @@ const LOOKS_DIFFERENT = /^(?:["[]|0x)/;
 export function parseKey(text: string): KeyJson {
   if (text.startsWith("0x")) {
     if (/^0x(?:[0-9a-fA-F]{2})*$/.test(text)) return { base64: Buffer.from(text.slice(2), "hex").toString("base64") };
-    throw wrong(text, "0x must be followed by bytes of two digits each");
+    throw wrong(text, "0x must be followed by two hexadecimal digits per byte");
   }
   if (!LOOKS_DIFFERENT.test(text)) return { text };
   const parsed = jsonOf(text);
@@ -44,5 +44,5 @@ function jsonOf(text: string): unknown {
 
 const wrong = (text: string, why: string): CliFailure =>
   new CliFailure("usage", `Cannot read the key ${text.slice(0, 200)}: ${why}`, {
-    next: `a key is text, a tuple like ["user",7], bytes like 0x00ff, or a JSON string`,
+    next: `a key is a string, a tuple like ["user",7], bytes like 0x00ff, or a JSON string`,
   });

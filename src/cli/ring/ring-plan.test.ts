@@ -11,7 +11,9 @@ import { planChange } from "./placement-change.ts";
 
 const nodes = "a@x,b@x,c@y,d@y,e@z,f=2@z";
 
-async function run(options: Omit<RingPlanOptions, "algorithm" | "current"> & Partial<RingPlanOptions>): Promise<string> {
+async function run(
+  options: Omit<RingPlanOptions, "algorithm" | "current"> & Partial<RingPlanOptions>,
+): Promise<string> {
   let text = "";
   const stdout = { write: (data: string | Uint8Array) => (text += String(data)) };
   const output = new Output({
@@ -85,7 +87,7 @@ describe("ringPlan()", () => {
     expect(text).toMatch(/^\+ g {3}x +1 +341 +341 +▓+$/m);
     expect(text).toMatch(/^- d {3}y +1 +512 +512 +░+$/m);
     expect(text).toMatch(/^e +z +1 +342 +342 +█+$/m);
-    expect(text).toContain("853 of 3072 copies move (27.77 %): the minimum");
+    expect(text).toContain("853 of 3072 replicas move (27.77 %): the minimum");
   });
   test("prints JSON lines, and every move with --moves", async () => {
     const text = await run({ json: true, remove: "a", slots: 64, moves: true });

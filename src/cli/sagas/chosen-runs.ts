@@ -18,10 +18,7 @@ export async function* chosenRuns(
   { all = false, status, saga }: RunFilter,
 ): AsyncGenerator<RunView> {
   if ((id === undefined) !== all) {
-    throw new CliFailure(
-      "usage",
-      "Cannot tell which runs: give the id of one, or --all, and perhaps --status and --saga",
-    );
+    throw new CliFailure("usage", "Cannot select runs: give a run id, or --all with an optional --status and --saga");
   }
   if (id !== undefined) {
     yield await engine.run(id).status();

@@ -145,7 +145,7 @@ function checkHistory(history: History<KvInput, KvOutput>): void {
     const { partition, stuck, order } = verdict;
     const before = order.slice(-ORDER_SHOWN).map(showOperation).join("; ");
     throw new AssertionError(
-      `not linearizable at key ${partition}: ${showOperation(stuck)} fits nowhere behind ${order.length} operations, the last of them ${before}`,
+      `not linearizable at key ${partition}: ${showOperation(stuck)} cannot follow a prefix of ${order.length} operations that ends with ${before}`,
     );
   }
   assert(verdict.type === "ok", "the checker reaches a verdict; shorten the run", verdict);

@@ -143,7 +143,7 @@ describe("a node that is no member", () => {
     const of = (clusterId: bigint) => ({ header: { clusterId, memberId: 9n, revision: 1, raftTerm: 1 } });
     const at = { ...member(9n, { name: "", clientUrls: ["http://127.0.0.1:7420"] }) };
     const stray = { ...up(9n, of(7n)), member: at, isOutsider: true };
-    expect(cells(stray)).toMatchObject({ ROLE: "no member", HEALTH: "not a member", LAG: "-" });
+    expect(cells(stray)).toMatchObject({ ROLE: "non-member", HEALTH: "not a member", LAG: "-" });
     const [same, ...more] = judge([up(1n, of(7n)), stray]);
     expect(more).toEqual([]);
     expect(same?.problem).toBe("http://127.0.0.1:7420 responds, but is not a member of this cluster");

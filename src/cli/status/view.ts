@@ -32,7 +32,7 @@ function isMember({ status, isOutsider }: MemberReport): boolean {
 
 function roleOf({ member, status, isOutsider }: MemberReport): string {
   if (isRemoved(status)) return "removed";
-  if (isOutsider === true) return "no member";
+  if (isOutsider === true) return "non-member";
   if (member.isLearner) return member.isAcceptor ? "acceptor, no vote" : "learner";
   if (member.isAcceptor) return "acceptor";
   if (status === undefined) return "-";
@@ -70,7 +70,7 @@ function sizeOf(
 }
 
 function healthOf({ status, trouble, isOutsider }: MemberReport): string {
-  if (status === undefined) return trouble ?? "no answer";
+  if (status === undefined) return trouble ?? "unreachable";
   if (isRemoved(status)) return `removed at index ${status.removedAsOf}`;
   if (isOutsider === true) return "not a member";
   if (status.leader === 0n) return "no leader";

@@ -54,7 +54,7 @@ const end = (): void => {
 process.on("SIGTERM", end);
 process.stdin.on("end", end).on("error", end).resume();
 etcd.on("exit", (code) => {
-  if (!ending) say({ event: "failed", message: `Cannot go on: etcd ended with code ${code}` });
+  if (!ending) say({ event: "failed", message: `Cannot continue: etcd exited with code ${code}` });
   process.exit(ending ? 0 : 1);
 });
 

@@ -15,8 +15,8 @@ export async function readSecret({ signal }: CommandContext, what: string): Prom
     throw new CliFailure("usage", `Cannot read the ${what}: stdin is empty`, { next: "pipe it in, or use a terminal" });
   }
   const first = await ask(`New ${what}: `, signal);
-  if (first === (await ask("The same again: ", signal))) return first;
-  throw new CliFailure("usage", `Cannot set the ${what}: the two are not the same`, { next: "run it again" });
+  if (first === (await ask("Retype it: ", signal))) return first;
+  throw new CliFailure("usage", `Cannot set the ${what}: the two entries differ`, { next: "try again" });
 }
 
 async function ask(question: string, signal: AbortSignal): Promise<string> {

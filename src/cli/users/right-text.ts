@@ -11,7 +11,7 @@ export function parseActions(text: string): GivenActions {
   const named = text.split(",");
   const known = actions.filter((action) => named.includes(action));
   if (known.length === named.length) return known;
-  throw new InvalidArgumentError(`It must be admin, all, or some of ${actions.join(",")}.`);
+  throw new InvalidArgumentError(`It must be admin, all, or a comma-separated list from ${actions.join(",")}.`);
 }
 
 export interface Place {

@@ -68,7 +68,7 @@ describe("callFailure()", () => {
   ] as const)("%s has a next step, and etcd's own text", (name) => {
     const { grpc, text } = etcdErrors[name];
     const failure = callFailure(new GrpcError(grpc, text, { progress: "answered", endpoint }), [endpoint]);
-    expect(failure.message).toBe(`Cannot do this at ${endpoint}: ${text}`);
+    expect(failure.message).toBe(`Cannot complete the request at ${endpoint}: ${text}`);
     expect(failure.next).toMatch(/\w/);
   });
 
@@ -76,7 +76,7 @@ describe("callFailure()", () => {
     const detail = "no majority: nodes 2 and 3 do not answer";
     const error = new GrpcError(14, etcdErrors.NO_LEADER.text, { progress: "answered", endpoint, detail });
     expect(callFailure(error, [endpoint])).toMatchObject({
-      message: `Cannot do this at ${endpoint}: ${detail}`,
+      message: `Cannot complete the request at ${endpoint}: ${detail}`,
       next: expect.stringContaining("status"),
     });
   });

@@ -281,7 +281,7 @@ describe("a snapshot taken under load", () => {
     await mkdir(file("held"), { recursive: true });
     await writeFile(file("held/mine"), "");
     const held = await runCli(["restore", "ours.db", "--dir", "held"], { cwd: folder });
-    expect([held.code, held.stderr]).toEqual([5, expect.stringContaining("the folder is not empty")]);
+    expect([held.code, held.stderr]).toEqual([5, expect.stringContaining("the directory is not empty")]);
     expect(await readdir(file("held"))).toEqual(["mine"]);
 
     const before = await readFile(file("ours.db"));
@@ -313,12 +313,9 @@ describe("a snapshot taken under load", () => {
   test("recover makes a new cluster from the folder of the last node that is left, and changes nothing in it", async () => {
     const [first = "", ...others] = original.nodes.map(({ plan }) => path.join(plan.folder, "data"));
     const running = await runCli(["recover", first], { cwd: folder });
-    expect([running.code, running.stderr]).toEqual([
-      5,
-      expect.stringMatching(/holds it; stop it first.*run this again/),
-    ]);
+    expect([running.code, running.stderr]).toEqual([5, expect.stringMatching(/holds it; stop it first.*retry/)]);
     const inside = await runCli(["recover", first, "--dir", path.join(first, "new")], { cwd: folder });
-    expect([inside.code, inside.stderr]).toEqual([2, expect.stringContaining("inside the old folder")]);
+    expect([inside.code, inside.stderr]).toEqual([2, expect.stringContaining("inside the old data directory")]);
     const files = (node: string, call: string, init: RequestInit): Promise<Response> =>
       fetch(`http://${node.replace(/^http:\/\//, "")}/_althing/v1/files/${call}`, init);
     const photo = "a photo ".repeat(2_000); // too long for the metadata
@@ -338,7 +335,7 @@ describe("a snapshot taken under load", () => {
     expect(plan["members"]).toHaveLength(3);
     const text = await runCli(["recover", first, "--dir", "last/node-1"], { cwd: folder });
     expect([text.code, text.stderr]).toEqual([0, expect.stringContaining("Then add nodes with new ids")]);
-    expect(text.stdout).toContain("Writes that the other nodes have acknowledged");
+    expect(text.stdout).toContain("Writes that the other nodes acknowledged");
     expect(await readdir(file("last"))).toEqual(["node-1"]);
 
     const ports = (await freePorts(6)).slice(0, 2);
@@ -598,7 +595,7 @@ describe("a backup of a cluster with a keyspace, taken while transactions run ov
       .join(",");
     const args = ["restore", "etcdctl.db", "--dir", "without", "--cluster", "without", "--initial-cluster", members];
     const { code, stderr } = await runCli(args, { cwd: folder });
-    expect([code, stderr]).toEqual([0, expect.stringContaining("does not contain the keyspace of the old cluster")]);
+    expect([code, stderr]).toEqual([0, expect.stringContaining("does not contain the transactional keyspace")]);
     await using cluster = await Cluster.start(restoredSpec(file("without"), "without"), { ports });
     const { endpoint } = cluster.node(1);
     expect(await keyspaceOf(endpoint)).toEqual([]);

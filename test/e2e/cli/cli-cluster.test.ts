@@ -246,7 +246,7 @@ describe.each(makes)("against $make", ({ make, open }) => {
       }
       const refused = await runCli(["kv", "get", "x"], { env: { ALTHING_ENDPOINTS: guarded.endpoint } });
       expect([refused.code, refused.stdout]).toEqual([6, ""]);
-      expect(refused.stderr).toContain("it requires a user");
+      expect(refused.stderr).toContain("authentication is required");
     } finally {
       await guarded.close();
     }

@@ -100,7 +100,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     expect(events(cluster)).toContainEqual(
       expect.objectContaining({ event: "node-exited", id: 1, expected: false, signal: "SIGKILL" }),
     );
-    expect(events(cluster)).toContainEqual({ event: "node-restarts", id: 1, attempt: 1, attemptsMax: 5, inMs: 1_000 });
+    expect(events(cluster)).toContainEqual({ event: "node-restarts", id: 1, attempt: 1, maxAttempts: 5, inMs: 1_000 });
     expect(cluster.stderr()).toMatch(/node 1 was killed \(SIGKILL\)\n.*node 1 restarts in 1\.0 s\n/);
     say(cluster, "kill 2");
     await cluster.waitFor(`"pid":${second},"code":null,"signal":"SIGKILL"`);
@@ -168,7 +168,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
       const refused = await runCli([...call, "--endpoints", all[2] ?? "", "--timeout", "30s"]);
       expect([refused.code, refused.stderr]).toEqual([
         3,
-        expect.stringContaining("this node was removed from the cluster. Next: name another node with --endpoints"),
+        expect.stringContaining("this node was removed from the cluster. Next: select another node with --endpoints"),
       ]);
       expect(performance.now() - began).toBeLessThan(25_000); // it did not try until the time-out
     }
@@ -241,7 +241,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     const other = startCli(["dev", "--json", "--dir", folder, "--nodes", "5"], { script });
     expect(await other.done).toMatchObject({ code: 5, stderr: expect.stringContaining("holds a cluster of 3") });
     const moved = startCli(["dev", "--json", "--dir", folder, "--port", String(port + 100)], { script });
-    expect(await moved.done).toMatchObject({ code: 5, stderr: expect.stringContaining("know each other by ports") });
+    expect(await moved.done).toMatchObject({ code: 5, stderr: expect.stringContaining("was created with port") });
 
     const second = startCli(["dev", "--json", "--dir", folder], { script });
     running.push(second);

@@ -94,7 +94,7 @@ describe("the keyspace of a cluster of three", () => {
       stdout: expect.stringMatching(/^ {2}stock is held by [0-9a-f]{32}: open, (< 3|[\d.]+) s old, on node 1$/m),
     });
     expect(why.stdout).toContain(
-      "holds its locks until its client on node 1 commits, rolls back, or is idle for too long",
+      "holds its locks until its client on node 1 commits, rolls back, or reaches the idle timeout",
     );
     expect(await waiting).toMatchObject({ status: 200 }); // the client that held the lock never came back
     expect(await post(`${waiter}/commit`, {})).toMatchObject({ status: 200 });
@@ -103,7 +103,7 @@ describe("the keyspace of a cluster of three", () => {
   test("users get rights and keys, whose secrets are printed once", async () => {
     expect(await run(["user", "create", "anna", "--password"], "geheim\n")).toMatchObject({ code: 0 });
     const granted = await run(["user", "grant", "anna", "read,list", "photos/2024/"]);
-    expect(granted).toEqual({ code: 0, stdout: "anna may read,list photos/2024/\n", stderr: "" });
+    expect(granted).toEqual({ code: 0, stdout: "anna has permissions: read,list photos/2024/\n", stderr: "" });
     expect(await run(["user", "grant", "anna", "read"])).toMatchObject({ code: 2 });
     const made = await run(["key", "create", "anna"]);
     const [, id = "", secret = ""] =

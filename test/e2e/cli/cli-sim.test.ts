@@ -25,7 +25,7 @@ describe("sim", () => {
     const failed = await runCli(["sim", "--seed", "3", "--seconds", "20", "--stale-reads"]);
     expect(failed.code).toBe(1);
     expect(failed.stdout).toMatch(
-      /^✗ seed 3: failed at .* not linearizable at key [abc]: client \d .*"get".* fits nowhere/,
+      /^✗ seed 3: failed at .* not linearizable at key [abc]: client \d .*"get".* cannot follow/,
     );
     const replay = /^Replay: .*?(sim --seed .*)$/m.exec(failed.stdout)?.[1];
     expect(replay).toBe("sim --seed 3 --seconds 20 --stale-reads");

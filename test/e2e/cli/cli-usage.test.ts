@@ -88,9 +88,9 @@ describe("wrong usage", () => {
     ],
     ["a missing argument", ["kv", "get"], /missing required argument 'key'/],
     ["one argument too many", ["kv", "get", "a", "b", "c"], /too many arguments/],
-    ["a number out of range", ["dev", "--nodes", "99"], /--nodes <count>.* whole number from 1 to 9/],
+    ["a number out of range", ["dev", "--nodes", "99"], /--nodes <count>.* integer from 1 to 9/],
     ["an unknown engine", ["dev", "--consensus", "zab"], /--consensus <engine>.*zab.*Allowed choices are raft/],
-    ["a number below its range", ["kv", "lease", "grant", "0"], `whole number from 1. Next: ${AGAIN} kv lease grant`],
+    ["a number below its range", ["kv", "lease", "grant", "0"], `integer from 1. Next: ${AGAIN} kv lease grant`],
     ["help for what is no command", ["help", "stauts"], /unknown command 'stauts' \(Did you mean status\?\)/],
     ["a bad duration", ["status", "--timeout", "soon"], /duration like 500ms/],
     ["a bad endpoint", ["status", "--endpoints", "ftp://a"], /Cannot use the endpoint ftp:\/\/a of --endpoints/],
@@ -155,7 +155,7 @@ describe("doctor", () => {
       expect(checks.map((check) => check.name)).toEqual([
         "node",
         "engine",
-        "data folder",
+        "data directory",
         "disk space",
         "disk sync",
         "port",
@@ -178,7 +178,7 @@ describe("doctor", () => {
       await writeFile(path.join(folder, "cluster.json"), "not json");
       const { code, stdout } = await runCli(["doctor", "--dir", folder]);
       expect(code).toBe(3);
-      expect(stdout).toMatch(/^FAIL {2}data folder.*it is not JSON.*Next: /m);
+      expect(stdout).toMatch(/^FAIL {2}data directory.*it is not JSON.*Next: /m);
     } finally {
       await rm(folder, { recursive: true });
     }

@@ -130,7 +130,7 @@ describe("a data folder that this node must not use", () => {
   });
 
   it("for a local cluster: exit 5", async () => {
-    const line = /^error: Cannot start a cluster in .*: it is the data folder of one node\. Next: /;
+    const line = /^error: Cannot start a cluster in .*: it is the data directory of one node\. Next: /;
     await expectRefusal(["dev", "--dir", data, "--port", String(ports[0])], 5, line);
   });
 

@@ -171,7 +171,7 @@ whenLong(() => {
           await surely("member", "remove", "1");
         };
         await Promise.all([load, replace().finally(() => (isOver = true))]);
-        expect(await surely("fs", "doctor")).toContain("Every file has all its copies");
+        expect(await surely("fs", "doctor")).toContain("Every file is fully replicated");
         await site.cluster.node(2).process.kill();
         await expectWhole(site.client(3, { endpoint: `http://127.0.0.1:${clientPort}`, maxAttempts: 10 }));
       } finally {

@@ -99,7 +99,9 @@ test("a node without a majority says so, and ends its watches", { timeout: 60_00
     // This write may be in the log before the node knows. Then it is not refused, and may still happen.
     await until("the cause", 40_000, async () => (await put()).stderr.includes("no majority") || undefined);
     const { stderr } = await put();
-    expect(stderr).toContain(`Cannot do this at http://${one.endpoint}: no majority: nodes 2 and 3 do not answer`);
+    expect(stderr).toContain(
+      `Cannot complete the request at http://${one.endpoint}: no majority: nodes 2 and 3 do not answer`,
+    );
     expect(await watch).toMatchObject({ grpcStatus: 14, grpcMessage: "etcdserver: unhealthy cluster" });
   } finally {
     client.close();
