@@ -1,4 +1,4 @@
-/** Describes a failed call for the person at the terminal: the exit code, and what to do next. */
+/** Translates a failed gRPC request into a message, an exit code and a next step. */
 import { etcdErrors } from "../coordination/etcd-error.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
 import { REMOVED_TEXT } from "../protocols/grpc/status-mapping.ts";
@@ -7,7 +7,7 @@ import { CliFailure, toFailure } from "./failure.ts";
 import { hint } from "./invocation.ts";
 import { GrpcError, grpcStatusName } from "../client/grpc/status.ts";
 
-/** Why a call failed, without the endpoint, for sentences that name the endpoint themselves. */
+/** The reason for a failed request, without the endpoint. */
 export function callTrouble(error: unknown): string {
   return error instanceof GrpcError ? (error.detail ?? error.message) : toFailure(error).message;
 }
@@ -54,7 +54,7 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
     );
   }
   if (error.message === "etcdserver: user name is empty") {
-    // etcd reports a missing token as an invalid argument; for the person it is a missing permission.
+    // etcd reports a missing token as an invalid argument, but it is a permission error.
     return new CliFailure(
       "permission",
       `Cannot complete the request at ${error.endpoint}: authentication is required`,
@@ -74,7 +74,7 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
   });
 }
 
-/** The next step for a refusal, by etcd's own text. A refusal means that nothing was changed. */
+/** The next step after a rejected request, selected by etcd's message. A rejected request changed nothing. */
 function nextOf(text: string): string | undefined {
   switch (text) {
     case etcdErrors.NO_LEADER.text:

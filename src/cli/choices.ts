@@ -1,12 +1,11 @@
-/** Values of flags that the grammar and the commands share: small, because every `--help` loads them. */
+/** Flag values that the grammar and the commands share. Every `--help` loads this module, so it must stay small. */
 
 /** How values are entered and printed. `text`: JSON strings without their quotes. `json`: any JSON. `bytes`: unchanged. */
 export const valueForms = ["text", "json", "bytes"] as const;
 export type ValueForm = (typeof valueForms)[number];
 
 /**
- * The placements that `plan` can compare. Jump and Anchor are missing:
- * they depend on earlier changes, which no flag tells.
+ * The algorithms that `ring plan` supports. Jump and Anchor are omitted, because they depend on the history of changes.
  */
 export const planAlgorithms = ["slot-table", "ring", "rendezvous", "maglev", "multi-probe"] as const;
 export type PlanAlgorithm = (typeof planAlgorithms)[number];

@@ -1,4 +1,4 @@
-/** The clock of the commands. Its timers keep the process alive, because a command that waits has not ended. */
+/** The clock for commands. Its timers keep the process alive while a command waits. */
 import { NodeClock } from "../host/node-clock.ts";
 import type { Clock } from "../ports/clock.ts";
 

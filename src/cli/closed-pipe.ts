@@ -1,10 +1,10 @@
 /**
- * What happens when the program that reads our output has ended, as in `althing kv watch … | head -1`: a one-shot command
- * ends quietly. A server continues, because it must close its files before it ends.
+ * Handles EPIPE, as in `althing kv watch … | head -1`. A one-shot command exits quietly. A server continues, because it
+ * must close its files before it exits.
  */
 import { exitCodes } from "./exit-codes.ts";
 
-/** How many commands of the kind `server` run in this process. */
+/** The number of `server` commands that are running in this process. */
 export const servers = { running: 0 };
 
 export function endOnClosedPipe(): void {

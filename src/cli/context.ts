@@ -1,6 +1,6 @@
 /**
- * What a command gets from the program: where to write, a client of the cluster, and the signal that ends it. A context
- * lives as long as its command; at the end it closes what was opened through it.
+ * The services that a command receives: output, a cluster client, and an abort signal. A context lives as long as its
+ * command, and then closes what was opened through it.
  */
 import { servers } from "./closed-pipe.ts";
 import { type ExitName, exitCodes } from "./exit-codes.ts";
@@ -24,7 +24,7 @@ export interface CommandContext {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Aborts at the first Ctrl-C or SIGTERM. */
   readonly signal: AbortSignal;
-  /** A client of the cluster that the flags, the environment or the profile name. One per command. */
+  /** The client for the cluster selected by the flags, the environment or the profile. There is one per command. */
   client(options: ClientOptions): Promise<GrpcClient>;
 }
 
@@ -97,7 +97,7 @@ export function createOutput(options: GlobalOptions): Output {
   });
 }
 
-/** `call-failure.ts` describes the errors of calls. It is loaded only if the command made calls. */
+/** Loads `call-failure.ts` only if the command has sent gRPC requests. */
 async function describeFailure(error: unknown, client: GrpcClient | undefined): Promise<ReturnType<typeof toFailure>> {
   if (client === undefined) return toFailure(error);
   const { callFailure } = await import("./call-failure.ts");

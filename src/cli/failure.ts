@@ -11,7 +11,7 @@ import { hint } from "./invocation.ts";
 
 export class CliFailure extends Error {
   readonly exit: ExitName;
-  /** A command or an action that the reader can try next. */
+  /** A command or an action that the user can try next. */
   readonly next: string | undefined;
   /** A stable code for scripts: an `ErrorCode`, or a gRPC status. */
   readonly code: string | undefined;
@@ -28,7 +28,7 @@ export class CliFailure extends Error {
     this.code = options.code;
   }
 
-  /** The failure as one line for people. */
+  /** The failure as one line of text. */
   get line(): string {
     const message = this.message.replaceAll("\n", " ").replace(/\.$/, "");
     return this.next === undefined ? message : `${message}. Next: ${this.next}`;
@@ -133,7 +133,7 @@ function systemTrouble(code: string, where: string | undefined): { readonly exit
     case "EROFS":
       return { exit: "permission", next: "choose another path, or change its permissions" };
     case "ENOENT":
-      // npm runs the command in the clone's folder, wherever the user is.
+      // `npm start` changes the directory, so the message names it.
       return where === undefined || path.isAbsolute(where)
         ? { exit: "notFound" }
         : { exit: "notFound", next: `check the name; relative paths start in ${process.cwd()}` };

@@ -15,7 +15,7 @@ if (major < 22 || (major === 22 && minor < 18)) {
   );
   process.exitCode = 1;
 } else {
-  // Threads that wait for the disk. With the usual four, a few reads of large files would keep the sync of the log waiting.
+  // libuv's threads for disk I/O. With the default of four, a few large reads would delay the log's fsync.
   process.env["UV_THREADPOOL_SIZE"] ??= "16";
   // The flags of the first line concern the heap, which exists now. But V8 uses no code cache that was made with other flags,
   // and Node.js compiles its own modules anew for each thread. So they have their defaults again while the program loads.
@@ -24,7 +24,7 @@ if (major < 22 || (major === 22 && minor < 18)) {
     .setFlagsFromString("--max-semi-space-size=0 --initial-old-space-size=0 --heap-growing-percent=0");
   void import("node:module")
     .then(function (module) {
-      module.enableCompileCache(); // halves the start-up time; Node.js keeps this cache in the temporary folder
+      module.enableCompileCache(); // halves the start-up time; Node.js keeps this cache in the temporary directory
       return import("./program.ts");
     })
     .then(function (program) {

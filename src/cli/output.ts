@@ -44,7 +44,7 @@ export class Output {
     this.noteStyle = createStyle(options.env, options.stderr);
   }
 
-  /** Prints a line of the result for people; prints nothing with `--json`. */
+  /** Prints a line of the human-readable result; prints nothing with `--json`. */
   line(text = ""): void {
     if (this.json) return;
     this.#endProgress();

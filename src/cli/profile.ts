@@ -1,6 +1,6 @@
 /**
- * The profile: a small file that `althing dev` writes into its data folder. Other commands, run anywhere in the
- * project, find the cluster through it without a flag. A later `dev` in the same folder starts from it too.
+ * The profile: a small file that `althing dev` writes into its data directory. Other commands, run anywhere in the
+ * project, find the cluster through it without a flag. A later `dev` in the same directory starts from it too.
  */
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import path from "node:path";
@@ -17,7 +17,7 @@ export interface ProfileNode {
   /** The public port on 127.0.0.1. */
   readonly port: number;
   readonly peerPort: number;
-  /** The node's data folder, relative to the folder of the profile. */
+  /** The node's data directory, relative to the directory of the profile. */
   readonly dir: string;
 }
 
@@ -51,7 +51,7 @@ const schema: v.GenericSchema<unknown, Profile> = v.object({
   ),
 });
 
-/** The profile in a data folder; undefined if there is none. Fails if the file exists but is not a valid profile. */
+/** The profile in a data directory; undefined if there is none. Fails if the file exists but is not a valid profile. */
 export async function readProfile(folder: string): Promise<Profile | undefined> {
   const file = path.join(folder, PROFILE_FILE);
   let text: string;
@@ -75,7 +75,7 @@ export async function readProfile(folder: string): Promise<Profile | undefined> 
   return parsed.output;
 }
 
-/** Replaces the profile in one step, so that a reader never sees half of it. */
+/** Replaces the profile atomically, so that a reader never sees a partial file. */
 export async function writeProfile(folder: string, profile: Profile): Promise<void> {
   await mkdir(folder, { recursive: true });
   const file = path.join(folder, PROFILE_FILE);
@@ -83,7 +83,7 @@ export async function writeProfile(folder: string, profile: Profile): Promise<vo
   await rename(`${file}.new`, file);
 }
 
-/** The nearest profile, in this folder or a parent. */
+/** The nearest profile, in this directory or a parent. */
 export async function findProfile(from: string): Promise<Profile | undefined> {
   for (let folder = path.resolve(from); ; folder = path.dirname(folder)) {
     const profile = await readProfile(path.join(folder, DEFAULT_FOLDER));

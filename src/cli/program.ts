@@ -1,8 +1,8 @@
 /**
- * The command line: joins the grammars of all commands (`grammar/`), parses the arguments and reports wrong ones.
+ * The command line: combines the grammars of all commands (`grammar/`), parses the arguments and reports usage errors.
  *
  * `--help` must be fast, so a command's own module (`commands/`) is imported only when the command runs. This file and
- * the grammars import only commander, the values that flags may have, and what is needed to report an error.
+ * the grammars import only commander, the flag values, and the code that reports errors.
  */
 import { Argument, Command, CommanderError } from "commander";
 import { type Shell, shells } from "./choices.ts";
@@ -79,7 +79,7 @@ function childOf(parent: Command | undefined, name: string): Command | undefined
   return parent?.commands.find((candidate) => candidate.name() === name);
 }
 
-/** For a node's process. It starts faster without the grammar of the other commands. */
+/** The grammar for a node's process, which starts faster without the other commands. */
 function createNodeProgram(): Command {
   const program = emptyProgram();
   defineNode(program);

@@ -1,7 +1,7 @@
 /**
- * One request to stop may arrive as two signals: Ctrl-C signals every process of the terminal, and npm forwards its own
- * signal to the process that it runs. `timeout` does the same with SIGTERM. Only a later signal is a second request. It
- * stops the node at once, without draining.
+ * One stop request may arrive as two signals: Ctrl-C signals every process of the terminal, and npm also forwards the
+ * signal to its child. `timeout` does the same with SIGTERM. Only a later signal counts as a second request, which
+ * stops the node immediately, without draining.
  */
 export const SAME_REQUEST_MS = 300;
 

@@ -1,7 +1,7 @@
 /**
- * Decides about colour and movement, once per stream, from the environment. Precedence for colour: FORCE_COLOR, then
- * NO_COLOR (no-color.org), then TERM=dumb, then whether the stream is a terminal. Movement (redrawing a line) needs a
- * terminal that is not dumb, and no CI. It does not depend on colour.
+ * Decides once per stream whether to use color and redraw lines. Precedence for color: FORCE_COLOR, then NO_COLOR
+ * (no-color.org), then TERM=dumb, then whether the stream is a terminal. Redrawing requires a terminal that is not
+ * dumb, and no CI; it does not depend on color.
  */
 import { styleText } from "node:util";
 

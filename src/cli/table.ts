@@ -75,7 +75,7 @@ function fit(columns: readonly Column[], natural: readonly number[], lineWidth: 
       if (column.shrink === true && width > SHRUNK_MIN && width > (widths[widest] ?? 0)) widest = i;
     }
     if (widest === -1) break;
-    // No column can stay wider than the line, so that much goes at once.
+    // No column can stay wider than the line, so that excess is cut in one step.
     const cut = Math.max(1, Math.min(excess, (widths[widest] ?? 0) - lineWidth));
     widths[widest] = (widths[widest] ?? 0) - cut;
     excess -= cut;

@@ -1,11 +1,10 @@
 /**
- * The staging folder of a restore, beside its destination. The restore makes the folders of the new cluster here. At
- * the end the staging folder is renamed to the destination in one step, so an interrupted restore leaves nothing that
- * could start.
+ * The staging directory of a restore, next to its destination. The restore writes the new cluster's data directories
+ * here and finally renames it to the destination, so an interrupted restore leaves nothing that could start.
  *
- * S1. Only one restore at a time works in a staging folder: it holds a lock there, which ends with its process.
- * S2. A restore deletes what an earlier, killed restore left, and then proceeds. It deletes nothing else: the lock file
- *     must say that this was a staging folder, and every name in it must be one that a restore creates.
+ * S1. Only one restore at a time uses a staging directory. It holds a lock there, which is released when it exits.
+ * S2. A restore deletes the files of an interrupted restore, and nothing else: the lock file must identify a staging
+ *     directory, and every name in it must be one that a restore creates.
  */
 import { readdir, rename, rm } from "node:fs/promises";
 import path from "node:path";
@@ -22,7 +21,7 @@ const OWNER_FILE = `${DEV_LOCK_FILE}.owner`;
 const OWN_NAMES = new RegExp(`^(node-[0-9]+|${PROFILE_FILE.replace(".", "\\.")}(\\.new)?)$`);
 
 export class StagingFolder {
-  /** The folder in which to make the nodes' folders. */
+  /** The parent of the nodes' data directories. */
   readonly path: string;
   /** True: an earlier restore was interrupted here, and its files were deleted. */
   readonly clearedLeftovers: boolean;
@@ -36,7 +35,9 @@ export class StagingFolder {
     this.#lock = lock;
   }
 
-  /** Fails with `conflict` while another restore works there, or if the folder holds files that no restore made. */
+  /**
+   * Fails with `conflict` if another restore is using the directory, or if it contains files that no restore created.
+   */
   static async open(destination: string): Promise<StagingFolder> {
     const site = siteOf(destination);
     const before = await namesIn(site);
@@ -54,8 +55,8 @@ export class StagingFolder {
   }
 
   /**
-   * Renames the folder to its destination, which must be missing or empty. The lock moves with it and is released last.
-   * It is the lock that `althing dev` takes too, so no local cluster can start on the folder too early.
+   * Renames the directory to its destination, which must be missing or empty. The lock moves with it and is released
+   * last. `althing dev` takes the same lock, so a local cluster cannot start there too early.
    */
   async finish(options: { readonly isLocalCluster: boolean }): Promise<void> {
     await syncFolder(this.path);
@@ -67,8 +68,8 @@ export class StagingFolder {
   }
 
   /**
-   * For a restore of a single node: renames its folder to the destination, which must be missing or empty, and deletes the
-   * staging folder.
+   * For a restore of a single node: renames its directory to the destination, which must be missing or empty, and deletes the
+   * staging directory.
    */
   async finishNode(name: string): Promise<void> {
     await syncFolder(this.path);
@@ -77,7 +78,7 @@ export class StagingFolder {
     await this.abandon();
   }
 
-  /** Deletes the folder with everything in it. */
+  /** Deletes the directory with everything in it. */
   async abandon(): Promise<void> {
     await rm(this.path, { recursive: true, force: true });
     await this.#lock.close();
@@ -114,7 +115,7 @@ function foreign(site: string): CliFailure {
   );
 }
 
-/** Empty if the folder is missing. */
+/** Empty if the directory is missing. */
 async function namesIn(folder: string): Promise<readonly string[]> {
   try {
     return await readdir(folder);

@@ -1,7 +1,4 @@
-/**
- * `althing backup FILE`: saves etcd's keys, the keyspace and the files of a cluster.
- * `commands/restore.ts` makes a new cluster from it.
- */
+/** `althing backup FILE`: saves the key-value store, the keyspace and the files. `restore.ts` reads the result. */
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { downloadBackup } from "../../backup/snapshot-download.ts";

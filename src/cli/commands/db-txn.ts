@@ -119,7 +119,7 @@ export function parseStatement(line: string, form: ValueForm): TypedStatement {
   }
 }
 
-/** Splits at the first blank that is not within quotes or brackets. */
+/** Splits at the first space outside of quotes and brackets. */
 function splitKey(text: string): readonly [key: string, behind: string] {
   let depth = 0;
   let isQuoted = false;
@@ -136,7 +136,7 @@ function splitKey(text: string): readonly [key: string, behind: string] {
   return [text.slice(0, at), text.slice(at).trim()];
 }
 
-/** Decodes a text in double quotes as JSON. Quotes also keep blanks at the ends of a value. */
+/** Decodes a double-quoted string as JSON. Quotes also preserve leading and trailing spaces. */
 function unquoted(typed: string, form: ValueForm): string {
   if (form === "json" || !typed.startsWith('"')) return typed;
   try {

@@ -50,7 +50,7 @@ export async function get(context: CommandContext, typed: string, options: Value
   output.record({ key, value });
   const bytes = valueBytes(value, options.as);
   if (output.style.width === undefined) output.bytes(bytes, { lineBreak: options.as !== "bytes" });
-  else output.line(showBytesOf(bytes)); // escapes control characters, because a terminal would obey them
+  else output.line(showBytesOf(bytes)); // escapes control characters, which a terminal would interpret
   return "success";
 }
 
@@ -177,7 +177,7 @@ async function* pages(
   }
 }
 
-/** Sends several requests to one node, because an open transaction lives on the node where it began. */
+/** Sends all requests to one node, because an open transaction exists only on the node where it began. */
 async function inTransaction(client: ApiClient, isolation: string, work: (run: Run) => Promise<void>): Promise<void> {
   const { handle } = await client.post("transactions/begin", { isolation }, beginAnswer, { reads: true });
   const here = client.here();
@@ -188,7 +188,7 @@ async function inTransaction(client: ApiClient, isolation: string, work: (run: R
       async (statements) => (await here.post(`${place}/run`, { statements }, resultsAnswer, { reads })).results,
     );
   } catch (error) {
-    await here.post(`${place}/rollback`, {}, anyAnswer).catch(() => undefined); // the transaction also ends by itself
+    await here.post(`${place}/rollback`, {}, anyAnswer).catch(() => undefined); // the transaction also times out
     throw error;
   }
   await here.post(`${place}/commit`, {}, anyAnswer, { repeatable: true });

@@ -37,7 +37,7 @@ import { showTerm } from "../show-term.ts";
 import { StopRequests } from "../stop-signal.ts";
 import { nodeV8Flags } from "../v8-flags.ts";
 
-/** The nodes have a leader already, so it takes a few milliseconds, unless a disk is full. */
+/** The cluster already has a leader, so creating the user takes milliseconds unless a disk is full. */
 const FIRST_USER_MS = 10_000;
 
 /** Given the endpoint `http://localhost:7400`, the AWS SDKs put the bucket into the host name by default. */
@@ -62,7 +62,7 @@ export async function dev(context: CommandContext, options: DevOptions): Promise
   return await runDev(context, options, commandFor, { hasUsers: true });
 }
 
-/** The same with another program for the nodes: the tests run it with etcd, which has no users of ours. */
+/** Runs `dev` with any program as the nodes. The tests also use etcd, which does not have Althing's users. */
 export async function runDev(
   context: CommandContext,
   options: DevOptions,
@@ -105,7 +105,7 @@ export async function runDev(
   }
 }
 
-/** A cluster's folder inside the data folder of a node would look like a part of it, and would be deleted with it. */
+/** A cluster directory inside a node's data directory would appear to be part of it, and be deleted with it. */
 function demandNoNode(folder: string, name: string): void {
   if (!["identity", "wal"].every((part) => existsSync(path.join(folder, part)))) return;
   throw new CliFailure("conflict", `Cannot start a cluster in ${name}: it is the data directory of one node`, {
@@ -113,13 +113,13 @@ function demandNoNode(folder: string, name: string): void {
   });
 }
 
-/** What S3 clients need. */
+/** The endpoint and credentials for S3 clients. */
 interface S3Access extends Credentials {
   readonly endpoint: string;
   readonly region: string;
 }
 
-/** Undefined: the cluster cannot store the first user now. Everything else works, so this is no reason to stop. */
+/** Returns undefined if the first user cannot be stored now. Everything else works, so `dev` continues. */
 async function s3AccessOf({ output, signal }: CommandContext, plan: ClusterPlan): Promise<S3Access | undefined> {
   const endpoints = plan.nodes.map(endpointOf);
   const client = new ApiClient(endpoints, { timeoutMs: FIRST_USER_MS, signal });
@@ -280,7 +280,7 @@ async function demandFreePorts(plan: ClusterPlan, hasData: boolean): Promise<voi
   }
 }
 
-/** Must run after the folder's profile was written. */
+/** Must run after the directory's profile was written. */
 async function endpointsFlag(plan: ClusterPlan): Promise<string> {
   const { endpoints } = profileOf(plan);
   // A broken profile elsewhere must not prevent the start.
@@ -294,7 +294,7 @@ function awsLine({ endpoint, accessKeyId, secretAccessKey }: S3Access): string {
   return `${key} aws --endpoint-url ${endpoint} s3 ls`;
 }
 
-/** Reports events: on stderr for people, and as JSON lines on stdout for programs once the cluster is ready. */
+/** Reports events as text on stderr and, once the cluster is ready, as JSON lines on stdout. */
 class Narrator {
   readonly #output: Output;
   readonly #plan: ClusterPlan;
@@ -434,7 +434,7 @@ class Narrator {
     }
   }
 
-  /** Confirms the key press at once, because a node needs a second or two until it listens. */
+  /** Confirms the key press immediately, because a node takes a second or two to start. */
   restarting(ids: readonly number[]): void {
     this.#say(`${this.#output.noteStyle.dim("◌")} restarting node ${ids.join(" and node ")}`);
   }
@@ -472,7 +472,7 @@ class Narrator {
     }
   }
 
-  /** A path in the working folder is shown relative to it. */
+  /** A path in the working directory is shown relative to it. */
   #shown(folder: string): string {
     const relative = path.relative(process.cwd(), folder);
     return relative !== "" && !relative.startsWith("..") ? relative : folder;

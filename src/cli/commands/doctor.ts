@@ -1,6 +1,4 @@
-/**
- * `althing doctor`: checks whether this machine and a data folder can run a node, and says how to solve each problem.
- */
+/** `althing doctor`: checks whether this machine and a data directory can run a node, and suggests fixes. */
 import path from "node:path";
 import { DEFAULT_PORT } from "../../client/endpoint-url.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
@@ -21,7 +19,7 @@ import { readProfile } from "../profile.ts";
 
 export interface DoctorOptions extends GlobalOptions {
   readonly dir: string;
-  /** Undefined: the port of the local cluster in the folder, else 7400. */
+  /** Undefined: the port of the local cluster in the directory, else 7400. */
   readonly port?: number;
 }
 
@@ -60,7 +58,7 @@ export async function doctor(context: CommandContext, options: DoctorOptions): P
   return failed === 0 ? "success" : "unhealthy";
 }
 
-/** The public port of the first node, if the folder holds a local cluster. */
+/** The public port of the first node, if the directory holds a local cluster. */
 async function portOf(folder: string): Promise<number | undefined> {
   const profile = await readProfile(folder).catch(() => undefined); // `checkDataFolder` reports a broken profile
   return profile?.nodes[0]?.port;

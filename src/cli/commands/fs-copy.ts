@@ -1,7 +1,6 @@
 /**
- * `althing fs put | get`: copies files and folders into the cluster, and out of it. Several go at a time, and a copy that was interrupted
- * goes on when it is run again.
- * Leaves  single files to `files/upload-file.ts` and `files/download-file.ts`, the names to `files/place.ts`.
+ * `althing fs put | get`: concurrent, resumable uploads and downloads. Single files are transferred by the client
+ * library, and `files/place.ts` computes the destination names.
  */
 import { mkdir, readdir, stat } from "node:fs/promises";
 import path from "node:path";
@@ -25,10 +24,10 @@ import type { RecursiveOptions } from "./fs.ts";
 type Job = CopyJob & { readonly progress: TransferProgress };
 
 const FILES_AT_ONCE = 16;
-/** With parts of 8 MiB this is also the memory of a copy: 64 MiB. */
+/** With 8 MiB parts, this limits the memory of a transfer to 64 MiB. */
 const REQUESTS_AT_ONCE = 8;
 
-/** A copy of many files: what single files have in common, and what went wrong with some of them. */
+/** The shared state of a transfer of many files, including the failures of individual files. */
 class Copying {
   readonly job: Job;
   readonly #context: CommandContext;
@@ -43,7 +42,7 @@ class Copying {
     this.job = { service, gate: new Semaphore(REQUESTS_AT_ONCE), progress, signal: context.signal };
   }
 
-  /** A file that cannot be read or written keeps no other file from being copied. An error of the cluster ends the copy. */
+  /** An error for one local file does not stop the other files. A cluster error stops the transfer. */
   async file(
     copy: () => Promise<{ readonly record: Readonly<Record<string, unknown>>; readonly isNew: boolean }>,
   ): Promise<void> {
@@ -139,7 +138,7 @@ export async function put(
   });
 }
 
-/** The files of a folder, each with the one that is at its path in the cluster. Holds the names of one folder at a time for each level. */
+/** Yields the files of a directory, each with the existing file at its destination. Holds one listing per level. */
 async function* filesIn(
   files: Files,
   folder: string,
@@ -160,19 +159,19 @@ async function* filesIn(
   }
 }
 
-/** Links to folders are left out, because they may lead in a circle. */
+/** Symbolic links to directories are skipped, because they may form a cycle. */
 const isFolderLink = async (link: string): Promise<boolean> => {
   try {
     return (await stat(link)).isDirectory();
   } catch {
-    return false; // it leads nowhere: opening it says so
+    return false; // a dangling link: opening it reports the error
   }
 };
 
-/** Of `download-file.ts`. */
+/** The temporary file of an unfinished download. */
 const isPartial = (name: string): boolean => /^\.althing-[0-9a-f]{16}\.part$/.test(name);
 
-/** How much there is to copy, for the progress. */
+/** The total size of the transfer, for the progress line. */
 async function measure(
   sources: readonly string[],
   signal: AbortSignal,

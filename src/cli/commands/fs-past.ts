@@ -1,4 +1,4 @@
-/** `althing fs snapshot` and `althing fs trash`: files as they were, and files that were deleted. */
+/** `althing fs snapshot` and `althing fs trash`: snapshots and deleted files. */
 import { hasCode } from "../../base/errors.ts";
 import type { TrashedFile } from "../../fs/files/file-service.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -95,7 +95,7 @@ export async function restore(
       let [restored, kept] = [0, 0];
       let last: TrashedFile | undefined;
       for await (const file of files.trash(path, { signal })) {
-        if (file.path === last?.path) continue; // an older one of the same name
+        if (file.path === last?.path) continue; // an older version of the same path
         last = file;
         try {
           await files.restore(file.path, { replace: force, signal });

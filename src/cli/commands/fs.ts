@@ -1,6 +1,4 @@
-/**
- * `althing fs`: the files of a cluster. Here are the commands about names and single files; `fs-copy.ts` has `put` and `get`.
- */
+/** `althing fs`: the commands for names and single files. `put` and `get` are in `fs-copy.ts`. */
 import type { FileEntry, Files } from "../../fs/files/files.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
@@ -51,7 +49,7 @@ export async function ls(
       );
       return "success";
     }
-    // A bucket is listed as a folder. Any other path is the beginning of names, as typed.
+    // A bucket is listed as a folder. Any other path is a prefix.
     const path = typed.includes("/") ? typed : `${typed}/`;
     const shown = path.slice(0, path.lastIndexOf("/") + 1);
     let rows: FileEntry[] = [];
@@ -98,7 +96,7 @@ export async function mkdir(context: CommandContext, path: string, options: Clie
     const name = path.replace(/\/$/, "");
     const isBucket = !name.includes("/");
     if (isBucket) await files.createBucket(name, { signal });
-    else await files.write(`${name}/`, "", { signal, createNew: true }); // S3 shows an empty folder as such an object
+    else await files.write(`${name}/`, "", { signal, createNew: true }); // S3 represents an empty folder by this marker object
     output.record({ path: isBucket ? name : `${name}/`, created: true });
     output.line(isBucket ? `created the bucket ${name}` : `created ${name}/`);
     return "success";
@@ -131,7 +129,7 @@ export async function rm(
   });
 }
 
-/** A rename where that is possible: at once, whatever the size. Between buckets it is a copy. */
+/** Within a bucket, a move is an atomic rename. Between buckets it is a copy. */
 export async function mv(
   context: CommandContext,
   from: string,
@@ -171,7 +169,7 @@ export async function cp(
   });
 }
 
-/** `from` ends in `/` if it is a folder. The bytes stay where they are; only names are made. */
+/** `from` ends in `/` if it is a folder. Only metadata is written; the contents are shared. */
 async function copyAll(
   files: Files,
   from: string,
@@ -206,7 +204,7 @@ export async function du(context: CommandContext, typed: readonly string[], opti
   });
 }
 
-/** The exit code is 3 if something is wrong. */
+/** The exit code is 3 if a problem is found. */
 export async function doctor(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const { output, signal } = context;
   return await withFiles(context, options, async ({ files }) => {

@@ -1,4 +1,4 @@
-/** `althing job`: runs a MapReduce job, and shows how far it is. */
+/** `althing job run | export`: runs a MapReduce job and shows its progress, or bundles it into one file. */
 
 import type { StreamingCommands } from "../../jobs/executor-messages.ts";
 import { type JobRunEvent, runJobFile } from "../../jobs/run-job.ts";
@@ -97,7 +97,7 @@ export async function exportTo({ output }: CommandContext, file: string, options
   output.line(options.output);
 }
 
-/** The variables of Amazon's tools. */
+/** Reads the environment variables of the AWS tools. */
 function s3AccessOf(env: CommandContext["env"]): S3Access {
   const first = (...names: readonly string[]): string | undefined =>
     names.map((name) => env[name]).find((value) => value !== undefined && value !== "");
@@ -127,7 +127,7 @@ function paramOf(text: string): readonly [string, string] {
 
 const BAR_WIDTH = 10;
 
-/** One line for people: what is done, how fast, and how long it will take. */
+/** Formats job events, including throughput and the estimated remaining time. */
 class ProgressLine {
   #name = "";
   #startedMs = 0;

@@ -13,7 +13,7 @@ export interface KeyCreateOptions extends ClientOptions {
 
 const columns: readonly Column[] = [{ title: "KEY" }, { title: "USER" }, { title: "STATE" }];
 
-/** Prints the key as variables of the shell. Nothing shows the secret again. */
+/** Prints the key as shell variables. The secret cannot be retrieved later. */
 export async function create(context: CommandContext, user: string, options: KeyCreateOptions): Promise<ExitName> {
   const { output } = context;
   const { id } = options;

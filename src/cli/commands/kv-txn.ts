@@ -104,7 +104,7 @@ const relations: Readonly<Record<string, number>> = {
   "<": CompareResult.LESS,
 };
 
-/** How much of the input an error message repeats. */
+/** The maximum length of the input that an error message quotes. */
 const SHOWN_MAX = 200;
 
 function parseCompare(line: string): CompareInput {
@@ -165,7 +165,7 @@ function parseOperation(line: string): RequestOpInput {
   }
 }
 
-/** Splits at blanks. A word in double quotes may contain blanks and JSON's escapes. */
+/** Splits at spaces. A double-quoted word may contain spaces and JSON escapes. */
 function splitWords(line: string): readonly string[] {
   const words = line.match(/"(?:[^"\\]|\\.)*"|\S+/g) ?? [];
   return words.map((word) => (word.startsWith('"') ? unquote(word) : word));

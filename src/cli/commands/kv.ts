@@ -50,7 +50,7 @@ const sortTargets: Readonly<Record<NonNullable<GetOptions["sortBy"]>, number>> =
   value: SortTarget.VALUE,
 };
 
-/** One key: prints its value, or ends with exit code 4. A range: prints a table, even of no keys. */
+/** For one key, prints its value or exits with code 4. For a range, prints a table, which may be empty. */
 export async function get(
   context: CommandContext,
   key: string,

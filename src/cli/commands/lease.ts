@@ -85,7 +85,7 @@ function leaseGone(id: bigint): CliFailure {
   });
 }
 
-/** The wire has signed 64-bit ids; people read unsigned ones. */
+/** Lease ids are signed 64-bit integers in the protocol, and unsigned on the command line. */
 function signed(id: bigint): bigint {
   return BigInt.asIntN(64, id);
 }

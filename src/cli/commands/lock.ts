@@ -2,8 +2,7 @@
  * `althing kv lock`: holds a distributed lock through a lease. With a command, it holds the lock while the command runs
  * and returns the command's exit code. Without one, it holds the lock until Ctrl-C.
  *
- * L1. The command must not run on when the lock may be lost. When the lease cannot be renewed, the command gets
- *     SIGTERM.
+ * L1. The command must not keep running if the lock may be lost. It gets SIGTERM when the lease cannot be renewed.
  */
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
@@ -48,8 +47,7 @@ export async function lock(
     return "interrupted";
   } finally {
     holding.abort();
-    // Revoking the lease deletes the lock's key. This call has no signal, because the command's own may have aborted
-    // already.
+    // Revoking the lease deletes the lock's key. The command's signal is not passed, because it may have aborted.
     await client.unary(lease.revoke, { id: granted.id }).catch((error: unknown) => {
       output.note(`The lock expires within ${options.ttl} s: ${callTrouble(error)}`);
     });

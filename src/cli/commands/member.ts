@@ -80,7 +80,7 @@ export function joinCommand(member: {
   /** The URL of the peer port. */
   readonly peer: string;
   readonly dir: string;
-  /** Undefined: the reader has to fill it in. */
+  /** Undefined if the user has to fill it in. */
   readonly cluster: string | undefined;
   /** Absent or empty: the default. Other servers report none. */
   readonly consensus?: string;
@@ -109,7 +109,7 @@ export function joinCommand(member: {
 const acceptorOf = ({ acceptor }: MemberAddOptions): { readonly acceptor?: boolean } =>
   acceptor === undefined ? {} : { acceptor };
 
-/** A folder without data, at least on this machine, because a new member must start empty. */
+/** Finds a data directory that does not exist on this machine, because a new member must start empty. */
 function freshFolder(id: bigint): string {
   const plain = `${DEFAULT_FOLDER}/node-${BigInt.asUintN(64, id)}`;
   let folder = plain;
@@ -117,7 +117,7 @@ function freshFolder(id: bigint): string {
   return folder;
 }
 
-/** The name of the cluster that answered. The protocol carries only the name's hash, so this tries the likely names. */
+/** Finds the cluster's name. The protocol carries only its hash, so this tries the likely names. */
 async function clusterName(id: bigint | undefined, named: string | undefined): Promise<string | undefined> {
   const { clusterId } = await import("../../node/node-runtime.ts"); // imported late, because it loads the whole node
   return [named, nodeDefaults.cluster].find((name) => name !== undefined && BigInt(clusterId(name)) === id);
@@ -149,10 +149,7 @@ export async function quorums(context: CommandContext, spec: string, options: Cl
   return "success";
 }
 
-/**
- * Parses quorums before the call, so that a typing mistake never
- * reaches the cluster, and returns their standard notation.
- */
+/** Validates quorums before the request is sent, and returns their canonical notation. */
 function asked(spec: string | undefined): { readonly quorums?: string } {
   return spec === undefined ? {} : { quorums: formatQuorums(parseQuorums(spec)) };
 }

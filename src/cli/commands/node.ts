@@ -1,6 +1,6 @@
 /**
- * `althing node`: one node in this process. It drains and ends after SIGTERM or SIGINT, or with `--exit-with-parent`
- * when stdin closes. It ends by itself, with an error, when it cannot continue.
+ * `althing node`: runs one node in this process. It shuts down gracefully after SIGTERM or SIGINT, or with
+ * `--exit-with-parent` when stdin closes. After a fatal error it exits with that error.
  */
 
 import { rm } from "node:fs/promises";
@@ -124,7 +124,7 @@ async function serve(
       const { address, peerAddress } = server;
       tell({ event: "ready", id: settings.node.id, pid: process.pid, address, peerAddress });
       setHeapFlags();
-      // On a terminal a person reads this. Elsewhere the log says the same, as JSON.
+      // Only on a terminal. Otherwise the JSON log has the same information.
       if (isTerminal)
         context.output.note(
           `Node ${settings.node.id} (althing ${VERSION}) listens on ${address}, peers on ${peerAddress}, data in ${settings.dir}`,
@@ -154,7 +154,7 @@ async function serve(
   }
 }
 
-/** Without slots no user code runs here, whoever submits it. An acceptor has no data, and runs no jobs either. */
+/** A node without job slots runs no user code. An acceptor has no data, and runs no jobs either. */
 async function openJobs(
   { node: { id, limits }, dir, jobSlots: slots }: NodeSettings,
   { address, node: { keyspace } }: Server,
@@ -162,7 +162,7 @@ async function openJobs(
 ): Promise<JobHost | undefined> {
   const folders = { folder: path.join(dir, WORK_FOLDER), runsFolder: path.join(dir, RUNS_FOLDER) };
   if (keyspace === undefined || slots === 0) {
-    // Nobody else removes what tasks have left here when the node still had slots. It may be much, and the node does not wait for it.
+    // Removes the files of tasks from when the node still had slots. This can be slow, so the node does not wait.
     for (const folder of Object.values(folders)) rm(folder, { recursive: true, force: true }).catch(() => undefined);
     return undefined;
   }
@@ -171,7 +171,7 @@ async function openJobs(
   return new JobHost({ node: id, slots, url: urlFromHere(address), ...folders, reserveBytes, keyspace, observer });
 }
 
-/** Tasks leave so many times the reserve of the log free. Below half of it the node begins to refuse rows. */
+/** Tasks leave this multiple of the disk reserve free. Below half of that, the node starts to reject row writes. */
 const JOB_RESERVES = 16;
 
 function endSoon(): void {
@@ -179,14 +179,14 @@ function endSoon(): void {
 }
 
 /**
- * Does not use `process.exit`, which waits for the storage engine's thread. That thread may be inside a transaction
- * that never ends. Ending at any moment is safe, because everything acknowledged is on disk.
+ * Avoids `process.exit`, which waits for the storage engine's thread, possibly in a transaction that never ends.
+ * Exiting is always safe, because every acknowledged write is on disk.
  */
 function endNow(): void {
   process.kill(process.pid, "SIGKILL");
 }
 
-/** The first request to stop resolves `requested`; a second one ends the process at once. */
+/** The first stop request resolves `requested`; a second one terminates the process immediately. */
 class StopSignals {
   readonly requested: Promise<void>;
   readonly #onSignal: () => void;
@@ -205,7 +205,7 @@ class StopSignals {
     this.#onParentGone = () => {
       wishes.next();
       resolve();
-      endSoon(); // without a supervisor the node must end, even if it cannot drain because the majority is gone too
+      endSoon(); // an orphaned node must exit even if it cannot drain because the quorum is lost
     };
     process.stdin.on("end", this.#onParentGone).on("error", this.#onParentGone).resume();
   }

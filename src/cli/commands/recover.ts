@@ -1,6 +1,6 @@
 /**
- * `althing recover FOLDER`: says what the data folder of a stopped node has, and what may be missing. With `--dir` it makes a
- * new cluster of one node from it. For a cluster that has lost its majority for good. The old folder is not changed.
+ * `althing recover DIR`: reports what a stopped node's data directory contains and what may be missing. With `--dir` it
+ * creates a single-node cluster from it, after a permanent loss of quorum. The old directory is not changed.
  * Source  `etcdctl snapshot restore` from a member's own database; `cockroach debug recover`, which also plans first.
  */
 import { readdir } from "node:fs/promises";
@@ -93,7 +93,7 @@ export async function recover(context: CommandContext, name: string, options: Re
   }
 }
 
-/** Takes the folder's lock. */
+/** Takes the directory's lock. */
 async function openSurvivor(
   folder: string,
   ports: Parameters<typeof SurvivingFolder.open>[0],
@@ -149,7 +149,7 @@ async function make(
   }
 }
 
-/** Before anything is copied: a copy that ends at a full disk would have taken hours for nothing. */
+/** Checks the free space first, so that a copy of several hours does not fail on a full disk. */
 async function demandRoom(folder: string, usedBytes: number): Promise<void> {
   const free = await (await openNodeDisk(folder)).freeBytes();
   const needed = usedBytes + defaultLimits.diskReserveBytes + 2 * nodeDefaults.walSegmentBytes;
@@ -161,7 +161,7 @@ async function demandRoom(folder: string, usedBytes: number): Promise<void> {
   });
 }
 
-/** For people: what is there, and what may be missing. */
+/** Prints what can be recovered and what may be missing. */
 function describe({ output }: CommandContext, survivor: SurvivingFolder): void {
   const { groups, identity, keyspace, lostKeys, members, store } = survivor;
   const others = members.filter(({ id }) => id !== identity.nodeId);
@@ -296,7 +296,7 @@ const notNode = (name: string): CliFailure =>
     next: "give the node's --dir, which contains the file `identity`",
   });
 
-/** The old folder stays as it is, and is deleted some day. */
+/** The new directory must not be inside the old one, which must stay unchanged and will be deleted eventually. */
 function demandOutside(from: string, to: string, name: string): void {
   if (!to.startsWith(`${from}${path.sep}`)) return;
   throw new CliFailure(
@@ -315,7 +315,7 @@ async function demandEmpty(folder: string, name: string): Promise<void> {
   });
 }
 
-/** Undefined: there is no such folder. */
+/** Undefined: there is no such directory. */
 async function namesIn(folder: string): Promise<readonly string[] | undefined> {
   try {
     return await readdir(folder);

@@ -1,6 +1,6 @@
 /**
- * `althing restore FILE`: makes the data folders of a new cluster from a file that `althing backup` or `etcdctl snapshot save` has saved, the latter
- * from Althing or from etcd. No node needs to run, and the old cluster is not touched.
+ * `althing restore FILE`: creates the data directories of a new cluster from a file written by `althing backup` or
+ * `etcdctl snapshot save` (of Althing or etcd). No node needs to be running, and the old cluster is not changed.
  */
 import { randomBytes } from "node:crypto";
 import { readdir } from "node:fs/promises";
@@ -77,7 +77,7 @@ export async function restore(context: CommandContext, name: string, options: Re
   return "success";
 }
 
-/** Without `--initial-cluster` the target is a local cluster, as `althing dev` would make it. */
+/** Without `--initial-cluster`, the target is a local cluster for `althing dev`. */
 function targetOf(folder: string, options: RestoreOptions): Target {
   const { consensus = nodeDefaults.consensus } = options;
   const cluster = options.cluster ?? `restored-${randomBytes(4).toString("hex")}`;
@@ -124,7 +124,7 @@ async function check(file: string, name: string): Promise<BackupSummary> {
   }
 }
 
-/** The folder must be missing or empty, so that nothing is overwritten and no clusters are mixed. */
+/** The directory must be missing or empty, so that nothing is overwritten and no clusters are mixed. */
 async function demandEmpty(folder: string, name: string): Promise<void> {
   let held: readonly string[];
   try {
@@ -156,7 +156,7 @@ async function make(
     readonly file: string;
     readonly summary: BackupSummary;
     readonly folder: string;
-    /** The folder's path as the reader wrote it. */
+    /** The directory's path as the user typed it. */
     readonly dir: string;
     readonly target: Target;
     readonly oldSecret: Uint8Array | undefined;

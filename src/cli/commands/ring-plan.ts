@@ -1,6 +1,6 @@
 /**
- * `althing ring plan`: shows what moves when nodes are added, removed or reweighted. It only computes and makes no
- * calls, so the nodes need not exist yet. Each node has a row with a bar: what it keeps, what arrives, what leaves.
+ * `althing ring plan`: computes which replicas move when nodes are added, removed or reweighted. It sends no requests,
+ * so the nodes need not exist. Each node's bar shows its unchanged, added and removed replicas.
  */
 
 import type { PlanAlgorithm } from "../choices.ts";

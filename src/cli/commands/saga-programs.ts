@@ -1,4 +1,4 @@
-/** `althing saga start`, `run`, `fork`, `export` and `replay`: runs that begin at the command line, and programs that are tried with old ones. */
+/** `althing saga start | run | fork | export | replay`: starts runs, and checks saga code against exported journals. */
 import { readFile } from "node:fs/promises";
 import { hasCode } from "../../base/errors.ts";
 import { afterMicrotasks } from "../../ports/clock.ts";
@@ -36,7 +36,7 @@ export async function start(
   options: SagaStartOptions,
 ): Promise<ExitName> {
   const { sagaVersion: version = 1 } = options;
-  const unknown = define(name, { version }, () => Promise.resolve()); // only its name counts
+  const unknown = define(name, { version }, () => Promise.resolve()); // only the name is used
   return await withSagas(context, options, async (engine) => {
     const run = await engine.start(unknown, jsonOrText(input), given(options));
     context.output.record({ run: run.id, saga: name, version });
@@ -45,7 +45,7 @@ export async function start(
   });
 }
 
-/** Executes a saga here, and waits for its end. */
+/** Executes a saga in this process, and waits for its result. */
 export async function run(
   context: CommandContext,
   file: string,
@@ -87,7 +87,7 @@ export async function fork(
   if (all === true && id !== undefined) throw new CliFailure("usage", "Cannot use one id for several runs: omit --id");
   const chosen = { ...(before === undefined ? {} : { before }), ...(id === undefined ? {} : { id }) };
   return await withSagas(context, options, async (engine) => {
-    const sources: string[] = []; // all of them first, or the new runs would be forked too
+    const sources: string[] = []; // lists all runs first, so that the new runs are not forked too
     for await (const source of chosenRuns(engine, run, options)) sources.push(source.id);
     for (const from of sources) {
       try {
@@ -103,7 +103,7 @@ export async function fork(
   });
 }
 
-/** One JSON object a line, with and without `--json`. */
+/** Prints one JSON object per line, with or without `--json`. */
 export async function exportRuns(
   context: CommandContext,
   id: string | undefined,
@@ -121,7 +121,7 @@ export async function exportRuns(
   });
 }
 
-/** Fails if a program asks for other steps than the journals have. */
+/** Fails if the saga code requests different steps than a journal records. */
 export async function replay(
   context: CommandContext,
   file: string,
@@ -155,7 +155,7 @@ export async function replay(
 
 function parsed(line: string, where: string): ExportedRun {
   try {
-    const run = JSON.parse(line) as ExportedRun; // checked below, as far as a mistake is likely
+    const run = JSON.parse(line) as ExportedRun; // the fields that are likely to be wrong are checked below
     if (typeof run.run === "string" && Array.isArray(run.entries)) return run;
   } catch {
     // the same message

@@ -1,4 +1,4 @@
-/** `althing saga`: the runs of sagas. Programs execute them (`docs/guide/sagas.md`); people look at them here, and decide when a program cannot. */
+/** `althing saga`: inspects and manages saga runs. Applications execute them; see `docs/guide/sagas.md`. */
 import { hasCode } from "../../base/errors.ts";
 import type { Run } from "../../saga/engine/run-handle.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
@@ -20,7 +20,7 @@ export interface SagaLsOptions extends ClientOptions {
 }
 
 const PAGE = 100;
-/** Journals of runs that are read at the same time. */
+/** The number of journals that are read concurrently. */
 const READ_TOGETHER = 10;
 const LIMIT = 100;
 
@@ -76,7 +76,7 @@ export async function ls(context: CommandContext, options: SagaLsOptions): Promi
 const awaitedIfRunning = async (engine: SagaEngine, { id, status }: RunView): Promise<readonly string[]> =>
   status === "running" ? await awaitedBy(engine.run(id)) : [];
 
-/** Names of the signals and approvals that the run has asked for. */
+/** The names of the signals and approvals that the run is waiting for. */
 async function awaitedBy(run: Run): Promise<readonly string[]> {
   const rows = await run.timeline();
   return rows.filter(({ type, state }) => type === "signal" && state === "open").map(nameOfRow);
@@ -84,7 +84,7 @@ async function awaitedBy(run: Run): Promise<readonly string[]> {
 
 const waitingFor = (names: readonly string[]): string => (names.length === 0 ? "" : `it waits for ${names.join(", ")}`);
 
-/** The run as a timeline: what was done, what it waits for, and what is still to be undone. */
+/** Prints the run as a timeline of completed, waiting and compensating steps. */
 export async function show(context: CommandContext, id: string, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
   return await withSagas(context, options, async (engine) => {
@@ -182,14 +182,14 @@ export async function skip(
     throw new CliFailure("usage", "Cannot skip a step without its name: `saga show` prints the names");
   const text = `skips the compensation of ${step}`;
   return await changeAll(context, id, options, { skipped: step }, text, async (run) => {
-    // Of all runs, only those that have a reason: in the others it may yet succeed.
+    // With `--all`, skips only where the compensation is failing. In the other runs it may still succeed.
     const isFailing = ({ path, undo }: TimelineRow): boolean => path === step && undo === "failing";
     if (id === undefined && !(await run.timeline()).some(isFailing)) return "passed";
     return await run.skip(step);
   });
 }
 
-/** With `--all` there is no id, and the first argument is the text. */
+/** With `--all` there is no run id, so the arguments shift by one. */
 const idAndText = (
   first: string | undefined,
   second: string | undefined,
@@ -197,7 +197,10 @@ const idAndText = (
 ): readonly [id: string | undefined, text: string | undefined] =>
   all === true && second === undefined ? [undefined, first] : [first, second];
 
-/** One run, whose error is the command's; or all that fit, passing over those that have ended meanwhile, or for which `work` says "passed". */
+/**
+ * Applies `work` to one run, or to all matching runs. In the second case it ignores runs that have ended meanwhile, and
+ * those for which `work` returns "passed".
+ */
 async function changeAll(
   context: CommandContext,
   id: string | undefined,
@@ -278,7 +281,7 @@ function cellsOf({ path, beganMs, endedMs, state, failures, undo, why, untilMs }
   ];
 }
 
-/** A run without an owner that is not parked: some process knows its saga, and has not taken it yet. */
+/** Describes a run that has no owner and is not parked: a worker knows its saga, but has not claimed it yet. */
 function noteOf({ saga, version, status, note, owner }: RunView): string {
   const isWaiting = owner === "" && (status === "running" || status === "compensating" || status === "stuck");
   const wait = isWaiting

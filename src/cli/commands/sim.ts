@@ -28,7 +28,7 @@ export interface SimOptions extends GlobalOptions {
   /** Which faults of the seed's schedule to inject: `none`, or positions, as a shrunk failure prints them. */
   readonly faults?: string;
   readonly shrink?: boolean;
-  /** Default: the default of every node. */
+  /** Default: the same as for a real node. */
   readonly consensus?: NodeConfig["consensus"];
   /** A file for the events, one JSON object per line: of the first seed that fails, else of the last one. */
   readonly trace?: string;
@@ -94,7 +94,7 @@ type SeedOutcome =
     };
 
 const TRACE_LINES = 60;
-/** Enough for minutes of a cluster with all its messages. Of a longer run, the end is kept. */
+/** Enough for several minutes of cluster messages. A longer run retains only the last events. */
 const TRACE_ENTRIES_MAX = 1_000_000;
 
 async function runSeed(

@@ -1,6 +1,6 @@
 /**
- * `althing status`: calls every member, and prints one table.
- * If there is a problem, the exit code is 3, and the output names the next command.
+ * `althing status`: queries every member and prints one table. If there is a problem, the exit code is 3, and the
+ * output suggests the next command.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { apiClient } from "../api-client.ts";

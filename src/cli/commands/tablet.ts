@@ -11,7 +11,7 @@ import { showId } from "../../client/etcd/show-id.ts";
 import type { Style } from "../style.ts";
 import type { Cell, Column } from "../table.ts";
 
-/** The timeout of a command that waits until the tablet has made the change. */
+/** The timeout of commands that wait until the tablet has applied the change. */
 const CHANGE_MS = 30_000;
 const BAR_WIDTH = 8;
 
@@ -63,7 +63,7 @@ function rowOf(tablet: TabletJson, largest: number, style: Style): readonly Cell
   ];
 }
 
-/** The present members, and nodes that are declared but have not joined yet. */
+/** The current members, and assigned nodes that have not joined yet. */
 function nodesOf({ leader, replicas }: TabletJson): string {
   if (leader === null) return replicas.map((id) => showId(BigInt(id))).join(" ");
   const there = new Map(leader.members.map(({ id, role }) => [id, role]));
@@ -110,9 +110,7 @@ export async function merge(context: CommandContext, tablet: number, options: Cl
   return "success";
 }
 
-/**
- * Returns when the move is declared. The tablet's leader then copies the data and changes the members, one at a time.
- */
+/** Returns when the move is recorded. The tablet's leader then copies the data and replaces one member at a time. */
 export async function move(
   context: CommandContext,
   tablet: number,
@@ -129,7 +127,7 @@ export async function move(
   return "success";
 }
 
-/** Each named node holds one copy. With fewer nodes than now, fewer disks may fail without data loss. */
+/** Each given node holds one replica, so fewer nodes than now would tolerate fewer disk failures. */
 async function demandCopies(client: ApiClient, tablet: number, copies: number): Promise<void> {
   const { tablets } = await client.get("tablets", tabletsAnswer);
   const now = tablets.find((each) => each.tablet === tablet)?.replicas.length ?? 0;

@@ -1,4 +1,4 @@
-/** `althing tx ls | why | resolve`: transactions that block others, which one each waits for, and what ends it. */
+/** `althing tx ls | why | resolve`: inspects and resolves transactions that block others. */
 import { hasCode } from "../../base/errors.ts";
 import { WINDOW_US } from "../../coordination/timestamps/timestamp-window.ts";
 import { nodeOfProcess } from "../../node/tablets/gateway-process.ts";
@@ -56,15 +56,13 @@ export async function ls(context: CommandContext, options: ClientOptions): Promi
   return exit;
 }
 
-/**
- * The age by this machine's clock is approximate: a new leader's timestamps run ahead of the clocks by up to a window.
- */
+/** The age is approximate, because a new leader's timestamps can be ahead of the wall clock by up to one window. */
 function ageOf({ began }: TransactionJson): string {
   const ageMs = Date.now() - began / 1_000;
   return ageMs < WINDOW_US / 1_000 ? `< ${WINDOW_US / 1_000_000} s` : showDuration(ageMs);
 }
 
-/** A transaction in the chain from the requested one to those that block everything. */
+/** A transaction in the wait chain from the requested one to the root blockers. */
 export interface WaitStep {
   readonly transaction: string;
   /** The distance from the requested transaction. */
@@ -148,7 +146,7 @@ function gatewayOf(transaction: string): string {
   return id === undefined ? "?" : showId(BigInt(nodeOfProcess(processOf(id))));
 }
 
-/** What ends a transaction that waits for no other. */
+/** Explains what will release a root blocker. */
 function endOf({ transaction, view }: WaitStep): string {
   const node = gatewayOf(transaction);
   switch (view?.state) {

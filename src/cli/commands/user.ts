@@ -1,4 +1,4 @@
-/** `althing user create | list | show | remove | password | grant | revoke`: who may use what. */
+/** `althing user create | list | show | remove | password | grant | revoke`: users and their permissions. */
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
@@ -57,7 +57,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
   return "success";
 }
 
-/** Page by page. */
+/** Fetches all users, one page at a time. */
 export async function allUsers(client: ApiClient): Promise<readonly UserJson[]> {
   const found: UserJson[] = [];
   for (;;) {

@@ -86,7 +86,7 @@ async function* responses(
   yield* stream;
 }
 
-/** A watch does not end while the cluster restarts: it waits until a node answers or the person ends it. */
+/** A watch survives a cluster restart: it waits until a node responds or the user interrupts it. */
 async function untilReachable(client: GrpcClient, signal: AbortSignal): Promise<void> {
   await sleep(clock, RETRY_MS, signal);
   while (!signal.aborted) {

@@ -1,11 +1,11 @@
 /**
- * A local cluster: one process per node. It starts, watches, kills and restarts them. It draws nothing and reads no
- * keys; `commands/dev.ts` and `demo/` do this from the events that it reports.
+ * Supervises a local cluster with one process per node: starts, monitors, kills and restarts them. It has no user
+ * interface; `commands/dev.ts` builds one from its events.
  *
  * C1. A node has at most one process at a time.
- * C2. Closing ends every process, even one whose start is in progress, and starts no other.
- * C3. A node that was ended by `kill` stays down until `startNode`. If a node that has served ends in any other way, it
- *     is restarted as often as the policy allows. Each end and each start is reported.
+ * C2. Closing terminates every process, even one that is still starting, and starts no other.
+ * C3. A node that was stopped by `kill` stays down until `startNode`. If a node that has been ready exits in any other
+ *     way, it is restarted as often as the policy allows. Each exit and each start is reported.
  */
 import { mkdir } from "node:fs/promises";
 import path from "node:path";
@@ -22,7 +22,7 @@ export type ClusterEvent =
   | { readonly type: "node-started"; readonly id: number; readonly pid: number }
   | { readonly type: "node-ready"; readonly id: number; readonly pid: number; readonly port: number }
   | { readonly type: "node-exited"; readonly id: number; readonly expected: boolean; readonly exit: NodeExit }
-  /** The node ended by itself, and will be restarted after `inMs` milliseconds. */
+  /** The node exited unexpectedly, and will be restarted after `inMs` milliseconds. */
   | {
       readonly type: "node-restarts";
       readonly id: number;
@@ -32,10 +32,10 @@ export type ClusterEvent =
     }
   /** The system could not create the process. */
   | { readonly type: "node-not-started"; readonly id: number; readonly why: string }
-  /** The node ended after each of `attempts` starts in a row, and now stays down. */
+  /** The node exited after each of `attempts` consecutive starts, and now stays down. */
   | { readonly type: "node-given-up"; readonly id: number; readonly attempts: number; readonly log: string }
   | { readonly type: "leader-changed"; readonly leader: number; readonly term: number }
-  /** A page of the console wants something done to the node. The owner of the cluster decides. */
+  /** The console requested an action on the node. The owner of the cluster decides whether to perform it. */
   | { readonly type: "asked"; readonly action: NodeAction; readonly id: number };
 
 export interface DevClusterOptions {
@@ -43,11 +43,13 @@ export interface DevClusterOptions {
   /** The command line that runs a node. */
   readonly command: (node: ProfileNode) => NodeCommand;
   readonly onEvent: (event: ClusterEvent) => void;
-  /** The console has buttons for the nodes, and the owner of the cluster does what the events `asked` say. Default false. */
+  /**
+   * True if the console shows node controls, and the owner of the cluster handles the `asked` events. Default false.
+   */
   readonly hasButtons?: boolean;
   /** How long a node may take to shut down before it is killed. */
   readonly graceMs?: number;
-  /** Absent: a node that ends stays down. */
+  /** If absent, a node that exits stays down. */
   readonly restarts?: RestartPolicy;
 }
 
@@ -62,7 +64,7 @@ type NodeState =
 
 export interface NodeView {
   readonly node: ProfileNode;
-  /** `waiting`: the node has ended and will be restarted. */
+  /** `waiting`: the node has exited and will be restarted. */
   readonly state: "stopped" | "waiting" | "starting" | "ready" | "ending";
   readonly pid: number | undefined;
 }
@@ -81,7 +83,7 @@ export class DevCluster {
   /** Settled and replaced whenever the leader changes; rejected when the cluster closes. */
   #leaderChange = new Deferred<void>();
   #closing = false;
-  /** Only of processes that run. */
+  /** Contains only nodes that have a process. */
   readonly #paused = new Set<number>();
   readonly #cut = new Set<number>();
 
@@ -142,7 +144,7 @@ export class DevCluster {
     this.#node(id);
   }
 
-  /** Starts a node that is not running. Resolves when it listens; fails if it ends before that. */
+  /** Starts a stopped node. Resolves when it listens; fails if it exits before that. */
   async startNode(id: number): Promise<void> {
     this.#restarts?.forget(id);
     const ready = await this.#spawn(id);
@@ -194,14 +196,14 @@ export class DevCluster {
     return true;
   }
 
-  /** Stops the process where it stands, or lets it go on: to the others it looks like a machine that hangs. */
+  /** Suspends or resumes the process. To the other nodes, a suspended node looks like a machine that hangs. */
   pause(id: number, isPaused: boolean): void {
     const process = this.#runningProcess(isPaused ? "pause" : "resume", id);
     process.kill(isPaused ? "SIGSTOP" : "SIGCONT");
     this.#mark(this.#paused, id, isPaused);
   }
 
-  /** Cuts the node off from the others, or joins it to them again. Its clients still reach it. */
+  /** Partitions the node from its peers, or heals the partition. Clients can still reach it. */
   cut(id: number, isCut: boolean): void {
     this.#runningProcess(isCut ? "cut off" : "join", id);
     this.#mark(this.#cut, id, isCut);
@@ -219,7 +221,7 @@ export class DevCluster {
     throw new CliFailure("conflict", `Cannot ${doing} node ${id}: it is not running`, { next: "r restarts it" });
   }
 
-  /** For the console that the nodes serve. */
+  /** Sends the process states to the nodes, which show them in the console. */
   #tellNodes(): void {
     if (!this.#hasButtons) return;
     const states = Object.fromEntries(this.plan.nodes.map(({ id }) => [id, this.#wordFor(id)]));
@@ -322,7 +324,7 @@ export class DevCluster {
 
   async #restart(id: number): Promise<void> {
     try {
-      await this.#spawn(id); // if it ends again, even before it is ready, `#onExit` continues
+      await this.#spawn(id); // if it exits again, even before it is ready, `#onExit` schedules the next restart
     } catch (error) {
       if (this.#closing || this.#restarts?.isTrying(id) !== true) return;
       this.#onEvent({ type: "node-not-started", id, why: error instanceof Error ? error.message : String(error) });

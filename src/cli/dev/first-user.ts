@@ -1,7 +1,6 @@
 /**
- * The first user of a local cluster, `dev`: an administrator with an access key that stays the same for a data folder.
- * The key is in the folder's file `credentials`, in the format of AWS's tools, because a node never shows a secret
- * again.
+ * Creates the first user of a local cluster: `dev`, an administrator with a stable access key. The key is stored in the
+ * data directory's `credentials` file, in the AWS format, because a node never returns a secret twice.
  */
 import { readFile, rename, writeFile } from "node:fs/promises";
 import path from "node:path";
@@ -42,7 +41,7 @@ async function findUser(client: ApiClient): Promise<UserJson | undefined> {
   }
 }
 
-/** Undefined: there is no such file, or somebody has changed it so that it has no key. */
+/** Returns undefined if the file is missing or contains no key. */
 async function readCredentials(file: string): Promise<Credentials | undefined> {
   try {
     return parseCredentials(await readFile(file, "utf8"));

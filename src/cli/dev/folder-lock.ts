@@ -1,7 +1,4 @@
-/**
- * Allows one `althing dev` per folder. A second one gets a clear error.
- * The lock ends with its process, however that ends.
- */
+/** Allows one `althing dev` per data directory. The lock is released when its process exits for any reason. */
 import { hasCode } from "../../base/errors.ts";
 import { makeFolder } from "../../host/make-folder.ts";
 import { openNodeDisk } from "../../host/node-disk.ts";
@@ -11,7 +8,7 @@ import { CliFailure } from "../failure.ts";
 export const DEV_LOCK_FILE = "dev.lock";
 
 export async function holdFolder(folder: string): Promise<DiskLock> {
-  await makeFolder(folder, { mode: 0o777 }); // the folder holds logs, which other users may read if the umask allows it
+  await makeFolder(folder, { mode: 0o777 }); // the directory holds logs, which other users may read if the umask allows it
   const disk = await openNodeDisk(folder);
   try {
     return await disk.lock(DEV_LOCK_FILE);

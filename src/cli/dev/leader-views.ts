@@ -1,7 +1,6 @@
 /**
- * Finds the leader of a local cluster from what its nodes report. A node counts as leader if it says so of itself. It
- * is the first to know when it no longer leads, even if nobody is left to elect another leader; what followers report
- * is older.
+ * Derives the leader of a local cluster from the nodes' reports. A node counts as leader if it claims to be one. It is
+ * the first to know that it has stepped down, even if no quorum remains to elect another; followers learn it later.
  */
 export interface LeaderView {
   /** 0: none. */
@@ -26,7 +25,7 @@ export class LeaderViews {
     return this.#settle();
   }
 
-  /** The node's process has ended. Returns the same as `told`. */
+  /** Records that the node's process has exited. Returns whether the leader has changed. */
   ended(node: number): boolean {
     this.#views.delete(node);
     return this.#settle();
@@ -37,8 +36,8 @@ export class LeaderViews {
     let term = this.#current.term;
     for (const [node, view] of this.#views) {
       term = Math.max(term, view.term);
-      // If two nodes claim to lead, the one with the lower term does not know the higher one yet: it is paused, or cut
-      // off. That stays so when the other one ends.
+      // If two nodes claim to lead, the one with the lower term is paused or partitioned, and has not seen the higher
+      // term. Its claim stays obsolete after the other node exits.
       if (view.id !== node || view.term < this.#ledTerm) continue;
       leader = view;
       this.#ledTerm = view.term;

@@ -2,7 +2,7 @@
 import * as v from "valibot";
 import { type DevAction, devActions } from "../../protocols/console/dev-control.ts";
 
-/** What the console's buttons do to a node. */
+/** The actions that the console can request for a node. */
 export type NodeAction = DevAction;
 
 export type NodeEvent =
@@ -17,9 +17,9 @@ export type NodeEvent =
   /** The node's view of the leader changed; `leader` 0: none is known. */
   | { readonly event: "leader-changed"; readonly leader: number; readonly term: number }
   | { readonly event: "draining" }
-  /** A page of the console wants something done to a node. */
+  /** The console requested an action on a node. */
   | { readonly event: "asked"; readonly action: NodeAction; readonly node: number }
-  /** The node is about to end with an error. */
+  /** The node is about to exit with an error. */
   | { readonly event: "failed"; readonly message: string; readonly code?: string; readonly next?: string };
 
 const count = v.pipe(v.number(), v.integer(), v.minValue(0));

@@ -1,9 +1,9 @@
 /**
- * The child process of one node, as its supervisor sees it.
+ * The supervisor's handle on the child process of one node.
  *
- * The node reports events as JSON lines on stdout (`node-events.ts`). It writes its log to a file of its own, so
- * nothing blocks and nothing is lost when the supervisor dies. Its stdin is a pipe on which the supervisor tells news for the
- * console (`supervisor-link.ts`). When the pipe closes, the node knows that the supervisor has ended, for whatever reason.
+ * The node reports events as JSON lines on stdout (`node-events.ts`). It logs to its own file, so nothing blocks or is
+ * lost when the supervisor dies. Its stdin is a pipe that carries state updates for the console (`supervisor-link.ts`).
+ * When that pipe closes, the node knows that the supervisor has exited.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
@@ -78,7 +78,7 @@ export class NodeProcess {
     return this.#child.exitCode === null && this.#child.signalCode === null;
   }
 
-  /** One line on the node's stdin. */
+  /** Writes one line to the node's stdin. */
   tell(line: string): void {
     if (this.running) this.#child.stdin?.write(`${line}\n`);
   }
@@ -87,10 +87,10 @@ export class NodeProcess {
     if (this.running) this.#child.kill(signal);
   }
 
-  /** Asks the node to shut down, and kills it after `graceMs`. */
+  /** Requests a graceful shutdown, and kills the node after `graceMs`. */
   async stop(graceMs: number): Promise<NodeExit> {
     this.kill("SIGTERM");
-    this.kill("SIGCONT"); // a paused process would not hear of it
+    this.kill("SIGCONT"); // a suspended process would not handle SIGTERM
     const timer = setTimeout(() => this.kill("SIGKILL"), graceMs);
     try {
       return await this.exited;

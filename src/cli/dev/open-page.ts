@@ -1,4 +1,4 @@
-/** Opens a page in the browser of the person at this machine. */
+/** Opens a URL in the user's browser. */
 import { spawn } from "node:child_process";
 
 const openers: Readonly<Partial<Record<NodeJS.Platform, readonly [file: string, ...args: string[]]>>> = {
@@ -6,7 +6,7 @@ const openers: Readonly<Partial<Record<NodeJS.Platform, readonly [file: string, 
   win32: ["cmd", "/c", "start", ""],
 };
 
-/** Resolves with false if there is no program for it, as on a machine without a screen. */
+/** Resolves with false if no opener is available, as on a headless machine. */
 export async function openPage(url: string): Promise<boolean> {
   const [file, ...args] = openers[process.platform] ?? ["xdg-open"];
   const child = spawn(file, [...args, url], { stdio: "ignore", detached: true });

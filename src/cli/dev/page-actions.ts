@@ -1,4 +1,4 @@
-/** Does to a node what a page of the console asks for. */
+/** Performs the node actions that the console requests. */
 import type { DevCluster } from "./cluster.ts";
 import type { NodeAction } from "./node-events.ts";
 

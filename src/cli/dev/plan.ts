@@ -1,6 +1,6 @@
 /**
  * The ports of a local cluster, and the flags for each node's process. Node i has the public port `port + 10 (i - 1)`;
- * its peer port is one higher. Its data folder is `node-i` in the cluster's folder.
+ * its peer port is one higher. Its data directory is `node-i` in the cluster's directory.
  */
 import path from "node:path";
 import { type NodeId, nodeId } from "../../base/ids.ts";
@@ -27,9 +27,9 @@ export interface ClusterPlan {
 
 export interface PlanOptions {
   readonly folder: string;
-  /** Undefined: as many as the data folder has, else three. */
+  /** Undefined: as many as the data directory has, else three. */
   readonly nodes: number | undefined;
-  /** Undefined: the ports of the data folder, else from 7400. */
+  /** Undefined: the ports of the data directory, else from 7400. */
   readonly port: number | undefined;
   readonly consensus: string | undefined;
   readonly quorums?: string | undefined;
@@ -37,7 +37,7 @@ export interface PlanOptions {
 
 const DEFAULTS = { nodes: 3, port: 7400, consensus: "raft" };
 
-/** Combines the flags with what the folder already holds. A contradiction is a conflict. */
+/** Combines the flags with what the directory already holds. A contradiction is a conflict. */
 export function planCluster(options: PlanOptions, existing: Profile | undefined): ClusterPlan {
   const folder = path.resolve(options.folder);
   const count = options.nodes ?? existing?.nodes.length ?? DEFAULTS.nodes;
@@ -136,7 +136,7 @@ export function profileOf(plan: ClusterPlan): Profile {
   };
 }
 
-/** The `--dir` flag for a command that the reader will copy; empty if the command finds the folder without it. */
+/** The `--dir` flag for a hint; empty if the command finds the directory by default. */
 export function dirFlag(folder: string): string {
   return folder === path.join(hintDirectory(), DEFAULT_FOLDER) ? "" : ` --dir ${shellWord(folder)}`;
 }

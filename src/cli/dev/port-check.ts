@@ -74,8 +74,8 @@ export function listeningInodes(table: string, port: number): readonly string[] 
 }
 
 /**
- * The first port of `nodes` free pairs of ports, spaced as in `plan.ts`. They are below the range that systems use for
- * outgoing connections. The position is random, so that two tours on one machine rarely choose the same ports.
+ * Finds `nodes` free pairs of ports, spaced as in `plan.ts`, and returns the first port. They are below the ephemeral
+ * range. The position is random, so that concurrent demos rarely collide.
  */
 export async function freePorts(nodes: number): Promise<number> {
   for (let attempt = 0; attempt < 100; attempt++) {

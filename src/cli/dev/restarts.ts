@@ -1,6 +1,6 @@
 /**
- * Decides when a node that ended by itself is restarted: soon at first, then later each time, and not forever. A node
- * that ends again and again has a problem, and nobody looks for it while the node seems to come back.
+ * The restart policy for nodes that exit unexpectedly: exponential backoff with a limited number of attempts. Unlimited
+ * restarts would hide a node that keeps crashing.
  */
 import { backoffMs } from "../../base/backoff.ts";
 export interface RestartPolicy {
@@ -8,7 +8,7 @@ export interface RestartPolicy {
   readonly firstMs: number;
   /** The number of restarts in a row. */
   readonly maxAttempts: number;
-  /** After serving for so many milliseconds, a node's next end counts as the first again. */
+  /** After this many milliseconds of uptime, the attempt count is reset. */
   readonly steadyMs: number;
 }
 
@@ -33,12 +33,12 @@ export class Restarts {
     return this.#policy.maxAttempts;
   }
 
-  /** True if the node's last start was a restart from here. */
+  /** True if the node's last start was an automatic restart. */
   isTrying(id: number): boolean {
     return this.#attempts.has(id);
   }
 
-  /** The node ended after it had served for `servedMs`. Undefined: there were enough restarts. */
+  /** Records an exit after `servedMs` of uptime. Returns undefined if the attempts are exhausted. */
   next(id: number, servedMs: number): Restart | undefined {
     const before = servedMs >= this.#policy.steadyMs ? 0 : (this.#attempts.get(id) ?? 0);
     if (before >= this.#policy.maxAttempts) {
@@ -50,7 +50,7 @@ export class Restarts {
     return { attempt: before + 1, inMs: backoffMs(backoff, before + 1) };
   }
 
-  /** Starts the count over, because the node was started or killed on purpose. */
+  /** Resets the count, because the node was started or killed deliberately. */
   forget(id: number): void {
     this.#attempts.delete(id);
   }

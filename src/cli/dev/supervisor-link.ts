@@ -1,6 +1,6 @@
 /**
- * What a node of `althing dev` and its supervisor say to each other, so that the buttons of the console work: the node passes on what a page asks for, and
- * hears how the processes are.
+ * The protocol between a node of `althing dev` and its supervisor, for the console's node controls. The node forwards
+ * the console's requests, and receives the state of all processes.
  *
  *     node → supervisor, on stdout    {"event":"asked","action":"kill","node":2}
  *     supervisor → node, on stdin     {"states":{"1":"running","2":"stopped"},"isCut":false}
@@ -12,9 +12,9 @@ import type { DevControl } from "../../protocols/console/dev-control.ts";
 import type { NodeAction } from "./node-events.ts";
 
 export interface SupervisorNews {
-  /** The state of each node's process, in words for people. */
+  /** The state of each node's process, as the console displays it. */
   readonly states: Readonly<Record<string, string>>;
-  /** Whether the node that hears this is cut off from the others. */
+  /** Whether the receiving node is partitioned from its peers. */
   readonly isCut: boolean;
 }
 
@@ -62,7 +62,7 @@ export class SupervisorLink implements DevControl {
   }
 }
 
-/** Undefined for any other line: a person may have started the node by hand. */
+/** Returns undefined for any other line, because the node may have been started manually. */
 export function parseNews(line: string): SupervisorNews | undefined {
   try {
     const parsed = v.safeParse(schema, JSON.parse(line));

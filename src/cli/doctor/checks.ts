@@ -1,7 +1,4 @@
-/**
- * The checks of `althing doctor`. Each checks one thing, undoes what it changes, and never throws:
- * if it cannot find an answer, it reports a warning.
- */
+/** The checks of `althing doctor`. Each one undoes its changes and never throws: an inconclusive check is a warning. */
 
 import { mkdtemp, open, readFile, rm, statfs } from "node:fs/promises";
 import os from "node:os";
@@ -18,7 +15,7 @@ import { nearestExisting } from "./nearest-existing.ts";
 const finding = (name: string, result: Finding["result"], text: string, next?: string): Finding =>
   next === undefined ? { name, result, text } : { name, result, text, next };
 
-/** The supported versions are those of `engines` in package.json; `main.ts` has already refused anything older. */
+/** The supported versions are those of `engines` in package.json; `main.ts` has already rejected older ones. */
 export function checkNode(): Finding {
   const [major = 0] = process.versions.node.split(".").map(Number);
   const here = `Node.js ${process.versions.node} on ${process.platform} ${process.arch}`;
@@ -27,7 +24,7 @@ export function checkNode(): Finding {
   return finding("node", "ok", here);
 }
 
-/** Loads the storage engine and makes one durable write with it, in a temporary folder. */
+/** Loads the storage engine and performs one durable write in a temporary directory. */
 export async function checkEngine(): Promise<Finding> {
   const folder = await mkdtemp(path.join(os.tmpdir(), "althing-doctor-"));
   try {
@@ -76,7 +73,7 @@ export async function checkDiskSpace(folder: string): Promise<Finding> {
 
 const SYNCS = 40;
 
-/** Measures write and fdatasync in the log's folder, because every acknowledged write waits for one. */
+/** Measures write and fdatasync in the log's directory, because every acknowledged write waits for one. */
 export async function checkSync(folder: string): Promise<Finding> {
   const name = "disk sync";
   let probe: string | undefined;
@@ -171,10 +168,7 @@ export function checkMemory(): Finding {
   return finding("memory", "ok", text);
 }
 
-/**
- * Checks two ways in which clocks fail:
- * the wall clock is far off, or the monotonic clock stands still or runs too fast.
- */
+/** Detects a wall clock that is far off, and a monotonic clock that has stopped or runs too fast. */
 export async function checkClock(): Promise<Finding> {
   const name = "clock";
   const wallStart = Date.now();

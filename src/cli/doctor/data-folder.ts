@@ -1,10 +1,9 @@
 /**
- * Describes a data folder. It can be empty, hold one node's data (`identity`, see `node/data-folder.ts`), or hold a
- * local cluster: the profile of `althing dev` and a folder for each node. It takes no lock, so it also works while the
- * nodes run.
+ * Checks a data directory. It can be empty, hold one node's data (the `identity` file), or hold a local cluster: the
+ * profile of `althing dev` and a directory for each node. The check takes no lock, so it works while nodes run.
  *
- * One consensus engine writes a log, and a node refuses to open the log of the other engine. This check names the
- * engine, and finds a node's folder that does not fit the others, before anything starts.
+ * A node rejects a log that the other consensus engine wrote. This check reports the engine, and finds a node's
+ * directory that does not match the others before anything starts.
  */
 import { constants } from "node:fs";
 import { access, readFile } from "node:fs/promises";
@@ -17,7 +16,7 @@ import type { Finding } from "./finding.ts";
 import { nearestExisting } from "./nearest-existing.ts";
 
 const NAME = "data directory";
-/** The engine of folders that name none: they were written when there was only Raft. */
+/** The engine of directories that name none: they were written when there was only Raft. */
 const UNSAID = "raft";
 
 interface NodeFolder {
@@ -32,7 +31,7 @@ const schema: v.GenericSchema<unknown, NodeFolder> = v.object({
   consensus: v.exactOptional(v.string()),
 });
 
-/** Fails if the folder cannot be used, or if the nodes' folders have different engines or belong to other nodes. */
+/** Fails if the directory cannot be used, or if the nodes' directories have different engines or belong to other nodes. */
 export async function checkDataFolder(folder: string): Promise<Finding> {
   try {
     const profile = await readProfile(folder);
@@ -59,7 +58,7 @@ async function checkCluster(folder: string, profile: Profile): Promise<Finding> 
   const { nodes, consensus } = profile;
   for (const { id, dir } of nodes) {
     const node = await readNodeFolder(path.resolve(folder, dir));
-    if (node === undefined) continue; // not started yet, or lost: the other nodes will send it all data
+    if (node === undefined) continue; // not started yet, or lost: the other nodes will resynchronize it
     const written = node.consensus ?? UNSAID;
     if (written !== consensus) {
       return fail(

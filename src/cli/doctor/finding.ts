@@ -1,4 +1,4 @@
-/** The result of one check of `althing doctor`, and what to do about it. */
+/** The result of one check of `althing doctor`, with a suggested fix. */
 export interface Finding {
   readonly name: string;
   readonly result: "ok" | "warn" | "fail";

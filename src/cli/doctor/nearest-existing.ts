@@ -3,7 +3,7 @@ import path from "node:path";
 import { hasErrno } from "../../host/system-error.ts";
 
 /**
- * The folder itself, or its nearest parent that exists, as an absolute path.
+ * The directory itself, or its nearest parent that exists, as an absolute path.
  * Fails with the system's error if there is none.
  */
 export async function nearestExisting(folder: string): Promise<string> {

@@ -1,4 +1,4 @@
-/** What the commands for files have of a cluster: the API of programs, and the requests below it for copies in parts. */
+/** Connects the file commands to a cluster: the `Files` API, and the service below it for multipart transfers. */
 import { HttpFiles } from "../../client/http-files.ts";
 import type { AccessKey } from "../../client/request-signer.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -18,10 +18,10 @@ export interface FilesConnection {
   readonly service: HttpFiles;
 }
 
-/** While the cluster cannot answer, for example during an election, a call waits for so long. */
+/** How long a request is retried while the cluster is unavailable, for example during an election. */
 const PATIENCE_MS = 15_000;
 
-/** Does the work of one command, and gives errors about files a next step. */
+/** Runs one command with a connection, and adds a next step to file errors. */
 export async function withFiles<T extends ExitName | object>(
   context: CommandContext,
   options: ClientOptions,
@@ -44,8 +44,8 @@ export async function withFiles<T extends ExitName | object>(
 }
 
 /**
- * Nodes on other machines ask for a key. The variables are those that `althing key create` prints and S3 clients read. A node on this machine asks for
- * none, and the variables may be for another cluster, or for Amazon.
+ * Reads the access key for remote nodes from the variables that `althing key create` prints. A local node requires no
+ * key, and the variables may then belong to another cluster or to AWS.
  */
 export function accessKeyFor(urls: readonly string[], env: CommandContext["env"]): AccessKey | undefined {
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = env;
@@ -53,7 +53,7 @@ export function accessKeyFor(urls: readonly string[], env: CommandContext["env"]
   return isHere || id === undefined || secret === undefined ? undefined : { id, secret };
 }
 
-/** Errors about files, with what can be done. */
+/** Adds a next step to a file error. */
 function explained(error: unknown): unknown {
   if (!(error instanceof AlthingError)) return error;
   const next = nextStep(error);

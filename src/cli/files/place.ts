@@ -1,8 +1,8 @@
 /**
- * Where copies go: the names of new files, from what the user typed.
+ * Computes the destination names of a copy from its arguments.
  *
- * A target that ends in `/`, a bucket, and an existing local folder are places to put something into. Any other target is the new name itself.
- * A folder whose name ends in `/` gives what is in it, without itself, as for rsync.
+ * A target is a container if it ends in `/`, is a bucket, or is an existing local directory. Any other target is the
+ * new name. As with rsync, a source that ends in `/` stands for its contents.
  *
  *     put cat.jpg photos            → photos/cat.jpg            get photos/cat.jpg .          → ./cat.jpg
  *     put cat.jpg photos/mona.jpg   → photos/mona.jpg           get -r photos/2024 out/       → out/2024/…
@@ -23,14 +23,15 @@ export function placeInCluster(target: string, name: string, isFolder: boolean):
 export const folderPath = (typed: string): string =>
   typed.includes("/") && !typed.endsWith("/") ? `${typed}/` : typed;
 
-/** The name that a source has in its folder; empty: what is in it goes directly into the target. */
+/** The last component of a source path. Empty if the source's contents go directly into the target. */
 export function nameOf(source: string): string {
   return source.endsWith("/") ? "" : source.slice(source.lastIndexOf("/") + 1);
 }
 
 /**
- * A key of the cluster as a path below a local folder. Undefined: it is none, for example because `..` would leave the folder. Such keys are
- * allowed in the cluster, and whoever may write there must not be able to write anywhere on this machine.
+ * Maps an object key to a path below a local directory. Returns undefined if that is unsafe, for example because `..`
+ * would leave the directory. Such keys are valid in the cluster, and a user with write permission there must not be
+ * able to write to arbitrary local paths.
  */
 export function localPath(folder: string, key: string): string | undefined {
   const names = key.split("/");

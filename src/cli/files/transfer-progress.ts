@@ -1,11 +1,9 @@
-/**
- * How far copying files is: a line that is redrawn on a terminal, and a plain line every ten seconds elsewhere.
- */
+/** The progress of a transfer: a line that is redrawn on a terminal, and a plain line every ten seconds elsewhere. */
 import type { Clock } from "../../ports/clock.ts";
 import type { Output } from "../output.ts";
 import { showBytes, showDuration } from "../parse.ts";
 
-/** The rate is that of the last seconds, so that it follows a network that gets slower. */
+/** The rate is averaged over this window, so that it follows changes in throughput. */
 const WINDOW_MS = 5_000;
 const REDRAW_MS = 100;
 const LINE_MS = 10_000;
@@ -17,7 +15,7 @@ export class TransferProgress {
   readonly #begunMs: number;
   #files = 0;
   #bytes = 0;
-  /** Without those that were there already. */
+  /** Excludes bytes that were already at the destination. */
   #moved = 0;
   #total: { readonly files: number; readonly bytes: number } | undefined;
   #marks: { readonly ms: number; readonly moved: number }[] = [];
@@ -37,13 +35,13 @@ export class TransferProgress {
     this.#total = total;
   }
 
-  /** These bytes have arrived. */
+  /** Records transferred bytes. */
   moved(bytes: number): void {
     this.#moved += bytes;
     this.had(bytes);
   }
 
-  /** These bytes were there from an earlier try. */
+  /** Records bytes that an earlier attempt has transferred. */
   had(bytes: number): void {
     this.#bytes += bytes;
     this.#show();

@@ -1,4 +1,4 @@
-/** The grammar of the commands that look after a cluster: `status`, `doctor` and `member`. */
+/** The grammar of the administrative commands `status`, `doctor` and `member`. */
 import type { Command } from "commander";
 import type { DoctorOptions } from "../commands/doctor.ts";
 import type {

@@ -12,7 +12,7 @@ export function common(command: Command): Command {
     .option("-q, --quiet", "print only results, no messages");
 }
 
-/** Adds the flags of the commands that call a cluster. */
+/** Adds the flags of the commands that connect to a cluster. */
 export function calling(command: Command): Command {
   return common(command)
     .option(
@@ -26,12 +26,12 @@ export function calling(command: Command): Command {
     );
 }
 
-/** Runs a command that does one thing and ends; Ctrl-C interrupts it. */
+/** Runs a command that exits when it is done; Ctrl-C interrupts it. */
 export async function oneShot(options: GlobalOptions, run: Run): Promise<void> {
   await (await import("../context.ts")).runCommand("one-shot", options, run);
 }
 
-/** Runs a command that serves until it is stopped; after Ctrl-C it first shuts down in order. */
+/** Runs a command that serves until it is stopped; Ctrl-C shuts it down gracefully. */
 export async function server(options: GlobalOptions, run: Run): Promise<void> {
   await (await import("../context.ts")).runCommand("server", options, run);
 }

@@ -1,4 +1,4 @@
-/** The grammar of `ring`: where the data are placed. */
+/** The grammar of `ring`: data placement. */
 import { type Command, Option } from "commander";
 import { planAlgorithms } from "../choices.ts";
 import type { PlaceOptions } from "../commands/ring.ts";

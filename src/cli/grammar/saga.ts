@@ -90,7 +90,7 @@ export function defineSaga(program: Command): void {
   definePrograms(saga, many);
 }
 
-/** Commands that begin runs, or try programs. */
+/** Defines the commands that start or replay runs. */
 function definePrograms(saga: Command, many: (name: string) => Command): void {
   const starting = (command: Command): Command =>
     command

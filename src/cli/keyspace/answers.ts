@@ -1,6 +1,6 @@
 /**
- * The answers of the JSON API, as far as commands read them. Other fields pass unchecked into the output of `--json`,
- * so an older command line works with newer nodes.
+ * The response schemas of the JSON API, limited to the fields that commands read. Other fields pass unchecked into the
+ * output of `--json`, so an older command line works with newer nodes.
  */
 import * as v from "valibot";
 import type { BytesJson, KeyJson, PartJson } from "../../protocols/api/keys-json.ts";

@@ -1,10 +1,10 @@
 /**
- * Keys of the transactional keyspace, as people type and read them. A printed key can be typed again:
+ * Parses and prints keys of the transactional keyspace. A printed key is valid input:
  *
- *     greeting          text
+ *     greeting          a string
  *     ["user",7]        a tuple, in JSON
  *     0x00ff            bytes
- *     "0x00ff"          text that looks like one of the other forms, in JSON
+ *     "0x00ff"          a string that looks like one of the other forms, in JSON
  */
 
 import type { KeyJson, PartJson } from "../../protocols/api/keys-json.ts";

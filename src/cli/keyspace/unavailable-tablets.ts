@@ -1,4 +1,6 @@
-/** Tablets without a leader that answers: calls on their keys wait, and answers about all tablets are incomplete. */
+/**
+ * Finds tablets without a reachable leader. Requests for their keys block, and listings across tablets are incomplete.
+ */
 import type { ApiClient } from "../../client/http/api-client.ts";
 import { hintFor } from "../status/advice.ts";
 import type { Advice } from "../../client/health/judge-reports.ts";

@@ -1,6 +1,6 @@
 /**
- * Values of the transactional keyspace, as people type and read them. TypeScript programs store JSON there by default.
- * Therefore a typed text is stored as a JSON string, and printed without its quotes.
+ * Parses and prints values of the transactional keyspace. Applications store JSON there by default, so an argument is
+ * stored as a JSON string and printed without its quotes.
  */
 import type { BytesJson } from "../../protocols/api/keys-json.ts";
 import type { ValueForm } from "../choices.ts";
@@ -27,7 +27,7 @@ export function valueInput(typed: Uint8Array, form: ValueForm): ValueInput {
   }
 }
 
-/** What is printed for a value: its bytes, or with `text` the content of its JSON string. */
+/** The printed form of a value: its bytes, or with `text` the content of its JSON string. */
 export function valueBytes(value: BytesJson, form: ValueForm): Uint8Array {
   if ("base64" in value) return Buffer.from(value.base64, "base64");
   const text = form === "text" ? jsonText(value.text) : undefined;

@@ -1,6 +1,6 @@
 /**
- * Compares a placement before and after a change of nodes, copy by copy. A slot table is compared slot by slot. Any
- * other placement is compared at hashes at equal distances, so each copy stands for a small part of all keys.
+ * Compares a placement before and after a change of nodes. A slot table is compared slot by slot. Other algorithms are
+ * sampled at evenly spaced hashes, so each replica represents a small share of all keys.
  */
 import { type Analysis, analyze } from "../../ring/analyze.ts";
 import { Ring } from "../../ring/hash-ring.ts";
@@ -15,11 +15,11 @@ import type { PlanAlgorithm } from "../choices.ts";
 export interface ChangePlan {
   readonly nodes: readonly NodeChangeRow[];
   readonly moves: readonly CopyMove[];
-  /** The number of copies in total. */
+  /** The total number of replicas. */
   readonly copies: number;
-  /** How many copies any placement with the same new loads must move at least. */
+  /** The minimum number of replicas that any placement with the same new loads must move. */
   readonly least: number;
-  /** The number of units whose first copy moved to another node. */
+  /** The number of units whose primary moved to another node. */
   readonly firstChanged: number;
   /** The number of slots or sampled hashes. */
   readonly units: number;
@@ -32,7 +32,7 @@ export interface NodeChangeRow {
   readonly zone: string;
   readonly weight: number;
   readonly state: "stays" | "comes" | "leaves";
-  /** The number of copies before the change. */
+  /** The number of replicas before the change. */
   readonly before: number;
   readonly after: number;
   readonly arriving: number;
@@ -103,7 +103,7 @@ function ownersOf(placement: Placement, hash: number, replicas: number): readonl
   return chooseIndexes(placement, hash, replicas).map((index) => placement.nodes[index]?.id ?? "");
 }
 
-/** Counts the copies of each node before and after. */
+/** Counts the replicas of each node before and after the change. */
 class Tally {
   readonly moves: CopyMove[] = [];
   readonly #before = new Map<string, number>();
@@ -117,7 +117,7 @@ class Tally {
     const gone = had.filter((id) => !has.includes(id));
     const come = has.filter((id) => !had.includes(id));
     for (const [i, to] of come.entries()) {
-      const from = gone[i] ?? ""; // equally many nodes come and go, because the number of copies stays
+      const from = gone[i] ?? ""; // both lists have the same length, because the replica count is unchanged
       count(this.#leaving, from);
       count(this.#arriving, to);
       this.moves.push({ unit, from, to });

@@ -1,4 +1,4 @@
-/** One run by its id, or all that fit: for commands that change many at once. */
+/** Selects one run by id, or all runs that match a filter. */
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import type { RunView } from "../../saga/journal.ts";
 import type { RunStatus } from "../../saga/run/run-events.ts";
@@ -32,7 +32,7 @@ export async function* chosenRuns(
   }
 }
 
-/** What somebody has typed: JSON, or a text without quotes. */
+/** Parses an argument as JSON, or otherwise as a plain string. */
 export function jsonOrText(typed: string | undefined): string | object | undefined {
   if (typed === undefined) return undefined;
   try {

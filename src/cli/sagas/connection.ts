@@ -1,4 +1,4 @@
-/** An engine of the command line: it sees and changes all runs of the cluster, and executes sagas only if it gets some. */
+/** The saga engine of the command line. It can manage all runs, and executes only the sagas that it is given. */
 import { Deferred } from "../../base/deferred.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
 import { type JournalAddress, standbyHeartbeat } from "../../client/sagas/standby-heartbeat.ts";
@@ -47,7 +47,7 @@ export async function withSagas(
     { journal, standby, clock, random, services: { participants, attempts: attemptScope, expectRejection } },
     { sagas, maxRuns: RUNS_MAX, retentionMs: KEEP_MS, onEvent },
   );
-  // Ctrl-C ends the wait for a result. Closing the engine gives its runs free.
+  // Ctrl-C ends the wait for a result. Closing the engine releases its runs.
   const stopped = new Deferred<never>();
   const stop = (): void => stopped.reject(context.signal.reason);
   context.signal.addEventListener("abort", stop, { once: true });
@@ -68,7 +68,7 @@ interface OpenJournal {
   readonly close: () => void;
 }
 
-/** In the cluster, or in the PostgreSQL database that stands in its place. The engine closes the journal. */
+/** Opens the journal in the cluster, or in PostgreSQL for a `postgres://` endpoint. The engine closes it. */
 async function openJournal(context: CommandContext, options: ClientOptions, random: Random): Promise<OpenJournal> {
   const place = options.endpoints ?? context.env["ALTHING_ENDPOINTS"] ?? "";
   if (/^postgres(ql)?:/.test(place)) {

@@ -37,7 +37,7 @@ export interface KvRunOptions {
   readonly staleReads: boolean;
   readonly consensus?: NodeConfig["consensus"];
   readonly faults?: Scenario<KvSimNode>["faults"];
-  /** In place of some of the small ones of this run. */
+  /** Overrides some of this scenario's small limits. */
   readonly limits?: Partial<Limits>;
   /** Default: as in production. */
   readonly leaseCheckpointMs?: number;
@@ -59,7 +59,7 @@ const ELECTION_MS = 500;
 /** The limit of the checker's search. A history that needs more steps is reported, never accepted. */
 const STEPS_MAX = 20_000_000;
 
-/** Makes one run. A second run needs a second call, because the history belongs to the run. */
+/** Creates one run. It cannot be reused, because it owns the history. */
 export function kvRun(options: KvRunOptions): KvRun {
   const history = new History<KvInput, KvOutput>();
   const { seed, nodes, durationMs, consensus = nodeDefaults.consensus } = options;
@@ -158,8 +158,9 @@ function showOperation({ client, input, output }: Operation<KvInput, KvOutput>):
 }
 
 /**
- * All nodes must agree at the highest revision that every node has. The world stands still here, so the checksums are made
- * at once: one that wanted turns of the event loop would never end. A node in the middle of a large change or of a snapshot is left out.
+ * Checks that all nodes agree at the highest revision that they all have. The simulation is stopped here, so the
+ * checksums are computed synchronously: one that yields to the event loop would never finish. A node in the middle of a
+ * large change or a snapshot is skipped.
  */
 function checkEqualStates(running: readonly KvSimNode[]): void {
   const stores = running.map(({ node }) => node.store).filter(({ isWhole, mvcc }) => isWhole && !mvcc.isSuspended);

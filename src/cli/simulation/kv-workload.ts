@@ -1,9 +1,9 @@
 /**
- * Clients of a simulated cluster. Each puts, reads, compares-and-swaps and deletes a few keys through any node, and
- * records the answers. The history is then checked for linearizability, key by key.
+ * The clients of a simulated cluster. Each puts, reads, compares-and-swaps and deletes a few keys through any node, and
+ * records the responses. The history is then checked for linearizability, key by key.
  *
- * K1. Only an answer proves an effect. After any error a write counts as unknown, even if the error says that nothing
- *     was done. This can make the check weaker, but never wrong. A failed read has no effect and is left out.
+ * K1. Only a response proves an effect. After any error a write counts as unknown, even if the error says that nothing
+ *     was changed. This can weaken the check, but never makes it wrong. A failed read has no effect and is omitted.
  */
 import type { KvService } from "../../coordination/kv-service.ts";
 import {
@@ -25,7 +25,7 @@ export interface KvNode extends SimNode {
 
 const KEYS = ["a", "b", "c"];
 const PAUSE_MS_MAX = 80;
-/** The pause after a failure. Without it a client would call dead nodes again and again. */
+/** The delay after a failure, which prevents a busy loop on dead nodes. */
 const AFTER_FAILURE_MS = 100;
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);

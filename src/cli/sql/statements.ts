@@ -3,7 +3,7 @@
  * Source  chapter 4.1 of PostgreSQL's documentation: strings, dollar quotes, nested comments.
  */
 
-/** Whole statements, and what is left of the last one. */
+/** The complete statements, and the incomplete remainder. */
 export function splitStatements(text: string): { readonly statements: readonly string[]; readonly rest: string } {
   const statements: string[] = [];
   let start = 0;
@@ -39,7 +39,10 @@ export function oneLine(text: string): string | undefined {
   return line.trim();
 }
 
-/** Where the quoted text or comment that begins here ends; undefined: it does not. The same place: nothing begins here. */
+/**
+ * The end of the quoted string or comment that begins at this offset. Returns undefined if it is unterminated, and the
+ * same offset if none begins here.
+ */
 function skipQuoted(text: string, at: number): number | undefined {
   const after = (found: number, length: number): number | undefined => (found < 0 ? undefined : found + length);
   switch (text[at]) {
@@ -47,7 +50,7 @@ function skipQuoted(text: string, at: number): number | undefined {
       const hasEscapes = /(^|[^\w$])[eE]$/.test(text.slice(Math.max(0, at - 2), at));
       for (let i = at + 1; i < text.length; i++) {
         if (hasEscapes && text[i] === "\\") i++;
-        else if (text[i] === "'") return i + 1; // two of them are an end and a beginning
+        else if (text[i] === "'") return i + 1; // a doubled quote closes the string and opens another
       }
       return undefined;
     }

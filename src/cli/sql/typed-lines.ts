@@ -1,6 +1,6 @@
 /**
- * What is typed into the shell, line by line, and its history.
- * Lines that come while a statement runs wait for their turn, so a pasted script runs as a whole. The history has whole statements, each on one line.
+ * The shell's line input and history. Lines that arrive while a statement runs are queued, so a pasted script runs in
+ * order. The history stores whole statements, one per line.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { createInterface, type Interface } from "node:readline";
@@ -14,13 +14,13 @@ export class TypedLines {
   readonly #historyPath: string;
   /** The newest first. */
   #history: readonly string[];
-  /** The copy that readline walks through. It adds each line there, and we take that back. */
+  /** The copy that readline navigates. It appends each line, and this class removes that entry again. */
   #shown: string[];
   #waiting: Typed[] = [];
   #wake: (() => void) | undefined;
   #isEnded = false;
 
-  /** `cancel` is called for Ctrl-C while nobody waits for a line. */
+  /** `cancel` is called for Ctrl-C while no line is being read. */
   static async open(historyPath: string, cancel: () => void, signal: AbortSignal): Promise<TypedLines> {
     const text = await readFile(historyPath, "utf8").catch(() => "");
     return new TypedLines(
@@ -83,7 +83,7 @@ export class TypedLines {
     this.#shown.splice(0, this.#shown.length, ...this.#history);
   }
 
-  /** Writes the history, unless the home folder does not allow it. */
+  /** Writes the history, unless the home directory does not allow it. */
   async close(): Promise<void> {
     this.#lines.close();
     const text = this.#history.map((line) => `${line}\n`).join("");

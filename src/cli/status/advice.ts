@@ -1,9 +1,9 @@
-/** The problems of a cluster, with the next command for each as the reader of this terminal can run it. */
+/** The problems of a cluster, each with a command that the user can run next. */
 import { hint, shellWord } from "../invocation.ts";
 import { type Advice, judgeReports } from "../../client/health/judge-reports.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 
-/** A command for the cluster that was called. */
+/** A hint that targets the same cluster. */
 export function hintFor(words: string, endpoints: string | undefined): string {
   return hint(endpoints === undefined ? words : `${words} --endpoints ${shellWord(endpoints)}`);
 }

@@ -1,6 +1,6 @@
 /**
- * Calls every member, and also every endpoint that the user named. A node that was removed but still runs is in no list
- * of members; only its endpoint leads to it.
+ * Queries every member, and every endpoint that the user gave. A removed node that is still running is in no member
+ * list, so only its endpoint leads to it.
  */
 import type { Member } from "../../coordination/messages.ts";
 import { cluster, maintenance } from "../../client/etcd/api.ts";
@@ -22,7 +22,7 @@ export interface SurveyOptions {
   readonly signal: AbortSignal;
 }
 
-/** The members in the order of the list, then the outsiders. Fails like a call if no endpoint answers. */
+/** Returns the members in list order, then the non-members. Fails if no endpoint responds. */
 export async function survey(client: GrpcClient, options: SurveyOptions): Promise<readonly MemberReport[]> {
   const told = await membersOf(client, options.signal);
   const reports = await askAll(told.members, client.endpoints, options);
@@ -37,7 +37,7 @@ export async function survey(client: GrpcClient, options: SurveyOptions): Promis
     return await askAll(members, [...client.endpoints, ...(teller?.member.clientUrls ?? [])], options);
   } catch (error) {
     if (!(error instanceof GrpcError) || options.signal.aborted) throw error;
-    return reports; // it has stopped since its last answer
+    return reports; // it has stopped since its last response
   } finally {
     other.close();
   }
@@ -85,7 +85,7 @@ async function ask(member: Member, options: SurveyOptions): Promise<MemberReport
   }
 }
 
-/** Undefined if nothing answers there, because then nothing can be reported. */
+/** Returns undefined if the endpoint does not respond. */
 async function askOther(endpoint: string, options: SurveyOptions): Promise<MemberReport | undefined> {
   const client = new GrpcClient([endpoint], options);
   try {

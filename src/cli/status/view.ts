@@ -39,7 +39,7 @@ function roleOf({ member, status, isOutsider }: MemberReport): string {
   return status.leader === member.id ? "leader" : "follower";
 }
 
-/** etcd and older nodes do not report an engine: they run Raft. */
+/** etcd does not report an engine, and runs Raft. */
 function engineOf({ status }: MemberReport): string {
   if (status === undefined) return "-";
   return status.consensus === "" ? "raft" : status.consensus;

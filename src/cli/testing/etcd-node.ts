@@ -1,9 +1,8 @@
 /**
  * Runs Debian's etcd as one node of a local cluster. It takes the flags of `althing node`, starts etcd with the
- * matching ones, and prints the same events on stdout. This way the supervisor, the keyboard and the tour are tested
- * with another server.
+ * matching ones, and prints the same events on stdout. This tests the supervisor and the demo against another server.
  *
- * `setpriv --pdeathsig` (util-linux) ends etcd when this process is killed with -9, so both end together like one node.
+ * `setpriv --pdeathsig` (util-linux) terminates etcd when this process gets SIGKILL, so both exit like one node.
  */
 import { spawn } from "node:child_process";
 import path from "node:path";

@@ -1,4 +1,4 @@
-/** Starts a real Althing node on loopback, in a temporary folder, as a user would. For tests. */
+/** Starts a real Althing node on loopback, in a temporary directory, as a user would. For tests. */
 import { mkdtemp, rm } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";

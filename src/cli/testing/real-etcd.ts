@@ -1,4 +1,4 @@
-/** Starts a real etcd on loopback, in a temporary folder. For tests. The Debian package is `etcd-server`. */
+/** Starts a real etcd on loopback, in a temporary directory. For tests. The Debian package is `etcd-server`. */
 import { spawn, spawnSync } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import os from "node:os";

@@ -3,8 +3,9 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
 /**
- * The program that tests start: the source, so that a changed line is tested at once, or with `ALTHING_TEST_BUNDLE=1` the bundle that users get.
- * `scripts/check.ts` sets it after the build. A process from source takes twice the time to start, and tests start a thousand.
+ * The program that tests start: the sources, or with `ALTHING_TEST_BUNDLE=1` the published bundle. `scripts/check.ts`
+ * sets the variable after the build, because the sources take twice as long to start and the tests start about a
+ * thousand processes.
  */
 export const CLI: string = fileURLToPath(
   new URL(process.env["ALTHING_TEST_BUNDLE"] === "1" ? "../../../dist/bundle/main.js" : "../main.ts", import.meta.url),

@@ -1,4 +1,4 @@
-/** A file with sagas, as people give it to `althing saga run`. */
+/** A saga file for tests of `althing saga run`. */
 import { SagaAbort, saga } from "../../saga.ts";
 
 export const greet = saga("greet", (ctx, name: string) => ctx.step("greet", () => `Hello ${name}`));

@@ -1,6 +1,6 @@
 /**
- * Reads a password: on a terminal twice and without showing it, else from stdin. Never from an argument, because every
- * user of the machine can see the arguments of a process, and the shell keeps them.
+ * Reads a password: twice and without echo on a terminal, otherwise from stdin. Never from an argument, because other
+ * users of the machine can see a process's arguments, and the shell saves them in its history.
  */
 import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";

@@ -1,8 +1,8 @@
-/** Rights as arguments and as text: `read,list photos/2024/`. */
+/** Parses and formats permissions, as in `read,list photos/2024/`. */
 import { InvalidArgumentError } from "commander";
 import { type Action, actions } from "../../access/users.ts";
 
-/** `admin` stands alone, because an administrator needs no other right. */
+/** `admin` stands alone, because an administrator needs no other permission. */
 export type GivenActions = readonly Action[] | "admin";
 
 export function parseActions(text: string): GivenActions {
@@ -25,7 +25,7 @@ export function parsePlace(text: string): Place {
   return slash === -1 ? { bucket: text, prefix: "" } : { bucket: text.slice(0, slash), prefix: text.slice(slash + 1) };
 }
 
-/** A right as the API shows it. */
+/** A permission as the API returns it. */
 export interface RightJson extends Place {
   readonly actions: readonly string[];
 }

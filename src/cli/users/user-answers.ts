@@ -1,4 +1,4 @@
-/** The answers of the JSON API about users, as far as commands read them. */
+/** The response schemas of the user API, limited to the fields that commands read. */
 import * as v from "valibot";
 import type { AnswerSchema } from "../../client/http/api-client.ts";
 import type { RightJson } from "./right-text.ts";
