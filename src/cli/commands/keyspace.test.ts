@@ -186,12 +186,12 @@ describe("tablet", () => {
     expect(await run("tablet", "ls")).toEqual({
       code: 0,
       stdout: [
-        "TABLET  FROM        TO          NODES        SIZE            REQ/S       LOCKS  STATE",
-        '     4  (first)     ["user",7]  2* b+ 1-  4.0 KiB  ████████     12  2 (1 wait)  pinned',
-        '     5  ["user",7]  m           1 2* 3    1.0 KiB  ██           12           2  splitting at g',
+        "TABLET  FROM        TO          NODES        SIZE            REQ/S          LOCKS  STATE",
+        '     4  (first)     ["user",7]  2* b+ 1-  4.0 KiB  ████████     12  2 (1 waiting)  pinned',
+        '     5  ["user",7]  m           1 2* 3    1.0 KiB  ██           12              2  splitting at g',
         "",
       ].join("\n"),
-      stderr: "* leads  + learns  - leaves\n",
+      stderr: "* leader  + learner  - leaving\n",
     });
     expect(await json("tablet", "ls")).toMatchObject([
       { tablets: [{ tablet: 4, leader: { node: 2 } }, { tablet: 5 }] },

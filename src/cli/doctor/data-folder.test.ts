@@ -63,7 +63,7 @@ describe("checkDataFolder()", () => {
   it("finds a node's folder in another node's place", async () => {
     await cluster("paxos");
     writeIdentity("node-1", 3, "paxos");
-    expect((await checkDataFolder(folder)).text).toContain("names node-1 as node 1, but it holds the data of node 3");
+    expect((await checkDataFolder(folder)).text).toContain("lists node-1 as node 1, but it holds the data of node 3");
   });
 
   it.each(consensusEngines)("names node, cluster and engine of a single node's folder on %s", async (engine) => {

@@ -112,7 +112,7 @@ describe("the keyspace of a cluster of three", () => {
     const { code, stdout } = await run(["user", "show", "anna"]);
     expect([code, stdout]).toEqual([
       0,
-      `anna, with a password\n  may   read,list photos/2024/\n  key   ${id}\n  key   from-before\n`,
+      `anna, with a password\n  allow read,list photos/2024/\n  key   ${id}\n  key   from-before\n`,
     ]);
     expect(await json("key", "list")).toEqual({
       accessKeys: [id, "from-before"].map((one) => ({ id: one, user: "anna", usable: true })),
