@@ -4,16 +4,15 @@ import type { AddressInfo } from "node:net";
 import { connect as connectSocket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { AlthingError } from "../base/errors.ts";
-import { defaultLimits } from "../config/limits.ts";
 import { Files } from "../fs/files/files.ts";
 import { FileWorld, type PacedContents } from "../fs/testing/file-world.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import { silentObserver } from "../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../server/protocol-server.ts";
+import type { ProtocolServer } from "../server/protocol-server.ts";
 import { memoryEtcd } from "../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../protocols/testing/memory-keyspace.ts";
+import { openTestServer } from "../server/testing/test-server.ts";
 import { HttpFiles } from "./http-files.ts";
 
 const PIECE_BYTES = 2 * 1024 * 1024;
@@ -32,16 +31,10 @@ const filesAt = (addresses: readonly string[], silenceMs = 30_000): Files => {
 };
 
 const open = (): Promise<ProtocolServer> =>
-  openProtocolServer({
-    address: "127.0.0.1:0",
+  openTestServer({
     coordination: memoryEtcd(),
     keyspace,
     objects: world.objects,
-    limits: defaultLimits,
-    observer: silentObserver,
-    metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
   });
 
 beforeEach(async () => {

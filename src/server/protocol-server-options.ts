@@ -1,15 +1,8 @@
-/** What the server of the public port is given: `protocol-server.ts` and `other-protocols.ts`. */
-import type { Users } from "../access/users.ts";
+/** The options of the server on the public port. */
 import type { Limits } from "../config/limits.ts";
-import type { Store } from "../coordination/store/store.ts";
-import type { ObjectStore } from "../fs/objects/object-store.ts";
-import type { BlobExport } from "../fs/upkeep/holds.ts";
-import type { JobRuns } from "../node/jobs/job-runs.ts";
 import type { BackgroundLane } from "../ports/background-lane.ts";
 import type { Observer } from "../ports/observer.ts";
-import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { ReaderLane } from "../storage/engine/reader-lane.ts";
-import type { KeyspaceSource } from "../protocols/api/api.ts";
 import type { NodeReportOptions } from "../protocols/console/node-report.ts";
 import type { Traffic } from "../protocols/request-metrics.ts";
 import type { EtcdBackend } from "../protocols/etcd/services.ts";
@@ -32,20 +25,8 @@ export interface ProtocolServerOptions {
    */
   readonly trustedProxies?: readonly string[] | undefined;
   readonly coordination: EtcdBackend;
-  /** Tablets and transactions, for the JSON API. A node without data has none. */
-  readonly keyspace?: KeyspaceSource;
-  /** Who may use what, for all protocols that ask. An acceptor does not know them. */
-  readonly users?: Users;
-  /** Buckets and files, for S3 and the API of files. Served where the users and the keyspace are known. */
-  readonly objects?: ObjectStore;
-  /** The contents of all files, for backups. */
-  readonly blobs?: BlobExport;
-  /** What maps of jobs have emitted on all nodes, for tasks beside this one. */
-  readonly runs?: JobRuns;
   /** How this node is, for the console. Default: its pages are served, and find nothing. */
   readonly report?: NodeReportOptions;
-  /** etcd's keys, for the console. */
-  readonly store?: Store;
   /** Counts what clients notice. */
   readonly traffic?: Traffic;
   /** Counts the calls of etcd's clients. */
@@ -66,8 +47,8 @@ export interface ProtocolServerOptions {
   /** The node's reader thread, for large answers in JSON. Default: none. */
   readonly readers?: ReaderLane;
   readonly metrics: () => Promise<{ readonly contentType: string; readonly text: string }>;
-  /** Absent: the node has no tables, as an acceptor. */
-  readonly sql?: SqlServer;
+  /** Whether the node has tables. If not, PostgreSQL clients get an error that says so. */
+  readonly servesSql: boolean;
   readonly health: HealthSource;
   readonly version: VersionInfo;
   /** Whether this node knows the leader of the meta group. Default: it always does. */

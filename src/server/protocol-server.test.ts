@@ -9,25 +9,22 @@ import { nodeId } from "../base/ids.ts";
 import { defaultLimits } from "../config/limits.ts";
 import { EtcdError, etcdErrors } from "../coordination/etcd-error.ts";
 import * as m from "../coordination/messages.ts";
-import { silentObserver } from "../ports/observer.ts";
 import { statusTrailers } from "../protocols/grpc/response-headers.ts";
 import { grpcStatus } from "../protocols/grpc/status.ts";
-import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
-import type { ProtocolServerOptions } from "./protocol-server-options.ts";
+import type { ProtocolServer } from "./protocol-server.ts";
 import { explainedStatus, REMOVED_TEXT, removedNodeStatus, unchangedStatus } from "../protocols/grpc/status-mapping.ts";
 import { frame, GrpcClient, type RawAnswer, splitFrames } from "../protocols/testing/grpc-client.ts";
 import { type MemoryEtcd, memoryEtcd } from "../protocols/testing/memory-etcd.ts";
+import { openTestServer, type TestServerOptions } from "./testing/test-server.ts";
 
 let store: MemoryEtcd;
 let server: ProtocolServer;
 let reasons: string[];
 
-async function open(options: Partial<ProtocolServerOptions> = {}): Promise<void> {
-  server = await openProtocolServer({
-    address: "127.0.0.1:0",
+async function open(options: TestServerOptions = {}): Promise<void> {
+  server = await openTestServer({
     coordination: store,
     limits: { ...defaultLimits, requestBytesMax: 100_000, pendingBytesMax: 4_000_000 },
-    observer: silentObserver,
     metrics: async () => ({ contentType: "text/plain; version=0.0.4", text: "althing_up 1\n" }),
     health: { livez: () => [], readyz: () => reasons },
     version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0.1.0" },
@@ -595,7 +592,7 @@ describe("HTTP", () => {
   });
 });
 
-describe("openProtocolServer()", () => {
+describe("openTestServer()", () => {
   it("refuses an address that other machines can reach, unless `insecure` is set, and names the next step", async () => {
     const unsafe = open({ address: "0.0.0.0:0" });
     await expect(unsafe).rejects.toMatchObject({ code: "ADDRESS_UNSAFE" });

@@ -2,7 +2,7 @@
  * Serves all protocols on a node's public port: gRPC with etcd's services, its JSON gateway, the HTTP API, health and
  * metrics.
  * Owns    the sockets. The services belong to the node.
- * Leaves  all but gRPC to `other-protocols.ts`.
+ * Leaves  all but gRPC to `protocols.ts`.
  */
 import type { Socket } from "node:net";
 import { messageOf } from "../base/errors.ts";
@@ -12,7 +12,7 @@ import { ByteBudget } from "../base/byte-budget.ts";
 import { GrpcServer } from "../protocols/grpc/grpc-server.ts";
 import { healthService } from "../protocols/grpc/health-service.ts";
 import { Listener } from "../protocols/listener.ts";
-import type { OtherProtocols } from "./other-protocols.ts";
+import type { Port, Protocol, ProtocolRouter } from "./protocol-router.ts";
 import type { ProtocolServerOptions } from "./protocol-server-options.ts";
 
 export interface ProtocolServer {
@@ -31,8 +31,14 @@ export interface ProtocolServer {
 /** A message is larger than the request in it. etcd allows the same. */
 const MESSAGE_OVERHEAD_BYTES = 512 * 1024;
 
-/** Opens the port. Fails with ADDRESS_UNSAFE, ADDRESS_IN_USE, CONFIG_INVALID. */
-export async function openProtocolServer(options: ProtocolServerOptions): Promise<ProtocolServer> {
+/**
+ * Opens the port. `loadProtocols` imports the code of the protocols other than gRPC, and returns their factory.
+ * Fails with ADDRESS_UNSAFE, ADDRESS_IN_USE, CONFIG_INVALID.
+ */
+export async function openProtocolServer(
+  options: ProtocolServerOptions,
+  loadProtocols: () => Promise<(port: Port) => readonly Protocol[]>,
+): Promise<ProtocolServer> {
   const { address, limits, observer, health, timings = {} } = options;
   checkReach(address, { insecure: options.insecure === true });
 
@@ -58,11 +64,13 @@ export async function openProtocolServer(options: ProtocolServerOptions): Promis
     ...(options.hasLeader === undefined ? {} : { hasLeader: options.hasLeader }),
     ...timings,
   });
-  let others: OtherProtocols | undefined;
+  let others: ProtocolRouter | undefined;
   let closing: Promise<void> | undefined;
-  const load = async (): Promise<OtherProtocols | undefined> => {
-    const { openOtherProtocols } = await import("./other-protocols.ts");
-    if (closing === undefined) others ??= openOtherProtocols(options, { routes, messageBytesMax, unread });
+  const load = async (): Promise<ProtocolRouter | undefined> => {
+    const [{ routeProtocols }, protocolsOf] = await Promise.all([import("./protocol-router.ts"), loadProtocols()]);
+    if (closing !== undefined || others !== undefined) return others;
+    const port = { ...options, routes, messageBytesMax, unread, pending: new ByteBudget(limits.pendingBytesMax) };
+    others = routeProtocols(port, protocolsOf(port));
     return others;
   };
   const give = (protocol: "http1" | "postgresql", socket: Socket): void => {
@@ -87,7 +95,7 @@ export async function openProtocolServer(options: ProtocolServerOptions): Promis
       ...(timings.detectionMs === undefined ? {} : { detectionMs: timings.detectionMs }),
       http1: (socket) => give("http1", socket),
       http2: (socket) => grpc.take(socket),
-      ...(options.sql === undefined ? {} : { postgresql: (socket) => give("postgresql", socket) }),
+      ...(options.servesSql ? { postgresql: (socket) => give("postgresql", socket) } : {}),
       closeIfIdle: (socket) => grpc.closeIfIdle(socket) || others?.closeIfIdle(socket) === true,
     });
   } catch (error) {

@@ -22,9 +22,11 @@ import { siblingModule } from "../host/sibling-module.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
 import { AlthingNode } from "../node/node.ts";
+import { Keyspace } from "../node/tablets/keyspace.ts";
 import type { Observer } from "../ports/observer.ts";
 import { TABLET_ENGINE_FOLDER } from "../node/tablets/tablet-engine.ts";
 import type { Ports } from "../ports/ports.ts";
+import { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
@@ -37,6 +39,7 @@ import { CallCounts } from "../protocols/grpc/call-counts.ts";
 import { type EtcdNumbers, etcdMetrics, requestMetrics, sqlMetrics, transactionMetrics } from "./node-metrics.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import { SessionCancels } from "../protocols/pg/session-cancels.ts";
+import type { DataServices } from "./protocols.ts";
 import { sqlBudget } from "./sql-budget.ts";
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import { explainedStatus, type KnownTroubles, removedNodeStatus } from "../protocols/grpc/status-mapping.ts";
@@ -139,83 +142,94 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const traffic = new Traffic();
   const calls = new CallCounts();
   scope.defer(tellOfCluster(node, events));
-  const { keyspace } = node;
-  const parser = scope.own(new ChildStatementParser());
-  let cancels: SessionCancels | undefined;
-  const budget = sqlBudget(options.node, () => node.group.members.length);
-  const sql =
-    keyspace === undefined
-      ? undefined
-      : new LazySqlServer({
-          beforeLoad: options.beforeSql,
-          cancelElsewhere: (processId, key) => cancels?.send(processId, key),
-          transactions: keyspace.service,
-          clock: ports.clock,
-          random: ports.random,
-          disk: ports.disk,
-          kernels: ports.kernels,
-          timeZones: nodeTimeZones,
-          node: Number(node.group.nodeId),
-          firstDatabase: { name: "althing", owner: "althing" },
-          observer,
-          mirror: new ChildSchemaMirror(),
-          userNames: () => node.users?.list({ limit: Number.POSITIVE_INFINITY }).map(({ name }) => name) ?? [],
-          placement: (range) =>
-            keyspace.descriptors
-              .filter((tablet) => rangesOverlap(tablet.range, range))
-              .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
-          parser,
-          ...budget,
-          pause: () => node.store.lane.pause("a query of SQL"),
-        });
-  if (sql !== undefined && keyspace !== undefined) {
-    scope.defer(() => sql.close());
-    cancels = new SessionCancels({
-      self: node.group.nodeId,
-      calls: keyspace.calls,
-      nodes: () => node.group.members.map(({ id }) => id),
-      cancel: (processId, key) => sql.cancel(processId, key),
-    });
-  }
+  const data = dataServices(scope, node, ports, options);
+  const sql = data?.sql;
   if (options.listen === false) return new Server({ node, files, sql }, undefined, scope.move());
   const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
   const server = scope.own(
-    await openProtocolServer({
-      address: options.listen,
-      insecure: options.insecure,
-      domains: options.domains,
-      trustedProxies: options.trustedProxies,
-      coordination: node.coordination,
-      ...(node.keyspace === undefined ? {} : { keyspace: node.keyspace }),
-      ...(node.users === undefined ? {} : { users: node.users }),
-      ...(node.files === undefined ? {} : { objects: node.files.objects, blobs: node.files }),
-      ...(node.jobRuns === undefined ? {} : { runs: node.jobRuns }),
-      ...(node.config.acceptor === true ? {} : { store: node.store }),
-      report: reportOf(options, node, { traffic, events }),
-      traffic,
-      calls,
-      ...(sql === undefined ? {} : { sql }),
-      loadsOnDemand: options.loadsOnDemand === true || options.dir === undefined,
-      limits: options.node.limits,
-      timings: { unreadMs: options.node.timings.unreadMs },
-      jobSlots: options.jobSlots,
-      observer,
-      lane: node.store.lane,
-      ...(node.store.readers === undefined ? {} : { readers: node.store.readers }),
-      metrics: () => metrics.collect(),
-      health: { livez: () => [], readyz: () => node.unreadiness() },
-      hasLeader: () => node.group.leader !== undefined && !isRemoved(),
-      mapStatus: explainedStatus(removedNodeStatus(isRemoved), () => troublesOf(node)),
-      version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: options.version },
-    }),
+    await openProtocolServer(
+      {
+        address: options.listen,
+        insecure: options.insecure,
+        domains: options.domains,
+        trustedProxies: options.trustedProxies,
+        coordination: node.coordination,
+        report: reportOf(options, node, { traffic, events }),
+        traffic,
+        calls,
+        servesSql: data !== undefined,
+        loadsOnDemand: options.loadsOnDemand === true || options.dir === undefined,
+        limits: options.node.limits,
+        timings: { unreadMs: options.node.timings.unreadMs },
+        jobSlots: options.jobSlots,
+        observer,
+        lane: node.store.lane,
+        ...(node.store.readers === undefined ? {} : { readers: node.store.readers }),
+        metrics: () => metrics.collect(),
+        health: { livez: () => [], readyz: () => node.unreadiness() },
+        hasLeader: () => node.group.leader !== undefined && !isRemoved(),
+        mapStatus: explainedStatus(removedNodeStatus(isRemoved), () => troublesOf(node)),
+        version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: options.version },
+      },
+      async () => {
+        const { acceptorProtocols, dataNodeProtocols } = await import("./protocols.ts");
+        return data === undefined ? acceptorProtocols : (port) => dataNodeProtocols(port, data);
+      },
+    ),
   );
   metrics.addSource(() => etcdMetrics(etcdNumbers(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
-  if (keyspace !== undefined) {
+  if (data !== undefined) {
+    const { keyspace, sqlMemory } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
-    metrics.addSource(() => sqlMetrics(budget.pool));
+    metrics.addSource(() => sqlMetrics(sqlMemory));
   }
   return new Server({ node, files, sql }, server, scope.move());
+}
+
+/** Undefined on an acceptor, which stores no data. */
+function dataServices(
+  scope: Scope,
+  node: AlthingNode,
+  ports: Ports,
+  options: ServerOptions,
+): (DataServices & { readonly keyspace: Keyspace; readonly sqlMemory: MemoryPool }) | undefined {
+  const { keyspace, users, files, jobRuns, store } = node;
+  if (keyspace === undefined || users === undefined || files === undefined || jobRuns === undefined) return undefined;
+  const { observer } = ports;
+  const parser = scope.own(new ChildStatementParser());
+  const budget = sqlBudget(options.node, () => node.group.members.length);
+  const sql: SqlServer = scope.own(
+    new LazySqlServer({
+      beforeLoad: options.beforeSql,
+      cancelElsewhere: (processId, key) => cancels.send(processId, key),
+      transactions: keyspace.service,
+      clock: ports.clock,
+      random: ports.random,
+      disk: ports.disk,
+      kernels: ports.kernels,
+      timeZones: nodeTimeZones,
+      node: Number(node.group.nodeId),
+      firstDatabase: { name: "althing", owner: "althing" },
+      observer,
+      mirror: new ChildSchemaMirror(),
+      userNames: () => users.list({ limit: Number.POSITIVE_INFINITY }).map(({ name }) => name),
+      placement: (range) =>
+        keyspace.descriptors
+          .filter((tablet) => rangesOverlap(tablet.range, range))
+          .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
+      parser,
+      ...budget,
+      pause: () => node.store.lane.pause("a query of SQL"),
+    }),
+  );
+  const cancels = new SessionCancels({
+    self: node.group.nodeId,
+    calls: keyspace.calls,
+    nodes: () => node.group.members.map(({ id }) => id),
+    cancel: (processId, key) => sql.cancel(processId, key),
+  });
+  return { keyspace, users, objects: files.objects, blobs: files, runs: jobRuns, store, sql, sqlMemory: budget.pool };
 }
 
 async function openStorage(

@@ -3,12 +3,11 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promis
 import os from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { defaultLimits } from "../../config/limits.ts";
 import { diskFull, FileWorld, type PacedContents } from "../../fs/testing/file-world.ts";
-import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
+import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
+import { openTestServer } from "../../server/testing/test-server.ts";
 import { type CliResult, jsonLines } from "../testing/run-cli.ts";
 import { runHere } from "../testing/run-here.ts";
 
@@ -31,16 +30,10 @@ beforeEach(async () => {
   world = new FileWorld();
   ({ contents } = world);
   folder = await mkdtemp(path.join(os.tmpdir(), "althing-fs-"));
-  server = await openProtocolServer({
-    address: "127.0.0.1:0",
+  server = await openTestServer({
     coordination: memoryEtcd(),
     keyspace,
     objects: world.objects,
-    limits: defaultLimits,
-    observer: silentObserver,
-    metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
   });
   await ok("mkdir", "box");
 });

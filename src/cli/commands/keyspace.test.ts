@@ -6,13 +6,11 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest"
 import { AlthingError } from "../../base/errors.ts";
 import { groupId, nodeId } from "../../base/ids.ts";
 import { timestamp } from "../../base/timestamp.ts";
-import { defaultLimits } from "../../config/limits.ts";
 import { openDatabase } from "../../database/database.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import type { TransactionInfo } from "../../node/tablets/keyspace-admin.ts";
-import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
+import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import {
   type MemoryKeyspace,
@@ -21,6 +19,7 @@ import {
   tabletView,
   transactionNumber,
 } from "../../protocols/testing/memory-keyspace.ts";
+import { openTestServer } from "../../server/testing/test-server.ts";
 import { type CliResult, jsonLines, runCli } from "../testing/run-cli.ts";
 import { runHere } from "../testing/run-here.ts";
 import { parseStatement } from "./db-txn.ts";
@@ -29,15 +28,9 @@ let keyspace: MemoryKeyspace;
 let server: ProtocolServer;
 
 const open = (source: MemoryKeyspace | undefined): Promise<ProtocolServer> =>
-  openProtocolServer({
-    address: "127.0.0.1:0",
+  openTestServer({
     coordination: memoryEtcd(),
     ...(source === undefined ? {} : { keyspace: source }),
-    limits: defaultLimits,
-    observer: silentObserver,
-    metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
   });
 const run = (...args: readonly string[]): Promise<CliResult> => runHere([...args, "--endpoints", server.address]);
 const json = async (...args: readonly string[]): Promise<readonly unknown[]> => {

@@ -5,14 +5,13 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Client, connect } from "../../client.ts";
-import { defaultLimits } from "../../config/limits.ts";
 import { postgresFolder, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
-import { silentObserver } from "../../ports/observer.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
 import { openEngine, SagaAbort, type SagaEngine, saga } from "../../saga.ts";
-import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
+import type { ProtocolServer } from "../../server/protocol-server.ts";
+import { openTestServer } from "../../server/testing/test-server.ts";
 import { type CliResult, jsonLines, startCli } from "../testing/run-cli.ts";
 import { runHere } from "../testing/run-here.ts";
 
@@ -38,15 +37,9 @@ const json = async (...args: readonly string[]): Promise<readonly unknown[]> =>
 
 beforeAll(async () => {
   keyspace = memoryKeyspace();
-  server = await openProtocolServer({
-    address: "127.0.0.1:0",
+  server = await openTestServer({
     coordination: memoryEtcd(),
     keyspace,
-    limits: defaultLimits,
-    observer: silentObserver,
-    metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
   });
   client = await connect(server.address);
   engine = await openEngine(client, { sagas: [trip, payout] });

@@ -6,8 +6,9 @@ import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import { groupId, nodeId } from "../../base/ids.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import { defaultLimits } from "../../config/limits.ts";
-import { type ObservedEvent, silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
+import type { ObservedEvent } from "../../ports/observer.ts";
+import type { ProtocolServer } from "../../server/protocol-server.ts";
+import { openTestServer } from "../../server/testing/test-server.ts";
 import { callApi, type JsonAnswer } from "../testing/json-client.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import {
@@ -35,15 +36,11 @@ const post = (path: string, body: unknown = {}): Promise<JsonAnswer> => call("PO
 beforeEach(async () => {
   keyspace = memoryKeyspace();
   observed.length = 0;
-  server = await openProtocolServer({
-    address: "127.0.0.1:0",
+  server = await openTestServer({
     coordination: memoryEtcd(),
     keyspace,
     limits: { ...defaultLimits, transactionBytesMax: 100_000 },
     observer: { observe: (event) => observed.push(event) },
-    metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
   });
 });
 
@@ -283,14 +280,8 @@ describe("JsonApi", () => {
 
   it("does not exist on a node without a keyspace", async () => {
     await server.close({ graceMs: 0 });
-    server = await openProtocolServer({
-      address: "127.0.0.1:0",
+    server = await openTestServer({
       coordination: memoryEtcd(),
-      limits: defaultLimits,
-      observer: silentObserver,
-      metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
-      health: { livez: () => [], readyz: () => [] },
-      version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
     });
     expect(await get("tablets")).toMatchObject({ status: 404, json: expect.stringContaining("Nothing is served") });
   });

@@ -7,13 +7,12 @@ import { get, type IncomingMessage } from "node:http";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ByteReader, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { defaultLimits } from "../../config/limits.ts";
 import { type Database, openDatabase } from "../../database/database.ts";
 import { byteValues } from "../../database/value-codec.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
-import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
+import type { ProtocolServer } from "../../server/protocol-server.ts";
+import { openTestServer } from "../../server/testing/test-server.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace, storedKey, tabletView } from "../testing/memory-keyspace.ts";
 import { COPY_DIGEST_BYTES, COPY_FAILURE, COPY_MAGIC, COPY_PATH } from "./keyspace-copy.ts";
@@ -31,15 +30,9 @@ beforeEach(async () => {
   keyspace.admin.tabletViews = [tabletView(1, undefined, "m"), tabletView(2, "m", undefined)];
   const ports = { clock: new NodeClock(), random: new NodeRandom() };
   database = openDatabase(keyspace.service, ports).withValues(byteValues);
-  server = await openProtocolServer({
-    address: "127.0.0.1:0",
+  server = await openTestServer({
     coordination: memoryEtcd(),
     keyspace,
-    limits: defaultLimits,
-    observer: silentObserver,
-    metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
   });
 });
 afterEach(async () => {

@@ -1,12 +1,10 @@
 /** Responses over HTTP have a size limit. The limits of etcd are tested in `coordination/coordination.test.ts`. */
 import { describe, expect, it, vi } from "vitest";
 import { connect } from "../../client.ts";
-import { defaultLimits } from "../../config/limits.ts";
 import { byteValues } from "../../database/value-codec.ts";
 import { StoredFiles } from "../../fs/files/stored-files.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
-import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer } from "../../server/protocol-server.ts";
+import { openTestServer } from "../../server/testing/test-server.ts";
 import { callApi } from "../testing/json-client.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import { memoryKeyspace } from "../testing/memory-keyspace.ts";
@@ -14,15 +12,9 @@ import { S3Rig } from "../testing/s3-rig.ts";
 
 it("althing/client and the JSON API refuse large reads, and end a scan at the limit", async () => {
   const keyspace = memoryKeyspace();
-  const server = await openProtocolServer({
-    address: "127.0.0.1:0",
+  const server = await openTestServer({
     coordination: memoryEtcd(),
     keyspace,
-    limits: defaultLimits,
-    observer: silentObserver,
-    metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
   });
   const client = await connect(server.address);
   const db = client.db.withValues(byteValues);

@@ -15,8 +15,8 @@ import {
   type TransactionCall,
 } from "../../database/remote/call-wire.ts";
 import { noMajorityError } from "../../group/members/majority.ts";
-import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
+import type { ProtocolServer } from "../../server/protocol-server.ts";
+import { openTestServer } from "../../server/testing/test-server.ts";
 import { callApi, type JsonAnswer } from "../testing/json-client.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../testing/memory-keyspace.ts";
@@ -42,15 +42,10 @@ async function begin(options: object = {}): Promise<string> {
 
 beforeEach(async () => {
   keyspace = memoryKeyspace();
-  server = await openProtocolServer({
-    address: "127.0.0.1:0",
+  server = await openTestServer({
     coordination: memoryEtcd(),
     keyspace,
     limits: { ...defaultLimits, transactionBytesMax: 100_000, valueBytesMax: 50_000, openTransactionsMax: 3 },
-    observer: silentObserver,
-    metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
   });
 });
 

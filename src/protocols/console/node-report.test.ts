@@ -6,12 +6,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { defaultLimits } from "../../config/limits.ts";
 import { Member, StatusResponse } from "../../coordination/messages.ts";
 import { CALLS_PATH } from "../../database/remote/api-path.ts";
 import { encodeCall, HANDLE_BYTES } from "../../database/remote/call-wire.ts";
-import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
+import type { ProtocolServer } from "../../server/protocol-server.ts";
+import { openTestServer } from "../../server/testing/test-server.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import { memoryKeyspace } from "../testing/memory-keyspace.ts";
 import { originOf } from "./node-report.ts";
@@ -44,14 +43,9 @@ function get(path: string, headers: Readonly<Record<string, string>> = {}, metho
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), "althing-console-"));
   traffic = new Traffic();
-  server = await openProtocolServer({
-    address: "127.0.0.1:0",
+  server = await openTestServer({
     coordination: memoryEtcd(),
     keyspace: memoryKeyspace(),
-    limits: defaultLimits,
-    observer: silentObserver,
-    metrics: async () => ({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
     version: { etcdServer: "3", etcdCluster: "3", althing: "0" },
     traffic,
     consoleFolder: folder,

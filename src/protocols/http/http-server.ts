@@ -38,20 +38,20 @@ export interface HttpServerOptions {
     Record<string, (path: string, request: IncomingMessage, response: ServerResponse) => boolean>
   >;
   /** Serves everything that is not a path of this port's own. False: it does not want the request. Absent: nothing does. */
-  readonly files?: (request: IncomingMessage, response: ServerResponse) => boolean;
+  readonly files?: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
   /** The handler of this prefix reads the bodies of `PUT` itself, and gives up clients that are silent. Default: there is none. */
-  readonly uploads?: string;
+  readonly uploads?: string | undefined;
   /**
    * Path prefixes whose GET starts work, and that no page uses. They reject browsers, which may send no
    * `Sec-Fetch-Site`.
    */
   readonly programsOnly?: readonly string[];
   /** Whether a page of this other origin may see the answer to a GET of this path. Default: never. */
-  readonly mayRead?: (origin: string, path: string, host: string) => Promise<boolean>;
+  readonly mayRead?: ((origin: string, path: string, host: string) => Promise<boolean>) | undefined;
   /** Counts what clients notice. */
-  readonly traffic?: Traffic;
+  readonly traffic?: Traffic | undefined;
   /** The timeout for the headers of a request. Default 10 s. */
-  readonly headersMs?: number;
+  readonly headersMs?: number | undefined;
 }
 
 const REQUEST_MS = 60_000;

@@ -1,6 +1,6 @@
 /** A protocol server with etcd's real data model, on a group of one replica without consensus or disk. For tests. */
 import { defaultLimits, defaultTimings } from "../../config/limits.ts";
-import { Coordination, ETCD_VERSION } from "../../coordination/coordination.ts";
+import { Coordination } from "../../coordination/coordination.ts";
 import { Store } from "../../coordination/store/store.ts";
 import { LocalGroup } from "../../coordination/testing/local-group.ts";
 import { MapEngine } from "../../coordination/testing/map-engine.ts";
@@ -8,7 +8,8 @@ import { NodeClock } from "../../host/node-clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { silentObserver } from "../../ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
+import type { ProtocolServer } from "../../server/protocol-server.ts";
+import { openTestServer } from "../../server/testing/test-server.ts";
 
 export interface LocalProtocolServer {
   readonly address: string;
@@ -29,14 +30,8 @@ export async function openLocalProtocolServer(): Promise<LocalProtocolServer> {
     electionMs: defaultTimings.electionMs,
     callTimeoutMs: defaultTimings.callTimeoutMs,
   });
-  const server: ProtocolServer = await openProtocolServer({
-    address: "127.0.0.1:0",
+  const server: ProtocolServer = await openTestServer({
     coordination,
-    limits: defaultLimits,
-    observer: silentObserver,
-    metrics: async () => ({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: "0" },
   });
   return {
     address: server.address,

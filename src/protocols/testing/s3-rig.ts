@@ -5,7 +5,6 @@ import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { SignatureV4 } from "@smithy/signature-v4";
 import type { AccessKey, User } from "../../access/users.ts";
 import { StoredUsers } from "../../access/stored-users.ts";
-import { defaultLimits } from "../../config/limits.ts";
 import { INLINE_BYTES_MAX } from "../../fs/contents/content-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { MemoryContents } from "../../fs/testing/memory-contents.ts";
@@ -13,12 +12,12 @@ import { ObjectWorld } from "../../fs/testing/object-world.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { MapDirectory } from "../../node/tablets/testing/map-directory.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
+import { openTestServer, type TestServerOptions } from "../../server/testing/test-server.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
-import { openProtocolServer, type ProtocolServer } from "../../server/protocol-server.ts";
-import type { ProtocolServerOptions } from "../../server/protocol-server-options.ts";
+import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { memoryEtcd } from "./memory-etcd.ts";
 
-export interface S3RigOptions extends Partial<ProtocolServerOptions> {
+export interface S3RigOptions extends TestServerOptions {
   /** False: the cluster has no users, and asks nobody who they are. */
   readonly hasUsers?: boolean;
 }
@@ -39,14 +38,9 @@ export class S3Rig {
     const ports = { clock: world.cluster.link.clock, kernels: nodeKernels, random: fakeRandom(1) };
     const users = new StoredUsers({ directory: new MapDirectory(), ports, clusterSecret: () => new Uint8Array(32) });
     const events: ObservedEvent[] = [];
-    const server = await openProtocolServer({
-      address: "127.0.0.1:0",
+    const server = await openTestServer({
       coordination: memoryEtcd(),
-      limits: defaultLimits,
       observer: { observe: (event) => events.push(event) },
-      metrics: async () => ({ contentType: "text/plain", text: "" }),
-      health: { livez: () => [], readyz: () => [] },
-      version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
       users,
       objects: world.store,
       ...options,

@@ -5,26 +5,19 @@
  */
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { defaultLimits } from "../../../src/config/limits.ts";
-import { silentObserver } from "../../../src/ports/observer.ts";
-import { openProtocolServer, type ProtocolServer } from "../../../src/server/protocol-server.ts";
+import type { ProtocolServer } from "../../../src/server/protocol-server.ts";
 import { type EtcdProcess, startEtcd } from "../../../src/protocols/testing/etcd-process.ts";
 import { frame, GrpcClient, type RawAnswer, type RawCall } from "../../../src/protocols/testing/grpc-client.ts";
 import { memoryEtcd } from "../../../src/protocols/testing/memory-etcd.ts";
+import { openTestServer } from "../../../src/server/testing/test-server.ts";
 
 let etcd: EtcdProcess;
 let server: ProtocolServer;
 
 beforeAll(async () => {
   etcd = await startEtcd();
-  server = await openProtocolServer({
-    address: "127.0.0.1:0",
+  server = await openTestServer({
     coordination: memoryEtcd(),
-    limits: defaultLimits,
-    observer: silentObserver,
-    metrics: async () => ({ contentType: "text/plain", text: "" }),
-    health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0" },
   });
 });
 

@@ -1,0 +1,68 @@
+/** Routes the HTTP/1.1 and PostgreSQL connections of the public port to the protocols that the node serves. */
+import type { Socket } from "node:net";
+import type { ByteBudget } from "../base/byte-budget.ts";
+import { isLoopback, parseAddress } from "../protocols/address.ts";
+import type { etcdServices } from "../protocols/etcd/services.ts";
+import { HttpServer, type HttpServerOptions } from "../protocols/http/http-server.ts";
+import type { ProtocolServerOptions } from "./protocol-server-options.ts";
+
+/** What all protocols of the port share. */
+export interface Port extends ProtocolServerOptions {
+  /** etcd's methods, and the size limit of their messages. */
+  readonly routes: ReturnType<typeof etcdServices>["routes"];
+  readonly messageBytesMax: number;
+  /** Limits the responses that clients have not read yet. */
+  readonly unread: ByteBudget;
+  /** Limits the HTTP request bodies that are being received or processed. */
+  readonly pending: ByteBudget;
+}
+
+interface SocketHandler {
+  take(socket: Socket): void;
+  /** Closes the socket if it is this handler's and has no request in progress. */
+  closeIfIdle(socket: Socket): boolean;
+}
+
+/** What one protocol registers. Each field except `mounts` and `programsOnly` may be set by only one protocol. */
+export interface Protocol extends Pick<HttpServerOptions, "programsOnly" | "uploads" | "mayRead" | "files"> {
+  readonly mounts?: HttpServerOptions["mounts"];
+  /** Gets HTTP/1.1 connections first, and passes to `http` those that it does not serve. */
+  readonly beforeHttp?: (http: SocketHandler) => SocketHandler & { close(): void };
+  readonly postgresql?: SocketHandler;
+  close?(): Promise<void> | void;
+}
+
+export interface ProtocolRouter {
+  http1(socket: Socket): void;
+  postgresql(socket: Socket): void;
+  closeIfIdle(socket: Socket): boolean;
+  close(): Promise<void>;
+}
+
+export const isLocal = ({ address }: Port): boolean => isLoopback(parseAddress(address).host);
+
+export function routeProtocols(port: Port, protocols: readonly Protocol[]): ProtocolRouter {
+  const { health, version, metrics, observer, traffic, timings = {} } = port;
+  const merged = protocols.reduce((all, protocol) => ({ ...all, ...protocol }), {});
+  const { uploads, mayRead, files, beforeHttp, postgresql } = merged;
+  const mounts = protocols.flatMap((protocol) => Object.entries(protocol.mounts ?? {}));
+  const http = new HttpServer({
+    ...{ health, version, metrics, observer, traffic, uploads, mayRead, files },
+    trustHosts: !isLocal(port),
+    mounts: Object.fromEntries(mounts.sort(([a], [b]) => b.length - a.length)), // the longest prefix is tried first
+    programsOnly: protocols.flatMap((protocol) => protocol.programsOnly ?? []),
+    headersMs: timings.headersMs,
+  });
+  const front = beforeHttp?.(http);
+  return {
+    http1: (socket) => (front ?? http).take(socket),
+    postgresql: (socket) => postgresql?.take(socket),
+    closeIfIdle: (socket) => [front, http, postgresql].some((handler) => handler?.closeIfIdle(socket) === true),
+    close: async () => {
+      const closing = protocols.map(async (protocol) => await protocol.close?.());
+      front?.close();
+      http.close();
+      await Promise.all(closing);
+    },
+  };
+}

@@ -1,0 +1,212 @@
+/** The protocols of the public port other than gRPC, and which of them a data node and an acceptor serve. */
+import type { Users } from "../access/users.ts";
+import type { Store } from "../coordination/store/store.ts";
+import { API_PREFIX, CALLS_PATH, RUNS_PATH } from "../database/remote/api-path.ts";
+import { OpenTransactions } from "../database/remote/open-transactions.ts";
+import { StoredFiles } from "../fs/files/stored-files.ts";
+import type { ObjectStore } from "../fs/objects/object-store.ts";
+import type { BlobExport } from "../fs/upkeep/holds.ts";
+import { NodeClock } from "../host/node-clock.ts";
+import { nodeKernels } from "../host/node-kernels.ts";
+import { NodeRandom } from "../host/node-random.ts";
+import { JobRuns } from "../node/jobs/job-runs.ts";
+import { BackgroundLane } from "../ports/background-lane.ts";
+import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
+import { BLOBS_PATH, serveBlobCopy } from "../protocols/api/blob-copy.ts";
+import { ClientCalls } from "../protocols/api/client-calls.ts";
+import { FILES_PATH, FileContents } from "../protocols/api/file-contents.ts";
+import { FileGuard } from "../protocols/api/file-guard.ts";
+import { COPY_PATH, serveKeyspaceCopy } from "../protocols/api/keyspace-copy.ts";
+import { serveRunCopy } from "../protocols/api/run-copy.ts";
+import { CONSOLE_PATH, ConsoleFiles } from "../protocols/console/console-files.ts";
+import { consoleRoutes } from "../protocols/console/console-routes.ts";
+import { NODE_PATH, NodeReport } from "../protocols/console/node-report.ts";
+import { JsonGateway } from "../protocols/etcd/json-gateway.ts";
+import { TrustedProxies } from "../protocols/http/trusted-proxies.ts";
+import { PgServer } from "../protocols/pg/pg-server.ts";
+import type { SqlServer } from "../sql/contract/sql-session.ts";
+import { isLocal, type Port, type Protocol } from "./protocol-router.ts";
+import { Domains } from "../protocols/s3/s3-address.ts";
+import { S3Http } from "../protocols/s3/s3-http.ts";
+import { ShortRequests } from "../protocols/s3/short-requests.ts";
+
+/** The share of `connectionsMax` that SQL may use. Its sessions are never evicted for a new connection. */
+const SESSIONS_SHARE = 0.9;
+
+/** The region that S3 reports. Clients may sign with any region. */
+const REGION = "us-east-1";
+
+/** The services of a node that stores data. */
+export interface DataServices {
+  readonly keyspace: KeyspaceSource;
+  readonly users: Users;
+  readonly objects: ObjectStore;
+  /** The contents of all files, for backups. */
+  readonly blobs: BlobExport;
+  /** The intermediate output of jobs, for the tasks that run on this node. */
+  readonly runs: JobRuns;
+  /** etcd's keys, for the console. */
+  readonly store: Store;
+  readonly sql: SqlServer;
+}
+
+/** An acceptor stores no data, so it serves only etcd's API, its own status and the console's pages. */
+export function acceptorProtocols(port: Port): readonly Protocol[] {
+  return [etcdGateway(port), consolePages(port)];
+}
+
+export function dataNodeProtocols(port: Port, services: DataServices): readonly Protocol[] {
+  const guard = fileGuard(port, services);
+  return [
+    ...acceptorProtocols(port),
+    keyspaceApi(port, services, guard),
+    fileContents(port, services, guard),
+    blobCopy(port, services, guard),
+    runCopy(port, services, guard),
+    s3(port, services),
+    postgresql(port, services),
+  ];
+}
+
+function etcdGateway(port: Port): Protocol {
+  const { routes, unread, observer, readers, mapStatus, timings = {} } = port;
+  const gateway = new JsonGateway({
+    ...{ routes, unread, observer },
+    bodyBytesMax: port.messageBytesMax * 2, // base64 adds a third, and the field names are short
+    budget: port.pending,
+    lane: port.lane ?? new BackgroundLane(new NodeClock()),
+    ...(timings.unreadMs === undefined ? {} : { unreadMs: timings.unreadMs }),
+    ...(readers === undefined ? {} : { readers }),
+    ...(mapStatus === undefined ? {} : { mapStatus }),
+  });
+  return {
+    mounts: { "/v3": (path, request, response) => gateway.serve(path, request, response) },
+    close: () => gateway.close(),
+  };
+}
+
+function consolePages(port: Port): Protocol {
+  const report = port.report === undefined ? undefined : new NodeReport(port.report, port.observer);
+  /** Empty while the members are unknown, for example because the node is closing. */
+  const origins = async (host: string): Promise<readonly string[]> =>
+    (await report?.origins(host).catch(() => undefined)) ?? [];
+  const pages = new ConsoleFiles(origins, port.consoleFolder);
+  return {
+    mayRead: async (origin, path, host) => path === NODE_PATH && (await origins(host)).includes(origin),
+    mounts: {
+      [NODE_PATH]: (path, request, response) => report?.serve(path, request, response) === true,
+      [CONSOLE_PATH.slice(0, -1)]: (path, request, response) => pages.serve(path, request, response),
+      "/": (path, request, response) => path === "/" && pages.serve(path, request, response),
+    },
+  };
+}
+
+export function fileGuard(port: Port, { users, objects }: Pick<DataServices, "users" | "objects">): FileGuard {
+  return new FileGuard({ users, objects, kernels: nodeKernels, proxies: new TrustedProxies(port.trustedProxies) });
+}
+
+/** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
+export function keyspaceApi(
+  port: Port,
+  { keyspace, users, objects, store, sql }: Pick<DataServices, "keyspace"> & Partial<DataServices>,
+  guard: FileGuard | undefined,
+): Protocol {
+  const { limits, observer, jobSlots } = port;
+  const { service } = keyspace;
+  const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
+  const shared = { transactions, limits, budget: port.pending, observer, guard };
+  const calls = new ClientCalls({ service, ...shared });
+  const api = new JsonApi({
+    ...{ keyspace, users, jobSlots, ...shared },
+    files: objects && new StoredFiles(objects, nodeKernels),
+    more: consoleRoutes({
+      ...{ service, objects, guard, store },
+      dev: port.report?.dev,
+      sql: sql && { sql, users, trustsLocal: isLocal(port) },
+    }),
+  });
+  return {
+    programsOnly: [COPY_PATH],
+    mounts: {
+      [COPY_PATH]: (_, request, response) => serveKeyspaceCopy({ keyspace, guard, observer }, request, response),
+      [CALLS_PATH]: (_, request, response) => calls.serve(request, response),
+      [API_PREFIX]: (path, request, response) => api.serve(path, request, response),
+    },
+    close: () => {
+      transactions.close();
+      calls.close();
+    },
+  };
+}
+
+export function fileContents(
+  port: Port,
+  { objects }: Pick<DataServices, "objects">,
+  guard: FileGuard | undefined,
+): Protocol {
+  const contents = new FileContents(new StoredFiles(objects, nodeKernels), guard, port.observer);
+  return { uploads: FILES_PATH, mounts: { [FILES_PATH]: (_, request, response) => contents.serve(request, response) } };
+}
+
+export function blobCopy(
+  { observer }: Port,
+  { blobs }: Pick<DataServices, "blobs">,
+  guard: FileGuard | undefined,
+): Protocol {
+  return {
+    programsOnly: [BLOBS_PATH],
+    mounts: {
+      [BLOBS_PATH]: (path, request, response) => serveBlobCopy({ blobs, guard, observer }, path, request, response),
+    },
+  };
+}
+
+function runCopy({ observer }: Port, { runs }: DataServices, guard: FileGuard): Protocol {
+  return {
+    programsOnly: [RUNS_PATH],
+    mounts: { [RUNS_PATH]: (_, request, response) => serveRunCopy({ runs, guard, observer }, request, response) },
+  };
+}
+
+export function s3(port: Port, { objects, users }: Pick<DataServices, "objects" | "users">): Protocol {
+  const { observer, traffic, timings = {} } = port;
+  const server = new S3Http({
+    ...{ users, observer },
+    store: objects,
+    kernels: nodeKernels,
+    region: REGION,
+    trustHosts: !isLocal(port),
+    domains: new Domains(port.domains),
+    proxies: new TrustedProxies(port.trustedProxies),
+    ...(traffic === undefined ? {} : { traffic }),
+    ...(timings.idleMs === undefined ? {} : { idleMs: timings.idleMs }),
+  });
+  return {
+    files: (request, response) => {
+      if (!server.wants(request)) return false;
+      void server.serve(request, response);
+      return true;
+    },
+    beforeHttp: (http) =>
+      new ShortRequests({
+        observer,
+        wants: (request) => server.wants(request),
+        answer: (request) => server.answer(request),
+        giveAway: (socket) => http.take(socket),
+        idleMs: server.idleMs,
+      }),
+  };
+}
+
+function postgresql(port: Port, { sql, users }: DataServices): Protocol {
+  const { observer, traffic, limits, timings = {} } = port;
+  const server = new PgServer({
+    ...{ sql, users, observer, traffic },
+    kernels: nodeKernels,
+    random: new NodeRandom(),
+    trustsLocal: isLocal(port),
+    startMs: timings.detectionMs ?? 10_000,
+    sessionsMax: Math.ceil(limits.connectionsMax * SESSIONS_SHARE),
+  });
+  return { postgresql: server, close: () => server.close() };
+}
