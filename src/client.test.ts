@@ -72,7 +72,7 @@ describe("connect()", () => {
     await expect(connect("127.0.0.1:1,127.0.0.1:2")).rejects.toMatchObject({
       code: "UNREACHABLE",
       message: expect.stringMatching(
-        /^Cannot connect: no node answers \(.*127\.0\.0\.1:1: .*; .*\); `althing dev` starts/,
+        /^Cannot connect: no node is reachable \(.*127\.0\.0\.1:1: .*; .*\); `althing dev` starts/,
       ),
     });
     await expect(connect("ftp://127.0.0.1")).rejects.toMatchObject({ code: "CONFIG_INVALID" });

@@ -62,12 +62,20 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
     "test/paper/raft.test.ts",
     ...scenarios("durability-crash-during-a-vote", "lost-disk-lost-vote-still-binds"),
   ],
-  "consensus/raft R2": [safety, "src/consensus/raft/durability.test.ts", ...scenarios("durability-no-ack-before-durable")],
+  "consensus/raft R2": [
+    safety,
+    "src/consensus/raft/durability.test.ts",
+    ...scenarios("durability-no-ack-before-durable"),
+  ],
   "consensus/raft R3": [safety, ...scenarios("commit-no-commit-by-counting")],
   "consensus/raft R4": [safety, ...scenarios("truncation-old-append-cuts-nothing")],
   "consensus/raft R5": [
     safety,
-    ...scenarios("new-leader-read-no-read-before-own-commit", "stale-read-fresh-read-context", "quorum-read-needs-a-majority"),
+    ...scenarios(
+      "new-leader-read-no-read-before-own-commit",
+      "stale-read-fresh-read-context",
+      "quorum-read-needs-a-majority",
+    ),
   ],
   "consensus/raft R6": [
     safety,
@@ -88,7 +96,10 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
     "src/consensus/raft/durability.test.ts",
     ...scenarios("late-io-late-completion-of-a-cut-entry"),
   ],
-  "consensus/raft/read-queue.ts": ["src/consensus/raft/read-queue.test.ts", ...scenarios("stale-read-fresh-read-context")],
+  "consensus/raft/read-queue.ts": [
+    "src/consensus/raft/read-queue.test.ts",
+    ...scenarios("stale-read-fresh-read-context"),
+  ],
   "consensus/paxos": ["test/conformance/core-fuzz.test.ts"],
   "consensus/contract/term-leap.ts": ["test/conformance/term-leap.test.ts"],
   "consensus/contract": [
@@ -233,7 +244,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "protocols/api/file-guard.ts": ["src/client/signed-files.test.ts"],
   "protocols/api/api.ts P3": ["src/client/signed-files.test.ts"],
   "protocols/api/file-contents.ts": ["src/client/http-files.test.ts"],
-  "client/http-exchange.ts": ["src/client/http-files.test.ts"],
+  "client/http-files.ts": ["src/client/http-files.test.ts"],
   "fs/files/stored-files.ts": ["src/client/http-files.test.ts", "src/fs/files/upload.test.ts"],
   "fs/files/upload.ts": [],
   "protocols/api": ["src/protocols/api/api.test.ts", "src/protocols/api/transactions.test.ts"],

@@ -7,9 +7,9 @@
 import { setMaxListeners } from "node:events";
 import { AlthingError, type CoreError, type ErrorCode, isCoreError } from "../base/errors.ts";
 import { clock } from "../client/clock.ts";
-import { HttpExchange } from "../client/http-exchange.ts";
-import { type AccessKey, RequestSigner } from "../client/request-signer.ts";
-import { sleep } from "../ports/clock.ts";
+import { HttpTransport } from "../client/http/transport.ts";
+import type { AccessKey } from "../client/request-signer.ts";
+import { type RetryPolicy, retry } from "../ports/retry.ts";
 import { BLOBS_PATH, HOLD_PATH } from "../protocols/api/blob-copy.ts";
 import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
 import { type BlobId, blobIdText } from "../storage/blobs/blob-id.ts";
@@ -19,10 +19,10 @@ import { OrderedWork } from "./ordered-work.ts";
 import { type BlobsSummary, BlobsWriter, type SavedBlob } from "./saved-blobs.ts";
 
 /** The node shows every 5 s that it is there, and looks for a copy of a blob in that time. */
-const SILENCE_MS = 30_000;
-/** Another node may be restarting. */
-const PAUSES_MS: readonly number[] = [500, 2_000, 5_000, 10_000, 20_000];
-const passing: ReadonlySet<string> = new Set<ErrorCode>([
+const IDLE_TIMEOUT_MS = 30_000;
+/** About 40 s in total, because the node with the blob may be restarting. */
+const RETRY_POLICY: RetryPolicy = { initialDelayMs: 500, maxDelayMs: 20_000, factor: 3, maxAttempts: 6 };
+const transientCodes: ReadonlySet<string> = new Set<ErrorCode>([
   "UNREACHABLE",
   "TIMEOUT",
   "OUTCOME_UNKNOWN",
@@ -51,7 +51,7 @@ class BlobFailure extends Error {
 export class BlobDownload {
   readonly #url: string;
   readonly #signal: AbortSignal;
-  readonly #http: HttpExchange;
+  readonly #transport: HttpTransport;
   readonly #closing = new AbortController();
   /** Why there is no hold. */
   #failure: AlthingError | undefined;
@@ -61,17 +61,17 @@ export class BlobDownload {
     url: string,
     { signal, accessKey }: { readonly signal: AbortSignal; readonly accessKey?: AccessKey | undefined },
   ): Promise<BlobDownload> {
-    const signer = accessKey === undefined ? undefined : new RequestSigner(accessKey);
-    const download = new BlobDownload(url, signal, new HttpExchange(SILENCE_MS, signer));
+    const transport = new HttpTransport({ accessKey, idleTimeoutMs: IDLE_TIMEOUT_MS });
+    const download = new BlobDownload(url, signal, transport);
     await download.#hold();
     return download;
   }
 
-  private constructor(url: string, signal: AbortSignal, http: HttpExchange) {
+  private constructor(url: string, signal: AbortSignal, transport: HttpTransport) {
     this.#url = url;
     this.#signal = AbortSignal.any([signal, this.#closing.signal]);
     setMaxListeners(0, this.#signal); // every request under way has some
-    this.#http = http;
+    this.#transport = transport;
   }
 
   /**
@@ -109,14 +109,14 @@ export class BlobDownload {
   /** Ends the hold. */
   close(): void {
     this.#closing.abort();
-    this.#http.close();
+    this.#transport.close();
   }
 
   async #hold(): Promise<void> {
     try {
-      const answer = await this.#http.send(this.#url, { method: "GET", path: HOLD_PATH, signal: this.#signal });
-      if (answer.statusCode !== 200) await this.#http.whole(answer); // fails with the node's error
-      const beats = this.#http.pieces(answer);
+      const answer = await this.#transport.open(this.#url, { method: "GET", path: HOLD_PATH, signal: this.#signal });
+      if (answer.status !== 200) await answer.bytes(); // fails with the node's error
+      const beats = answer.chunks();
       const first = await beats.next();
       if (first.done === true) throw brokenOff();
       void this.#watch(beats);
@@ -150,20 +150,19 @@ export class BlobDownload {
   }
 
   async #fetch({ id, bytesMin }: NamedBlob): Promise<SavedBlob> {
-    for (let i = 0; ; i++) {
-      this.#demandHold();
-      try {
-        const path = `${BLOBS_PATH}${blobIdText(id)}`;
-        const answer = await this.#http.send(this.#url, { method: "GET", path, signal: this.#signal });
-        const body = await this.#http.whole(answer);
-        if (body.length >= bytesMin) return { id, body };
-        throw new AlthingError("DATA_CORRUPT", `Cannot read blob ${blobIdText(id)}: it is too short`);
-      } catch (error) {
-        if (!isCoreError(error) || this.#signal.aborted) throw error;
-        const pauseMs = passing.has(error.code) ? PAUSES_MS[i] : undefined;
-        if (pauseMs === undefined) throw new BlobFailure(id, error);
-        await sleep(clock, pauseMs, this.#signal);
-      }
+    const signal = this.#signal;
+    const request = { method: "GET", path: `${BLOBS_PATH}${blobIdText(id)}`, signal };
+    const retryIf = (error: unknown): boolean =>
+      error instanceof AlthingError && transientCodes.has(error.code) && this.#failure === undefined;
+    this.#demandHold();
+    try {
+      const body = await retry({ clock }, { ...RETRY_POLICY, signal, retryIf }, () =>
+        this.#transport.send(this.#url, request),
+      );
+      if (body.length >= bytesMin) return { id, body };
+      throw new AlthingError("DATA_CORRUPT", `Cannot read blob ${blobIdText(id)}: it is too short`);
+    } catch (error) {
+      throw isCoreError(error) && !signal.aborted ? new BlobFailure(id, error) : error;
     }
   }
 }

@@ -136,7 +136,7 @@ describe("the files of a backup", () => {
   });
 
   test("J1, F1: what is deleted during a backup is in it", () => {
-    expect(left).toEqual(contents["photos/leaving"]);
+    expect(left).toEqual(Uint8Array.from(contents["photos/leaving"] ?? []));
   });
 
   test("a blob that is lost ends the backup, with the name of its file", () => {

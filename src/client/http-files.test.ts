@@ -24,9 +24,9 @@ let nodes: readonly ProtocolServer[];
 let files: Files;
 const others: Server[] = [];
 
-const filesAt = (addresses: readonly string[], silenceMs = 30_000): Files => {
+const filesAt = (addresses: readonly string[], idleTimeoutMs = 30_000): Files => {
   const urls = addresses.map((address) => `http://${address}`);
-  const service = new HttpFiles({ urls, clock: new NodeClock(), patienceMs: 2_000, silenceMs });
+  const service = new HttpFiles({ urls, clock: new NodeClock(), retryForMs: 2_000, idleTimeoutMs });
   return new Files(service, { kernels: nodeKernels, random: new NodeRandom() });
 };
 
@@ -216,7 +216,7 @@ describe("HttpFiles", () => {
     expect(seen).toEqual(["PUT", "PUT", "POST", "PUT"]);
   });
 
-  it("H3: fails at once when no node can be reached, and gives up one that is silent", async () => {
+  it("failover/fail-fast: fails at once when no node can be reached, and gives up one that is silent", async () => {
     await expect(filesAt(["127.0.0.1:1", "127.0.0.1:2"]).text("box/a")).rejects.toMatchObject({ code: "UNREACHABLE" });
     const silent = await strangeNode((request) => void request.resume());
     await files.write("box/a", "x");

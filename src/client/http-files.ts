@@ -1,18 +1,14 @@
 /**
- * The file API of a cluster over HTTP: `FileService` for programs that do not run a node.
- * Leaves  connections to `http-exchange.ts`, the paths and fields to `protocols/api/file-routes.ts` and `file-contents.ts`.
- * Source  RFC 9110, section 9.2.2 (what may be repeated after a broken connection).
+ * `FileService` over HTTP, for applications that do not run a node.
+ * Leaves  connections to `http/transport.ts`, retries to `http/failover.ts`, and the routes to
+ *         `protocols/api/file-routes.ts` and `file-contents.ts`.
  *
- * H1. A change whose outcome is unknown is repeated only if twice has the effect of once: parts of an upload, its end, appended data with their
- *     token, a file that is written without a condition.
- * H2. A download whose node dies goes on at another node where it stopped, and only if the file is still the same.
- * H3. If no node answers or none has a majority, calls fail at once. They wait only for what may pass: an election, or a busy node.
- *
- * H1 by example: a client uploads part 3 through node 1, which dies. Node 2 gets part 3 again. If the first one had arrived, the second replaces
- * it. A rename is not repeated: the second one would fail because the first has moved the file, and the caller would believe that nothing happened.
+ * H1. Only these writes are idempotent, and so retried after an unknown outcome: the parts and the completion of an
+ *     upload, an append with its token, an unconditional write, and the calls marked in `idempotentCalls`.
+ * H2. If a node fails during a download, the download resumes on another node at the same offset, and only if the file
+ *     is unchanged.
  */
-import type { IncomingMessage } from "node:http";
-import { AlthingError, hasCode } from "../base/errors.ts";
+import { AlthingError } from "../base/errors.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import type {
@@ -30,30 +26,31 @@ import { digestOf } from "../fs/files/upload.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import { type Clock, sleep } from "../ports/clock.ts";
-import { HttpExchange } from "./http-exchange.ts";
-import { jsonOf } from "./node-answer.ts";
-import { type AccessKey, RequestSigner } from "./request-signer.ts";
+import type { Clock } from "../ports/clock.ts";
+import { Failover } from "./http/failover.ts";
+import { jsonOf } from "./http/response-error.ts";
+import { type HttpRequest, type HttpResponse, HttpTransport } from "./http/transport.ts";
+import type { AccessKey } from "./request-signer.ts";
 
 export interface HttpFilesOptions {
   /** The URLs of the nodes, without a path. */
   readonly urls: readonly string[];
-  /** Its timers keep the process alive while a call waits. */
+  /** Its timers must keep the process alive between retries. */
   readonly clock: Clock;
-  /** Nodes on other machines ask for it. Default: requests are not signed. */
+  /** Required by nodes on other machines. Default: requests are not signed. */
   readonly accessKey?: AccessKey | undefined;
-  /** How long a call tries again while the cluster cannot answer. Default 30 s. */
-  readonly patienceMs?: number;
-  /** X1 of `http-exchange.ts`. Default 30 s. */
-  readonly silenceMs?: number;
+  /** How long a request is retried while the cluster is unavailable. Default 30 s. */
+  readonly retryForMs?: number;
+  /** A request fails when no data moves for this long. Default 30 s. */
+  readonly idleTimeoutMs?: number;
 }
 
 export interface ConnectOptions {
-  /** For the files of a cluster on other machines: nodes there ask who you are. `althing key create` makes one. */
+  /** Required to access files from another machine. Create one with `althing key create`. */
   readonly accessKey?: AccessKey;
 }
 
-/** `urls` as in `HttpFilesOptions`. */
+/** `urls` are the URLs of the nodes, without a path. Opens no connection. */
 export function openHttpFiles(urls: readonly string[], options: ConnectOptions = {}): Files {
   checkKnownOptions("connect", options, ["accessKey"]);
   const { accessKey } = options;
@@ -63,8 +60,8 @@ export function openHttpFiles(urls: readonly string[], options: ConnectOptions =
   });
 }
 
-/** H1. False: a repeated call could fail, or undo what others have done meanwhile. */
-const isRepeatable: Readonly<Record<FileCallName, boolean>> = {
+/** H1. False if a retry could fail, or undo a change that another client made in between. */
+const idempotentCalls: Readonly<Record<FileCallName, boolean>> = {
   buckets: true,
   "create-bucket": false,
   "remove-bucket": false,
@@ -92,31 +89,20 @@ const isRepeatable: Readonly<Record<FileCallName, boolean>> = {
   "abort-upload": true,
 };
 
-const PAUSES_MS: readonly number[] = [20, 100, 250, 500, 1_000];
-
-interface Plan {
-  readonly isRepeatable: boolean;
-  readonly signal: AbortSignal | undefined;
-}
-
 export class HttpFiles implements FileService {
-  readonly #urls: readonly string[];
-  readonly #clock: Clock;
-  readonly #patienceMs: number;
-  readonly #http: HttpExchange;
-  /** The node that gets the next call. */
-  #node = 0;
+  readonly #transport: HttpTransport;
+  readonly #failover: Failover;
+  readonly #retryForMs: number;
 
-  constructor({ urls, clock, accessKey, patienceMs = 30_000, silenceMs = 30_000 }: HttpFilesOptions) {
-    this.#urls = urls;
-    this.#clock = clock;
-    this.#patienceMs = patienceMs;
-    this.#http = new HttpExchange(silenceMs, accessKey === undefined ? undefined : new RequestSigner(accessKey));
+  constructor({ urls, clock, accessKey, retryForMs = 30_000, idleTimeoutMs = 30_000 }: HttpFilesOptions) {
+    this.#transport = new HttpTransport({ accessKey, idleTimeoutMs });
+    this.#failover = new Failover(urls, clock);
+    this.#retryForMs = retryForMs;
   }
 
-  /** Closes idle connections. */
+  /** Closes all connections. */
   close(): void {
-    this.#http.close();
+    this.#transport.close();
   }
 
   call<Name extends FileCallName>(
@@ -129,11 +115,8 @@ export class HttpFiles implements FileService {
       "content-type": "application/json",
       "content-md5": Buffer.from(digestOf(nodeKernels, body)).toString("base64"),
     };
-    return this.#try({ isRepeatable: isRepeatable[name], signal }, async (url) => {
-      const path = `${API_PREFIX}files/${name}`;
-      const answer = await this.#http.send(url, { method: "POST", path, headers, body, signal });
-      return jsonOf(await this.#http.whole(answer)) as FileCalls[Name]["answer"]; // of this version's node
-    });
+    const path = `${API_PREFIX}files/${name}`;
+    return this.#sendForJson({ method: "POST", path, headers, body, signal }, idempotentCalls[name]);
   }
 
   write(target: WriteTarget, body: Uint8Array, md5: Uint8Array, { signal }: FileCallOptions = {}): Promise<Written> {
@@ -145,10 +128,8 @@ export class HttpFiles implements FileService {
       body,
       signal,
     };
-    const hasCheck = target.type === "file" && (target.ifMatch !== undefined || target.createNew === true);
-    return this.#try({ isRepeatable: !hasCheck, signal }, async (url) => {
-      return jsonOf(await this.#http.whole(await this.#http.send(url, request))) as Written;
-    });
+    const conditional = target.type === "file" && (target.ifMatch !== undefined || target.createNew === true);
+    return this.#sendForJson(request, !conditional);
   }
 
   async open(request: ReadRequest, { signal }: FileCallOptions = {}): Promise<OpenedFile> {
@@ -160,8 +141,8 @@ export class HttpFiles implements FileService {
     const first = await this.#get(request, signal);
     const file = fileOf(first);
     const end = Math.min(to ?? file.size, file.size);
-    if (first.statusCode === 416) {
-      first.resume();
+    if (first.status === 416) {
+      first.close();
       return { file, bytes: nothing };
     }
     const bytes = this.#resumed(first, { path, from, to: end, ifMatch: file.etag }, signal);
@@ -170,101 +151,51 @@ export class HttpFiles implements FileService {
 
   /** H2 */
   async *#resumed(
-    first: IncomingMessage,
+    first: HttpResponse,
     { path, from, to, ifMatch }: Required<ReadRequest>,
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    let answer = first;
+    let response = first;
     let at = from;
     for (;;) {
       const before = at;
       try {
-        for await (const piece of this.#http.pieces(answer)) {
+        for await (const piece of response.chunks()) {
           at += piece.length;
           yield piece;
         }
         if (at === to) return;
       } catch (error) {
         if (signal?.aborted === true) throw aborted(path, signal);
-        // A node that breaks off again and again without a byte says that it cannot read the file.
-        if (at === before && answer !== first) throw brokenOff(path, error);
+        // A resumed response that fails before its first byte means that the nodes cannot read the file.
+        if (at === before && response !== first) throw unreadable(path, error);
       }
       if (at === to) return;
-      this.#node++;
-      answer = await this.#get({ path, from: at, to, ifMatch }, signal);
+      this.#failover.advance();
+      response = await this.#get({ path, from: at, to, ifMatch }, signal);
     }
   }
 
-  #get({ path, from = 0, to, ifMatch }: ReadRequest, signal: AbortSignal | undefined): Promise<IncomingMessage> {
+  #get({ path, from = 0, to, ifMatch }: ReadRequest, signal: AbortSignal | undefined): Promise<HttpResponse> {
     const range = from === 0 && to === undefined ? {} : { range: `bytes=${from}-${to === undefined ? "" : to - 1}` };
     const headers = { ...range, ...(ifMatch === undefined ? {} : { "if-match": `"${ifMatch}"` }) };
-    return this.#try({ isRepeatable: true, signal }, async (url) => {
-      const answer = await this.#http.send(url, { method: "GET", path: pathOf(path), headers, signal });
-      const { statusCode } = answer;
-      if (statusCode === 200 || statusCode === 206 || statusCode === 416) return answer;
-      await this.#http.whole(answer); // fails with the error that it has
-      throw new AlthingError("OUTCOME_UNKNOWN", `Cannot read ${path}: ${url} answered with status ${statusCode}`);
+    return this.#failover.run({ idempotent: true, retryForMs: this.#retryForMs, signal }, async (url) => {
+      const response = await this.#transport.open(url, { method: "GET", path: pathOf(path), headers, signal });
+      const { status } = response;
+      if (status === 200 || status === 206 || status === 416) return response;
+      await response.bytes(); // rejects with the node's error
+      throw new AlthingError("OUTCOME_UNKNOWN", `Cannot read ${path}: ${url} responded with HTTP status ${status}`);
     });
   }
 
-  /** H1, H3 */
-  async #try<T>({ isRepeatable: mayRepeat, signal }: Plan, send: (url: string) => Promise<T>): Promise<T> {
-    const until = this.#clock.monotonicMs() + this.#patienceMs;
-    let mayRecover = false;
-    /** Of a node that answers: it knows more than that another one cannot be reached. */
-    let refusal: unknown;
-    for (let tries = 1; ; tries++) {
-      const node = this.#node;
-      try {
-        return await send(this.#urls[node % this.#urls.length] ?? "");
-      } catch (error) {
-        const trouble = troubleOf(error);
-        if (trouble === "final" || (trouble === "unknown" && !mayRepeat) || signal?.aborted === true) throw error;
-        if (node === this.#node) this.#node++;
-        if (trouble !== "unreachable") refusal = error;
-        mayRecover ||= trouble === "busy" || trouble === "unknown";
-        if (tries % this.#urls.length > 0) continue;
-        if (!mayRecover || this.#clock.monotonicMs() > until) throw refusal ?? error;
-        mayRecover = false;
-        const round = tries / this.#urls.length - 1;
-        await sleep(this.#clock, PAUSES_MS[Math.min(round, PAUSES_MS.length - 1)] ?? 0, signal);
-      }
-    }
+  async #sendForJson<T>(request: HttpRequest, idempotent: boolean): Promise<T> {
+    const options = { idempotent, retryForMs: this.#retryForMs, signal: request.signal };
+    const body = await this.#failover.run(options, (url) => this.#transport.send(url, request));
+    return jsonOf(body) as T; // written by a node of this version
   }
 }
 
-type Trouble =
-  /** Another try would end in the same way. */
-  | "final"
-  /** The change may have happened. */
-  | "unknown"
-  | "unreachable"
-  /** Nothing was done, and in a moment it may work. */
-  | "busy"
-  /** Nothing was done, because the node sees no majority. */
-  | "no-majority";
-
-function troubleOf(error: unknown): Trouble {
-  if (!(error instanceof AlthingError)) return "final";
-  switch (error.code) {
-    case "UNREACHABLE":
-      return "unreachable";
-    case "GROUP_NO_LEADER":
-      return error.details["missing"] === undefined ? "busy" : "no-majority";
-    case "GROUP_OVERLOADED":
-    case "NOT_LEADER":
-    case "CLOSED":
-      return "busy";
-    case "OUTCOME_UNKNOWN":
-    case "TIMEOUT":
-    case "SESSION_EXPIRED":
-      return "unknown";
-    default:
-      return "final";
-  }
-}
-
-/** A slash stays; `..` does too, because nobody resolves the path on its way. */
+/** Slashes and `..` are not encoded. Neither the transport nor the node normalizes the path. */
 const pathOf = (path: string): string => `${API_PREFIX}files/${path.split("/").map(encodeURIComponent).join("/")}`;
 
 function placeOf(target: WriteTarget): { readonly query: string; readonly headers: Readonly<Record<string, string>> } {
@@ -291,11 +222,11 @@ function placeOf(target: WriteTarget): { readonly query: string; readonly header
   }
 }
 
-function fileOf({ headers, statusCode }: IncomingMessage): OpenedFile["file"] {
+function fileOf({ headers, status }: HttpResponse): OpenedFile["file"] {
   const ofRange = /\/(\d+)$/.exec(headers["content-range"] ?? "")?.[1];
   const contentType = headers["content-type"];
   return {
-    size: Number(statusCode === 200 ? headers["content-length"] : ofRange),
+    size: Number(status === 200 ? headers["content-length"] : ofRange),
     etag: (headers.etag ?? "").replace(/^"(.*)"$/, "$1"),
     modifiedMs: Date.parse(headers["last-modified"] ?? ""),
     ...(contentType === undefined ? {} : { contentType }),
@@ -308,15 +239,15 @@ const nothing: AsyncIterable<Uint8Array> = {
   },
 };
 
-/** A generator that was never begun does not run its `finally`, so the answer is closed here. */
+/** Closes the response on `return`, because a generator that has not started does not run its `finally` block. */
 function closing(
   bytes: AsyncGenerator<Uint8Array, void, undefined>,
-  answer: IncomingMessage,
+  response: HttpResponse,
 ): AsyncIterator<Uint8Array, void> {
   return {
     next: () => bytes.next(),
     return: async () => {
-      if (!answer.complete) answer.destroy();
+      response.close();
       return await bytes.return();
     },
   };
@@ -325,9 +256,9 @@ function closing(
 const aborted = (path: string, { reason: cause }: AbortSignal): AlthingError =>
   new AlthingError("ABORTED", `Cannot read ${path}: its signal was aborted`, { cause });
 
-const brokenOff = (path: string, cause: unknown): unknown =>
-  hasCode(cause, "OUTCOME_UNKNOWN") || !(cause instanceof AlthingError)
-    ? new AlthingError("UNREACHABLE", `Cannot read ${path}: the nodes break off; one of its copies may be damaged`, {
-        cause,
-      })
-    : cause;
+const unreadable = (path: string, cause: unknown): AlthingError =>
+  new AlthingError(
+    "UNREACHABLE",
+    `Cannot read ${path}: the download failed twice at the same offset; a replica may be damaged`,
+    { cause },
+  );

@@ -36,7 +36,7 @@ test("waits for a slow call as long as the node answers probes", async () => {
 test("gives up a call when the node hangs: it accepts connections and answers nothing", async () => {
   const link = await linkTo(200, (request) => void request.resume());
   await expect(link.send(0, new Uint8Array(3))).rejects.toMatchObject({ code: "TIMEOUT" });
-  await expect(link.limits(0)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+  await expect(link.limits(0)).rejects.toMatchObject({ code: "TIMEOUT" });
 });
 
 test("answers with plain bytes, in one piece or in several", async () => {

@@ -1,18 +1,18 @@
-/** Transactions of a cluster, for programs that do not run a node. */
-import { AlthingError, hasCode } from "../base/errors.ts";
+/** Opens the transaction service of a remote cluster. */
+import { AlthingError } from "../base/errors.ts";
 import { RemoteTransactions } from "../database/remote/remote-transactions.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import { HttpLink } from "./http-link.ts";
-import type { RequestSigner } from "./request-signer.ts";
+import type { AccessKey } from "./request-signer.ts";
 
-/** Fails with UNREACHABLE, or with REQUEST_INVALID if another kind of server answers. */
+/** Fails with UNREACHABLE, or with REQUEST_INVALID if another kind of server responds. */
 export async function openRemoteTransactions(
   urls: readonly string[],
-  signer?: RequestSigner,
+  accessKey?: AccessKey,
 ): Promise<RemoteTransactions> {
-  const link = new HttpLink({ urls, clock: new NodeClock(), signer });
+  const link = new HttpLink({ urls, clock: new NodeClock(), accessKey });
   return new RemoteTransactions({
     link,
     limits: await limitsOf(link),
@@ -22,18 +22,18 @@ export async function openRemoteTransactions(
   });
 }
 
-/** The limits of the first node that answers. */
+/** Returns the limits of the first node that responds. */
 async function limitsOf(link: HttpLink): Promise<TransactionService["limits"]> {
   const failures: string[] = [];
   for (let node = 0; node < link.nodes; node++) {
     try {
       return await link.limits(node);
     } catch (error) {
-      if (!hasCode(error, "UNREACHABLE") && !hasCode(error, "OUTCOME_UNKNOWN")) throw error;
-      failures.push(error.message.replace(/^Cannot .*? (?=https?:)/, ""));
+      if (!(error instanceof AlthingError) || error.code === "REQUEST_INVALID") throw error;
+      failures.push(`${String(error.details["endpoint"])}: ${String(error.details["why"])}`);
     }
   }
   const next = "`althing dev` starts a cluster on this machine";
-  const message = `Cannot connect: no node answers (${failures.join("; ")}); ${next}`;
+  const message = `Cannot connect: no node is reachable (${failures.join("; ")}); ${next}`;
   throw new AlthingError("UNREACHABLE", message, { details: { next } });
 }

@@ -6,6 +6,9 @@ import * as v from "valibot";
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { EMPTY_BYTES, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
+import { clock } from "../client/clock.ts";
+import { Failover } from "../client/http/failover.ts";
+import { HttpTransport } from "../client/http/transport.ts";
 import { certain } from "../database/certain.ts";
 import { type Database, openDatabase } from "../database/database.ts";
 import { decodeKey, encodeSpan } from "../database/database-key.ts";
@@ -23,18 +26,17 @@ import { type JobStorage, type StoredFile, TABLE, type Transact } from "../mapre
 import { boundary } from "../protocols/api/fields.ts";
 import { sleep } from "../ports/clock.ts";
 import type { Row, TransactionService } from "../txn/transaction-service.ts";
-import { HttpExchange } from "../client/http-exchange.ts";
-import { jsonOf } from "../client/node-answer.ts";
+import { jsonOf } from "../client/http/response-error.ts";
 import { openRemoteTransactions } from "../client/remote-database.ts";
-import { type AccessKey, RequestSigner } from "../client/request-signer.ts";
+import type { AccessKey } from "../client/request-signer.ts";
 
 const PAGE_CHARACTERS = 256 * 1024;
-const SILENCE_MS = 10_000;
+const IDLE_TIMEOUT_MS = 10_000;
 const RETRY_MS = 1_000;
 
 export class KeyspaceStorage implements JobStorage {
   readonly #urls: readonly string[];
-  readonly #signer: RequestSigner | undefined;
+  readonly #accessKey: AccessKey | undefined;
   readonly #clock = new NodeClock({ keepsAlive: true });
   #opened: Promise<Opened> | undefined;
   /** Snapshots that are held here, and how often: all their parts have one hold. */
@@ -42,7 +44,7 @@ export class KeyspaceStorage implements JobStorage {
 
   /** `accessKey`: an administrator's, for tables from another machine. */
   constructor(urls: readonly string[], accessKey?: AccessKey) {
-    this.#signer = accessKey === undefined ? undefined : new RequestSigner(accessKey);
+    this.#accessKey = accessKey;
     this.#urls = urls;
   }
 
@@ -189,26 +191,21 @@ export class KeyspaceStorage implements JobStorage {
 
   /** As any node knows them. Tablets that are split meanwhile are read through the same ranges. */
   async #tablets(): Promise<readonly { readonly range: KeyRange; readonly bytes: number }[]> {
-    const exchange = new HttpExchange(SILENCE_MS);
+    const transport = new HttpTransport({ idleTimeoutMs: IDLE_TIMEOUT_MS });
     try {
-      for (const [i, url] of this.#urls.entries()) {
-        try {
-          const response = await exchange.send(url, { method: "GET", path: `${API_PREFIX}tablets` });
-          const answer = jsonOf(await exchange.whole(response)) as { readonly tablets: readonly TabletJson[] }; // the node's own
-          return answer.tablets.map(({ from, to, leader }) => ({
-            range: {
-              from: from === null ? EMPTY_BYTES : v.parse(boundary, from),
-              to: to === null ? undefined : v.parse(boundary, to),
-            },
-            bytes: leader?.sizeBytes ?? 0,
-          }));
-        } catch (error) {
-          if (!(error instanceof AlthingError) || i === this.#urls.length - 1) throw error;
-        }
-      }
-      return [];
+      const body = await new Failover(this.#urls, clock).run({ idempotent: true, retryForMs: 0 }, (url) =>
+        transport.send(url, { method: "GET", path: `${API_PREFIX}tablets` }),
+      );
+      const { tablets } = jsonOf(body) as { readonly tablets: readonly TabletJson[] }; // written by a node
+      return tablets.map(({ from, to, leader }) => ({
+        range: {
+          from: from === null ? EMPTY_BYTES : v.parse(boundary, from),
+          to: to === null ? undefined : v.parse(boundary, to),
+        },
+        bytes: leader?.sizeBytes ?? 0,
+      }));
     } finally {
-      exchange.close();
+      transport.close();
     }
   }
 
@@ -224,7 +221,7 @@ export class KeyspaceStorage implements JobStorage {
   }
 
   async #open(): Promise<Opened> {
-    const service = await openRemoteTransactions(this.#urls, this.#signer);
+    const service = await openRemoteTransactions(this.#urls, this.#accessKey);
     const ports = { clock: this.#clock, random: new NodeRandom() };
     return { ...ports, service, db: openDatabase(service, ports), close: () => service.close() };
   }

@@ -2,10 +2,10 @@
 import * as v from "valibot";
 import { AlthingError } from "../base/errors.ts";
 import { urlsOf } from "../client/endpoint-url.ts";
-import { HttpExchange } from "../client/http-exchange.ts";
-import { jsonOf } from "../client/node-answer.ts";
+import { jsonOf } from "../client/http/response-error.ts";
+import { HttpTransport } from "../client/http/transport.ts";
 
-const SILENCE_MS = 2_000;
+const IDLE_TIMEOUT_MS = 2_000;
 const memberList = v.object({ members: v.array(v.object({ clientURLs: v.optional(v.array(v.string()), []) })) });
 
 /**
@@ -15,10 +15,10 @@ const memberList = v.object({ members: v.array(v.object({ clientURLs: v.optional
 export async function withOtherNodes(endpoints: readonly string[]): Promise<readonly string[]> {
   if (endpoints.length !== 1) return endpoints;
   const [url = ""] = urlsOf(endpoints);
-  const http = new HttpExchange(SILENCE_MS);
+  const http = new HttpTransport({ idleTimeoutMs: IDLE_TIMEOUT_MS });
   try {
     const request = { method: "POST", path: "/v3/cluster/member/list", body: Buffer.from("{}") };
-    const answer = v.safeParse(memberList, jsonOf(await http.whole(await http.send(url, request))));
+    const answer = v.safeParse(memberList, jsonOf(await http.send(url, request)));
     const all = answer.success ? answer.output.members.flatMap(({ clientURLs }) => clientURLs) : [];
     return all.includes(url) ? [...new Set([url, ...all])] : endpoints;
   } catch (error) {

@@ -1,11 +1,11 @@
 /** Reads what maps have left on other nodes, through the node beside this process. */
 import { constantDelay } from "../base/backoff.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { HttpTransport } from "../client/http/transport.ts";
 import { NODE_AWAY, RUN_RANGES_MAX, RUNS_PATH } from "../database/remote/api-path.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { lostRuns } from "../mapreduce/engine/run-index.ts";
 import type { ByteTarget } from "../mapreduce/engine/task.ts";
-import { HttpExchange } from "../client/http-exchange.ts";
 import { Retries } from "../ports/retry.ts";
 
 /** The bytes `[from, to)` of a file that an attempt has left. */
@@ -17,7 +17,7 @@ export interface WantedRange {
 }
 
 /** The node waits for another one for a while before it answers. */
-const SILENCE_MS = 60_000;
+const IDLE_TIMEOUT_MS = 60_000;
 /** The attempts are counted from the last progress. */
 const RETRY_POLICY = { ...constantDelay(500), maxAttempts: 5 };
 const ports = { clock: new NodeClock({ keepsAlive: true }) };
@@ -26,7 +26,7 @@ export class RunFetcher {
   readonly #url: string;
   readonly #job: string;
   readonly #pulse: () => void;
-  readonly #exchange = new HttpExchange(SILENCE_MS);
+  readonly #transport = new HttpTransport({ idleTimeoutMs: IDLE_TIMEOUT_MS });
 
   /** `url`: of the node beside this process. `pulse` is called with each piece, so that a slow task is not taken for one that hangs. */
   constructor(url: string, job: string, pulse: () => void) {
@@ -36,7 +36,7 @@ export class RunFetcher {
   }
 
   close(): void {
-    this.#exchange.close();
+    this.#transport.close();
   }
 
   /** Appends the ranges, one after the other. A broken connection goes on behind the last piece. Fails with DATA_CORRUPT if a run is gone, or its node. */
@@ -50,9 +50,9 @@ export class RunFetcher {
       const path = `${RUNS_PATH}${node}/${this.#job}?ranges=${named.join()}`;
       let length = 0;
       try {
-        const response = await this.#exchange.send(this.#url, { method: "GET", path });
-        if (response.statusCode !== 200) await this.#exchange.whole(response); // fails with the node's error
-        for await (const piece of this.#exchange.pieces(response)) {
+        const response = await this.#transport.open(this.#url, { method: "GET", path });
+        if (response.status !== 200) await response.bytes(); // fails with the node's error
+        for await (const piece of response.chunks()) {
           target.append(piece);
           length += piece.length;
           if (retries.attempt > 1) retries = new Retries(ports, RETRY_POLICY);

@@ -4,15 +4,14 @@
  *
  * S1. All bytes of an object come from the version that was listed. A download that breaks off goes on where it was, with the same condition.
  */
-import type { IncomingMessage } from "node:http";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { type HttpResponse, HttpTransport } from "../client/http/transport.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { fixedPart, isHidden, type JobStorage, patternOf, type StoredFile } from "../mapreduce/job-storage.ts";
 import { Retries } from "../ports/retry.ts";
 import { encode } from "../protocols/aws/signature.ts";
 import { childOf, childrenOf, readXml, textOf } from "../protocols/aws/xml-reader.ts";
-import { HttpExchange } from "../client/http-exchange.ts";
-import { type AccessKey, RequestSigner } from "../client/request-signer.ts";
+import type { AccessKey } from "../client/request-signer.ts";
 
 export interface S3Access {
   /** As in `https://s3.example.com`. Default: Amazon's for the region. */
@@ -35,7 +34,7 @@ interface S3Request {
 }
 
 const SCHEME = "s3://";
-const SILENCE_MS = 30_000;
+const IDLE_TIMEOUT_MS = 30_000;
 /** For one request. After the last attempt the task fails, and the master retries it. */
 const RETRY_POLICY = { maxAttempts: 5, initialDelayMs: 50, maxDelayMs: 3_000, factor: 5 } as const;
 const ports = { clock: new NodeClock({ keepsAlive: true }) };
@@ -44,12 +43,12 @@ const ANSWER_BYTES_MAX = 8 * 1024 * 1024;
 
 export class S3Storage implements JobStorage {
   readonly #access: S3Access;
-  readonly #http: HttpExchange;
+  readonly #transport: HttpTransport;
 
   constructor(access: S3Access) {
     const { accessKey, region } = access;
     this.#access = access;
-    this.#http = new HttpExchange(SILENCE_MS, accessKey && new RequestSigner(accessKey, region));
+    this.#transport = new HttpTransport({ accessKey, region, idleTimeoutMs: IDLE_TIMEOUT_MS });
   }
 
   async list(path: string): Promise<readonly StoredFile[]> {
@@ -74,16 +73,16 @@ export class S3Storage implements JobStorage {
     for (let at = from, breaks = 0; at < size; ) {
       const before = at;
       const answer = await this.#get({ path, bucket, target, headers: { range: `bytes=${at}-`, "if-match": version } });
-      const isAsked = answer.statusCode === 206 || at === 0;
+      const isAsked = answer.status === 206 || at === 0;
       if (!isAsked || (answer.headers.etag ?? version) !== version) {
-        answer.destroy();
+        answer.close();
         throw isAsked
           ? changed(path)
           : new AlthingError("JOB_FAILED", `Cannot read ${path}: the server knows no ranges`);
       }
       let cause: unknown;
       try {
-        for await (const piece of this.#http.pieces(answer)) {
+        for await (const piece of answer.chunks()) {
           at += piece.length;
           yield piece;
         }
@@ -121,7 +120,7 @@ export class S3Storage implements JobStorage {
   }
 
   close(): void {
-    this.#http.close();
+    this.#transport.close();
   }
 
   async #below(folder: string): Promise<readonly StoredFile[]> {
@@ -157,7 +156,7 @@ export class S3Storage implements JobStorage {
   }
 
   /** Resolves with an answer that is no error. Fails with JOB_FAILED, or with TIMEOUT if it may pass. */
-  async #get({ path, bucket, target, headers = {} }: S3Request): Promise<IncomingMessage> {
+  async #get({ path, bucket, target, headers = {} }: S3Request): Promise<HttpResponse> {
     const { sessionToken } = this.#access;
     const { url, front } = addressOf(this.#access, bucket);
     const all = sessionToken === undefined ? headers : { ...headers, "x-amz-security-token": sessionToken };
@@ -165,16 +164,16 @@ export class S3Storage implements JobStorage {
     for (;;) {
       let why: string;
       try {
-        const answer = await this.#http.send(url, { method: "GET", path: `${front}${target}`, headers: all });
-        const { statusCode = 0 } = answer;
-        if (statusCode === 200 || statusCode === 206) return answer;
+        const answer = await this.#transport.open(url, { method: "GET", path: `${front}${target}`, headers: all });
+        const { status } = answer;
+        if (status === 200 || status === 206) return answer;
         const text = await this.#textOf(answer);
         const said = ["Code", "Message"].flatMap(
           (name) => new RegExp(`<${name}>([^<]{0,300}[^<.])`).exec(text)?.[1] ?? [],
         );
-        why = `${url} answers ${[statusCode, ...said].join(", ")}`;
-        if ("if-match" in headers && [404, 412, 416].includes(statusCode)) throw changed(path);
-        if (statusCode < 500 && statusCode !== 429)
+        why = `${url} answers ${[status, ...said].join(", ")}`;
+        if ("if-match" in headers && [404, 412, 416].includes(status)) throw changed(path);
+        if (status < 500 && status !== 429)
           throw new AlthingError("JOB_FAILED", `Cannot read ${path}: ${why}. ${NEXT}`);
       } catch (error) {
         if (hasCode(error, "JOB_FAILED")) throw error;
@@ -185,10 +184,10 @@ export class S3Storage implements JobStorage {
     }
   }
 
-  async #textOf(answer: IncomingMessage): Promise<string> {
+  async #textOf(answer: HttpResponse): Promise<string> {
     const pieces: Uint8Array[] = [];
     let length = 0;
-    for await (const piece of this.#http.pieces(answer)) {
+    for await (const piece of answer.chunks()) {
       pieces.push(piece);
       length += piece.length;
       if (length > ANSWER_BYTES_MAX) break; // what is cut off is no XML

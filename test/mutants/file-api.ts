@@ -13,8 +13,8 @@ export const fileApiMutants: readonly Mutant[] = [
     edits: [
       {
         file: client,
-        find: "answer = await this.#get({ path, from: at, to, ifMatch }, signal);",
-        replace: "answer = await this.#get({ path, from: at, to, ifMatch: ifMatch && undefined }, signal);",
+        find: "response = await this.#get({ path, from: at, to, ifMatch }, signal);",
+        replace: "response = await this.#get({ path, from: at, to, ifMatch: ifMatch && undefined }, signal);",
       },
     ],
     why: "a file that is replaced while a node dies is read with its old beginning and its new end",
@@ -24,7 +24,7 @@ export const fileApiMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "client H1",
     test: ofClient,
-    edits: [{ file: client, find: "isRepeatable: !hasCheck,", replace: "isRepeatable: hasCheck || !hasCheck," }],
+    edits: [{ file: client, find: "(request, !conditional)", replace: "(request, conditional || !conditional)" }],
     why: "a write that happened is told to have failed, because its repetition finds its own result",
   },
   {

@@ -32,7 +32,7 @@ export async function withFiles<T extends ExitName | object>(
     urls,
     clock,
     accessKey: accessKeyFor(urls, context.env),
-    patienceMs: options.timeout ?? PATIENCE_MS,
+    retryForMs: options.timeout ?? PATIENCE_MS,
   });
   try {
     return await work({ service, files: new Files(service, { kernels: nodeKernels, random: new NodeRandom() }) });

@@ -47,16 +47,16 @@ afterEach(() => {
 describe("ApiClient", () => {
   test("explains that the port belongs to another kind of server", async () => {
     const page = await serve((_, response) => response.writeHead(403).end("<html><h1>Forbidden</h1></html>"));
-    const other = /^Cannot do this at \S+: it answers like a proxy or another server, with HTTP status 403$/;
+    const other = /^Cannot complete the request to \S+: a proxy or another server responded with HTTP status 403$/;
     expect((await failureOf(connect([page]).get("tablets", anyAnswer))).message).toMatch(other);
     const secure = connect([page.replace("http:", "https:")]);
     expect((await failureOf(secure.get("tablets", anyAnswer))).message).toContain("does not speak TLS");
   });
 
-  test("F1: a change whose answer is lost is reported as unknown and not sent again; a read is sent to the next endpoint", async () => {
+  test("failover/at-most-once: a change whose answer is lost is reported as unknown and not sent again; a read is sent to the next endpoint", async () => {
     let asked = 0;
     const breaks = await serve((request, response) => {
-      if (request.url?.endsWith("/limits") === true) return answer({})(request, response); // F3
+      if (request.url?.endsWith("/limits") === true) return answer({})(request, response); // the probe
       asked++;
       request.socket.destroy();
     });
@@ -65,26 +65,28 @@ describe("ApiClient", () => {
     expect(await failureOf(client.post("tablets/1/split", {}, splitAnswer))).toMatchObject({
       exit: "failure",
       code: "OUTCOME_UNKNOWN",
-      message: expect.stringMatching(/^Cannot tell the outcome: .* the change may or may not have happened$/),
+      message: expect.stringMatching(/^Cannot complete the request to .* the change may or may not have happened$/),
     });
     expect(asked).toBe(1);
     expect(await client.get("tablets", splitAnswer)).toEqual({ left: 1, right: 2 });
+    expect(asked).toBe(1); // the client avoids the endpoint that failed
+    expect(await connect([breaks, good]).get("tablets", splitAnswer)).toEqual({ left: 1, right: 2 });
     expect(asked).toBe(2);
   });
 
-  test("F3: an endpoint that accepts calls but never answers is skipped", async () => {
+  test("api-client/probe-first: an endpoint that accepts calls but never answers is skipped", async () => {
     const mute = await serve(() => undefined);
     const good = await serve(answer({ left: 1, right: 2 }));
     expect(await connect([mute, good], 1_500).post("tablets/1/split", {}, splitAnswer)).toEqual({ left: 1, right: 2 });
   });
 
-  test("F1: a call marked as repeatable is sent to the next endpoint too", async () => {
+  test("failover/at-most-once: a call marked as repeatable is sent to the next endpoint too", async () => {
     const breaks = await serve((request) => request.socket.destroy());
     const good = await serve(answer({}));
     expect(await connect([breaks, good]).post("x", {}, anyAnswer, { repeatable: true })).toEqual({});
   });
 
-  test("F2: endpoints without a leader are called until the deadline, then their own error is reported", async () => {
+  test("api-client/one-deadline: endpoints without a leader are called until the deadline, then their own error is reported", async () => {
     let asked = 0;
     const leaderless = await serve((request, response) => {
       asked++;
@@ -98,7 +100,7 @@ describe("ApiClient", () => {
     expect(performance.now() - start).toBeLessThan(30_000);
   });
 
-  test("F2: a call is not repeated when its answer would come too late", async () => {
+  test("api-client/one-deadline: a call is not repeated when its answer would come too late", async () => {
     const error = { code: "GROUP_NO_LEADER", message: "Cannot write: no leader answers", retry: "safe" };
     let asked = 0;
     const slow = await serve((request, response) => {
@@ -109,7 +111,7 @@ describe("ApiClient", () => {
     expect({ exit: failure.exit, asked }).toEqual({ exit: "unhealthy", asked: 1 });
   });
 
-  test("F4: a lost majority is reported at once, unless another node still hopes for a leader", async () => {
+  test("failover/fail-fast: a lost majority is reported at once, unless another node still hopes for a leader", async () => {
     const asked = { lost: 0, electing: 0 };
     const refusal = {
       code: "GROUP_NO_LEADER",
@@ -129,12 +131,12 @@ describe("ApiClient", () => {
     expect(await connect([lost, electing], 60_000).post("x", {}, anyAnswer)).toEqual({});
   });
 
-  test("F2: a call without an answer ends at the deadline, and a change may still happen", async () => {
+  test("api-client/one-deadline: a call without an answer ends at the deadline, and a change may still happen", async () => {
     const mute = await serve(() => undefined);
     expect(await failureOf(connect([mute], 200).post("x", {}, anyAnswer))).toMatchObject({
       exit: "timeout",
       code: "TIMEOUT",
-      message: expect.stringContaining("a change may still happen"),
+      message: expect.stringContaining("the change may still happen"),
     });
     expect((await failureOf(connect([mute], 200).get("x", anyAnswer))).message).not.toContain("may still happen");
   });
@@ -148,11 +150,20 @@ describe("ApiClient", () => {
 
   test("refuses answers that it does not understand", async () => {
     const odd = connect([await serve(answer({ left: "1" }))]);
-    expect((await failureOf(odd.get("x", splitAnswer))).message).toMatch(/^Cannot read the answer of .*left/);
-    const page = connect([await serve((_, response) => response.writeHead(502).end("<h1>Bad gateway</h1>"))]);
+    expect((await failureOf(odd.get("x", splitAnswer))).message).toMatch(/^Cannot read the response of .*left/);
+    const page = connect([await serve((_, response) => response.writeHead(502).end("<h1>Bad gateway</h1>"))], 1_000);
     expect((await failureOf(page.get("x", anyAnswer))).message).toContain("HTTP status 502");
     const newer = connect([await serve(answer({ error: { code: "OF_TOMORROW", message: "Cannot do it" } }, 400))]);
     expect(await failureOf(newer.get("x", anyAnswer))).toMatchObject({ exit: "failure", code: "OF_TOMORROW" });
+  });
+
+  test("a read skips an endpoint without a keyspace, and does not wait for it", async () => {
+    let requests = 0;
+    const acceptor = await serve((_, response) => response.writeHead(404).end(String(++requests)));
+    expect(await connect([acceptor, await serve(answer({}))]).get("x", anyAnswer)).toEqual({});
+    requests = 0;
+    expect((await failureOf(connect([acceptor]).get("x", anyAnswer))).message).toContain("it has no keyspace");
+    expect(requests).toBe(1);
   });
 
   test("here() stays with the endpoint that answered", async () => {

@@ -1,272 +1,108 @@
 /**
- * Calls the JSON API (`docs/reference/http-api.md`) on whichever endpoint answers. Each call opens a new connection,
- * because a command makes few calls.
- * Source  RFC 9110, section 9.2.2 (what may be repeated after a broken connection).
+ * A client of the JSON API (`docs/reference/http-api.md`) that validates responses against a schema.
+ * Leaves  connections to `transport.ts`, and retries to `failover.ts`.
  *
- * F1. A call that may already have changed something is never sent twice. The client tries the next endpoint only if
- *     nothing was sent, if the refusal promises that nothing was done, or if the call is a read or marked `repeatable`.
- * F2. All attempts of one call share one deadline.
- * F3. With several endpoints, the client first looks for one that answers a trivial request, because a process that
- *     hangs still accepts connections but never answers.
- * F4. An election is waited for. A majority that is lost is not: the call fails when every node that answers misses it.
+ * api-client/one-deadline. All attempts of a request share one deadline.
+ * api-client/probe-first. With several endpoints, the client first finds one that responds to a trivial request. A hung
+ *     process still accepts connections, and a write sent to it would end with an unknown outcome.
  */
-import https from "node:https";
 import * as v from "valibot";
-import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
-import { clock } from "../clock.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
-import { http } from "../../host/node-http.ts";
-import { sleep } from "../../ports/clock.ts";
-import { reasonOf } from "../socket-error.ts";
+import { clock } from "../clock.ts";
+import { Failover } from "./failover.ts";
+import { jsonOf } from "./response-error.ts";
+import { type HttpRequest, HttpTransport } from "./transport.ts";
 
 export type AnswerSchema<T> = v.GenericSchema<unknown, T>;
 
-interface Call {
-  readonly method: "GET" | "POST";
-  /** The path below the API's prefix. */
-  readonly path: string;
-  readonly body?: object;
-  /** True if the call changes nothing. */
+interface PostOptions {
+  /** True if the request changes nothing. */
   readonly reads?: boolean;
-  /** True if sending the call twice has the same effect as once. */
+  /** True if the request is idempotent. */
   readonly repeatable?: boolean;
 }
 
-interface HttpAnswer {
-  readonly status: number;
-  readonly text: string;
-}
-
-/**
- * `not-sent`: no server can have seen the call. `lost`: it was sent, and its outcome is unknown. `late`:
- * the same, after a timeout.
- */
-class CallTrouble extends Error {
-  readonly progress: "not-sent" | "lost" | "late";
-
-  constructor(progress: CallTrouble["progress"], message: string) {
-    super(message);
-    this.name = "CallTrouble";
-    this.progress = progress;
-  }
-}
-
-const errorAnswer = v.object({
-  error: v.object({
-    code: v.string(),
-    message: v.string(),
-    statement: v.exactOptional(v.number()),
-    missing: v.exactOptional(v.array(v.number())),
-  }),
-});
-
-/** Errors of one node after which another node, or the same one a moment later, may succeed. */
-const movesOn: ReadonlySet<string> = new Set<ErrorCode>(["GROUP_NO_LEADER", "NOT_LEADER", "CLOSED", "UNREACHABLE"]);
-const PAUSE_MS = 100;
-/** No call is repeated with less time left. It would be cut off, and a clear refusal would become an unknown outcome. */
-const LAST_ROUND_MS = 1_000;
-const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
+/** No retry starts this close to the deadline: it would time out, and turn a clear rejection into an unknown outcome. */
+const LAST_ATTEMPT_MS = 1_200;
+const JSON_HEADERS = { "content-type": "application/json" };
 
 export class ApiClient {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
   readonly #signal: AbortSignal;
-  /** The endpoint that answered last; the next call starts with it. */
-  #preferred = 0;
-  /** True after the search of F3. */
-  #isAwake = false;
+  readonly #transport = new HttpTransport();
+  readonly #failover: Failover;
+  #probed = false;
 
   constructor(endpoints: readonly string[], options: { readonly timeoutMs: number; readonly signal: AbortSignal }) {
     this.endpoints = endpoints;
     this.timeoutMs = options.timeoutMs;
     this.#signal = options.signal;
+    this.#failover = new Failover(endpoints, clock);
   }
 
-  /** A client for the endpoint that answered last only: an open transaction lives on that node. */
+  /** Returns a client pinned to the endpoint that responded last, because an open transaction lives on one node. */
   here(): ApiClient {
-    const endpoint = this.endpoints[this.#preferred] ?? "";
-    return new ApiClient([endpoint], { timeoutMs: this.timeoutMs, signal: this.#signal });
+    return new ApiClient([this.#failover.endpoint], { timeoutMs: this.timeoutMs, signal: this.#signal });
   }
 
-  /**
-   * The time limit to give a transaction at its node.
-   * It is shorter than ours, so that the node can still report a rollback.
-   */
+  /** The timeout for a transaction on the node. It is shorter than ours, so that the node can report a rollback. */
   get transactionMs(): number {
     return Math.max(1, Math.min(600_000, Math.floor(this.timeoutMs * 0.9)));
   }
 
+  /** `path` is relative to the API prefix. Fails with `AlthingError`. */
   get<T>(path: string, schema: AnswerSchema<T>): Promise<T> {
-    return this.#call({ method: "GET", path, reads: true }, schema);
+    return this.#send({ method: "GET", path: `${API_PREFIX}${path}` }, true, schema);
   }
 
-  post<T>(
-    path: string,
-    body: object,
-    schema: AnswerSchema<T>,
-    of: Pick<Call, "reads" | "repeatable"> = {},
-  ): Promise<T> {
-    return this.#call({ method: "POST", path, body, ...of }, schema);
+  /** `path` is relative to the API prefix. Fails with `AlthingError`. */
+  post<T>(path: string, json: object, schema: AnswerSchema<T>, options: PostOptions = {}): Promise<T> {
+    const { reads = false, repeatable = reads } = options;
+    const body = Buffer.from(JSON.stringify(json));
+    const request = { method: "POST", path: `${API_PREFIX}${path}`, headers: JSON_HEADERS, body, readOnly: reads };
+    return this.#send(request, repeatable, schema);
   }
 
-  async #call<T>(call: Call, schema: AnswerSchema<T>): Promise<T> {
-    const deadline = performance.now() + this.timeoutMs;
-    const leftMs = (): number => deadline - performance.now();
-    /** The error of a node that answers but cannot serve now. */
-    let refusal: AlthingError | undefined;
-    /** F4. */
-    let mayRecover = false;
-    if (!this.#isAwake && this.endpoints.length > 1) await this.#findAwake(leftMs);
-    for (let tried = 0; ; tried++) {
-      const index = (this.#preferred + tried) % this.endpoints.length;
-      const endpoint = this.endpoints[index] ?? "";
-      let failure: AlthingError;
-      try {
-        // An endpoint that never answers leaves time for the others.
-        const share = leftMs() / (this.endpoints.length - (tried % this.endpoints.length));
-        const answer = await this.#send(endpoint, call, Math.max(1, share), Math.max(1, leftMs()));
-        this.#preferred = index;
-        if (answer.status === 200) return readAnswer(answer.text, schema, endpoint);
-        failure = readRefusal(answer, endpoint);
-        if (!movesOn.has(failure.code)) throw failure;
-        refusal = failure;
-        mayRecover ||= !lacksMajority(failure);
-      } catch (error) {
-        if (!(error instanceof CallTrouble)) throw error;
-        failure = this.#troubled(error, call, endpoint);
-        const mayRepeat = (call.reads === true || call.repeatable === true) && error.progress === "lost";
-        if (error.progress !== "not-sent" && !mayRepeat) throw failure; // F1
-      }
-      if ((tried + 1) % this.endpoints.length > 0) continue;
-      if (refusal === undefined || !mayRecover || this.#signal.aborted) throw refusal ?? failure;
-      await sleep(clock, Math.min(PAUSE_MS, Math.max(0, leftMs())), this.#signal);
-      if (leftMs() < Math.min(LAST_ROUND_MS, this.timeoutMs / 2)) throw refusal;
-      refusal = undefined;
-      mayRecover = false;
-    }
-  }
-
-  /** F3. */
-  async #findAwake(leftMs: () => number): Promise<void> {
-    const { length } = this.endpoints;
-    this.#isAwake = true; // the search runs only once
-    for (let tried = 0; tried < length; tried++) {
-      const share = Math.max(1, leftMs() / (length - tried + 1));
-      try {
-        await this.#send(this.endpoints[tried] ?? "", { method: "GET", path: LIMITS_NAME }, share, share);
-        this.#preferred = tried;
-        return;
-      } catch (error) {
-        if (!(error instanceof CallTrouble)) throw error;
-      }
-    }
-  }
-
-  #send(endpoint: string, { method, path, body }: Call, connectMs: number, wholeMs: number): Promise<HttpAnswer> {
-    const url = new URL(`${API_PREFIX}${path}`, endpoint);
-    const client = url.protocol === "https:" ? https : http;
-    const payload = body === undefined ? undefined : JSON.stringify(body);
-    const headers =
-      payload === undefined ? {} : { "content-type": "application/json", "content-length": Buffer.byteLength(payload) };
-    return new Promise((resolve, reject) => {
-      let isSent = false;
-      const request = client.request(url, { method, headers, agent: false, signal: this.#signal });
-      const fail = (progress: CallTrouble["progress"], message: string): void => {
-        clearTimeout(connecting);
-        clearTimeout(whole);
-        reject(new CallTrouble(isSent ? progress : "not-sent", message));
-        request.destroy();
-      };
-      const connecting = setTimeout(() => fail("late", "no answer"), connectMs);
-      const whole = setTimeout(() => fail("late", "no answer in time"), wholeMs);
-      request.on("socket", (socket) =>
-        socket.once("connect", () => {
-          isSent = true;
-          clearTimeout(connecting);
-        }),
-      );
-      request.on("error", (error) => fail("lost", reasonOf(error)));
-      request.on("response", (response) => {
-        const chunks: Buffer[] = [];
-        let bytes = 0;
-        response.on("data", (chunk: Buffer) => {
-          bytes += chunk.length;
-          if (bytes > ANSWER_BYTES_MAX) fail("lost", `the answer is longer than ${ANSWER_BYTES_MAX} bytes`);
-          else chunks.push(chunk);
-        });
-        response.on("error", (error) => fail("lost", reasonOf(error)));
-        response.on("end", () => {
-          clearTimeout(whole);
-          resolve({ status: response.statusCode ?? 0, text: Buffer.concat(chunks).toString() });
-        });
-      });
-      request.end(payload);
+  async #send<T>(request: HttpRequest, idempotent: boolean, schema: AnswerSchema<T>): Promise<T> {
+    const signal = this.#signal;
+    const { pathname, search } = new URL(request.path, "http://localhost"); // percent-encodes the path
+    const deadline = clock.monotonicMs() + this.timeoutMs;
+    const remainingMs = (): number => Math.max(1, deadline - clock.monotonicMs());
+    if (!this.#probed && this.endpoints.length > 1) await this.#probe(remainingMs);
+    const retryForMs = remainingMs() - Math.min(LAST_ATTEMPT_MS, this.timeoutMs * 0.6);
+    return await this.#failover.run({ idempotent, retryForMs, signal }, async (endpoint, remaining) => {
+      const timeoutMs = remainingMs();
+      // An endpoint that never accepts the connection leaves time for the others.
+      const limits = { timeoutMs, connectTimeoutMs: timeoutMs / remaining, signal };
+      const body = await this.#transport.send(endpoint, { ...request, path: `${pathname}${search}`, ...limits });
+      return parseResponse(body, schema, endpoint);
     });
   }
 
-  #troubled({ progress, message }: CallTrouble, { reads = false }: Call, endpoint: string): AlthingError {
-    if (progress === "not-sent") {
-      const where = this.endpoints.length === 1 ? endpoint : `any of ${this.endpoints.join(", ")}`;
-      return new AlthingError("UNREACHABLE", `Cannot reach ${where}: ${message}`);
+  /** api-client/probe-first */
+  async #probe(remainingMs: () => number): Promise<void> {
+    this.#probed = true;
+    for (let remaining = this.endpoints.length; remaining > 0; remaining--) {
+      const timeoutMs = remainingMs() / (remaining + 1);
+      const request = { method: "GET", path: `${API_PREFIX}${LIMITS_NAME}`, timeoutMs, signal: this.#signal };
+      try {
+        return (await this.#transport.open(this.#failover.endpoint, request)).close();
+      } catch (error) {
+        if (!(error instanceof AlthingError)) throw error;
+        this.#failover.advance();
+      }
     }
-    const isLate = progress === "late";
-    if (reads || isLate) {
-      const more = reads ? "" : "; a change may still happen";
-      return new AlthingError(
-        isLate ? "TIMEOUT" : "UNREACHABLE",
-        `Cannot complete the call at ${endpoint}: ${message}${more}`,
-        {
-          details: { next: isLate ? "check the status of the cluster, or use a longer timeout" : "run it again" },
-        },
-      );
-    }
-    return new AlthingError(
-      "OUTCOME_UNKNOWN",
-      `Cannot tell the outcome: ${endpoint} ${message}; the change may or may not have happened`,
-      { details: { next: "check whether the change was applied before you retry" } },
-    );
   }
 }
 
-function readAnswer<T>(text: string, schema: AnswerSchema<T>, endpoint: string): T {
-  const parsed = v.safeParse(schema, jsonOf(text));
+function parseResponse<T>(body: Uint8Array, schema: AnswerSchema<T>, endpoint: string): T {
+  const parsed = v.safeParse(schema, jsonOf(body));
   if (parsed.success) return parsed.output;
-  const at = v.getDotPath(parsed.issues[0]) ?? "";
-  throw new AlthingError(
-    "OUTCOME_UNKNOWN",
-    `Cannot read the answer of ${endpoint}: ${at} ${parsed.issues[0].message}`,
-    {
-      details: { next: "use the version of althing that the cluster runs" },
-    },
-  );
-}
-
-function readRefusal({ status, text }: HttpAnswer, endpoint: string): AlthingError {
-  const parsed = v.safeParse(errorAnswer, jsonOf(text));
-  if (!parsed.success) {
-    const said = text.trim();
-    const isPage = said === "" || said.startsWith("<");
-    const strange = isPage ? `it answers like a proxy or another server, with HTTP status ${status}` : said;
-    const why = status === 404 ? "it has no keyspace: an acceptor, another server, or an older version" : strange;
-    return new AlthingError("OUTCOME_UNKNOWN", `Cannot do this at ${endpoint}: ${why.slice(0, 300)}`, {
-      details: { next: "use the endpoint of another node" },
-    });
-  }
-  const { code, message, ...details } = parsed.output.error;
-  if (isErrorCode(code)) return new AlthingError(code, message, { details });
-  return new AlthingError("OUTCOME_UNKNOWN", `${message} (at ${endpoint})`, { details: { remoteCode: code } });
-}
-
-/** F4. The node has waited for the others before it says so. */
-const lacksMajority = ({ details }: AlthingError): boolean => details["missing"] !== undefined;
-
-const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(errors, code);
-
-function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
-    return undefined;
-  }
+  const [issue] = parsed.issues;
+  const message = `Cannot read the response of ${endpoint}: ${v.getDotPath(issue) ?? ""} ${issue.message}`;
+  throw new AlthingError("OUTCOME_UNKNOWN", message, {
+    details: { status: 200, next: "use the version of althing that the cluster runs" },
+  });
 }

@@ -7,7 +7,8 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { urlsOf } from "../../client/endpoint-url.ts";
-import { fieldOf } from "../../client/node-answer.ts";
+import { fieldOf, jsonOf } from "../../client/http/response-error.ts";
+import { HttpTransport } from "../../client/http/transport.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
 import { openDatabase } from "../../database/database.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
@@ -75,13 +76,11 @@ export async function holdStaging(
 
 /** Whether one of these nodes runs tasks of jobs. */
 export async function areJobsRun(endpoints: readonly string[]): Promise<boolean> {
-  const answers = await Promise.allSettled(
-    urlsOf(endpoints).map(async (url): Promise<boolean> => {
-      const answer = await fetch(`${url}${API_PREFIX}${LIMITS_NAME}`, { signal: AbortSignal.timeout(ANSWER_MS) });
-      return Number(fieldOf(await answer.json(), "jobSlots") ?? 0) > 0; // a node of before has no such field
-    }),
-  );
-  return answers.some((answer) => answer.status === "fulfilled" && answer.value);
+  const transport = new HttpTransport();
+  const request = { method: "GET", path: `${API_PREFIX}${LIMITS_NAME}`, timeoutMs: ANSWER_MS };
+  const responses = await Promise.allSettled(urlsOf(endpoints).map((url) => transport.send(url, request)));
+  transport.close();
+  return responses.some((one) => one.status === "fulfilled" && Number(fieldOf(jsonOf(one.value), "jobSlots")) > 0);
 }
 
 /** Puts the program beside the output, and then the job where workers find it. Returns its id. */

@@ -1,0 +1,125 @@
+/**
+ * Chooses the endpoint for each attempt of an HTTP request, and decides whether to retry (ADR 80). A round tries every
+ * endpoint once, without delays. Rounds are separated by a backoff.
+ * Source  RFC 9110, section 9.2.2 (idempotent methods).
+ *
+ * failover/at-most-once. A request that may have been executed is retried only if the caller declares it idempotent.
+ * failover/fail-fast. Another round starts only after a transient failure, such as an election or an overloaded node.
+ *     If every node is unreachable or reports that the majority is lost, the request fails after one round.
+ *
+ * Example: node 1 crashes after it has received a request. An upload of part 3 is retried on node 2, where it replaces
+ * the first copy if there is one. A rename is not retried: the second attempt would fail because the file has moved, and
+ * the caller would conclude that nothing had changed.
+ */
+import type { Backoff } from "../../base/backoff.ts";
+import { AlthingError } from "../../base/errors.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { Retries } from "../../ports/retry.ts";
+
+export interface FailoverOptions {
+  /** True if executing the request twice has the same effect as executing it once. */
+  readonly idempotent: boolean;
+  /** No round starts later than this after the first one. 0 allows a single round. */
+  readonly retryForMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+const BACKOFF: Backoff = { initialDelayMs: 20, maxDelayMs: 500, factor: 3 };
+
+export class Failover {
+  readonly endpoints: readonly string[];
+  readonly #clock: Clock;
+  #preferred = 0;
+
+  /** `endpoints` are URLs without a path, at least one. */
+  constructor(endpoints: readonly string[], clock: Clock) {
+    this.endpoints = endpoints;
+    this.#clock = clock;
+  }
+
+  /** The endpoint that responded last. The next request starts there. */
+  get endpoint(): string {
+    return this.endpoints[this.#preferred] ?? "";
+  }
+
+  /** Makes the next request start at the following endpoint. */
+  advance(): void {
+    this.#preferred = (this.#preferred + 1) % this.endpoints.length;
+  }
+
+  /**
+   * Calls `attempt` until it succeeds. Its second argument is the number of endpoints left in the round, including this
+   * one. If all attempts fail, the error of a node that responded takes precedence over connection errors.
+   */
+  async run<T>(
+    { idempotent, retryForMs, signal }: FailoverOptions,
+    attempt: (endpoint: string, remaining: number) => Promise<T>,
+  ): Promise<T> {
+    const { endpoints } = this;
+    const rounds = new Retries({ clock: this.#clock }, { ...BACKOFF, timeoutMs: retryForMs, signal });
+    let reported: AlthingError | undefined;
+    for (;;) {
+      const first = this.#preferred;
+      let transient = false;
+      let unreachable: AlthingError | undefined;
+      for (let i = 0; i < endpoints.length; i++) {
+        const index = (first + i) % endpoints.length;
+        try {
+          const result = await attempt(endpoints[index] ?? "", endpoints.length - i);
+          this.#preferred = index;
+          return result;
+        } catch (error) {
+          if (!(error instanceof AlthingError) || signal?.aborted === true) throw error;
+          const kind = classify(error);
+          if (kind === "permanent") throw error;
+          if (index === this.#preferred) this.advance();
+          if ((kind === "unknown" || kind === "foreign") && !idempotent) throw error; // failover/at-most-once
+          if (kind === "unreachable") unreachable = error;
+          else if (kind !== "foreign" || reported === undefined) reported = error;
+          transient ||= kind === "busy" || kind === "unknown";
+        }
+      }
+      if (!transient || !(await rounds.wait())) throw reported ?? this.#noneReachable(unreachable); // failover/fail-fast
+    }
+  }
+
+  #noneReachable(last: AlthingError | undefined): AlthingError {
+    if (last !== undefined && this.endpoints.length === 1) return last;
+    const message = `Cannot reach any of ${this.endpoints.join(", ")}: ${String(last?.details["why"])}`;
+    return new AlthingError("UNREACHABLE", message, { cause: last });
+  }
+}
+
+type FailureKind =
+  /** A retry would fail in the same way. */
+  | "permanent"
+  /** The request may have been executed. */
+  | "unknown"
+  /** The response is not from a data node of this version. Another endpoint may work, but waiting does not help. */
+  | "foreign"
+  /** The request was not sent. */
+  | "unreachable"
+  /** The node rejected the request, and may accept it soon. */
+  | "busy"
+  /** The node rejected the request because it cannot reach other nodes. It has already waited for them. */
+  | "isolated";
+
+function classify({ code, details }: AlthingError): FailureKind {
+  switch (code) {
+    case "UNREACHABLE":
+      return details["endpoint"] === undefined ? "isolated" : "unreachable";
+    case "GROUP_NO_LEADER":
+      return details["missing"] === undefined ? "busy" : "isolated";
+    case "GROUP_OVERLOADED":
+    case "NOT_LEADER":
+    case "CLOSED":
+      return "busy";
+    case "OUTCOME_UNKNOWN":
+      return Number(details["status"]) < 500 ? "foreign" : "unknown"; // a proxy's 502 may pass, its 403 will not
+    case "TIMEOUT":
+    case "SESSION_EXPIRED":
+      return "unknown";
+    default:
+      return "permanent";
+  }
+}
