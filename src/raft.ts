@@ -23,7 +23,7 @@ export type { ObservedEvent, Observer } from "./ports/observer.ts";
 /**
  * Starts this node of a replicated group. Resolves when its files are open and it accepts connections. There may be no
  * leader yet: `propose` and linearizable `read` wait for one. Fails with AlthingError: CONFIG_INVALID, DATA_LOCKED,
- * DATA_FOREIGN, DATA_NEWER, DATA_CORRUPT, ADDRESS_IN_USE, DISK_FULL, DISK_FAILED.
+ * DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT, ADDRESS_IN_USE, DISK_FULL, DISK_FAILED.
  */
 export async function replicate<Result, Query, Answer>(
   options: ReplicateOptions<Result, Query, Answer>,

@@ -192,6 +192,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "fs/contents": ["src/fs/contents/contents.test.ts", "test/sim/files.test.ts"],
   "fs/upkeep": ["src/fs/upkeep/upkeep.test.ts", "test/sim/files.test.ts"],
   "fs/upkeep/holds.ts": ["src/backup/saved-files.test.ts"],
+  "node/data-folder.ts data-directory/format-checked-first": ["src/node/data-format.test.ts"],
   "database/session-rows.ts": ["src/database/liveness.test.ts"],
   "node/files/local-blobs.ts": ["src/node/files/local-blobs.test.ts"],
   "node/files": ["test/sim/files.test.ts"],

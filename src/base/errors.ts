@@ -52,6 +52,7 @@ export const errors = {
     text: "the disk returned an error; the node stops, because a later success proves nothing",
   },
   DATA_LOCKED: { retry: "safe", text: "another process holds the data folder" },
+  DATA_OLDER: { retry: "never", text: "the data directory has an older format that this version does not support" },
   DATA_NEWER: { retry: "never", text: "the data folder was written by a newer version" },
   DATA_FOREIGN: { retry: "never", text: "the data folder belongs to another node or cluster" },
   DATA_CORRUPT: { retry: "never", text: "a file fails its checksum" },

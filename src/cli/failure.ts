@@ -67,6 +67,7 @@ const exitOfCode: Readonly<Record<ErrorCode, ExitName>> = {
   QUOTA_EXCEEDED: "failure",
   DISK_FAILED: "failure",
   DATA_LOCKED: "conflict",
+  DATA_OLDER: "conflict",
   DATA_NEWER: "conflict",
   DATA_FOREIGN: "conflict",
   DATA_CORRUPT: "failure",
@@ -80,6 +81,7 @@ const nextOfCode = (): Partial<Readonly<Record<ErrorCode, string>>> => ({
   TXN_TIMEOUT: `${hint("tx ls")} shows which transactions hold locks, ${hint("tablet ls")} whether each tablet has a leader, ${hint("status")} whether a disk is full`,
   GROUP_DAMAGED: `restore a backup, or check what remains with ${hint("recover DIR")}`,
   DATA_LOCKED: "stop the process that holds it, or choose another --dir",
+  DATA_OLDER: "choose another --dir, or move the directory away",
   DATA_NEWER: "run the newer version of althing that wrote the data",
   DATA_FOREIGN: "check --id, --dir and --consensus: each node needs its own data directory",
   DATA_CORRUPT:

@@ -70,13 +70,12 @@ describe("openDataFolder()", () => {
     }
   });
 
-  test("treats a folder from the time when there was only Raft as one of Raft", async () => {
+  test("rejects an identity without a consensus engine, and one with an unknown engine", async () => {
     const disk = new FakeDisk();
     await open(disk);
     const text = fromUtf8(disk.files.get("identity") ?? new Uint8Array(0));
     disk.files.set("identity", utf8(text.replace(/\n *"consensus": "raft",/, "")));
-    expect((await open(disk)).identity.consensus).toBe("raft");
-    expect(await code(open(disk, 1, { ...owner, consensus: "paxos" }))).toBe("DATA_FOREIGN");
+    expect(await code(open(disk))).toBe("DATA_CORRUPT");
     disk.files.set("identity", utf8(text.replace('"raft"', '"zab"')));
     expect(await code(open(disk))).toBe("DATA_NEWER");
   });
@@ -89,11 +88,11 @@ describe("openDataFolder()", () => {
       disk.files.set("identity", whole.slice(0, length)); // the last byte is a line break
       expect(await code(open(disk))).toBe("DATA_CORRUPT");
     }
-    for (const text of ["null", "[]", '{"format":1}', '{"format":0,"nodeId":3,"cluster":"blue","incarnation":5}']) {
+    for (const text of ["null", "[]", '{"format":3}', '{"format":0,"nodeId":3,"cluster":"blue","incarnation":5}']) {
       disk.files.set("identity", utf8(text));
       expect(await code(open(disk))).toBe("DATA_CORRUPT");
     }
-    disk.files.set("identity", utf8(fromUtf8(whole).replace('"format": 2', '"format": 3')));
+    disk.files.set("identity", utf8(fromUtf8(whole).replace('"format": 3', '"format": 4')));
     expect(await code(open(disk))).toBe("DATA_NEWER");
   });
 
@@ -118,8 +117,6 @@ test("markJoined() and renewIncarnation() change one thing each, durably (F1)", 
 
 describe("the cluster's key (F2)", () => {
   const key = { identity: new Uint8Array(16).fill(0xa1), secret: new Uint8Array(32).fill(0x0b) };
-  const formatOf = (disk: FakeDisk): string | undefined =>
-    /"format": (\d)/.exec(fromUtf8(disk.files.get("identity") ?? new Uint8Array(0)))?.[1];
 
   test("is stored once, together with everything else that changes at the same time", async () => {
     const disk = new FakeDisk();
@@ -129,21 +126,6 @@ describe("the cluster's key (F2)", () => {
     expect(identity).toEqual(stored.current);
     expect(identity).toMatchObject({ joined: true, key });
     await expect(stored.keepKey(key)).rejects.toThrow("F2");
-  });
-
-  test("a folder of version 0.1 keeps its format until it has the key", async () => {
-    const disk = new FakeDisk();
-    await open(disk);
-    const text = fromUtf8(disk.files.get("identity") ?? new Uint8Array(0));
-    disk.files.set("identity", utf8(text.replace('"format": 2', '"format": 1')));
-    const { identity } = await open(disk);
-    expect(identity.isOld).toBe(true);
-    const joined = await markJoined(disk, identity);
-    expect(formatOf(disk)).toBe("1");
-    await keepKey(disk, joined, key);
-    expect(formatOf(disk)).toBe("2");
-    const { isOld: _, ...rest } = joined;
-    expect((await open(disk)).identity).toEqual({ ...rest, key });
   });
 
   test("half a key is damage", async () => {

@@ -8,9 +8,10 @@
  *     (dragonboat#369). The new incarnation is an odd number (`isReplacement`): the other nodes ignore the folder until
  *     a configuration names it.
  *
- * F2. The cluster's key (`group/peers/cluster-key.ts`) is written once and never changes. Folders of format 1 are from
- *     version 0.1 and have none. They keep their format until they get the key, so until then that version can still
- *     open them.
+ * F2. The cluster's key (`group/peers/cluster-key.ts`) is written once and never changes.
+ *
+ * data-directory/format-checked-first. A directory of another format is rejected before anything in it is written, even
+ *     the lock files.
  *
  * Example for F1: node 3 votes for node 1 in term 5, and then its log is lost, but not its identity file. If it came
  * back with its old identity and an empty log, it could vote for node 2 in term 5 as well, and the term would have two
@@ -26,16 +27,15 @@ import { type ClusterKey, fromHex, IDENTITY_BYTES, SECRET_BYTES, toHex } from ".
 import type { Disk, DiskLock } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
 
-/** Format 2 has the cluster's key. */
-const FORMAT = 2;
-const FORMAT_WITHOUT_KEYS = 1;
+/** The format of everything in the directory, including the rows of the keyspace. Formats 1 and 2 were never released. */
+export const DATA_FORMAT = 3;
 const FILE = "identity";
 const FILE_BYTES_MAX = 64 * 1024;
 
 export interface Identity {
   readonly nodeId: number;
   readonly cluster: string;
-  /** Which consensus engine wrote the log. Folders from the time when there was only Raft do not say so. */
+  /** The consensus engine that wrote the log. */
   readonly consensus: ConsensusEngine;
   readonly incarnation: Incarnation;
   /** The folder of an acceptor: it has a log and no state. */
@@ -47,8 +47,6 @@ export interface Identity {
   readonly programGroup?: true;
   /** The node has seen a committed entry. From then on an empty log means that it was lost. */
   readonly joined: boolean;
-  /** The folder is from version 0.1, which had no keys, and has none yet. */
-  readonly isOld?: true;
   /** Absent: the node has not been enrolled yet (`group/peers/enrolment.ts`). */
   readonly key?: ClusterKey;
 }
@@ -86,12 +84,15 @@ export class StoredIdentity {
   }
 }
 
-/** Locks the folder and reads or writes its identity. Fails with DATA_LOCKED, DATA_NEWER, DATA_FOREIGN, DATA_CORRUPT. */
+/**
+ * Locks the directory, and reads or creates its identity.
+ * Fails with DATA_LOCKED, DATA_OLDER, DATA_NEWER, DATA_FOREIGN, DATA_CORRUPT.
+ */
 export async function openDataFolder(
   ports: { readonly disk: Disk; readonly random: Random },
   owner: Pick<Identity, "nodeId" | "cluster" | "consensus" | "acceptor" | "programGroup">,
 ): Promise<{ readonly identity: Identity; readonly lock: DiskLock }> {
-  const lock = await ports.disk.lock("lock");
+  const lock = await lockDirectory(ports.disk);
   try {
     const stored = await readIdentity(ports.disk);
     if (stored !== undefined) {
@@ -143,13 +144,13 @@ export async function openDataFolder(
 
 /**
  * Locks the folder of a stopped node, whichever node that is. Undefined: no node has used the folder, and nothing is
- * written to it. Fails with DATA_LOCKED, DATA_NEWER, DATA_CORRUPT.
+ * written to it. Fails with DATA_LOCKED, DATA_OLDER, DATA_NEWER, DATA_CORRUPT.
  */
 export async function openStoppedFolder(
   disk: Disk,
 ): Promise<{ readonly identity: Identity; readonly lock: DiskLock } | undefined> {
   if (!(await disk.list("")).includes(FILE)) return undefined;
-  const lock = await disk.lock("lock");
+  const lock = await lockDirectory(disk);
   try {
     const identity = await readIdentity(disk);
     if (identity !== undefined) return { identity, lock };
@@ -179,11 +180,27 @@ export async function markJoined(disk: Disk, identity: Identity): Promise<Identi
 
 /** F2: fails an assertion if the folder has another key. */
 export async function keepKey(disk: Disk, identity: Identity, key: ClusterKey): Promise<Identity> {
-  const { isOld: _, ...rest } = identity;
   assert(identity.key === undefined, "F2: a folder gets one key", { node: identity.nodeId });
-  const keyed: Identity = { ...rest, key };
+  const keyed: Identity = { ...identity, key };
   await writeIdentity(disk, keyed);
   return keyed;
+}
+
+/** The caller reads the identity again, because another process may change it until the lock is held. */
+async function lockDirectory(disk: Disk): Promise<DiskLock> {
+  await readIdentity(disk); // data-directory/format-checked-first
+  return await disk.lock("lock");
+}
+
+/** Fails with DATA_OLDER or DATA_NEWER unless this version can use a data directory of that format. */
+export function checkDataFormat(format: number): void {
+  if (format === DATA_FORMAT) return;
+  const [code, writer, next] =
+    format > DATA_FORMAT
+      ? (["DATA_NEWER", "a newer version", "start the newer version"] as const)
+      : (["DATA_OLDER", "a pre-release build", "export the data with that build, or use an empty directory"] as const);
+  const why = `format ${format} was written by ${writer}, and this version supports only format ${DATA_FORMAT}`;
+  throw new AlthingError(code, `Cannot use the data directory: ${why}; nothing was changed; ${next}`);
 }
 
 async function readIdentity(disk: Disk): Promise<Identity | undefined> {
@@ -208,20 +225,22 @@ function parseIdentity(text: string): Identity {
   const field = (name: string): unknown =>
     typeof value === "object" && value !== null ? Reflect.get(value, name) : undefined;
   const format = field("format");
-  if (typeof format === "number" && format > FORMAT) {
-    throw new AlthingError(
-      "DATA_NEWER",
-      `Cannot use the data folder: format ${format} was written by a newer version, this one knows ${FORMAT}; start the newer version`,
-    );
-  }
+  const hasFormat = typeof format === "number" && format >= 1;
+  if (hasFormat) checkDataFormat(format);
   const id = field("nodeId");
   const cluster = field("cluster");
   const data = field("incarnation");
-  const isKnown = format === FORMAT || format === FORMAT_WITHOUT_KEYS;
-  if (!isKnown || typeof id !== "number" || typeof cluster !== "string" || typeof data !== "number") {
+  const engine = field("consensus");
+  if (
+    !hasFormat ||
+    engine === undefined ||
+    typeof id !== "number" ||
+    typeof cluster !== "string" ||
+    typeof data !== "number"
+  ) {
     throw new AlthingError("DATA_CORRUPT", "Cannot read the data folder: its identity file lacks a field");
   }
-  const consensus = consensusEngines.find((engine) => engine === (field("consensus") ?? "raft"));
+  const consensus = consensusEngines.find((known) => known === engine);
   if (consensus === undefined) {
     throw new AlthingError(
       "DATA_NEWER",
@@ -234,7 +253,6 @@ function parseIdentity(text: string): Identity {
     ...identity,
     ...(field("acceptor") === true ? { acceptor: true } : {}),
     ...(field("programGroup") === true ? { programGroup: true } : {}),
-    ...(format === FORMAT_WITHOUT_KEYS ? { isOld: true } : {}),
     ...parseKey(field("clusterIdentity"), field("clusterSecret")),
   };
 }
@@ -252,16 +270,15 @@ function parseKey(identity: unknown, secret: unknown): { readonly key?: ClusterK
 }
 
 async function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
-  const { nodeId, cluster, consensus, incarnation: data, joined, acceptor, programGroup, isOld, key } = identity;
-  const format = isOld === true ? FORMAT_WITHOUT_KEYS : FORMAT;
+  const { nodeId, cluster, consensus, incarnation: data, joined, acceptor, programGroup, key } = identity;
   const keys = key === undefined ? {} : { clusterIdentity: toHex(key.identity), clusterSecret: toHex(key.secret) };
   const aside = `${FILE}.new`;
   const file = await disk.open(aside, { create: true });
   if (file === undefined) throw new AlthingError("DISK_FAILED", `Cannot create ${aside}`);
   try {
     await file.truncate(0);
-    const fields = { format, nodeId, cluster, consensus, incarnation: data, joined, acceptor, programGroup, ...keys };
-    const text = `${JSON.stringify(fields, null, 2)}\n`;
+    const fields = { nodeId, cluster, consensus, incarnation: data, joined, acceptor, programGroup, ...keys };
+    const text = `${JSON.stringify({ format: DATA_FORMAT, ...fields }, null, 2)}\n`;
     await file.write([utf8(text)], 0);
     await file.sync();
   } finally {

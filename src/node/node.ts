@@ -87,7 +87,7 @@ export class AlthingNode {
 
   /**
    * Resolves when the files are open and the peer port listens. Electing a leader may take a moment longer.
-   * Fails with CONFIG_INVALID, DATA_LOCKED, DATA_FOREIGN, DATA_NEWER, DATA_CORRUPT, GROUP_DAMAGED, ADDRESS_IN_USE,
+   * Fails with CONFIG_INVALID, DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT, GROUP_DAMAGED, ADDRESS_IN_USE,
    * DISK_FULL, DISK_FAILED.
    */
   static async open(

@@ -119,7 +119,7 @@ export class ReplicatedNode<Result, Query, Answer> {
 /**
  * Starts this node of a replicated group. Resolves when its files are open and it listens; a leader may not be elected
  * yet.
- * Fails with AlthingError: CONFIG_INVALID, DATA_LOCKED, DATA_FOREIGN, DATA_NEWER, DATA_CORRUPT, ADDRESS_IN_USE,
+ * Fails with AlthingError: CONFIG_INVALID, DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT, ADDRESS_IN_USE,
  * DISK_FULL, DISK_FAILED.
  */
 export async function openReplicatedNode<Result, Query, Answer>(

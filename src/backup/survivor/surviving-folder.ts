@@ -95,7 +95,7 @@ export class SurvivingFolder {
   }
 
   /**
-   * Undefined: the folder is not that of a node. Fails with DATA_LOCKED, DATA_NEWER, DATA_FOREIGN (the node kept no data
+   * Undefined: the folder is not that of a node. Fails with DATA_LOCKED, DATA_OLDER, DATA_NEWER, DATA_FOREIGN (the node kept no data
    * of a cluster), DATA_CORRUPT, DISK_FAILED.
    */
   static async open(ports: Ports, engines: EngineOpener): Promise<SurvivingFolder | undefined> {

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { consensusEngines } from "../../config/node-config.ts";
+import { DATA_FORMAT } from "../../node/data-folder.ts";
 import { planCluster, profileOf } from "../dev/plan.ts";
 import { writeProfile } from "../profile.ts";
 import { checkDataFolder } from "./data-folder.ts";
@@ -14,10 +15,10 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
-/** Writes what `openDataFolder` writes. `consensus` undefined: as in older versions, which had only Raft. */
-function writeIdentity(dir: string, nodeId: number, consensus: string | undefined): void {
+/** Writes what `openDataFolder` writes. */
+function writeIdentity(dir: string, nodeId: number, consensus: string, format = DATA_FORMAT): void {
   mkdirSync(join(folder, dir), { recursive: true });
-  const identity = { format: 1, nodeId, cluster: "althing", consensus, incarnation: 4, joined: true };
+  const identity = { format, nodeId, cluster: "althing", consensus, incarnation: 4, joined: true };
   writeFileSync(join(folder, dir, "identity"), JSON.stringify(identity));
 }
 
@@ -52,12 +53,11 @@ describe("checkDataFolder()", () => {
     expect(found.next).toContain("node-2");
   });
 
-  it("takes a folder that names no engine as one of Raft", async () => {
+  it("reports a data directory of an older format", async () => {
     await cluster("raft");
-    writeIdentity("node-1", 1, undefined);
-    expect((await checkDataFolder(folder)).result).toBe("ok");
-    await cluster("paxos");
-    expect((await checkDataFolder(folder)).text).toContain("was written by raft");
+    writeIdentity("node-1", 1, "raft", 2);
+    const text = expect.stringContaining("format 2 was written by a pre-release build");
+    expect(await checkDataFolder(folder)).toMatchObject({ result: "fail", text });
   });
 
   it("finds a node's folder in another node's place", async () => {

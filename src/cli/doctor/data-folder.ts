@@ -10,25 +10,24 @@ import { access, readFile } from "node:fs/promises";
 import path from "node:path";
 import * as v from "valibot";
 import { hasErrno } from "../../host/system-error.ts";
+import { checkDataFormat } from "../../node/data-folder.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { type Profile, readProfile } from "../profile.ts";
 import type { Finding } from "./finding.ts";
 import { nearestExisting } from "./nearest-existing.ts";
 
 const NAME = "data directory";
-/** The engine of directories that name none: they were written when there was only Raft. */
-const UNSAID = "raft";
 
 interface NodeFolder {
   readonly nodeId: number;
   readonly cluster: string;
-  readonly consensus?: string;
+  readonly consensus: string;
 }
 
 const schema: v.GenericSchema<unknown, NodeFolder> = v.object({
   nodeId: v.number(),
   cluster: v.string(),
-  consensus: v.exactOptional(v.string()),
+  consensus: v.string(),
 });
 
 /** Fails if the directory cannot be used, or if the nodes' directories have different engines or belong to other nodes. */
@@ -40,7 +39,7 @@ export async function checkDataFolder(folder: string): Promise<Finding> {
     if (profile !== undefined) return await checkCluster(folder, profile);
     const node = nearest === path.resolve(folder) ? await readNodeFolder(folder) : undefined;
     if (node !== undefined) {
-      return ok(`${folder} holds node ${node.nodeId} of cluster "${node.cluster}" on ${node.consensus ?? UNSAID}`);
+      return ok(`${folder} holds node ${node.nodeId} of cluster "${node.cluster}" on ${node.consensus}`);
     }
     return nearest === path.resolve(folder)
       ? ok(`${folder} is writable`)
@@ -59,7 +58,7 @@ async function checkCluster(folder: string, profile: Profile): Promise<Finding> 
   for (const { id, dir } of nodes) {
     const node = await readNodeFolder(path.resolve(folder, dir));
     if (node === undefined) continue; // not started yet, or lost: the other nodes will resynchronize it
-    const written = node.consensus ?? UNSAID;
+    const written = node.consensus;
     if (written !== consensus) {
       return fail(
         `${folder} holds a local cluster on ${consensus}, but the log in ${dir} was written by ${written}`,
@@ -92,6 +91,7 @@ async function readNodeFolder(folder: string): Promise<NodeFolder | undefined> {
   } catch (cause) {
     throw new CliFailure("failure", `Cannot read ${file}: it is not JSON`, { cause });
   }
+  if (v.is(v.object({ format: v.number() }), content)) checkDataFormat(content.format);
   const parsed = v.safeParse(schema, content);
   if (!parsed.success) throw new CliFailure("failure", `Cannot read ${file}: it does not identify a node`);
   return parsed.output;

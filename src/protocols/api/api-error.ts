@@ -45,6 +45,7 @@ export const httpStatusOfError: Readonly<Record<ErrorCode, number>> = {
   QUOTA_EXCEEDED: 507,
   DISK_FAILED: 500,
   DATA_LOCKED: 500,
+  DATA_OLDER: 500,
   DATA_NEWER: 500,
   DATA_FOREIGN: 500,
   DATA_CORRUPT: 500,

@@ -52,6 +52,7 @@ const translations: Readonly<Record<ErrorCode, Translation>> = {
   QUOTA_EXCEEDED: etcdErrors.NO_SPACE,
   DISK_FAILED: etcdErrors.CLOSED,
   DATA_LOCKED: ownText(grpcCode.internal),
+  DATA_OLDER: ownText(grpcCode.internal),
   DATA_NEWER: ownText(grpcCode.internal),
   DATA_FOREIGN: ownText(grpcCode.internal),
   DATA_CORRUPT: etcdErrors.CORRUPT,

@@ -63,6 +63,7 @@ const codeOfError: Readonly<Record<ErrorCode, S3ErrorCode>> = {
   QUOTA_EXCEEDED: "QuotaExceeded",
   DISK_FAILED: "InternalError",
   DATA_LOCKED: "InternalError",
+  DATA_OLDER: "InternalError",
   DATA_NEWER: "InternalError",
   DATA_FOREIGN: "InternalError",
   DATA_CORRUPT: "InternalError",

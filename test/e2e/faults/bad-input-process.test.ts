@@ -100,7 +100,7 @@ describe("a data folder that this node must not use", () => {
     expect(newer).not.toBe(before);
     writeFileSync(file, newer);
     try {
-      await expectRefusal(flags(), 5, /^error: Cannot use the data folder: format 99 .*newer version.*Next: /);
+      await expectRefusal(flags(), 5, /^error: Cannot use the data directory: format 99 .*newer version.*Next: /);
     } finally {
       writeFileSync(file, before);
     }
@@ -109,7 +109,7 @@ describe("a data folder that this node must not use", () => {
   it.each<[name: string, text: (before: string) => string]>([
     ["not JSON", (before) => before.slice(0, 20)],
     ["empty", () => ""],
-    ["without a field", () => '{"format": 1}'],
+    ["without a field", () => '{"format": 3}'],
   ])("with an identity that is %s: exit 1", async (_, text) => {
     const file = join(data, "identity");
     const before = readFileSync(file, "utf8");

@@ -1,0 +1,42 @@
+/** Data directories of other formats, on a real disk. */
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { openNodeDisk } from "../host/node-disk.ts";
+import { fakeRandom } from "../sim/testing/fake-ports.ts";
+import { DATA_FORMAT, openDataFolder, openStoppedFolder } from "./data-folder.ts";
+
+const owner = { nodeId: 1, cluster: "althing", consensus: "raft" } as const;
+
+let dir = "";
+beforeEach(() => {
+  dir = mkdtempSync(join(tmpdir(), "althing-format-"));
+});
+afterEach(() => rmSync(dir, { recursive: true }));
+
+/** The name, modification time and contents of everything in the directory. */
+const contents = (): readonly unknown[] =>
+  [".", ...readdirSync(dir, { recursive: true, encoding: "utf8" }).sort()].map((name) => {
+    const stats = statSync(join(dir, name));
+    return [name, stats.mtimeMs, stats.isFile() ? readFileSync(join(dir, name), "hex") : undefined];
+  });
+
+test.each([
+  [1, "DATA_OLDER"],
+  [2, "DATA_OLDER"],
+  [DATA_FORMAT + 1, "DATA_NEWER"],
+])("data-directory/format-checked-first: format %i fails with %s, and nothing changes", async (format, code) => {
+  writeFileSync(join(dir, "identity"), JSON.stringify({ format, ...owner, incarnation: 4, joined: true }));
+  writeFileSync(join(dir, "lock.owner"), "process 7 on a host that crashed\n");
+  mkdirSync(join(dir, "wal"));
+  writeFileSync(join(dir, "wal", "segment"), "records");
+  const before = contents();
+  const disk = await openNodeDisk(dir);
+  const message = expect.stringMatching(
+    `format ${format} was written by .* format ${DATA_FORMAT}; nothing was changed`,
+  );
+  await expect(openDataFolder({ disk, random: fakeRandom() }, owner)).rejects.toMatchObject({ code, message });
+  await expect(openStoppedFolder(disk)).rejects.toMatchObject({ code, message });
+  expect(contents()).toEqual(before);
+});
