@@ -41,7 +41,7 @@ import type { AccessKey, User, Users } from "./users.ts";
 export interface StoredUsersOptions {
   readonly directory: Directory;
   readonly ports: { readonly clock: Clock; readonly kernels: Kernels; readonly random: Random };
-  /** Undefined: the cluster is from version 0.1, and some of its nodes still are. */
+  /** Undefined: this node has not received the secret yet. */
   readonly clusterSecret: () => Uint8Array | undefined;
 }
 
@@ -204,8 +204,8 @@ export class StoredUsers implements Users {
       const record = this.#demand(user, doing);
       const box = this.#secretBox();
       if (box === undefined) {
-        const why = "the cluster has no secret to encrypt it with, because some of its nodes run version 0.1";
-        throw new AlthingError("CONFLICT", `Cannot ${doing}: ${why}; update them first, nothing was changed`);
+        const why = "this node does not have the cluster secret yet, which encrypts access keys";
+        throw new AlthingError("CONFLICT", `Cannot ${doing}: ${why}; nothing was changed; retry when it has joined`);
       }
       const name = accessKeyRow(id);
       const before = directory.get(name);

@@ -27,7 +27,7 @@ import type { RunPorts } from "./transaction-runner.ts";
 
 export type KeyChange =
   | { readonly type: "changed"; readonly key: Key }
-  /** No key is watched any more: the cluster does not answer, or its nodes are of an earlier version. */
+  /** No key is watched any more: the cluster does not respond. */
   | { readonly type: "lost" };
 
 interface Watched {

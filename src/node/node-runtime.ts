@@ -179,7 +179,7 @@ export class NodeRuntime {
       enrolment: {
         key: identity.key,
         toldSecret: config.clusterSecret,
-        isOld: identity.joined,
+        hasJoined: identity.joined,
         isFounder: bootstrap !== undefined,
         keep: (key) => stored.keepKey(key),
       },

@@ -30,7 +30,7 @@ class World {
   readonly mayAnswer = new Deferred<void>();
   #seed = 1;
 
-  async start(id: number, version: { readonly helloVersion?: number } = {}) {
+  async start(id: number) {
     const { clock, network } = this;
     const peers = new Peers(
       { clock, network, observer: new FakeObserver(), kernels: fakeKernels, random: fakeRandom(this.#seed++) },
@@ -41,7 +41,6 @@ class World {
         consensus: "raft",
         enrolment: enrolled,
         heartbeats: { everyMs: 100, failAfterMs: 500 },
-        ...version,
       },
     );
     const ignore = (): void => undefined;
@@ -62,8 +61,8 @@ class World {
   }
 
   /** Node 1 has dialled node 2, and has made a bulk call. */
-  async pair(version: { readonly helloVersion?: number } = {}) {
-    const [one, two] = [await this.start(1), await this.start(2, version)];
+  async pair() {
+    const [one, two] = [await this.start(1), await this.start(2)];
     one.peers.setPeers([ONE, TWO].map((id) => ({ id, address: `n${id}`, incarnation: 0 })));
     await this.clock.advance(50);
     expect(this.network.dialled).toHaveLength(1);
@@ -96,14 +95,6 @@ test("V1: bulk data use the usual connection until their own one stands, and oth
   ]);
   await world.clock.advance(5_000); // an idle one stays
   expect([world.network.dialled.length, world.connection(1).isOpen, world.lost]).toEqual([2, true, []]);
-});
-
-test("V1: a node of an earlier version is not dialled a second time", async () => {
-  const world = new World();
-  const [one] = await world.pair({ helloVersion: 4 });
-  expect(await one.ask("second")).toBe("second");
-  expect(one.calls.openStream(TWO, StreamKind.blobs, utf8("stream"))).toBeDefined();
-  expect(world.network.dialled).toHaveLength(1);
 });
 
 test("V2: a bulk connection ends with the usual one, so a new process gets no reply of the old one", async () => {
@@ -140,8 +131,8 @@ test("K1: nobody on the way can turn a bulk connection into a usual one", async 
     connection.send = (hello) => {
       connection.send = send;
       const flags = hello.length - COOKIE_BYTES - NONCE_BYTES - IDENTITY_BYTES - 1;
-      expect(hello[flags]).toBeGreaterThanOrEqual(8);
-      send(hello.map((byte, i) => (i === flags ? byte ^ 8 : byte)));
+      expect(hello[flags]).toBeGreaterThanOrEqual(4);
+      send(hello.map((byte, i) => (i === flags ? byte ^ 4 : byte)));
     };
     return connection;
   };

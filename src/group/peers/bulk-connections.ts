@@ -5,8 +5,8 @@
  * Leaves  the handshake with the cluster's secret, the send window and streams to `peer-link.ts`, as for every connection; silence to `peers.ts`; what goes
  *         over it to `node-calls.ts`.
  *
- * V1. A node dials a bulk connection when it first has bulk data for a peer. Until that stands, and to a peer of an earlier version, the data go over the usual
- *     connection. So nothing depends on a bulk connection.
+ * V1. A node dials a bulk connection when it first has bulk data for a peer. Until it is established, the data use the
+ *     usual connection. So nothing depends on a bulk connection.
  * V2. A bulk connection leads to the same process as the usual ones, and ends when one of them ends. So N1 and N2 of `peers.ts` hold for it too.
  * V3. If a bulk connection ends, the one in the other direction ends too, with all streams and calls on them. The groups notice nothing.
  * V4. Its frames are only lent (`Connection.lendFrames`).
@@ -20,8 +20,6 @@ import type { PeerFrame } from "./frames.ts";
 import type { RemoteProcess } from "./hello.ts";
 import type { PeerLink } from "./peer-link.ts";
 
-/** From this version of the hello on. An earlier one would take such a connection for a usual one. */
-const TAKES_BULK = 5;
 /** From one attempt to dial to the next. */
 const PAUSE_MS = 1_000;
 
@@ -104,9 +102,9 @@ export class BulkConnections {
 
   #dial(id: NodeId): void {
     const { clock } = this.#ports;
-    const version = this.#port.usualLink(id)?.peer?.helloVersion ?? 0;
     const address = this.#port.reachedAt(id);
-    if (version < TAKES_BULK || address === undefined || clock.monotonicMs() < (this.#dialsAtMs.get(id) ?? 0)) return;
+    if (address === undefined || this.#port.usualLink(id)?.peer === undefined) return;
+    if (clock.monotonicMs() < (this.#dialsAtMs.get(id) ?? 0)) return;
     this.#dialsAtMs.set(id, Number.POSITIVE_INFINITY);
     const nextMs = clock.monotonicMs() + PAUSE_MS;
     const over = (): void => void this.#dialsAtMs.set(id, nextMs);

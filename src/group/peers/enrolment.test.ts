@@ -22,7 +22,7 @@ const GROUP = groupId(1);
 
 interface Folder {
   key?: ClusterKey;
-  isOld?: boolean;
+  hasJoined?: boolean;
 }
 
 interface StartOptions {
@@ -53,7 +53,7 @@ class World {
       enrolment: {
         key: folder.key,
         toldSecret: options.secret,
-        isOld: folder.isOld === true,
+        hasJoined: folder.hasJoined === true,
         isFounder,
         keep: async (key) => {
           expect(folder.key).toBeUndefined();
@@ -215,7 +215,7 @@ describe("a node that joins", () => {
       nodeId: nodeId(2),
       incarnation: incarnation(999),
       consensus: "raft",
-      enrolment: { key: undefined, isOld: false, isFounder: true, keep: async (key) => void (folder.key = key) },
+      enrolment: { key: undefined, hasJoined: false, isFounder: true, keep: async (key) => void (folder.key = key) },
     });
     await impostor.listen("elsewhere");
     impostor.setPeers([{ id: nodeId(1), address: "n1", incarnation: 0 }]);
@@ -268,46 +268,12 @@ describe("with a secret that the operators told the nodes (K3)", () => {
   });
 });
 
-describe("a cluster of version 0.1", () => {
-  test("works without a key, and gets one when its last member has the new version", async () => {
-    const world = new World();
-    const folders: Folder[] = [{ isOld: true }, { isOld: true }, { isOld: true }];
-    const nodes = [];
-    for (const [i, folder] of folders.slice(0, 2).entries())
-      nodes.push(await world.start(i + 1, { folder, isFounder: false }));
-    await world.clock.advance(5_000);
-    expect(await world.talk(nodes, [1, 2])).toEqual(["1>2", "2>1"]);
-    expect(folders.map(({ key }) => key)).toEqual([undefined, undefined, undefined]);
-    nodes.push(await world.start(3, { folder: folders[2] ?? {}, isFounder: false }));
-    await world.clock.advance(5_000);
-    expect(sameKey(...folders)).toBe(true);
-    expect(await world.talk(nodes, [1, 2, 3])).toEqual(everyPair);
-  });
-
-  test("gets a key although its members connect before a restarted node has opened its groups", async () => {
-    const world = new World();
-    const folders: Folder[] = [{ isOld: true }, { isOld: true }, { isOld: true }];
-    const nodes = [];
-    for (const id of [2, 3]) nodes.push(await world.start(id, { folder: folders[id - 1] ?? {}, isFounder: false }));
-    const first = await world.start(1, { folder: folders[0] ?? {}, members: [], isFounder: false });
-    await world.clock.advance(3_000);
-    expect(first.isConnected(nodeId(2)) && first.isConnected(nodeId(3))).toBe(true);
-    first.setPeers([1, 2, 3].map((one) => ({ id: nodeId(one), address: `n${one}`, incarnation: 0 })));
-    await world.clock.advance(5_000);
-    expect(sameKey(...folders)).toBe(true);
-    expect(await world.talk([first, ...nodes], [1, 2, 3])).toEqual(everyPair);
-  });
-
-  test("takes back a member whose folder was lost meanwhile (K2)", async () => {
-    const world = new World();
-    const folders: Folder[] = [{}, { isOld: true }, { isOld: true }];
-    const nodes = [];
-    for (const id of [2, 3]) nodes.push(await world.start(id, { folder: folders[id - 1] ?? {}, isFounder: false }));
-    nodes.unshift(await world.start(1, { folder: folders[0] ?? {} }));
-    await world.clock.advance(5_000);
-    expect(sameKey(...folders)).toBe(true);
-    expect(await world.talk(nodes, [1, 2, 3])).toEqual(everyPair);
-  });
+test("a single voter that has committed an entry before its key was durable draws one after a restart", async () => {
+  const world = new World();
+  const folder: Folder = { hasJoined: true };
+  await world.start(1, { folder, members: [1], isFounder: false });
+  await world.clock.advance(100);
+  expect(folder.key).toBeDefined();
 });
 
 describe("a stranger", () => {
@@ -360,9 +326,9 @@ describe("a stranger", () => {
   test("that knows all but the secret gets no frame through (K1)", async () => {
     const world = await members();
     const self = { clusterId: 9, nodeId: nodeId(2), incarnation: incarnation(200), consensus: "raft" } as const;
-    const part = { identity: key.identity, isOld: false, hasMembers: true };
+    const part = { identity: key.identity, hasMembers: true };
     const [nonce, cookie] = [new Uint8Array(16), new Uint8Array(16)];
-    for (const membership of [part, { ...part, identity: undefined }, { ...part, identity: undefined, isOld: true }]) {
+    for (const membership of [part, { ...part, identity: undefined }]) {
       const connection = await dial(world);
       connection.send(encodeHello(self, { id: nodeId(1), knownAs: 0, bootId: 5 }, { ...membership, nonce, cookie }));
       connection.send(encodePeerFrame(GROUP, { type: "member-query" }));

@@ -1,6 +1,5 @@
 /**
- * How a node gets the key of its cluster: at the founding, when it joins, after the loss of its folder, and when a
- * cluster of version 0.1 is updated.
+ * How a node gets the key of its cluster: at the founding, when it joins, and after the loss of its data directory.
  * Owns    drawing the key, giving it to members that have none, taking it.
  * Leaves  storing it to its caller; who is a member to `peers.ts`, which asks the groups; using it to `handshake.ts`.
  *
@@ -49,8 +48,8 @@ export interface EnrolmentOptions {
   readonly key: ClusterKey | undefined;
   /** The secret that the operators gave to every node of the cluster, if they did. */
   readonly toldSecret?: Uint8Array | undefined;
-  /** The folder has data of version 0.1, which had no keys. */
-  readonly isOld: boolean;
+  /** The node has seen a committed entry. A single voter can commit one before its key is durable. */
+  readonly hasJoined: boolean;
   /** The settings name the node as an initial member of a new cluster. */
   readonly isFounder: boolean;
   /** Makes the key durable. Nothing is proven with it before. */
@@ -107,7 +106,6 @@ export class Enrolment implements Membership {
   readonly #enrolled = new Set<NodeId>();
   readonly #invitations = new Map<NodeId, Invitation>();
   #key: ClusterKey | undefined;
-  #isOld: boolean;
   /** The connection on which this node waits for a key. */
   #holding: Connection | undefined;
   #keeping = false;
@@ -125,7 +123,6 @@ export class Enrolment implements Membership {
     this.#options = options;
     this.#port = port;
     this.#key = options.key;
-    this.#isOld = options.key === undefined && options.isOld;
     this.#cookieKey = ports.random.bytes(32);
   }
 
@@ -133,13 +130,9 @@ export class Enrolment implements Membership {
     return this.#key;
   }
 
-  get isOld(): boolean {
-    return this.#isOld;
-  }
-
   /** Why this node has no key yet; undefined if it has one, or does not need one yet. */
   get waitsFor(): string | undefined {
-    if (this.#key !== undefined || this.#isOld || !this.#options.isFounder) return undefined;
+    if (this.#key !== undefined || !this.#options.isFounder) return undefined;
     const missing = this.#port.members().filter(({ id }) => !this.#lacking.has(id));
     if (missing.length === 0) return undefined;
     const enrolled = missing.find(({ id }) => this.#enrolled.has(id));
@@ -150,17 +143,9 @@ export class Enrolment implements Membership {
     return `a new cluster begins when all its initial members have met, and ${nodes} did not answer yet`;
   }
 
-  metOldCluster(isDialled: boolean): boolean {
-    const { toldSecret } = this.#options;
-    if (this.#key !== undefined || toldSecret !== undefined) return false;
-    if (!isDialled && this.hasMembers) return false; // K2
-    this.#isOld = true;
-    return true;
-  }
-
   /** Also before the groups are open: the settings or the log have the list then. */
   get hasMembers(): boolean {
-    return this.#options.isFounder || this.#options.isOld || this.#port.members().length > 0;
+    return this.#options.isFounder || this.#options.hasJoined || this.#port.members().length > 0;
   }
 
   heard(from: NodeId, part: MembershipPart, isDialled: boolean): void {
@@ -214,8 +199,8 @@ export class Enrolment implements Membership {
 
   /** K4. */
   #mayDraw(): boolean {
-    const { isFounder } = this.#options;
-    if (!(this.#isOld || isFounder) || !this.#port.isListed()) return false;
+    const { isFounder, hasJoined } = this.#options;
+    if (!(hasJoined || isFounder) || !this.#port.isListed()) return false;
     return this.#port.members().every(({ id }) => id > this.#self.nodeId);
   }
 
@@ -395,7 +380,6 @@ export class Enrolment implements Membership {
         this.#keeping = false;
         if (this.#closed) return;
         this.#key = key;
-        this.#isOld = false;
         onKept();
         this.#port.enrolled();
         this.consider();

@@ -17,9 +17,9 @@ class Rig {
   readonly sender: FrameMultiplexer;
   readonly receiver: FrameMultiplexer;
 
-  constructor(helloVersion = 2) {
-    this.sender = new FrameMultiplexer(connection(this.to), this.clock, { helloVersion });
-    this.receiver = new FrameMultiplexer(connection(this.back), this.clock, { helloVersion });
+  constructor() {
+    this.sender = new FrameMultiplexer(connection(this.to), this.clock);
+    this.receiver = new FrameMultiplexer(connection(this.back), this.clock);
   }
 
   /** Delivers the next frame of the connection, and what it causes in the other direction. */
@@ -90,13 +90,6 @@ test("F3: send() refuses a frame when too much is waiting", () => {
   const taken = Array.from({ length: 6 }, (_, line) => rig.sender.send(large, line));
   expect(taken).toEqual([true, true, true, true, false, false]);
   expect(rig.sender.send(frame(10, 0))).toBe(true);
-});
-
-test("F4: to a peer of an earlier version every frame is sent whole and in order", () => {
-  const rig = new Rig(1);
-  rig.sender.send(frame(4 * MB, 1), 4);
-  rig.sender.send(frame(10, 2));
-  expect(rig.to.map(({ length }) => length)).toEqual([4 * MB, 10]);
 });
 
 test("any frames arrive complete, once, and in the order of their lines", () => {

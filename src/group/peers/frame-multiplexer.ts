@@ -10,7 +10,6 @@
  * F2. A small frame without a line is sent at once. On a slow link it waits for the window, and not for a large frame.
  * F3. At most `QUEUED_BYTES_MAX` wait here, and one frame of streams. A frame above that is not sent, and the caller
  *     learns it.
- * F4. To a peer that runs an earlier version every frame is sent whole and at once, because it cannot read pieces.
  *
  * Example: the leader sends an entry of 16 MB over a link of 1 MB/s.
  *   1. The entry is cut. The first pieces fill the window of 16 KB. The rest waits here.
@@ -22,11 +21,8 @@ import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Connection } from "../../ports/network.ts";
 import { encodePiece, FrameAssembler, OPEN_BYTES_MAX, OPEN_FRAMES_MAX, PIECE } from "./frame-pieces.ts";
-import type { RemoteProcess } from "./hello.ts";
 import { SendWindow } from "./send-window.ts";
 
-/** From this version of the hello on a peer reads pieces and returns marks. */
-const READS_PIECES = 2;
 /** Asks the peer to return the position in it (`send-window.ts`). */
 const MARK = 249;
 const MARK_RETURNED = 250;
@@ -51,7 +47,6 @@ interface Line {
 export class FrameMultiplexer {
   readonly #connection: Connection;
   readonly #clock: Clock;
-  readonly #readsPieces: boolean;
   readonly #window = new SendWindow();
   readonly #assembler = new FrameAssembler();
   /** Lines with frames to send. The first one is next. */
@@ -67,10 +62,9 @@ export class FrameMultiplexer {
   /** Called when no frame of `STREAMS_LINE` waits here any more. */
   onStreamsSent: () => void = () => undefined;
 
-  constructor(connection: Connection, clock: Clock, peer: Pick<RemoteProcess, "helloVersion">) {
+  constructor(connection: Connection, clock: Clock) {
     this.#connection = connection;
     this.#clock = clock;
-    this.#readsPieces = peer.helloVersion >= READS_PIECES;
   }
 
   /** Bytes that have not left this process. */
@@ -84,8 +78,8 @@ export class FrameMultiplexer {
    */
   send(frame: Uint8Array, line?: number): boolean {
     const isUrgent = line === undefined && frame.length <= SMALL_BYTES;
-    if (isUrgent || !this.#readsPieces) {
-      this.#connection.send(frame); // F2, F4
+    if (isUrgent) {
+      this.#connection.send(frame); // F2
       return true;
     }
     const isShort = frame.length <= Math.max(WHOLE_BYTES, this.#window.pieceBytes);

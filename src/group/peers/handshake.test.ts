@@ -10,9 +10,7 @@ const key: ClusterKey = { identity: new Uint8Array(16).fill(1), secret: new Uint
 function side(id: number, known: ClusterKey | undefined) {
   const membership: Membership & { key: ClusterKey | undefined } = {
     key: known,
-    isOld: false,
     hasMembers: true,
-    metOldCluster: () => false,
     heard: () => undefined,
     cookieFor: () => new Uint8Array(16),
   };
@@ -34,8 +32,8 @@ test("both sides are proven after three frames (K1)", () => {
   const [one, two] = [side(1, key), side(2, key)];
   one.handshake.begin(nodeId(2));
   expect(two.handshake.receive(one.next())).toBeUndefined();
-  expect(one.handshake.receive(two.next())).toMatchObject({ type: "accepted", isProven: true, process: { id: 2 } });
-  expect(two.handshake.receive(one.next())).toMatchObject({ type: "accepted", isProven: true, process: { id: 1 } });
+  expect(one.handshake.receive(two.next())).toMatchObject({ type: "accepted", process: { id: 2 } });
+  expect(two.handshake.receive(one.next())).toMatchObject({ type: "accepted", process: { id: 1 } });
 });
 
 test("the acceptor's proof cannot be sent back as the dialler's (K1)", () => {
@@ -50,6 +48,13 @@ test("a node that gets its key during the handshake begins again, and blames nob
   const [one, two] = [side(1, undefined), side(2, key)];
   one.handshake.begin(nodeId(2));
   one.membership.key = key;
+  expect(two.handshake.receive(one.next())).toEqual({ type: "not-enrolled" });
+  expect(one.handshake.receive(two.next())).toEqual({ type: "not-enrolled" });
+});
+
+test("two nodes without a key do not accept each other (K2)", () => {
+  const [one, two] = [side(1, undefined), side(2, undefined)];
+  one.handshake.begin(nodeId(2));
   expect(two.handshake.receive(one.next())).toEqual({ type: "not-enrolled" });
   expect(one.handshake.receive(two.next())).toEqual({ type: "not-enrolled" });
 });

@@ -14,8 +14,7 @@
  *     proof covers all bytes of both hellos: node ids, data folders, processes, the cluster's identity, and a nonce of
  *     each side. So a recorded proof fits no other connection, process or node, and the acceptor's proof cannot be sent
  *     back as the dialler's.
- * K2. Frames without a proof are accepted only in a cluster that is older than cluster keys and has none yet. An empty
- *     node believes this only of a peer that it dialled itself, or if its settings name no members.
+ * K2. A node without a key completes no handshake, so it receives no frames.
  *
  * Example for K1: someone records how node 2 connects to node 1, and sends the same bytes to node 1 a day later. Node 1
  * answers with a new nonce. The recorded proof covers the old one, so it is refused, and the connection of the real
@@ -44,10 +43,6 @@ import {
 /** What this node knows of its cluster. It changes while the node runs. */
 export interface Membership {
   readonly key: ClusterKey | undefined;
-  /** There is no key because the cluster is from version 0.1 (K2). */
-  readonly isOld: boolean;
-  /** A node of a cluster from version 0.1 was met. True: this node belongs to such a cluster now. */
-  metOldCluster(isDialled: boolean): boolean;
   /** This node knows other members, by the settings or by its log. */
   readonly hasMembers: boolean;
   /** What a node said about its key. `isDialled`: this node dialled it, so its hello has no cookie. */
@@ -72,7 +67,6 @@ export type HandshakeResult =
       readonly type: "accepted";
       readonly process: RemoteProcess;
       readonly knownAs: number;
-      readonly isProven: boolean;
       /** The other side has dialled a bulk connection. */
       readonly isBulk: boolean;
     }
@@ -122,7 +116,7 @@ export class Handshake {
     if (bytes[0] !== PROOF) return undefined;
     if (!isSameProof(state.expected, bytes.subarray(1)))
       return this.#refuse(wrongSecret(state.hello), "secret-mismatch");
-    return accepted(state.hello, true);
+    return accepted(state.hello);
   }
 
   #greeted(bytes: Uint8Array, state: Extract<State, { readonly type: "greeting" }>): HandshakeResult {
@@ -132,15 +126,9 @@ export class Handshake {
     if (hello.type === "refused") return hello.byPeer ? hello : this.#refuse(hello.why, hello.code);
     const { process, membership: theirs } = hello;
     const isDialled = sent !== undefined;
-    if (theirs !== undefined) membership.heard(process.id, theirs, isDialled);
+    membership.heard(process.id, theirs, isDialled);
     const { key } = state.sent === undefined ? membership : state;
-    if (key === undefined) return this.#withoutKey(hello, isDialled);
-    if (theirs === undefined) {
-      return this.#refuse(
-        `node ${process.id} runs a version from before clusters had a secret, and cannot prove that it is a member; update it`,
-      );
-    }
-    if (theirs.identity === undefined) return this.#notEnrolled(process.id, isDialled);
+    if (key === undefined || theirs.identity === undefined) return this.#notEnrolled(process.id, isDialled); // K2
     if (!equalBytes(theirs.identity, key.identity)) {
       const [other, own] = [shortIdentity(theirs.identity), shortIdentity(key.identity)];
       return this.#refuse(
@@ -162,24 +150,11 @@ export class Handshake {
   /** The dialler checks the acceptor's proof, and gives its own. */
   #prove(hello: Hello, ours: Uint8Array, bytes: Uint8Array, key: ClusterKey): HandshakeResult {
     const theirs = bytes.subarray(0, -PROOF_BYTES);
-    const proof = hello.membership?.proof ?? new Uint8Array(0);
+    const { proof } = hello.membership;
     if (!isSameProof(this.#proof(key, ACCEPTS, ours, theirs), proof))
       return this.#refuse(wrongSecret(hello), "secret-mismatch");
     this.#parts.send(concatBytes([Uint8Array.of(PROOF), this.#proof(key, DIALS, ours, theirs)]));
-    return accepted(hello, true);
-  }
-
-  /** K2. */
-  #withoutKey(hello: Hello, isDialled: boolean): HandshakeResult {
-    const { membership } = this.#parts;
-    const { process, membership: theirs } = hello;
-    const isFromOld = theirs === undefined || (theirs.identity === undefined && theirs.isOld);
-    const isOld = membership.isOld || (isFromOld && membership.metOldCluster(isDialled));
-    // A dialled node that does not know yet that the cluster is old learns it when it dials.
-    const isMutual = isOld && theirs?.identity === undefined && (isFromOld || !isDialled);
-    if (!isMutual) return this.#notEnrolled(process.id, isDialled);
-    if (!isDialled) this.#parts.send(this.#hello(process.id));
-    return accepted(hello, false);
+    return accepted(hello);
   }
 
   #notEnrolled(to: NodeId, isDialled: boolean): HandshakeResult {
@@ -189,8 +164,8 @@ export class Handshake {
 
   #hello(to: NodeId, cookie: Uint8Array = new Uint8Array(COOKIE_BYTES), isBulk = false): Uint8Array {
     const { self, bootId, membership, random, knownAs } = this.#parts;
-    const { key, isOld, hasMembers } = membership;
-    const part = { identity: key?.identity, isOld, hasMembers, isBulk, nonce: random.bytes(NONCE_BYTES), cookie };
+    const { key, hasMembers } = membership;
+    const part = { identity: key?.identity, hasMembers, isBulk, nonce: random.bytes(NONCE_BYTES), cookie };
     return encodeHello(self, { id: to, knownAs: knownAs(to), bootId }, part);
   }
 
@@ -209,6 +184,6 @@ export class Handshake {
 
 const wrongSecret = ({ process }: Hello): string => `node ${process.id} does not know the cluster's secret`;
 
-function accepted({ process, knownAs, membership }: Hello, isProven: boolean): HandshakeResult {
-  return { type: "accepted", process, knownAs, isProven, isBulk: membership?.isBulk === true };
+function accepted({ process, knownAs, membership }: Hello): HandshakeResult {
+  return { type: "accepted", process, knownAs, isBulk: membership.isBulk === true };
 }

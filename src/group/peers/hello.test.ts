@@ -1,5 +1,6 @@
 /** The bytes of the hello, and the reasons to refuse a peer. `peers.test.ts` tests what follows from a refusal. */
 import { describe, expect, test } from "vitest";
+import { BytesError } from "../../base/bytes.ts";
 import { incarnation, nodeId } from "../../base/ids.ts";
 import { encodeHello, encodeRefusal, HELLO_VERSION, type HandshakeIdentity, readHello } from "./hello.ts";
 
@@ -14,7 +15,6 @@ const two: HandshakeIdentity = { ...one, nodeId: nodeId(2), incarnation: incarna
 const toOne = { id: nodeId(1), knownAs: 100, bootId: 7 };
 const part = {
   identity: new Uint8Array(16).fill(1),
-  isOld: false,
   hasMembers: true,
   nonce: new Uint8Array(16).fill(2),
   cookie: new Uint8Array(16).fill(3),
@@ -27,15 +27,17 @@ describe("readHello()", () => {
     expect(readHello(encodeHello(two, toOne, part), one)).toEqual({ type: "hello", process, knownAs: 100, membership });
   });
 
-  test("accepts the hello of version 0.1, which says nothing of a key", () => {
-    const hello = encodeHello(two, toOne, part);
-    const old = hello.subarray(0, hello.length - 2 - 3 * 16);
-    expect(readHello(old, one)).toMatchObject({
-      type: "hello",
-      process: { helloVersion: 0 },
-      knownAs: 100,
-      membership: undefined,
+  test("rejects another protocol version", () => {
+    const why = "the peer uses protocol version 1, and node 1 requires version 2";
+    expect(readHello(encodeHello(two, toOne, part).with(5, 1), one)).toMatchObject({
+      type: "refused",
+      byPeer: false,
+      why,
     });
+  });
+
+  test("throws BytesError for a hello without its membership part", () => {
+    expect(() => readHello(encodeHello(two, toOne, part).subarray(0, -2 - 3 * 16), one)).toThrow(BytesError);
   });
 
   test.each([

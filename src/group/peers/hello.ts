@@ -2,9 +2,6 @@
  * The hello: the first frame in each direction on a connection between two nodes, and the refusal that may follow.
  * Owns    the bytes, and the refusals that need nothing but the two hellos.
  * Leaves  the proof of the secret to `handshake.ts`; the invariants N1–N3 to `peers.ts`.
- *
- * Nodes of version 0.1 send a hello without its last part (`MembershipPart`) and do not read that part in the hellos of
- * others. So both versions understand each other until the cluster has a key.
  */
 import { ByteReader, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type Incarnation, incarnation, type NodeId, nodeId } from "../../base/ids.ts";
@@ -23,8 +20,6 @@ export interface HandshakeIdentity {
    * configuration, because then these settings no longer matter.
    */
   readonly bootstrap?: () => string | undefined;
-  /** Tests of mixed versions let a node speak as an earlier one. Default: `HELLO_VERSION`. */
-  readonly helloVersion?: number;
 }
 
 /** The process at the other end of a connection. */
@@ -33,7 +28,7 @@ export interface RemoteProcess {
   readonly incarnation: Incarnation;
   /** A random number that each process draws when it starts (N2). */
   readonly bootId: number;
-  /** The version of the hello's last part, which says what the process can read. 0: version 0.1, without that part. */
+  /** The `HELLO_VERSION` of the process. */
   readonly helloVersion: number;
 }
 
@@ -41,8 +36,6 @@ export interface RemoteProcess {
 export interface MembershipPart {
   /** Undefined: the node has no key yet. */
   readonly identity: Uint8Array | undefined;
-  /** It has no key because its cluster is from version 0.1. */
-  readonly isOld: boolean;
   /** It has a list of members, and takes a key only from one that it has dialled (K3 of `enrolment.ts`). */
   readonly hasMembers: boolean;
   /** It has dialled this connection for bulk data. */
@@ -59,8 +52,7 @@ export interface Hello {
   readonly process: RemoteProcess;
   /** The data folder by which the peer knows this node; 0: by none. */
   readonly knownAs: number;
-  /** Undefined: a node of version 0.1. */
-  readonly membership: MembershipPart | undefined;
+  readonly membership: MembershipPart;
 }
 
 const refusalCodes = ["other", "foreign-cluster", "engine-mismatch", "secret-mismatch", "bootstrap-pending"] as const;
@@ -79,12 +71,10 @@ export type HelloResult =
   | ({ readonly type: "refused"; readonly byPeer: boolean } & PeerRefusal);
 
 const MAGIC = 0x414c_5448; // "ALTH"
-const VERSION = 1;
-/**
- * 2: the node reads frames in pieces (`frame-multiplexer.ts`). 3: it reads streams (`streams/peer-streams.ts`). 4: it reads blobs with their checksums
- * (`node/files/peer-blobs.ts`). 5: it takes bulk connections (`bulk-connections.ts`).
- */
-export const HELLO_VERSION = 5;
+/** Nodes with different protocol versions reject each other. Version 1 was never released. */
+const VERSION = 2;
+/** The level of compatible additions to the protocol, for rolling upgrades. A later level only appends to the hello. */
+export const HELLO_VERSION = 1;
 export const HELLO = 0;
 const REFUSED = 255;
 export const NONCE_BYTES = 16;
@@ -102,10 +92,8 @@ export function encodeHello(
   const out = new ByteWriter(192).u8(HELLO).u32(MAGIC).u8(VERSION).u53(self.clusterId).varint(self.nodeId);
   out.u53(self.incarnation).varint(to.id).u53(to.bootId).u8(consensusEngines.indexOf(self.consensus));
   out.text(self.bootstrap?.() ?? "").u53(to.knownAs);
-  const { identity, isOld, hasMembers, isBulk = false, nonce, cookie } = membership;
-  out
-    .u8(self.helloVersion ?? HELLO_VERSION)
-    .u8((identity === undefined ? 0 : 1) | (isOld ? 2 : 0) | (hasMembers ? 4 : 0) | (isBulk ? 8 : 0));
+  const { identity, hasMembers, isBulk = false, nonce, cookie } = membership;
+  out.u8(HELLO_VERSION).u8((identity === undefined ? 0 : 1) | (hasMembers ? 2 : 0) | (isBulk ? 4 : 0));
   out
     .raw(identity ?? new Uint8Array(IDENTITY_BYTES))
     .raw(nonce)
@@ -133,7 +121,8 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   const kind = input.u8();
   if (kind !== HELLO || input.u32() !== MAGIC) return refuse("this is not an Althing peer");
   const version = input.u8();
-  if (version !== VERSION) return refuse(`peer protocol ${version}, here ${VERSION}`);
+  if (version !== VERSION)
+    return refuse(`the peer uses protocol version ${version}, and node ${self.nodeId} requires version ${VERSION}`);
   const clusterId = input.u53();
   const from = input.varint();
   if (clusterId !== self.clusterId)
@@ -144,12 +133,11 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   const folder = input.u53();
   const to = input.varint();
   const bootId = input.u53();
-  // Versions before Paxos do not name their engine.
-  const engine = consensusEngines[input.remaining === 0 ? 0 : input.u8()];
-  const bootstrap = input.remaining === 0 ? "" : input.text();
-  const knownAs = input.remaining === 0 ? 0 : input.u53();
-  const helloVersion = input.remaining === 0 ? 0 : input.u8(); // a later version only adds to the end
-  const membership = helloVersion === 0 ? undefined : readMembership(input);
+  const engine = consensusEngines[input.u8()];
+  const bootstrap = input.text();
+  const knownAs = input.u53();
+  const helloVersion = input.u8();
+  const membership = readMembership(input);
   if (from === 0 || folder === 0 || bootId === 0) return refuse("a node without an id");
   if (to !== self.nodeId) return refuse(`this is node ${self.nodeId}, not ${to}`);
   if (engine !== self.consensus) {
@@ -178,9 +166,8 @@ function readMembership(input: ByteReader): MembershipPart {
   const proof = input.remaining === 0 ? new Uint8Array(PROOF_BYTES) : input.raw(PROOF_BYTES);
   return {
     identity: (flags & 1) === 0 ? undefined : identity,
-    isOld: (flags & 2) !== 0,
-    hasMembers: (flags & 4) !== 0,
-    isBulk: (flags & 8) !== 0,
+    hasMembers: (flags & 2) !== 0,
+    isBulk: (flags & 4) !== 0,
     nonce,
     cookie,
     proof,

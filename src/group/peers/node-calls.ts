@@ -176,11 +176,6 @@ export class PeerCalls implements NodeCalls {
     return this.#peers.openStream(to, CALLS_GROUP, kind, header);
   }
 
-  /** As `Peers.helloVersionOf`. */
-  helloVersionOf(id: NodeId): number {
-    return this.#peers.helloVersionOf(id);
-  }
-
   /** The header and the bytes of such a stream are only lent: the handler copies what it keeps (V4 of `bulk-connections.ts`). */
   onStream(kind: StreamKind, handler: StreamHandler): void {
     this.#peers.onStream(CALLS_GROUP, kind, (from, reader) => {

@@ -23,8 +23,6 @@ import type { UnprovenConnections } from "./unproven-connections.ts";
 const HANDSHAKE_MS = 2_000;
 /** Before the handshake is done, nobody can make this node store more than this. */
 const HANDSHAKE_BYTES_MAX = 4 * 1024;
-/** From this version of the hello on a peer reads streams. */
-const READS_STREAMS = 3;
 
 export interface PeerLinkParts {
   readonly clock: Clock;
@@ -52,7 +50,6 @@ export class PeerLink {
   readonly #handshake: Handshake;
   #timeout: Timer | undefined;
   #peer: RemoteProcess | undefined;
-  #isProven = false;
   #isBulk = false;
   #frames: FrameMultiplexer | undefined;
   #streams: PeerStreams | undefined;
@@ -84,14 +81,9 @@ export class PeerLink {
     return this.#frames;
   }
 
-  /** Undefined before the handshake is done, and if the peer's version knows no streams. */
+  /** Undefined before the handshake is done. */
   get streams(): PeerStreams | undefined {
     return this.#streams;
-  }
-
-  /** True if the other side was accepted without a proof, because the cluster had no secret (K2 of `handshake.ts`). */
-  get isUnproven(): boolean {
-    return this.#peer !== undefined && !this.#isProven;
   }
 
   /** True for a connection of `bulk-connections.ts`. The acceptor learns it in the handshake. */
@@ -155,11 +147,10 @@ export class PeerLink {
     if (result === undefined) return;
     if (result.type === "accepted") {
       this.#peer = result.process;
-      this.#isProven = result.isProven;
       this.#isBulk ||= result.isBulk;
       if (this.#isBulk) this.connection.lendFrames?.();
-      this.#frames = new FrameMultiplexer(this.connection, this.#parts.clock, result.process);
-      if (result.process.helloVersion >= READS_STREAMS) this.#streams = this.#openStreams(result.process, this.#frames);
+      this.#frames = new FrameMultiplexer(this.connection, this.#parts.clock);
+      this.#streams = this.#openStreams(result.process, this.#frames);
       this.#settled();
       this.connection.limitFrames(undefined);
       return this.#listener.accepted(result.process, result.knownAs);

@@ -40,7 +40,6 @@ class World {
       consensus?: ConsensusEngine;
       bootstrap?: () => string | undefined;
       enrolment?: EnrolmentOptions;
-      helloVersion?: number;
       toldAddress?: (id: number) => string | undefined;
       address?: string;
     } = {},
@@ -58,7 +57,6 @@ class World {
         consensus,
         enrolment: options.enrolment ?? enrolled,
         ...(options.bootstrap === undefined ? {} : { bootstrap: options.bootstrap }),
-        ...(options.helloVersion === undefined ? {} : { helloVersion: options.helloVersion }),
       },
     );
     const tell = (what: string): void => void this.told.push({ node, what });
@@ -112,12 +110,11 @@ test("Peers connect, and send frames in both directions", async () => {
   expect(world.of(1)).toContain("read of 2");
 });
 
-test("Peers open streams to the group's handler, and none to a node of an earlier version", async () => {
+test("Peers open streams to the group's handler", async () => {
   const world = new World();
   const one = await world.start(1);
   const two = await world.start(2);
-  await world.start(3, { helloVersion: 2 });
-  one.setPeers([member(1), member(2), member(3)]);
+  one.setPeers([member(1), member(2)]);
   const heard: string[] = [];
   two.onStream(GROUP, StreamKind.snapshots, (from, reader) => {
     heard.push(`from ${from}: ${fromUtf8(reader.header)}`);
@@ -127,7 +124,6 @@ test("Peers open streams to the group's handler, and none to a node of an earlie
     one.openStream(nodeId(to), group, StreamKind.snapshots, utf8("a snapshot"));
   expect(open(2)).toBeUndefined(); // there is no connection yet
   await world.clock.advance(100);
-  expect(open(3)).toBeUndefined();
   const [taken, refused] = [open(2), open(2, groupId(5))];
   if (taken === undefined || refused === undefined) throw new Error("no stream was opened");
   taken.onEnd = (end) => void heard.push(`the writer: ${end.type}`);

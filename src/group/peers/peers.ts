@@ -226,8 +226,8 @@ export class Peers {
   }
 
   /**
-   * Opens a stream to another node, where `onStream` takes it. Undefined: there is no connection, too many streams are
-   * open, or the node runs a version without streams. `header` has at most `STREAM_HEADER_BYTES_MAX`.
+   * Opens a stream to another node, where `onStream` takes it. Undefined: there is no connection, or too many streams
+   * are open. `header` has at most `STREAM_HEADER_BYTES_MAX`.
    */
   openStream(to: NodeId, group: GroupId, kind: StreamKind, header: Uint8Array): StreamWriter | undefined {
     const peer = this.#peers.get(to);
@@ -270,12 +270,6 @@ export class Peers {
   /** Of the newest process of a node that this one has met (N2). 0: none yet. */
   bootIdOf(id: NodeId): number {
     return this.#peers.get(id)?.bootId ?? 0;
-  }
-
-  /** What a connected node can read (`hello.ts`). 0: there is no connection, or nothing new. */
-  helloVersionOf(id: NodeId): number {
-    const peer = this.#peers.get(id);
-    return (peer?.dialled ?? peer?.accepted)?.peer?.helloVersion ?? 0;
   }
 
   async close(): Promise<void> {
@@ -509,11 +503,8 @@ export class Peers {
 
   // ---------------------------------------------------------------- handshake
 
-  /** This node has the cluster's key now. Connections that were made without it are made again. */
+  /** This node has the cluster's key now, so its handshakes can succeed. */
   #enrolled(): void {
-    for (const link of [...this.#links]) {
-      if (link.isUnproven) this.#abandon(link, "the cluster has a secret now");
-    }
     for (const peer of this.#peers.values()) {
       peer.failures = 0;
       this.#dial(peer);

@@ -1,7 +1,7 @@
 /**
  * Carries the chunks of a snapshot to a follower: over a stream, so that a follower with a slow disk has little of it in
- * memory, and all snapshots together delay a log entry by one piece (B2 and B5 of `streams/peer-streams.ts`). To a node
- * whose version knows no streams they go as frames.
+ * memory, and all snapshots together delay a log entry by one piece (B2 and B5 of `streams/peer-streams.ts`). If no
+ * stream can be opened, they are sent as frames.
  *
  * On a stream each chunk has its length before it. A chunk counts as used when the follower has stored it.
  */

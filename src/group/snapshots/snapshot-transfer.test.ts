@@ -19,7 +19,7 @@ const LEADER = nodeId(1);
 const start = { index: logIndex(100), term: term(3), chain: 5, configuration: EMPTY_CONFIGURATION };
 const meta = utf8("meta");
 
-/** How the chunks travel: as frames to a node of an earlier version. */
+/** How the chunks travel: as frames if no stream is available. */
 const ways = ["streams", "frames"] as const;
 type Way = (typeof ways)[number];
 

@@ -53,7 +53,7 @@ export interface SenderOptions {
   readonly bytesPerSecond: number;
   readonly crc32: (bytes: Uint8Array) => number;
   readonly send: (frame: PeerFrame) => boolean;
-  /** For the chunks. Undefined: the follower's version knows no streams, or no stream can be opened now. */
+  /** For the chunks. Undefined: no stream can be opened now. */
   readonly openStream: () => StreamWriter | undefined;
   /** Bytes that are queued for the follower's connection. A chunk that still waits there need not be sent again. */
   readonly queuedBytes: () => number;

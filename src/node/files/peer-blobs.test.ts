@@ -11,10 +11,10 @@ import { decodeBlobHeader } from "./blob-wire.ts";
 import type { LocalBlobs } from "./local-blobs.ts";
 import { PeerBlobs } from "./peer-blobs.ts";
 
-test("Q4: a node of an earlier version gets a blob without its checksums", async () => {
+test("a streamed blob carries its checksums", async () => {
   const clock = new ManualClock();
   const network = new FakeNetwork();
-  const start = async (id: number, version: { readonly helloVersion?: number } = {}) => {
+  const start = async (id: number) => {
     const peers = new Peers(
       { clock, network, observer: new FakeObserver(), kernels: fakeKernels, random: fakeRandom(id) },
       {
@@ -23,7 +23,6 @@ test("Q4: a node of an earlier version gets a blob without its checksums", async
         incarnation: incarnation(100 * id),
         consensus: "raft",
         enrolment: enrolled,
-        ...version,
       },
     );
     await peers.listen(`n${id}`);
@@ -32,7 +31,7 @@ test("Q4: a node of an earlier version gets a blob without its checksums", async
   const one = await start(1);
   const others = [
     { id: nodeId(2), ...(await start(2)) },
-    { id: nodeId(3), ...(await start(3, { helloVersion: 3 })) },
+    { id: nodeId(3), ...(await start(3)) },
   ];
   one.peers.setPeers([1, 2, 3].map((id) => ({ id: nodeId(id), address: `n${id}`, incarnation: 0 })));
   await clock.advance(100);
@@ -57,5 +56,8 @@ test("Q4: a node of an earlier version gets a blob without its checksums", async
     await clock.advance(10);
     expect(await put).toContain("it was only asked");
   }
-  expect(checksums).toEqual([[7, 7], undefined]);
+  expect(checksums).toEqual([
+    [7, 7],
+    [7, 7],
+  ]);
 });

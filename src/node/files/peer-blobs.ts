@@ -6,8 +6,6 @@
  * Q1. A put has succeeded only if the blob is synced there: the other node answers a call, or uses up the last byte of a stream, after its
  *     sync.
  * Q2. At most `STREAMS_MAX` blobs travel to a node at once, so that a snapshot always finds a free stream.
- * Q4. A node of an earlier version gets blobs without their checksums, because it refuses a header that is longer than it knows. So uploads go on while the
- *     nodes of a cluster are restarted with a new version, one after the other.
  */
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -54,8 +52,6 @@ export interface LocalAnswers {
 export const CALL_BODY_BYTES_MAX: number = 64 * 1024;
 /** Q2. */
 const STREAMS_MAX = 12;
-/** Q4: from this version of the hello on. */
-const READS_CHECKSUMS = 4;
 
 export class PeerBlobs implements BlobNodes, UpkeepNodes {
   readonly self: NodeId;
@@ -142,8 +138,7 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes {
     try {
       if (signal.aborted) throw givenUp(node);
       const { calls } = this.#options;
-      const told = calls.helloVersionOf(node) >= READS_CHECKSUMS ? header : { ...header, checksums: undefined }; // Q4
-      const writer = calls.openStream(node, StreamKind.blobs, encodeBlobHeader(told));
+      const writer = calls.openStream(node, StreamKind.blobs, encodeBlobHeader(header));
       if (writer !== undefined) return await send(writer, { parts, checksums: header.checksums }, signal, node);
       const isConnected = this.#options.isConnected(node);
       const why = isConnected ? "it takes no more streams now" : "it is not connected";

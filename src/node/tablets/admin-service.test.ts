@@ -58,7 +58,7 @@ class Cluster {
   /** The key that halves each tablet. */
   middle: Uint8Array = new Uint8Array();
   /** What each node says of its busy tablets. No entry: it does not answer. */
-  readonly busy = new Map<number, readonly GroupId[] | "old version">();
+  readonly busy = new Map<number, readonly GroupId[]>();
   /** The tablets that were asked for their transactions. */
   readonly surveyed: GroupId[] = [];
   readonly admin: AdminService;
@@ -104,7 +104,6 @@ class Cluster {
   #busyAt(node: NodeId): Uint8Array {
     const busy = this.busy.get(node);
     if (busy === undefined) throw new AlthingError("UNREACHABLE", "Cannot ask: not connected");
-    if (busy === "old version") throw new AlthingError("REQUEST_INVALID", "Cannot answer the call: an unknown call");
     return encodeTabletIds(busy);
   }
 
@@ -367,12 +366,5 @@ describe("AdminService.transactions()", () => {
     cluster.busy.set(1, []).set(2, [RIGHT]);
     await cluster.admin.transactions();
     expect(cluster.surveyed).toEqual([RIGHT]);
-  });
-
-  test("asks all tablets while a node of an earlier version is there", async () => {
-    const cluster = await Cluster.found();
-    cluster.busy.set(1, "old version").set(2, [RIGHT]);
-    await cluster.admin.transactions();
-    expect(cluster.surveyed).toEqual([LEFT, RIGHT]);
   });
 });

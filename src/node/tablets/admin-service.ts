@@ -235,7 +235,6 @@ export class AdminService implements KeyspaceAdmin {
     const { calls, map, nodes } = this.#options;
     const answers = await Promise.all(nodes().map(({ id }) => calls.busyTablets(id, LOOK_MS)));
     const { descriptors } = map();
-    if (answers.includes(undefined)) return descriptors; // during an upgrade
     const busy = new Set(answers.flat());
     return descriptors.filter(({ tablet }) => busy.has(tablet));
   }

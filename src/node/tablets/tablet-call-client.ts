@@ -50,18 +50,15 @@ export class TabletCallClient {
     return undefined;
   }
 
-  /**
-   * The tablets that `node` leads and in which transactions wait or have prepared; none if it does not answer in time.
-   * Undefined: it is of a version that cannot tell. Fails with CLOSED.
-   */
-  async busyTablets(node: NodeId, timeoutMs: number): Promise<readonly GroupId[] | undefined> {
+  /** The tablets led by the node in which transactions wait or have prepared. Empty if the node does not respond. */
+  async busyTablets(node: NodeId, timeoutMs: number): Promise<readonly GroupId[]> {
     try {
       return decodeTabletIds(
         await this.#options.calls.call(node, CallService.tabletCalls, BUSY_TABLETS_CALL, { timeoutMs }),
       );
     } catch (error) {
       if (!(error instanceof AlthingError) || error.code === "CLOSED") throw error;
-      return error.code === "REQUEST_INVALID" ? undefined : [];
+      return [];
     }
   }
 }

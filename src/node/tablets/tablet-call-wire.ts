@@ -59,7 +59,7 @@ const rightMerges = ["open", "sealed", "dissolved"] as const satisfies readonly 
 
 /**
  * The one call about all tablets that a node leads: in which of them do transactions wait, or have prepared? It has the
- * form of the others, with a tag far from theirs. A node of an earlier version answers it with REQUEST_INVALID.
+ * form of the others, with a tag far from theirs.
  */
 export const BUSY_TABLETS_CALL: Uint8Array = Uint8Array.of(VERSION, 255, 1);
 
