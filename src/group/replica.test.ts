@@ -109,7 +109,7 @@ describe("Replica", () => {
     const meta = replica.encodeMeta(startAt(1), leaving);
     expect(startOfMeta(meta)).toEqual(startAt(1));
     expect(make().replica.restoreMeta(meta)).toEqual({ start: startAt(1), leaving });
-    expect(replica.encodeMeta(startAt(1))[0], "what an earlier version wrote and reads").toBe(1);
+    expect(replica.encodeMeta(startAt(1))[0], "the encoding without leaving voters").toBe(1);
   });
 
   test("restoreMeta() throws BytesError for a truncated meta and for an unknown version", () => {

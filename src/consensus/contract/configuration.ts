@@ -124,7 +124,7 @@ export function configurationQuorums(configuration: Configuration): QuorumVerdic
   return requireState(memberQuorums(quorums, incomingVoters(configuration), nonVoters), acceptors);
 }
 
-/** Configurations without custom quorums keep this older version, so that their bytes do not change. */
+/** The encoding of a configuration without custom quorums, which omits them. */
 const VERSION_MAJORITY = 1;
 const VERSION_QUORUMS = 2;
 const VOTER = 1;

@@ -17,7 +17,7 @@ export interface StoreState {
   readonly alarms: readonly AlarmMember[];
 }
 
-/** The version of the encoding. Version 1 had no timestamps, version 2 had no directory. */
+/** The version of the encoding. */
 const VERSION = 3;
 
 /** Equal states give equal bytes. */
@@ -35,14 +35,13 @@ export function encodeState(state: StoreState): Uint8Array {
 /** Throws `BytesError` if the bytes were not written by `encodeState`. */
 export function decodeState(bytes: Uint8Array): StoreState {
   const input = new ByteReader(bytes);
-  const version = input.u8();
-  if (version < 1 || version > VERSION) throw new BytesError("unknown version of the store's state");
+  if (input.u8() !== VERSION) throw new BytesError("unknown version of the store's state");
   const revision = input.u53();
   const compactRevision = input.u53() - 1; // −1 means never compacted
   const lastMemberId = input.u53();
-  const timestampBound = version < 2 ? 0 : input.u53();
-  const directoryVersion = version < 3 ? 0 : input.u53();
-  const directoryCount = version < 3 ? 0 : input.varint();
+  const timestampBound = input.u53();
+  const directoryVersion = input.u53();
+  const directoryCount = input.varint();
   const alarms: AlarmMember[] = [];
   for (let left = input.varint(); left > 0; left--) {
     const alarm = input.varint();

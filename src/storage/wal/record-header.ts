@@ -10,7 +10,6 @@
  * With different seeds, CRC-32 gives different checksums for the same bytes. So a record from an earlier use of a
  * segment file never verifies under the file's new number. Header and body have separate checksums, so an intact header
  * still names an entry whose body is damaged. Records begin at multiples of 8 bytes, batches at multiples of a sector.
- * Version 2 added heads; version 1 can still be read.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { GroupId } from "../../base/ids.ts";
@@ -43,9 +42,6 @@ export const KIND_NOTE = 0x8000;
  * it.
  */
 export const KIND_HEAD = 0x8001;
-
-/** From this version on, every segment with records has a head, and a file has its length before it gets its number. */
-export const VERSION_WITH_HEADS = 2;
 
 export interface RecordHeader {
   readonly version: number;

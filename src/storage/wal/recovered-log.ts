@@ -40,7 +40,6 @@ import {
   KIND_HEAD,
   KIND_NOTE,
   type RecordHeader,
-  VERSION_WITH_HEADS,
 } from "./record-header.ts";
 import { RecoveredRecord, type SegmentBodies } from "./recovered-record.ts";
 import { Segment } from "./segment.ts";
@@ -139,7 +138,6 @@ export class RecoveredLog {
   #durable = 0;
   #lastLsn = 0;
   #lastBatch = 0;
-  #lastVersion = VERSION_WITH_HEADS;
   #highestBatch = 0;
   #batchEnded = true;
   /** The file ends in the middle of the last record's body. */
@@ -179,13 +177,12 @@ export class RecoveredLog {
       this.#dropAttempt(header.durable);
     if (lsn <= this.#lastLsn || header.batch < this.#lastBatch) return false; // R5
     if (this.#batchEnded && header.batch === this.#lastBatch) return false; // R5
-    const isFirst = offset <= (header.version < VERSION_WITH_HEADS ? 0 : HEADER_BYTES);
+    const isFirst = offset <= HEADER_BYTES;
     if (!this.#hasRecords && this.#oldest > 1) this.#begin(lsn, segment.number, isFirst);
     if (lsn > this.#lastLsn + 1) this.#hole(this.#lastLsn + 1, lsn - 1, segment.number, isFirst);
     this.#hasRecords = true;
     this.#lastLsn = lsn;
     this.#lastBatch = header.batch;
-    this.#lastVersion = header.version;
     this.#batchEnded = (header.flags & FLAG_BATCH_END) !== 0;
     this.#isClipped = offset + HEADER_BYTES + header.bodyLength > segment.bytes.length;
     if (end > segment.bytes.length) end = segment.bytes.length;
@@ -255,7 +252,6 @@ export class RecoveredLog {
       hasRecords: this.#hasRecords,
       batchEnded: this.#batchEnded,
       isClipped: this.#isClipped,
-      version: this.#lastVersion,
     };
   }
 

@@ -2,7 +2,7 @@
  * Finds out whether somebody cut short or removed a file at the end of the log: R6 of `recovered-log.ts`. Pure: it only
  * gets the lengths of the files.
  */
-import { alignUp, HEADER_BYTES, SECTOR_BYTES, VERSION_WITH_HEADS } from "./record-header.ts";
+import { alignUp, HEADER_BYTES, SECTOR_BYTES } from "./record-header.ts";
 import { segmentName } from "./segment-files.ts";
 
 /** One file of the log. */
@@ -23,8 +23,6 @@ export interface LogEnd {
   readonly batchEnded: boolean;
   /** The file ends in the middle of the last record's body. */
   readonly isClipped: boolean;
-  /** Version of the last record's header. */
-  readonly version: number;
 }
 
 /** Records are missing at the end of the log. */
@@ -43,8 +41,8 @@ export function findTruncation(files: readonly FileEnd[], end: LogEnd, segmentBy
   if (last === undefined) return undefined;
   let place = firstPlace(last);
   if (end.hasRecords) place = end.batchEnded ? alignUp(end.offset, SECTOR_BYTES) : end.offset;
-  const isClipped = end.isClipped && end.version >= VERSION_WITH_HEADS; // W7: the file once had its whole length
-  if (isClipped || isTruncated(last, place, end.version)) return truncationOf(last, place, segmentBytes);
+  // W7: a file with a clipped record once had its whole length.
+  if (end.isClipped || isTruncated(last, place)) return truncationOf(last, place, segmentBytes);
 
   // The next batch may not have fitted there, and then it is in the next file.
   const next = end.hasRecords ? files[at + 1] : undefined;
@@ -54,15 +52,14 @@ export function findTruncation(files: readonly FileEnd[], end: LogEnd, segmentBy
     return { segment: last.number, offset: end.offset, why, records: recordsIn(segmentBytes) };
   }
   place = firstPlace(next);
-  return isTruncated(next, place, end.version) ? truncationOf(next, place, segmentBytes) : undefined;
+  return isTruncated(next, place) ? truncationOf(next, place, segmentBytes) : undefined;
 }
 
 /** True if the file stops before the header at `place`, and once had more room there than for a note. */
-function isTruncated({ fileBytes, length }: FileEnd, place: number, version: number): boolean {
+function isTruncated({ fileBytes, length }: FileEnd, place: number): boolean {
   if (length >= place + HEADER_BYTES) return false;
   if (fileBytes !== undefined) return place < fileBytes - SECTOR_BYTES;
-  // F2; in the first version of the format a file got its name before its length.
-  return place === 0 && version >= VERSION_WITH_HEADS;
+  return place === 0; // F2: a file has its length before it gets its name
 }
 
 function truncationOf(file: FileEnd, place: number, segmentBytes: number): Truncation {

@@ -3,7 +3,6 @@
  * at later ones. A cut in unused space does no harm. `wal-crash.test.ts` and `test/sim/wal.test.ts` show that no crash
  * looks like a cut: they expect no damage.
  */
-import { crc32 } from "node:zlib";
 import { beforeEach, describe, expect, it } from "vitest";
 import { logIndex } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
@@ -236,47 +235,5 @@ describe("a file that was removed", () => {
     expect(entries(recovery)).toEqual(upTo(5));
     expect(recovery.damage).toMatchObject([{ why: "the file 000000000002.wal is gone", record: undefined }]);
     await staysDamaged();
-  });
-});
-
-describe("a log in format version 1, which had no heads", () => {
-  /** Removes the head from a log of one segment, and gives every header version 1. */
-  function age(disk: CrashDisk): void {
-    const bytes = disk.content(path(1));
-    const old = bytes.slice();
-    old.copyWithin(0, HEADER_BYTES, 1_536);
-    old.fill(0, 1_536 - HEADER_BYTES, 1_536);
-    const view = new DataView(old.buffer);
-    for (let at = 0; at < old.length; at += 8) {
-      if (view.getUint16(at + 4, true) !== 0xa15c) continue;
-      old[at + 6] = 1;
-      view.setUint32(at, crc32(old.subarray(at + 4, at + HEADER_BYTES), 1), true);
-    }
-    for (let at = 0; at < old.length; at++) disk.rot(path(1), at, (bytes[at] ?? 0) ^ (old[at] ?? 0));
-  }
-
-  it("can be read and continued", async () => {
-    await fill(1, 3);
-    await world.wal.close();
-    age(world.disk);
-    let recovery = await world.open();
-    expect(entries(recovery)).toEqual(upTo(3));
-    expect(recovery).toMatchObject({ damage: [], tornBytes: 0 });
-    await fill(4, 12);
-    world.disk.crash(new Prng(1));
-    recovery = await world.open();
-    expect(entries(recovery)).toEqual(upTo(12));
-    expect(recovery.damage).toEqual([]);
-  });
-
-  it("may have a file that got its name before its length", async () => {
-    await fill(1, 3);
-    await world.wal.close();
-    age(world.disk);
-    if (world.disk.names().includes(path(2))) world.disk.cut(path(2), 0);
-    else await world.disk.boot().open(path(2), { create: true });
-    const recovery = await world.open();
-    expect(entries(recovery)).toEqual(upTo(3));
-    expect(recovery.damage).toEqual([]);
   });
 });
