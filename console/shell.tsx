@@ -57,7 +57,7 @@ export function Shell(): JSX.Element {
             key={name}
             href={hrefOf(name)}
             title={`Shortcut: ${i + 1}`}
-            aria-current={name === current ? "page" : undefined}
+            aria-current={name === (page === nodePage ? "overview" : current) ? "page" : undefined}
           >
             <Icon name={name} /> {title}
           </a>

@@ -130,7 +130,13 @@ function createPlot(
         : { range: (_, __, max) => [0, Math.max(max * 1.1, 1)] },
     },
     axes: [
-      { ...axis, size: 22, space: 70, values: (_, times) => times.map((at) => formatClock(at * 1_000).slice(0, -3)) },
+      {
+        ...axis,
+        size: 22,
+        space: 42,
+        incrs: [60, 120, 300],
+        values: (_, times) => times.map((at) => formatClock(at * 1_000).slice(0, -3)),
+      },
       {
         ...axis,
         size: isLogarithmic ? 54 : 40,

@@ -7,7 +7,7 @@ import { formatTime } from "../data/format.ts";
 const texts: Readonly<Record<ClusterEventType, (name: string, event: ClusterEvent) => string>> = {
   "node-started": (name) => `${name} started`,
   "leader-won": (name, { term }) => `${name} was elected leader in term ${term ?? 0}`,
-  "leader-lost": (name) => `${name} is no longer the leader`,
+  "leader-lost": (name) => `Lost the leader, ${name}`,
   "node-lost": (name) => `${name} is unreachable`,
   "node-back": (name) => `${name} is reachable again`,
   "disk-full": (name) => `${name} is out of disk space`,

@@ -5,7 +5,7 @@
  * The editor lives in a shadow root. There CodeMirror uses a constructed style sheet, which the console's
  * Content-Security-Policy allows. In the document it would insert a `<style>` element, which the policy blocks.
  */
-import { acceptCompletion, autocompletion, type CompletionSource } from "@codemirror/autocomplete";
+import { acceptCompletion, autocompletion, closeCompletion, type CompletionSource } from "@codemirror/autocomplete";
 import { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
 import { keywordCompletionSource, PostgreSQL } from "@codemirror/lang-sql";
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from "@codemirror/language";
@@ -38,10 +38,11 @@ export interface SqlEditor {
 export function createSqlEditor(host: HTMLElement, { text, relations, onChange, onRun }: SqlEditorOptions): SqlEditor {
   const root = host.shadowRoot ?? host.attachShadow({ mode: "open" });
   const run = (): boolean => {
+    closeCompletion(view);
     onRun();
     return true;
   };
-  const view = new EditorView({
+  const view: EditorView = new EditorView({
     parent: root,
     root,
     doc: text,
@@ -55,6 +56,8 @@ export function createSqlEditor(host: HTMLElement, { text, relations, onChange, 
       autocompletion({ override: [completionSource(relations)], icons: false }),
       syntaxHighlighting(highlightStyle),
       errorMark,
+      replaceSelection,
+      EditorView.lineWrapping,
       theme,
       EditorView.contentAttributes.of({ "aria-label": "SQL editor" }),
       EditorView.updateListener.of((update) => {
@@ -95,6 +98,15 @@ function completionSource(relations: () => readonly RelationOutline[]): Completi
     return { ...names, options: [...names.options, ...words.filter(({ label }) => label.startsWith(prefix))] };
   };
 }
+
+/** Handles typing over a selection. Chromium would copy the selection's colors to inline styles, violating the policy. */
+const replaceSelection = EditorView.domEventHandlers({
+  beforeinput({ inputType, data }, view) {
+    if (inputType !== "insertText" || data === null || view.state.selection.main.empty) return false;
+    view.dispatch(view.state.replaceSelection(data), { userEvent: "input.type", scrollIntoView: true });
+    return true;
+  },
+});
 
 const setError = StateEffect.define<{ readonly from: number; readonly to: number } | undefined>();
 const underline = Decoration.mark({ class: "cm-error" });

@@ -63,9 +63,7 @@ function JobList(): JSX.Element {
                     <State tone={tones[job.status]}>{job.status}</State>
                   </td>
                   <td>
-                    {job.status === "running" && (
-                      <ProgressBar value={progressOf(job)} label={`Progress of ${job.name}`} />
-                    )}
+                    <ProgressBar value={progressOf(job)} label={`Progress of ${job.name}`} />
                   </td>
                   <td>{formatTime(job.createdMs)}</td>
                   <td class="number">{formatDuration((job.endedMs ?? Date.now()) - job.createdMs)}</td>
@@ -81,7 +79,8 @@ function JobList(): JSX.Element {
 }
 
 /** Returns the overall progress from 0 to 1, with equal weight for each stage. */
-function progressOf({ summary, stages }: JobRow): number {
+function progressOf({ status, summary, stages }: JobRow): number {
+  if (status === "done") return 1;
   if (summary === null) return 0;
   const { map, reduce, stage } = summary;
   const inStage = reduce.total === 0 ? map.fraction : (map.fraction + reduce.fraction) / 2;

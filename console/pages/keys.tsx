@@ -31,7 +31,9 @@ export function Keys({ prefix }: { readonly prefix: string }): JSX.Element {
     <section aria-label="Keys">
       <header>
         <Path prefix={prefix} />
-        <span class="quiet">{page !== undefined && `${formatCount(page.total)} keys · revision ${page.revision}`}</span>
+        <span class="quiet">
+          {page !== undefined && `${formatCount(page.total)} keys in total · revision ${page.revision}`}
+        </span>
         <input
           type="search"
           aria-label="Jump to key"

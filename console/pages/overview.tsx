@@ -103,14 +103,16 @@ interface NodeRowProps {
 }
 
 function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
-  const { id, member, report, isUp, seconds } = node;
+  const { id, member, origin, report, isUp, seconds } = node;
+  // A reachable node serves its own page, because only same-origin pages may call its API.
+  const consoleUrl = isUp && id !== view.here ? `${origin}${location.pathname}` : "";
   const [tone, word] = statusOf(node, view);
   const live = (text: (of: NonNullable<typeof report>) => string): string =>
     isUp && report !== undefined ? text(report) : "–";
   return (
     <tr>
       <th scope="row">
-        <a href={hrefOf("nodes", String(id))}>{member.name}</a>
+        <a href={`${consoleUrl}${hrefOf("nodes", String(id))}`}>{member.name}</a>
       </th>
       <td>
         <State tone={tone}>{word}</State>

@@ -38,6 +38,9 @@ describe("package.json", () => {
     expect(
       [...packed].filter((path) => /\.test\.|^test\/|\/testing\/|tsbuildinfo|invariants\.md|mutants\.md/.test(path)),
     ).toEqual([]);
+    for (const name of readdirSync(join(root, consoleFolder)).filter((one) => one.includes("."))) {
+      expect([...packed]).toContain(`${consoleFolder}/${name}`);
+    }
     for (const entry of Object.keys(bundleEntries)) expect([...packed]).toContain(`${bundleFolder}/${entry}.js`);
     const maps = [...packed].filter((path) => /^dist\/.*\.js\.map$/.test(path));
     const sources = maps.map((path) => path.replace("dist/", "src/").replace(".js.map", ".ts"));
@@ -68,6 +71,13 @@ describe("the console", () => {
     const bytes = ["index.html.gz", ...loaded].reduce((sum, name) => sum + statSync(join(folder, name)).size, 0);
     expect(bytes).toBeLessThanOrEqual(150_000);
   });
+
+  it("has the SQL editor in a separate chunk, and includes its licenses", () => {
+    const read = (name: string): Buffer => readFileSync(join(root, consoleFolder, name));
+    expect(readdirSync(join(root, consoleFolder)).join()).toMatch(/sql-editor-[\w-]{8}\.js\.gz/);
+    expect(gunzipSync(read("index.html.gz")).toString()).not.toContain("sql-editor");
+    expect(read("licenses.txt").toString()).toMatch(/^@codemirror\/view\n\nMIT License/m);
+  });
 });
 
 test("the copy of PostgreSQL's catalog is there, and small", () => {
@@ -96,6 +106,9 @@ describe("the bundle", () => {
       }
       return found;
     };
+    for (const name of readdirSync(join(root, consoleFolder)).filter((one) => one.includes("."))) {
+      expect([...packed]).toContain(`${consoleFolder}/${name}`);
+    }
     for (const entry of Object.keys(bundleEntries)) expect([...filesOf(`${entry}.js`)]).toEqual([`${entry}.js`]);
     const node = readdirSync(join(root, bundleFolder)).filter((name) => /^node-[^-]+\.js$/.test(name));
     expect(node).toHaveLength(1);

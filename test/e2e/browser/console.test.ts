@@ -541,7 +541,17 @@ async function putJob({ db }: Client): Promise<void> {
   });
 }
 
-/** Writes `docs/images/console.png` while clients run and the leader is killed and restarted. */
+const SAMPLE_TABLES = `create table customers (id int primary key, country char(2));
+  create table orders (id int primary key, customer_id int references customers, status text, total numeric(10, 2));
+  insert into customers select n, (array['IS', 'DE', 'JP', 'BR', 'US', 'KE'])[1 + n % 6] from generate_series(1, 60) n;
+  insert into orders select n, 1 + n % 60, 'paid', n * 3779 % 40000 / 100.0 from generate_series(1, 400) n`;
+const SAMPLE_QUERY = `-- Revenue by country
+select c.country, count(*) as orders, sum(o.total) as revenue
+from orders o join customers c on c.id = o.customer_id
+where o.status <> 'new'
+group by c.country order by revenue desc;`;
+
+/** Writes the screenshots in `docs/images/` while clients run and the leader is killed and restarted. */
 async function takeScreenshots(browser: Browser, hosts: readonly string[], { db }: Client): Promise<void> {
   const folder = join(import.meta.dirname, "../../../docs/images");
   await mkdir(folder, { recursive: true });
@@ -557,6 +567,7 @@ async function takeScreenshots(browser: Browser, hosts: readonly string[], { db 
     await work(host, n + 1);
   };
   const clients = hosts.map((host, i) => work(host, i));
+  await send(hosts[0], "/_althing/v1/console/sql", { text: SAMPLE_TABLES });
   await sleep(30_000);
   const node = (await (await fetch(`http://${hosts[0]}/_althing/v1/node`)).json()) as {
     readonly status: { readonly leader: string };
@@ -567,12 +578,17 @@ async function takeScreenshots(browser: Browser, hosts: readonly string[], { db 
   await sleep(12_000);
   await send(other, "/_althing/v1/console/dev", { action: "start", node: leader });
   await sleep(25_000);
-  const open = await openPage(browser, hosts, { viewport: { width: 1180, height: 640 }, colorScheme: "light" });
+  const open = await openPage(browser, hosts, { viewport: { width: 1280, height: 740 }, colorScheme: "light" });
   await open.page.goto(`http://${other}/_althing/`);
   await open.page.getByRole("button", { name: "2 min" }).click();
   await open.page.getByText("All 3 nodes are healthy").waitFor();
   await open.page.getByRole("heading", { name: "Nodes", exact: true }).click(); // the pointer leaves the button
   await writeFile(join(folder, "console.png"), await open.page.screenshot());
+  await open.page.goto(`http://${other}/_althing/#/sql?text=${encodeURIComponent(SAMPLE_QUERY)}`);
+  await open.page.getByRole("textbox", { name: "SQL editor" }).getByText("Revenue by country").waitFor();
+  await open.page.getByRole("button", { name: "Run" }).click();
+  await open.page.getByText("6 rows").waitFor();
+  await writeFile(join(folder, "console-sql.png"), await open.page.screenshot());
   await open.close();
   isOver = true;
   await Promise.all(clients);
