@@ -99,7 +99,10 @@ function completionSource(relations: () => readonly RelationOutline[]): Completi
   };
 }
 
-/** Handles typing over a selection. Chromium would copy the selection's colors to inline styles, violating the policy. */
+/**
+ * Handles typing over a selection. Chromium's native handling would copy the selection's colors to inline styles, which
+ * violates the Content-Security-Policy.
+ */
 const replaceSelection = EditorView.domEventHandlers({
   beforeinput({ inputType, data }, view) {
     if (inputType !== "insertText" || data === null || view.state.selection.main.empty) return false;

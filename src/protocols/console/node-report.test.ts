@@ -1,4 +1,4 @@
-/** The console's part of a whole protocol server: its pages, the report of a node, and who may read it. */
+/** The console in a complete protocol server: static files, the node report, and cross-origin access. */
 import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import type { IncomingHttpHeaders } from "node:http";
@@ -90,7 +90,7 @@ describe("GET /_althing/v1/node", () => {
   test("request metrics count database calls but not watches, which block by design", async () => {
     const counted = async (body: Uint8Array): Promise<number> => {
       await (await fetch(`http://${server.address}${CALLS_PATH}`, { method: "POST", body })).arrayBuffer();
-      await get("/_althing/v1/node"); // the answer before has been counted by now
+      await get("/_althing/v1/node"); // the previous response has been counted by now
       return traffic.total("database").counts.reduce((sum, count) => sum + count, 0);
     };
     const call = { handle: new Uint8Array(HANDLE_BYTES), number: 1, isRepeated: false };
@@ -142,7 +142,7 @@ describe("/_althing/", () => {
     writeFileSync(join(folder, "lab", "index.html.gz"), gzipSync("lab"));
     writeFileSync(join(folder, "index.html.gz"), gzipSync("<p>new"));
     utimesSync(join(folder, "index.html.gz"), 1, 1);
-    expect((await get("/_althing/")).text).toBe("<p>new"); // it was built again
+    expect((await get("/_althing/")).text).toBe("<p>new"); // rebuilt
     expect((await get("/_althing/lab/")).text).toBe("lab");
     expect((await get("/_althing/../package.json")).status).toBe(404);
   });
@@ -164,6 +164,6 @@ describe("/_althing/", () => {
   test("redirects browsers from /, but not other clients", async () => {
     const browser = await get("/", { accept: "text/html,*/*" });
     expect([browser.status, browser.headers.location]).toEqual([302, "/_althing/"]);
-    expect((await get("/", { accept: "*/*" })).status).toBe(404); // S3 has it where there are files
+    expect((await get("/", { accept: "*/*" })).status).toBe(404); // on a node with files, S3 serves this path
   });
 });

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { RETAINED_EVENTS, RecentEvents } from "./recent-events.ts";
 
-test("a node that was lost comes back; one that connects for the first time does not", () => {
+test("a reconnection is an event, but a first connection is not", () => {
   const events = new RecentEvents(1, () => 50);
   events.observe({ type: "peer-connected", peer: 2 });
   expect(events.connected).toEqual([2]);
@@ -16,7 +16,7 @@ test("a node that was lost comes back; one that connects for the first time does
   ]);
 });
 
-test("the disk is told of when its state changes", () => {
+test("a disk event is recorded only when the state changes", () => {
   const events = new RecentEvents(1);
   for (const hasRoom of [true, false, false, true]) events.observe({ type: "wal-room", hasRoom });
   events.observe({ type: "resources", diskFreeBytes: 7 });
@@ -29,7 +29,7 @@ test("the disk is told of when its state changes", () => {
   expect(events.resources).toEqual({ diskFreeBytes: 7 });
 });
 
-test("V1: the newest events are kept, and numbers rise also within a millisecond", () => {
+test("V1: the newest events are retained, and sequence numbers increase within a millisecond", () => {
   const events = new RecentEvents(1, () => 1_000);
   for (let term = 1; term <= 3 * RETAINED_EVENTS; term++) events.record("leader-won", 2, term);
   const kept = events.after(0);
@@ -38,7 +38,7 @@ test("V1: the newest events are kept, and numbers rise also within a millisecond
   expect(events.after(kept.at(-2)?.number ?? 0)).toEqual([kept.at(-1)]);
 });
 
-test("thousands of splits leave room for other events (V2)", () => {
+test("thousands of splits do not evict other events (V2)", () => {
   let nowMs = 0;
   const events = new RecentEvents(1, () => nowMs);
   for (; nowMs < 10_000; nowMs += 5) events.record("tablet-split", 0);

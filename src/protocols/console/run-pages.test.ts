@@ -14,7 +14,7 @@ import { runRoutes, type SagaRun } from "./run-routes.ts";
 const id = "größe-𝄞";
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 
-/** A run whose steps return strings of these lengths. Its entries are in several homes. */
+/** Creates a run whose steps return strings of these lengths. Its entries span several journal homes. */
 async function runWith(lengths: readonly number[]) {
   const rig = new SagaRig("database");
   const steps = saga("steps", async (ctx) => {
@@ -26,7 +26,7 @@ async function runWith(lengths: readonly number[]) {
   return { rig, cluster };
 }
 
-test("every limit of rows gives a suffix of the journal, also if it ends inside a long entry", async () => {
+test("every row limit returns a suffix of the journal, even if it falls inside a long entry", async () => {
   const { rig, cluster } = await runWith([1, 1, 1, 1, 700_000, 1, 1, 1, 1, 1, 1]);
   const all = await rig.until(rig.openJournal().entries(id));
   const db = cluster.db.withValues(rowValues, "own");
@@ -55,7 +55,7 @@ test.each([
   expect(page.timeline.at(-1)).toMatchObject({ path: `schritt ${count - 1}`, state: "done" });
 });
 
-test("a job's log is cut to the newest rows of each worker", async () => {
+test("a job's log is truncated to the newest rows of each worker", async () => {
   const cluster = new MemoryCluster();
   const workers = ["a", "b", "ü"];
   await cluster.until(

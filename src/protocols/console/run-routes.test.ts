@@ -16,7 +16,7 @@ import { fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { runRoutes } from "./run-routes.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
-/** For each row. Long runs try all. */
+/** The number of corrupt values tried per row. Long runs try all of them. */
 const CASES = 4;
 const inputs: Readonly<Record<string, object>> = { skip: { path: "reserve" }, answer: { name: "ok", ok: true } };
 
