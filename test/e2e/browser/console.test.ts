@@ -260,6 +260,10 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     test("the SQL editor runs statements, completes names and marks errors; a URL does not run its text", async () => {
       const page = await at(`sql?text=${encodeURIComponent("create table menu (id int primary key, dish text)")}`);
       const editor = page.getByRole("textbox", { name: "SQL editor" });
+      const replaceText = async (text: string): Promise<void> => {
+        await editor.press("Control+a");
+        await page.keyboard.insertText(text);
+      };
       await editor.getByText("create").waitFor();
       await page.getByText("No tables yet.").waitFor();
       expect(await page.evaluate(`getComputedStyle(${EDITOR_ROOT}.querySelector(".cm-scroller")).display`)).toBe(
@@ -268,22 +272,22 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await editor.press("Control+Enter");
       await page.getByText("CREATE TABLE", { exact: true }).waitFor();
       await page.getByRole("link", { name: "menu" }).waitFor();
-      await editor.fill(`insert into menu values (1, '${HTML}') returning *`);
+      await replaceText(`insert into menu values (1, '${HTML}') returning *`);
       await page.getByRole("button", { name: "Run" }).click();
       await page.getByRole("cell", { name: HTML }).waitFor();
 
-      await editor.fill("select * from menu m where 1 ");
+      await replaceText("select * from menu m where 1 ");
       await editor.pressSequentially("= 1 order by m.di"); // the digit is not a page shortcut here
-      await page.getByRole("option", { name: "dish" }).click();
+      await page.getByRole("listbox").getByRole("option", { name: "dish" }).click();
       await expect.poll(() => editor.innerText()).toBe("select * from menu m where 1 = 1 order by m.dish");
 
-      await editor.fill("select 1;\nselect '🐦', price from menu; delete from menu");
+      await replaceText("select 1;\nselect '🐦', price from menu; delete from menu");
       await page.getByRole("button", { name: "Run" }).click();
       await page.getByText('Line 2, column 13: column "price" does not exist (SQLSTATE 42703)').waitFor();
       expect(await page.locator(".cm-error").innerText()).toBe("price");
       expect(await faintTexts(page)).toEqual([]);
 
-      await editor.fill("select dish from menu; delete from menu");
+      await replaceText("select dish from menu; delete from menu");
       await editor.press("Home");
       await page.getByRole("button", { name: "Explain" }).click();
       await page.getByRole("columnheader", { name: "QUERY PLAN" }).waitFor();
