@@ -22,7 +22,7 @@ import {
   type NodeConfig,
   nodeDefaults,
 } from "./config/node-config.ts";
-import { checkStartOptions } from "./config/program-options.ts";
+import { checkStartOptions } from "./config/node-options.ts";
 import type { QuorumSpec } from "./consensus/quorum/quorum-spec.ts";
 import { parseQuorums } from "./consensus/quorum/spec-text.ts";
 import { DeleteRangeRequest, PutRequest, RangeRequest } from "./coordination/messages.ts";

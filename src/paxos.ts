@@ -12,7 +12,7 @@
  */
 import { AlthingError } from "./base/errors.ts";
 import { type NodeId, nodeId } from "./base/ids.ts";
-import { checkReplicateOptions } from "./config/program-options.ts";
+import { checkReplicateOptions } from "./config/node-options.ts";
 import { type Ballot, ballotOf } from "./consensus/paxos/ballot.ts";
 import { paxosWith } from "./consensus/paxos/core-factory.ts";
 import type { QuorumSpec } from "./consensus/quorum/quorum-spec.ts";

@@ -7,7 +7,7 @@
  * const outcome = await node.group.propose(command);
  * ```
  */
-import { checkReplicateOptions } from "./config/program-options.ts";
+import { checkReplicateOptions } from "./config/node-options.ts";
 import { openNodePorts } from "./host/node-ports.ts";
 import { openReplicatedNode, type ReplicatedNode, type ReplicateOptions } from "./node/replicated-node.ts";
 import { silentObserver } from "./ports/observer.ts";

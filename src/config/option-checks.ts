@@ -1,17 +1,17 @@
 /**
- * Checks the options that an embedding program passes. Their types say the same, but JavaScript, a cast or a parsed
- * file can pass anything. A wrong limit must be refused by name before anything is opened, and not be found by an
- * assertion later.
- * Leaves  rules between fields to `node-config.ts`; files, flags and variables to `server/config/`.
+ * Combinators that validate options at run time. Types are not enough, because JavaScript, a cast or a parsed file can
+ * supply anything. An invalid option must be rejected by name before anything is opened.
+ * Leaves  the options themselves to `node-options.ts`, and rules between options to `node-config.ts`.
  */
 import { AlthingError } from "../base/errors.ts";
 import { parseNetwork } from "../base/ip-network.ts";
+import { splitAddress } from "../base/split-address.ts";
 import { suggest } from "../base/suggest.ts";
 
-/** Throws `OptionError` for a wrong value. `at` is its place in the options, such as `limits.keyBytesMax`. */
+/** Throws `OptionError` for an invalid value. `at` is the path of the option, such as `limits.keyBytesMax`. */
 export type Check = (value: unknown, at: string) => void;
 
-/** Says which field is wrong, and why. */
+/** Names an invalid option and the reason. */
 export class OptionError extends Error {
   readonly at: string;
 
@@ -22,7 +22,7 @@ export class OptionError extends Error {
   }
 }
 
-/** Fails with CONFIG_INVALID. The message and `details.field` name the first wrong field. */
+/** Fails with CONFIG_INVALID. The message and `details.field` name the first invalid option. */
 export function checkOptions(options: unknown, doing: string, check: Check): void {
   try {
     check(options, "");
@@ -33,43 +33,46 @@ export function checkOptions(options: unknown, doing: string, check: Check): voi
 }
 
 export const isText: Check = (value, at) => {
-  if (typeof value !== "string" || value === "") throw mustBe(at, "a text that is not empty", value);
+  if (typeof value !== "string" || value === "") throw mustBe(at, "a non-empty string", value);
 };
 
-/** The path of a folder. */
+/** A file system path. */
 export const isPath: Check = (value, at) => {
   isText(value, at);
-  if (String(value).includes("\0")) throw mustBe(at, "a path, without a zero byte", value);
+  if (String(value).includes("\0")) throw mustBe(at, "a path without a null byte", value);
 };
 
-/** A host and a port. An IPv6 host has brackets. Whether the node can listen there is found out later. */
+/** `host:port`, with brackets around an IPv6 host. Does not check that the node can listen there. */
 export const isAddress: Check = (value, at) => {
-  const port =
-    typeof value === "string" ? /^(?:\[[0-9a-fA-F:.%]+\]|[^\s:[\]/@]+):(\d{1,5})$/.exec(value)?.[1] : undefined;
-  if (port === undefined || Number(port) > 65_535) throw mustBe(at, "host:port, as 127.0.0.1:7400", value);
+  if (typeof value === "string" && splitAddress(value) !== undefined) return;
+  throw mustBe(at, "host:port, for example 127.0.0.1:7400", value);
 };
 
-/** A DNS name without scheme, port or wildcard. The last label starts with a letter, so it is not an IP address. */
-export function isDomainName(text: string): boolean {
-  return /^([a-z0-9_-]{1,63}\.)*[a-z][a-z0-9_-]{0,62}$/i.test(text);
-}
-
+/** A DNS name without scheme, port or wildcard. The last label starts with a letter, which excludes IP addresses. */
 export const isDomain: Check = (value, at) => {
-  if (typeof value !== "string" || !isDomainName(value)) throw mustBe(at, "a domain, as s3.example.com", value);
+  if (typeof value === "string" && /^([a-z0-9_-]{1,63}\.)*[a-z][a-z0-9_-]{0,62}$/i.test(value)) return;
+  throw mustBe(at, "a domain, for example s3.example.com", value);
 };
 
 export const isNetwork: Check = (value, at) => {
   if (typeof value === "string" && parseNetwork(value) !== undefined) return;
-  throw mustBe(at, "an IP address or a network, as 10.0.0.0/8", value);
+  throw mustBe(at, "an IP address or a network, for example 10.0.0.0/8", value);
 };
 
 export const isFlag: Check = (value, at) => {
   if (typeof value !== "boolean") throw mustBe(at, "true or false", value);
 };
 
-export function isIntegerFrom(least: number): Check {
+export const isInteger: Check = (value, at) => {
+  if (!Number.isSafeInteger(value)) throw mustBe(at, "an integer", value);
+};
+
+/** Both bounds are inclusive. */
+export function isIntegerFrom(min: number, max?: number): Check {
+  const expected = max === undefined ? `an integer of at least ${min}` : `an integer from ${min} to ${max}`;
   return (value, at) => {
-    if (!Number.isSafeInteger(value) || Number(value) < least) throw mustBe(at, `a whole number from ${least}`, value);
+    const valid = Number.isSafeInteger(value) && Number(value) >= min && (max === undefined || Number(value) <= max);
+    if (!valid) throw mustBe(at, expected, value);
   };
 }
 
@@ -92,7 +95,7 @@ export function hasMethods(names: readonly string[]): Check {
 
 export function isListOf(check: Check): Check {
   return (value, at) => {
-    if (!Array.isArray(value)) throw mustBe(at, "a list", value);
+    if (!Array.isArray(value)) throw mustBe(at, "an array", value);
     value.forEach((one: unknown, i) => check(one, `${at}[${i}]`));
   };
 }
@@ -103,16 +106,19 @@ export function optional(check: Check): Check {
   };
 }
 
-/** An object with these fields and no others. */
-export function hasFields(fields: Readonly<Record<string, Check>>): Check {
+/** An object with these fields and no others. `nameOf` gives the name of a field in messages, such as its flag. */
+export function hasFields(
+  fields: Readonly<Record<string, Check>>,
+  nameOf?: (key: string) => string | undefined,
+): Check {
   return (value, at) => {
     const record = onlyKeys(value, at, Object.keys(fields));
-    for (const [key, check] of Object.entries(fields)) check(Reflect.get(record, key), below(at, key));
+    for (const [key, check] of Object.entries(fields)) check(Reflect.get(record, key), nameOf?.(key) ?? below(at, key));
   };
 }
 
 /**
- * An object with some of the fields of `defaults`, all of them numbers. `undefined` is refused, because it would
+ * An object with some of the fields of `defaults`, all of them numbers. `undefined` is rejected, because it would
  * replace the default.
  */
 export function someNumbersOf(defaults: object): Check {
@@ -126,11 +132,24 @@ function onlyKeys(value: unknown, at: string, known: readonly string[]): object 
   if (typeof value !== "object" || value === null || Array.isArray(value)) throw mustBe(at, "an object", value);
   for (const key of Object.keys(value)) {
     if (known.includes(key)) continue;
-    const near = suggest(key, known);
+    const near = renamed(key).find((name) => known.includes(name)) ?? suggest(key, known);
     const hint = near === undefined ? "" : ` (did you mean ${below(at, near)}?)`;
     throw new OptionError(below(at, key), `there is no option ${below(at, key)}${hint}`);
   }
   return value;
+}
+
+/** The same option under its name in another source (file or `start()`) or in another convention. */
+const synonyms: readonly (readonly string[])[] = [
+  ["dir", "dataDir", "directory", "folder"],
+  ["initialCluster", "initialMembers", "members", "peers"],
+  ["peer", "address"],
+];
+
+function renamed(key: string): readonly string[] {
+  const [, first, rest] = /^max([A-Z])(.*)$/.exec(key) ?? []; // `maxKeyBytes` for `keyBytesMax`
+  if (first !== undefined) return [`${first.toLowerCase()}${rest}Max`];
+  return synonyms.find((names) => names.includes(key)) ?? [];
 }
 
 function below(at: string, key: string): string {
@@ -149,6 +168,6 @@ function show(value: unknown): string {
   if (typeof value === "string") return JSON.stringify(value.slice(0, SHOWN_MAX));
   if (typeof value === "bigint") return `${value}n`;
   if (value === null || typeof value === "number" || typeof value === "boolean") return String(value);
-  if (Array.isArray(value)) return "a list";
+  if (Array.isArray(value)) return "an array";
   return typeof value === "object" ? "an object" : `a ${typeof value}`;
 }

@@ -18,21 +18,28 @@ import {
 
 describe("parseNodeConfig()", () => {
   test.each([
-    [{ lisen: "a:1" }, "unknown key lisen (did you mean listen?)"],
-    [{ limits: { sessionMax: 1 } }, "unknown key limits.sessionMax (did you mean sessionsMax?)"],
-    [{ timings: { heartbeat: 1 } }, "unknown key timings.heartbeat (did you mean heartbeatMs?)"],
-    [{ initialCluster: [{ id: 1, peer: "a:1", nmae: "x" }] }, "unknown key initialCluster.0.nmae (did you mean name?)"],
-    [{ zzz: 1 }, "unknown key zzz"],
-    [{ id: 0 }, "id: must be a whole number from 1"],
-    [{ id: Number.NaN }, "id: must be a whole number"],
-    [{ autoCompaction: { mode: "off" } }, "autoCompaction.keep is missing"],
-    [{ initialCluster: [{ id: 1 }] }, "initialCluster.0.peer is missing"],
-    [{ id: "1" }, "id: "],
-    [{ listen: "127.0.0.1" }, "listen: must be host:port"],
-    [{ consensus: "zab" }, "consensus: "],
-    [{ limits: { sessionsMax: -1 } }, "limits.sessionsMax: "],
-    [[], "the content"],
-    ["text", "the content"],
+    [{ lisen: "a:1" }, "there is no option lisen (did you mean listen?)"],
+    [{ limits: { sessionMax: 1 } }, "there is no option limits.sessionMax (did you mean limits.sessionsMax?)"],
+    [{ limits: { maxKeyBytes: 1 } }, "there is no option limits.maxKeyBytes (did you mean limits.keyBytesMax?)"],
+    [{ timings: { heartbeat: 1 } }, "there is no option timings.heartbeat (did you mean timings.heartbeatMs?)"],
+    [
+      { initialCluster: [{ id: 1, peer: "a:1", nmae: "x" }] },
+      "there is no option initialCluster[0].nmae (did you mean initialCluster[0].name?)",
+    ],
+    [{ dataDir: "x" }, "there is no option dataDir (did you mean dir?)"],
+    [{ members: [] }, "there is no option members (did you mean initialCluster?)"],
+    [{ zzz: 1 }, "there is no option zzz"],
+    [{ id: 0 }, "id must be an integer of at least 1, not 0"],
+    [{ id: Number.NaN }, "id must be an integer"],
+    [{ jobSlots: 65 }, "jobSlots must be an integer from 0 to 64, not 65"],
+    [{ autoCompaction: { mode: "off" } }, "autoCompaction.keep must be an integer of at least 0, and is missing"],
+    [{ initialCluster: [{ id: 1 }] }, "initialCluster[0].peer must be host:port"],
+    [{ id: "1" }, 'id must be an integer of at least 1, not "1"'],
+    [{ listen: "127.0.0.1" }, "listen must be host:port"],
+    [{ consensus: "zab" }, 'consensus must be "raft" or "paxos"'],
+    [{ limits: { sessionsMax: -1 } }, "limits.sessionsMax must be"],
+    [[], "the options must be an object, not an array"],
+    ["text", "the options must be an object"],
   ])("%j: %s", (content, message) => {
     expect(() => parseNodeConfig(content, "file")).toThrow(`file: ${message}`);
   });
@@ -202,8 +209,10 @@ describe("configFromEnvironment()", () => {
   });
 
   test("a wrong value is an error", () => {
-    expect(() => configFromEnvironment({ ALTHING_ID: "three" })).toThrow(/: ALTHING_ID: must be a whole number$/);
-    expect(() => configFromEnvironment({ ALTHING_JOIN: "maybe" })).toThrow("ALTHING_JOIN: ");
+    expect(() => configFromEnvironment({ ALTHING_ID: "three" })).toThrow(
+      /: ALTHING_ID must be an integer of at least 1, not "three"$/,
+    );
+    expect(() => configFromEnvironment({ ALTHING_JOIN: "maybe" })).toThrow("ALTHING_JOIN must be true or false");
   });
 });
 

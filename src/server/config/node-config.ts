@@ -3,26 +3,24 @@
  * and completes it once; all other code works with `NodeSettings`.
  *
  * Precedence: flags, then environment, then file, then defaults. An unknown key is an error that names the most similar
- * known key. Rules that concern several fields are in `checkSettings`.
+ * known key. `config/node-options.ts` has the schema, and `completeSettings` checks the rules between options.
  */
 import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
-import * as v from "valibot";
 import { AlthingError } from "../../base/errors.ts";
-import { parseNetwork } from "../../base/ip-network.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "../../config/limits.ts";
 import {
   type AutoCompaction,
   type ConsensusEngine,
   checkNodeConfig,
-  consensusEngines,
   type InitialMember,
   type NodeConfig,
   nodeDefaults,
 } from "../../config/node-config.ts";
 import { editDistance, suggest } from "../../base/suggest.ts";
-import { isDomainName } from "../../config/option-checks.ts";
+import { processFields } from "../../config/node-options.ts";
+import { hasFields, OptionError } from "../../config/option-checks.ts";
 import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { hasErrno, systemWords } from "../../host/system-error.ts";
 import { isLoopback } from "../../protocols/address.ts";
@@ -114,120 +112,22 @@ export function defineConfig(config: NodeConfigFile): NodeConfigFile {
   return config;
 }
 
-const whole = (least: number): v.GenericSchema<unknown, number> =>
-  v.pipe(
-    v.number("must be a whole number"),
-    v.safeInteger("must be a whole number"),
-    v.minValue(least, `must be a whole number from ${least}`),
-  );
-const address = v.pipe(
-  v.string(),
-  v.check((text) => splitAddress(text) !== undefined, "must be host:port, for example 127.0.0.1:7400"),
-);
-const network = v.pipe(
-  v.string(),
-  v.check((text) => parseNetwork(text) !== undefined, "must be an IP address or a network, for example 10.0.0.0/8"),
-);
-
-/** A record of numbers with defaults: every key is optional. A new limit needs no schema of its own. */
-function numbersLike<T extends object>(defaults: T): v.GenericSchema<unknown, Partial<T>> {
-  const entries = Object.fromEntries(Object.keys(defaults).map((key) => [key, v.exactOptional(whole(0))]));
-  // fromEntries loses the type of the keys; they are those of `defaults`.
-  return v.strictObject(entries) as unknown as v.GenericSchema<unknown, Partial<T>>;
-}
-
-/** Checks the notation only. Whether the quorums are safe depends on the members: see `checkNodeConfig`. */
-function demandQuorums({ dataset, addIssue }: v.RawCheckContext<string>): void {
-  if (!dataset.typed) return;
-  try {
-    parseQuorums(dataset.value);
-  } catch (error) {
-    if (!(error instanceof AlthingError)) throw error;
-    addIssue({ message: error.message });
-  }
-}
-
-const JOB_SLOTS_MAX = 64;
-
-const fileEntries = {
-  id: v.exactOptional(whole(1)),
-  name: v.exactOptional(v.pipe(v.string(), v.nonEmpty("must not be empty"), v.maxLength(128))),
-  cluster: v.exactOptional(v.pipe(v.string(), v.nonEmpty("must not be empty"), v.maxLength(128))),
-  clusterSecretFile: v.exactOptional(v.pipe(v.string(), v.nonEmpty("must not be empty"))),
-  dir: v.exactOptional(v.pipe(v.string(), v.nonEmpty("must not be empty"))),
-  listen: v.exactOptional(address),
-  peerListen: v.exactOptional(address),
-  advertise: v.exactOptional(address),
-  peerAdvertise: v.exactOptional(address),
-  initialCluster: v.exactOptional(
-    v.array(
-      v.strictObject({
-        id: whole(1),
-        name: v.exactOptional(v.string()),
-        peer: address,
-        client: v.exactOptional(address),
-        acceptor: v.exactOptional(v.boolean()),
-      }),
-    ),
-  ),
-  join: v.exactOptional(v.boolean()),
-  consensus: v.exactOptional(v.picklist(consensusEngines)),
-  quorums: v.exactOptional(v.pipe(v.string(), v.rawCheck(demandQuorums))),
-  acceptor: v.exactOptional(v.boolean()),
-  priority: v.exactOptional(v.pipe(v.number(), v.safeInteger())),
-  logLevel: v.exactOptional(v.picklist(["debug", "info", "warn", "error"])),
-  insecure: v.exactOptional(v.boolean()),
-  domains: v.exactOptional(
-    v.array(v.pipe(v.string(), v.check(isDomainName, "must be a domain, for example s3.example.com"))),
-  ),
-  trustedProxies: v.exactOptional(v.array(network)),
-  jobSlots: v.exactOptional(v.pipe(whole(0), v.maxValue(JOB_SLOTS_MAX, `must be at most ${JOB_SLOTS_MAX}`))),
-  autoCompaction: v.exactOptional(
-    v.strictObject({ mode: v.picklist(["off", "periodic", "revision"]), keep: whole(0) }),
-  ),
-  snapshotBytesPerSecond: v.exactOptional(whole(1)),
-  walSegmentBytes: v.exactOptional(whole(64 * 1024)),
-  limits: v.exactOptional(numbersLike(defaultLimits)),
-  timings: v.exactOptional(numbersLike(defaultTimings)),
-};
-
-const schema: v.GenericSchema<unknown, NodeConfigFile> = v.strictObject(fileEntries);
-
 /**
- * Parses the content of a file, the environment or the flags. Errors name `source`, and the key as `nameOf` spells it.
- * Without `nameOf` they also say where in the content the key is.
+ * Validates the content of a file, the environment or the flags. An error names the option as `nameOf` spells it, or
+ * else `source` and the path of the option. An option that is `undefined` counts as not set.
  */
 export function parseNodeConfig(
   content: unknown,
   source: string,
-  nameOf: (key: string) => string | undefined = () => undefined,
+  nameOf?: (key: string) => string | undefined,
 ): NodeConfigFile {
-  // A list would pass as an object with inherited keys, `join` among them.
-  if (Array.isArray(content)) throw invalid(`${source}: the content is a list, not a configuration`);
-  const parsed = v.safeParse(schema, content);
-  if (parsed.success) return parsed.output;
-  const [issue] = parsed.issues;
-  const at = v.getDotPath(issue) ?? "";
-  // valibot reports a key that the strict object does not know as "expected never".
-  if (issue.expected === "never") {
-    const key = at.split(".").at(-1) ?? at;
-    const near = suggest(key, knownKeys(at));
-    throw invalid(`${source}: unknown key ${at}${near === undefined ? "" : ` (did you mean ${near}?)`}`);
+  try {
+    hasFields(processFields, nameOf)(content, "");
+  } catch (error) {
+    if (!(error instanceof OptionError)) throw error;
+    throw invalid(nameOf === undefined ? `${source}: ${error.message}` : error.message);
   }
-  const [key = "", ...below] = at.split(".");
-  const written = nameOf(key);
-  const place = written === undefined ? `${source}: ${at === "" ? "the content" : at}` : [written, ...below].join(".");
-  // A required key of a strict object is missing.
-  if (issue.type === "strict_object" && issue.received === "undefined") throw invalid(`${place} is missing`);
-  throw invalid(`${place}: ${issue.message.charAt(0).toLowerCase()}${issue.message.slice(1)}`);
-}
-
-function knownKeys(at: string): readonly string[] {
-  if (at.startsWith("limits.")) return Object.keys(defaultLimits);
-  if (at.startsWith("timings.")) return Object.keys(defaultTimings);
-  if (at.startsWith("initialCluster.")) return ["id", "name", "peer", "client", "acceptor"];
-  if (at.startsWith("autoCompaction.")) return ["mode", "keep"];
-  return Object.keys(fileEntries);
+  return present(content as NodeConfigFile); // checked above
 }
 
 /** Reads a `.json`, `.ts` or `.js` file. A module exports the configuration as `config` or as its default. */

@@ -101,7 +101,7 @@ describe("wrong usage", () => {
     ["a bad peer address", ["member", "add", "n", "--peer", "nowhere"], /it must be host:port/],
     ["a broken transaction", ["kv", "txn"], /Cannot read the transaction/, "nonsense"],
     ["a missing configuration file", ["node", "--config", "/nowhere/a.json"], /the file does not exist/],
-    ["an invalid node address", ["node", "--listen", "7400"], /listen: must be host:port/],
+    ["an invalid node address", ["node", "--listen", "7400"], /listen must be host:port/],
     ["an empty folder name", ["node", "--dir", ""], /--dir: must not be empty/],
     ["invalid initial members", ["node", "--initial-cluster", "a,b"], /"a" is not ID=HOST:PEERPORT/],
   ])("%s", async (_, args, message, input = "") => {
@@ -118,7 +118,7 @@ describe("wrong usage", () => {
       const { code, stderr } = await runCli(["node", "--config", file]);
       expect([code, stderr]).toEqual([
         2,
-        `error: Cannot use the configuration: ${file}: unknown key limits.sesionsMax (did you mean sessionsMax?)\n`,
+        `error: Cannot use the configuration: ${file}: there is no option limits.sesionsMax (did you mean limits.sessionsMax?)\n`,
       ]);
     } finally {
       await rm(folder, { recursive: true });

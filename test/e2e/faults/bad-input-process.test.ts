@@ -184,12 +184,12 @@ describe("an invalid configuration", () => {
   });
 
   it.each<[name: string, content: string, line: RegExp]>([
-    ["an unknown key", '{"lisen": "127.0.0.1:1"}', /unknown key lisen \(did you mean listen\?\)/],
-    ["a wrong type", '{"id": "one"}', /: id: .*number/],
+    ["an unknown key", '{"lisen": "127.0.0.1:1"}', /there is no option lisen \(did you mean listen\?\)/],
+    ["a wrong type", '{"id": "one"}', /: id must be an integer/],
     ["a bad limit", '{"limits": {"requestBytesMax": -1}}', /limits\.requestBytesMax/],
     ["an election timeout below the heartbeat", '{"timings": {"electionMs": 10}}', /electionMs/],
     ["no JSON", "{", /it is not JSON/],
-    ["a list", "[]", /a list, not a configuration/],
+    ["a list", "[]", /must be an object, not an array/],
   ])("a file with %s: exit 2, names file and key", async (_, content, line) => {
     const config = join(folder, "bad.json");
     writeFileSync(config, content);

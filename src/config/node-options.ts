@@ -1,0 +1,192 @@
+/**
+ * The schema of a node's options. Configuration files, environment variables, flags, `start()` and `replicate()` all
+ * validate against it, so an option has the same rule and the same error message everywhere. Unknown options are
+ * rejected.
+ */
+import { AlthingError } from "../base/errors.ts";
+import { parseQuorums } from "../consensus/quorum/spec-text.ts";
+import { defaultLimits, defaultTimings } from "./limits.ts";
+import { consensusEngines } from "./node-config.ts";
+import {
+  type Check,
+  checkOptions,
+  hasFields,
+  hasMethods,
+  isAddress,
+  isDomain,
+  isFlag,
+  isInteger,
+  isIntegerFrom,
+  isListOf,
+  isNetwork,
+  isOneOf,
+  isPath,
+  isText,
+  optional,
+  OptionError,
+  someNumbersOf,
+} from "./option-checks.ts";
+
+const MAX_NAME_LENGTH = 128;
+const MAX_JOB_SLOTS = 64;
+
+const isId = isIntegerFrom(1);
+
+const isName: Check = (value, at) => {
+  isText(value, at);
+  if (String(value).length <= MAX_NAME_LENGTH) return;
+  throw new OptionError(at, `${at} must have at most ${MAX_NAME_LENGTH} characters`);
+};
+
+/** Checks only the notation. `checkNodeConfig` checks that the quorums are safe for the members. */
+const isQuorumsText: Check = (value, at) => {
+  isText(value, at);
+  try {
+    parseQuorums(String(value));
+  } catch (error) {
+    if (!(error instanceof AlthingError)) throw error;
+    throw new OptionError(at, `${at}: ${error.message.replace(/^Cannot/, "cannot")}`);
+  }
+};
+
+/** The options of every node. */
+const tuningFields = {
+  limits: optional(someNumbersOf(defaultLimits)),
+  timings: optional(someNumbersOf(defaultTimings)),
+};
+
+/** The options of a node that serves clients, whether it is a process or embedded. */
+const serverFields = {
+  ...tuningFields,
+  dir: optional(isPath),
+  consensus: optional(isOneOf(consensusEngines)),
+  insecure: optional(isFlag),
+  domains: optional(isListOf(isDomain)),
+  trustedProxies: optional(isListOf(isNetwork)),
+  autoCompaction: optional(hasFields({ mode: isOneOf(["off", "revision", "periodic"]), keep: isIntegerFrom(0) })),
+};
+
+/** The options of a node process: the keys of `NodeConfigFile`. */
+export const processFields: Readonly<Record<string, Check>> = {
+  ...serverFields,
+  id: optional(isId),
+  name: optional(isName),
+  cluster: optional(isName),
+  clusterSecretFile: optional(isPath),
+  listen: optional(isAddress),
+  peerListen: optional(isAddress),
+  advertise: optional(isAddress),
+  peerAdvertise: optional(isAddress),
+  initialCluster: optional(
+    isListOf(
+      hasFields({
+        id: isId,
+        name: optional(isName),
+        peer: isAddress,
+        client: optional(isAddress),
+        acceptor: optional(isFlag),
+      }),
+    ),
+  ),
+  join: optional(isFlag),
+  quorums: optional(isQuorumsText),
+  acceptor: optional(isFlag),
+  priority: optional(isInteger),
+  logLevel: optional(isOneOf(["debug", "info", "warn", "error"])),
+  jobSlots: optional(isIntegerFrom(0, MAX_JOB_SLOTS)),
+  snapshotBytesPerSecond: optional(isIntegerFrom(1)),
+  walSegmentBytes: optional(isIntegerFrom(64 * 1024)),
+};
+
+/** The fields of a `QuorumSpec`. Whether it is safe depends on the members. */
+const quorumFields: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
+  majority: {},
+  sizes: { phase1: isId, phase2: isId },
+  weighted: { weights: isListOf(hasFields({ id: isId, weight: isIntegerFrom(0) })), phase1: isId, phase2: isId },
+  grid: { rows: isListOf(isListOf(isId)) },
+  zones: { zones: isListOf(isListOf(isId)), zonesLost: isIntegerFrom(0) },
+};
+
+const isQuorums: Check = (value, at) => {
+  const type: unknown = typeof value === "object" && value !== null ? Reflect.get(value, "type") : undefined;
+  isOneOf(Object.keys(quorumFields))(type, `${at}.type`);
+  hasFields({ type: isText, ...quorumFields[String(type)] })(value, at);
+};
+
+/** `undefined` means that the node waits to be added. `requirePresent` rejects a field that was simply omitted. */
+function isMemberList(fields: Readonly<Record<string, Check>>): Check {
+  return optional(isListOf(hasFields(fields)));
+}
+
+function requirePresent(owner: unknown, key: string, at: string): void {
+  if (typeof owner !== "object" || owner === null || Object.hasOwn(owner, key)) return;
+  throw new OptionError(at, `${at} is missing; the value undefined means: wait until a member adds this node`);
+}
+
+const clusterFields = hasFields({
+  id: isId,
+  peerListen: isAddress,
+  members: isMemberList({ id: isId, name: isName, address: isAddress, clientUrls: isListOf(isText) }),
+  name: optional(isName),
+});
+
+const startFields = hasFields({
+  ...serverFields,
+  memory: optional(isFlag),
+  listen: optional((value, at) => (value === false ? undefined : isAddress(value, at))),
+  cluster: optional((value, at) => {
+    clusterFields(value, at);
+    requirePresent(value, "members", `${at}.members`);
+  }),
+  quorums: optional((value, at) => (typeof value === "string" ? isQuorumsText(value, at) : isQuorums(value, at))),
+  observer: optional(hasMethods(["observe"])),
+  thread: optional(isFlag),
+});
+
+/** `dir` is required unless `memory` is set, so that omitting it cannot silently disable persistence. */
+const startOptions: Check = (value, at) => {
+  startFields(value, at);
+  const { dir, memory, cluster } = value as Readonly<Record<string, unknown>>; // checked above
+  if (memory !== true) return isPath(dir, "dir");
+  if (dir !== undefined) {
+    throw new OptionError("dir", "dir and memory exclude each other: a node in memory has no data directory");
+  }
+  // The node would forget its votes on restart, so the cluster could lose writes.
+  if (cluster !== undefined) throw new OptionError("cluster", "a node in memory cannot be a member of a cluster");
+};
+
+/** Fails with CONFIG_INVALID, naming the field, before anything is opened. */
+export function checkStartOptions(options: unknown): void {
+  checkOptions(options, "start the node", startOptions);
+}
+
+const replicateFields: Readonly<Record<string, Check>> = {
+  id: isId,
+  dir: isPath,
+  peers: isMemberList({ id: isId, address: isAddress, acceptor: optional(isFlag) }),
+  listen: optional(isAddress),
+  machine: (value, at) => {
+    hasMethods(["apply", "query", "snapshot", "restore"])(value, at);
+    const results: unknown = typeof value === "object" && value !== null ? Reflect.get(value, "results") : undefined;
+    hasMethods(["encode", "decode"])(results, `${at}.results`);
+  },
+  cluster: optional(isName),
+  ...tuningFields,
+  observer: optional(hasMethods(["observe"])),
+};
+
+/**
+ * Checks the options of `replicate()`. `quorums`, `acceptorOnly` and `acceptor` are allowed with Paxos only. Fails as
+ * `checkStartOptions` does.
+ */
+export function checkReplicateOptions(options: unknown, engine: "raft" | "paxos"): void {
+  const own =
+    engine === "paxos"
+      ? { quorums: optional(isQuorums), acceptorOnly: optional(isFlag), acceptor: optional(isFlag) }
+      : {};
+  const fields = hasFields({ ...replicateFields, ...own });
+  checkOptions(options, "start the node", (value, at) => {
+    fields(value, at);
+    requirePresent(value, "peers", "peers");
+  });
+}
