@@ -18,12 +18,12 @@
 import { fileURLToPath } from "node:url";
 import { AlthingError } from "./base/errors.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
-import type { JobResult, RunJobOptions } from "./jobs/run-job.ts";
+import type { JobResult, RunJobOptions } from "./jobs/job-options.ts";
 import { type InlineOptions, type InlineResult, runInline } from "./mapreduce/inline.ts";
 import type { Job } from "./mapreduce/job.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
-export type { JobResult, JobRunEvent, RunJobOptions } from "./jobs/run-job.ts";
+export type { JobResult, JobRunEvent, RunJobOptions } from "./jobs/job-options.ts";
 export type { S3Access } from "./jobs/s3-storage.ts";
 export {
   type Aggregate,

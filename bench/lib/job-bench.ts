@@ -4,7 +4,8 @@ import { existsSync, readdirSync, readFileSync, rmSync, unlinkSync } from "node:
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { checkSorted, sumOfRecords, writeRecords } from "../../examples/sort-data.ts";
-import { type RunJobOptions, runJobFile } from "../../src/jobs/run-job.ts";
+import type { RunJobOptions } from "../../src/jobs/job-options.ts";
+import { runJobFile } from "../../src/jobs/run-job.ts";
 import { writeSales, writeText } from "./job-data.ts";
 import { measureShuffle } from "./job-shuffle.ts";
 import { installPackages } from "./npm-packages.ts";

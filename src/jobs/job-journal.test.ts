@@ -8,7 +8,8 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { claimFolder, keepFolder, keptFolders, machine } from "./abandoned-folders.ts";
 import { WORK } from "./executor-messages.ts";
 import { JobJournal } from "./job-journal.ts";
-import { type RunJobOptions, runJobFile } from "./run-job.ts";
+import type { RunJobOptions } from "./job-options.ts";
+import { runJobFile } from "./run-job.ts";
 
 /** Each job starts processes, which takes long on a busy machine. */
 const SLOW_MS = 180_000;

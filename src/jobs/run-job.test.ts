@@ -10,9 +10,10 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { csv } from "../mapreduce/formats/csv.ts";
 import { type AnyJob, job } from "../mapreduce/job.ts";
 import { claimFolder, machine } from "./abandoned-folders.ts";
+import type { JobRunEvent, RunJobOptions } from "./job-options.ts";
 import { LocalStorage } from "./local-storage.ts";
 import { recordStarts } from "./record-starts.ts";
-import { type JobRunEvent, type RunJobOptions, runJobFile } from "./run-job.ts";
+import { runJobFile } from "./run-job.ts";
 import { splitCommand } from "./shipped-commands.ts";
 import { Storages } from "./storages.ts";
 

@@ -1,7 +1,8 @@
 /** `althing job run | export`: runs a MapReduce job and shows its progress, or bundles it into one file. */
 
 import type { StreamingCommands } from "../../jobs/executor-messages.ts";
-import { type JobRunEvent, runJobFile } from "../../jobs/run-job.ts";
+import type { JobRunEvent } from "../../jobs/job-options.ts";
+import { runJobFile } from "../../jobs/run-job.ts";
 import type { S3Access } from "../../jobs/s3-storage.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";

@@ -21,7 +21,7 @@ import type { JobStorage, Place } from "../../mapreduce/job-storage.ts";
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
 import { type JobInputs, lastAsRows } from "../job-places.ts";
-import type { JobResult, JobRunEvent, RunJobOptions } from "../run-job.ts";
+import type { JobResult, JobRunEvent, RunJobOptions } from "../job-options.ts";
 import type { S3Access } from "../s3-storage.ts";
 import { hashOf } from "../shipped-program.ts";
 
