@@ -26,16 +26,16 @@ const MAGIC = utf8(`${PREFIX}${VERSION}`);
 const LENGTH_BYTES = 8;
 const HEAD_BYTES = MAGIC.length + 2 * LENGTH_BYTES;
 const READ_BYTES = 256 * 1024;
-/** Two such lengths can be added. */
+/** The sum of two lengths up to this limit is a safe integer. */
 const LENGTH_MAX = 2n ** 51n;
 
-/** `bytes` and `digest` are those of the whole file. */
+/** `bytes` and `digest` cover the whole file. */
 export interface BackupSummary extends SnapshotSummary {
-  /** Undefined: the file has no copy of the keyspace. */
+  /** Undefined for a plain snapshot. */
   readonly keyspace: KeyspaceSummary | undefined;
-  /** Undefined: the file does not have the contents of files. */
+  /** Undefined for a plain snapshot. */
   readonly blobs: BlobsSummary | undefined;
-  /** The file is from an etcd with users, which are not taken over. */
+  /** True for an etcd snapshot with users. They are not restored. */
   readonly hadEtcdUsers?: boolean;
 }
 
@@ -59,7 +59,7 @@ export async function openBackup(file: string): Promise<BackupParts> {
   const head = new Uint8Array(HEAD_BYTES);
   const handle = await open(file, "r");
   try {
-    await handle.read(head, 0, HEAD_BYTES, 0); // a short file leaves zeros, which are no lengths
+    await handle.read(head, 0, HEAD_BYTES, 0); // a short file leaves zeros, which are not valid lengths
   } finally {
     await handle.close();
   }
@@ -87,7 +87,7 @@ function checkVersion(file: string, version: string): void {
   throw new AlthingError(code, message, { details: { next } });
 }
 
-/** The rows of a copy of the keyspace. */
+/** Returns a reader of the rows in a keyspace copy. */
 export const rowsIn =
   (copy: Part): KeyspaceRows =>
   (take) =>
@@ -105,26 +105,26 @@ export async function describeBackup(file: string): Promise<BackupSummary> {
   return summaryOf(snapshot, keyspace, await checkBlobs(fileRowsIn(copy, keyspace), blobs()));
 }
 
-/** The rows, if there are any of files among them. Otherwise none, without reading them. */
+/** Like `rowsIn`, but skips reading the copy if it has no file metadata. */
 export const fileRowsIn = (copy: Part, { fileKeys }: Pick<KeyspaceSummary, "fileKeys">): KeyspaceRows =>
   fileKeys === 0 ? () => Promise.resolve() : rowsIn(copy);
 
-/** Writes the header, still without lengths: a file that stays like this is incomplete. */
+/** Writes the header with zero lengths, which mark the file as incomplete. */
 export async function beginBackup(handle: FileHandle): Promise<void> {
   await handle.writeFile(new ByteWriter(HEAD_BYTES).raw(MAGIC).u53(0).u53(0).finish());
 }
 
-/** Records the length of the snapshot file, which has been written; the copy of the keyspace follows it. */
+/** Records the length of the snapshot in the header. */
 export async function noteSnapshot(handle: FileHandle, { bytes }: SnapshotSummary): Promise<void> {
   await handle.write(new ByteWriter(8).u53(bytes).finish(), 0, LENGTH_BYTES, MAGIC.length);
 }
 
-/** The same for the copy of the keyspace. The contents of files follow it. */
+/** Records the length of the keyspace copy in the header. */
 export async function noteKeyspace(handle: FileHandle, { copy }: KeyspaceSummary): Promise<void> {
   await handle.write(new ByteWriter(8).u53(copy.length).finish(), 0, LENGTH_BYTES, MAGIC.length + LENGTH_BYTES);
 }
 
-/** The summary of a file that has a keyspace. */
+/** Combines the summaries of the three parts. */
 export function summaryOf(snapshot: SnapshotSummary, keyspace: KeyspaceSummary, blobs: BlobsSummary): BackupSummary {
   const { copy } = keyspace;
   const digest = createHash("sha256").update(snapshot.digest).update(copy.digest).update(blobs.digest).digest();
@@ -132,7 +132,7 @@ export function summaryOf(snapshot: SnapshotSummary, keyspace: KeyspaceSummary, 
   return { ...snapshot, bytes, digest, keyspace, blobs };
 }
 
-/** Fails with DATA_CORRUPT. 0: the part was not finished. */
+/** Fails with DATA_CORRUPT if the length is out of range. 0 means that the part was not finished. */
 function lengthAt(head: Uint8Array, at: number): number {
   const length = new ByteReader(head, at).u64();
   if (length > 0n && length <= LENGTH_MAX) return Number(length);

@@ -1,8 +1,11 @@
 /**
- * Downloads the contents of files for a backup. `protocols/api/blob-copy.ts` is the other side.
+ * Downloads the contents of files for a backup. `protocols/api/blob-copy.ts` is the server side. A hold prevents the
+ * nodes from garbage collecting blobs.
  *
- * F1. The hold begins before the copy of the keyspace, and is watched until the last blob has arrived. If it breaks, so does the backup.
- * F2. A cluster without files needs no hold, and no access key for it. So whatever is wrong with the hold counts only when the keyspace names a blob.
+ * F1. The hold starts before the keyspace is copied, and is monitored until the last blob has arrived. If the hold is
+ *     lost, the backup fails.
+ * F2. A cluster without files needs neither a hold nor an access key. A failed hold is therefore an error only if the
+ *     keyspace references a blob.
  */
 import { setMaxListeners } from "node:events";
 import { AlthingError, type CoreError, type ErrorCode, isCoreError } from "../base/errors.ts";
@@ -18,7 +21,7 @@ import { eachNamedBlob, fileWith, type NamedBlob } from "./named-blobs.ts";
 import { OrderedWork } from "./ordered-work.ts";
 import { type BlobsSummary, BlobsWriter, type SavedBlob } from "./saved-blobs.ts";
 
-/** The node shows every 5 s that it is there, and looks for a copy of a blob in that time. */
+/** The node sends a heartbeat every 5 s, and needs at most that long to locate a replica of a blob. */
 const IDLE_TIMEOUT_MS = 30_000;
 /** About 40 s in total, because the node with the blob may be restarting. */
 const RETRY_POLICY: RetryPolicy = { initialDelayMs: 500, maxDelayMs: 20_000, factor: 3, maxAttempts: 6 };
@@ -28,16 +31,16 @@ const transientCodes: ReadonlySet<string> = new Set<ErrorCode>([
   "OUTCOME_UNKNOWN",
   "GROUP_OVERLOADED",
 ]);
-/** Blobs that several files have. Beyond that number one may be saved twice. */
+/** The number of shared blobs that are remembered for deduplication. Further ones may be saved more than once. */
 const SHARED_MAX = 200_000;
 
 interface BlobSink {
   readonly write: (bytes: Uint8Array) => Promise<void>;
-  /** Called with the bytes that were written so far. */
+  /** Called with the number of bytes written so far. */
   readonly onProgress: (bytes: number) => void;
 }
 
-/** A blob that cannot be had. */
+/** A blob could not be downloaded. */
 class BlobFailure extends Error {
   declare readonly cause: CoreError;
   readonly id: BlobId;
@@ -53,10 +56,10 @@ export class BlobDownload {
   readonly #signal: AbortSignal;
   readonly #transport: HttpTransport;
   readonly #closing = new AbortController();
-  /** Why there is no hold. */
+  /** Set if the hold could not be acquired or was lost. */
   #failure: AlthingError | undefined;
 
-  /** Begins the hold (F1). */
+  /** Acquires the hold (F1). */
   static async open(
     url: string,
     { signal, accessKey }: { readonly signal: AbortSignal; readonly accessKey?: AccessKey | undefined },
@@ -70,13 +73,13 @@ export class BlobDownload {
   private constructor(url: string, signal: AbortSignal, transport: HttpTransport) {
     this.#url = url;
     this.#signal = AbortSignal.any([signal, this.#closing.signal]);
-    setMaxListeners(0, this.#signal); // every request under way has some
+    setMaxListeners(0, this.#signal); // every pending request adds listeners
     this.#transport = transport;
   }
 
   /**
-   * Saves every blob that the rows name. Fails with AlthingError, which names the file whose contents are missing, and with the errors of the rows and
-   * the sink.
+   * Saves every blob that the rows reference. Fails with an `AlthingError` that names the file whose contents are
+   * missing, or with an error of `rows` or the sink.
    */
   async save(rows: KeyspaceRows, { write, onProgress }: BlobSink): Promise<BlobsSummary> {
     const writer = new BlobsWriter(write);
@@ -99,14 +102,14 @@ export class BlobDownload {
       await work.end();
     } catch (error) {
       if (!(error instanceof BlobFailure)) throw error;
-      this.#demandHold(); // without a hold a blob may be missing because its file was deleted
+      this.#requireHold(); // without a hold, the blob may be missing because its file was deleted
       throw await lostFile(rows, error);
     }
-    if (isNeeded) this.#demandHold(); // F1, F2
+    if (isNeeded) this.#requireHold(); // F1, F2
     return await writer.end();
   }
 
-  /** Ends the hold. */
+  /** Releases the hold. */
   close(): void {
     this.#closing.abort();
     this.#transport.close();
@@ -114,35 +117,35 @@ export class BlobDownload {
 
   async #hold(): Promise<void> {
     try {
-      const answer = await this.#transport.open(this.#url, { method: "GET", path: HOLD_PATH, signal: this.#signal });
-      if (answer.status !== 200) await answer.bytes(); // fails with the node's error
-      const beats = answer.chunks();
-      const first = await beats.next();
-      if (first.done === true) throw brokenOff();
-      void this.#watch(beats);
+      const response = await this.#transport.open(this.#url, { method: "GET", path: HOLD_PATH, signal: this.#signal });
+      if (response.status !== 200) await response.bytes(); // fails with the node's error
+      const heartbeats = response.chunks();
+      const first = await heartbeats.next();
+      if (first.done === true) throw holdLost();
+      void this.#watch(heartbeats);
     } catch (error) {
-      this.#failure = error instanceof AlthingError ? error : brokenOff(error); // F2
+      this.#failure = error instanceof AlthingError ? error : holdLost(error); // F2
     }
   }
 
-  async #watch(beats: AsyncIterable<Uint8Array>): Promise<void> {
+  async #watch(heartbeats: AsyncIterable<Uint8Array>): Promise<void> {
     let cause: unknown;
     try {
-      for await (const _ of beats);
+      for await (const _ of heartbeats);
     } catch (error) {
       cause = error;
     }
-    this.#failure = brokenOff(cause);
+    this.#failure = holdLost(cause);
   }
 
-  #demandHold(): void {
+  #requireHold(): void {
     if (this.#failure === undefined || this.#signal.aborted) return;
     if (!isCoreError(this.#failure)) throw this.#failure;
     const { message, code } = this.#failure;
     const next =
       code === "ACCESS_DENIED"
         ? "run it on a node's machine, or use the access key of an administrator (althing key create USER)"
-        : "run it again, or use the endpoint of another node";
+        : "retry, or use the endpoint of another node";
     throw new AlthingError(code, `Cannot save the contents of files: ${message.replace(/^Cannot [^:]*: /, "")}`, {
       details: { next },
       cause: this.#failure,
@@ -154,7 +157,7 @@ export class BlobDownload {
     const request = { method: "GET", path: `${BLOBS_PATH}${blobIdText(id)}`, signal };
     const retryIf = (error: unknown): boolean =>
       error instanceof AlthingError && transientCodes.has(error.code) && this.#failure === undefined;
-    this.#demandHold();
+    this.#requireHold();
     try {
       const body = await retry({ clock }, { ...RETRY_POLICY, signal, retryIf }, () =>
         this.#transport.send(this.#url, request),
@@ -167,19 +170,21 @@ export class BlobDownload {
   }
 }
 
-const brokenOff = (cause?: unknown): AlthingError =>
-  new AlthingError("CLOSED", "Cannot keep the contents of files: the connection to the node broke", { cause });
+const holdLost = (cause?: unknown): AlthingError =>
+  new AlthingError("CLOSED", "Cannot hold the contents of files: the connection to the node was lost", { cause });
 
 async function lostFile(rows: KeyspaceRows, { id, cause }: BlobFailure): Promise<AlthingError> {
   const { message, code } = cause;
   const file = (await fileWith(rows, id)) ?? "a file";
   const isLost = code === "NOT_FOUND" || code === "DATA_CORRUPT";
-  return new AlthingError(code, `Cannot save ${file}: ${message.replace(/^Cannot [^:]*: /, "")}; no backup was made`, {
-    details: {
-      next: isLost
-        ? "run it again; if it fails again, remove the file or store it anew"
-        : "run it again when all nodes are back",
+  return new AlthingError(
+    code,
+    `Cannot save ${file}: ${message.replace(/^Cannot [^:]*: /, "")}; no backup was created`,
+    {
+      details: {
+        next: isLost ? "retry; if it fails again, remove the file or upload it again" : "retry when all nodes are back",
+      },
+      cause,
     },
-    cause,
-  });
+  );
 }

@@ -1,7 +1,7 @@
 /**
- * Snapshot files that etcd has saved, as `etcdctl snapshot save` writes them: a database, and its SHA-256. They are read as if `althing backup` had
- * saved the same keys.
- * Leaves  the database to `coordination/bolt/`.
+ * Imports a snapshot written by `etcdctl snapshot save`: a bbolt database followed by its SHA-256. The keys are
+ * converted to Althing's snapshot format.
+ * Leaves  the database format to `coordination/bolt/`.
  */
 import { closeSync, createReadStream, fstatSync, openSync, readSync } from "node:fs";
 import { BytesError } from "../base/bytes.ts";
@@ -12,13 +12,13 @@ import { snapshotContent, snapshotFile } from "../coordination/snapshot-file.ts"
 import { encodeSnapshot } from "../coordination/store/store-snapshot.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 
-/** Between so many pieces other work gets its turn, such as Ctrl-C. */
-const PIECES_AT_ONCE = 16;
+/** Yields to the event loop after this many chunks, so that signals are handled. */
+const CHUNKS_PER_YIELD = 16;
 
 export interface EtcdFile {
-  /** Its keys and leases as a snapshot file of ours. */
+  /** Returns the keys and leases in Althing's snapshot format. */
   snapshot(): AsyncIterable<Uint8Array>;
-  /** True if etcd asked its clients for passwords. */
+  /** True if etcd had authentication enabled. */
   readonly hasUsers: boolean;
 }
 
@@ -35,7 +35,7 @@ async function* contentOf(file: string): AsyncGenerator<Uint8Array, void, undefi
     let pieces = 0;
     for await (const piece of encodeSnapshot(contentOfEtcd(databaseIn(descriptor)), nodeKernels)) {
       yield piece;
-      if (++pieces % PIECES_AT_ONCE === 0) await new Promise((resolve) => setImmediate(resolve));
+      if (++pieces % CHUNKS_PER_YIELD === 0) await new Promise((resolve) => setImmediate(resolve));
     }
   } catch (error) {
     throw unreadable(error);
@@ -58,7 +58,7 @@ function withFile<T>(file: string, read: (database: BoltFile) => T): T {
 function databaseIn(descriptor: number): BoltFile {
   const { size } = fstatSync(descriptor);
   return new BoltFile((at, length) => {
-    if (at < 0 || at >= size) return new Uint8Array(0); // damaged pages may name any place
+    if (at < 0 || at >= size) return new Uint8Array(0); // a damaged page may reference any offset
     const bytes = new Uint8Array(length);
     return bytes.subarray(0, readSync(descriptor, bytes, 0, length, at));
   });

@@ -1,7 +1,7 @@
 /**
- * The metadata of a group's first checkpoint when its log begins with a restored state: the state takes the place of
- * the first log entry, and no client has a session yet.
- * Source  a snapshot that replaces the log before it: Ongaro 2014, section 5.1.
+ * Builds the metadata of a group's first checkpoint when its log begins with a restored state. The state replaces the
+ * first log entry, and there are no client sessions yet.
+ * Source  Ongaro 2014, section 5.1 (a snapshot replaces the log before it).
  */
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { defaultLimits } from "../config/limits.ts";
@@ -16,7 +16,7 @@ export function firstCheckpointMeta<Result, Query, Answer>(
 ): Uint8Array {
   const replica = new Replica(machine, { sessionsMax: defaultLimits.sessionsMax, listener: noListener });
   const { index, term, chain } = start;
-  replica.apply({ kind: RecordKind.noop, index, term, chain, body: EMPTY_BYTES, bodyCrc: 0 }); // the CRC-32 of nothing
+  replica.apply({ kind: RecordKind.noop, index, term, chain, body: EMPTY_BYTES, bodyCrc: 0 }); // the CRC-32 of empty input
   return replica.encodeMeta(start);
 }
 

@@ -1,7 +1,7 @@
 /**
  * Reads a copy of the keyspace, as `GET /_althing/v1/keyspace/copy` returns it, from a node or from a file.
  * `protocols/api/keyspace-copy.ts` defines the format.
- * Owns    checking the whole copy, and choosing the keys at which a restore cuts the keyspace into tablets.
+ * Owns    verifying the copy, and choosing the keys at which a restore splits the keyspace into tablets.
  * Source  FIPS 180-4 (SHA-256, the trailer of the stream).
  */
 import { assert } from "../base/assert.ts";
@@ -21,10 +21,10 @@ export interface KeyspaceRow {
 /** Passes all rows to `take`, page by page, in key order. It can be called any number of times, with the same result. */
 export type KeyspaceRows = (take: (rows: readonly KeyspaceRow[]) => Promise<void> | void) => Promise<unknown>;
 
-/** What a restore has to know of the rows before it begins. */
+/** The statistics that a restore needs before it starts. */
 export interface KeyspaceSize {
   readonly keys: number;
-  /** How many of them are metadata of files. */
+  /** The number of keys that hold file metadata. */
   readonly fileKeys: number;
   /** The size of all keys and values. */
   readonly bytes: number;
@@ -36,7 +36,7 @@ export interface KeyspaceSummary extends KeyspaceSize {
   readonly copy: CopyEnd;
 }
 
-/** The end of a complete copy. */
+/** The trailer of a complete copy. */
 export interface CopyEnd {
   /** The length of the copy in bytes. */
   readonly length: number;
@@ -46,7 +46,7 @@ export interface CopyEnd {
 
 const ofFiles = tupleRange(FILES);
 
-/** Whether a row belongs to the metadata of files. */
+/** True if the key holds file metadata. */
 export const isOfFiles = (key: Uint8Array): boolean => containsKey(ofFiles, key);
 
 /** A page holds a few rows; a page that claims to be longer is damaged. */
@@ -55,9 +55,9 @@ const PAGE_BYTES_MAX = 256 * 1024 * 1024;
 const TABLET_BYTES = 128 * 1024 * 1024;
 
 /**
- * Passes the rows to `take`, page by page, in key order, and returns the end of the copy. The caller must not use the
- * rows before this resolves, because only then is the copy known to be complete. Fails with the errors of `pieces` and
- * `take`, and with DATA_CORRUPT if anything is damaged or missing.
+ * Passes the rows to `take`, page by page, in key order, and returns the trailer. The caller must not rely on the rows
+ * before this resolves, because the digest is verified last. Fails with the errors of `pieces` and `take`, and with
+ * DATA_CORRUPT if data is damaged or missing.
  */
 export async function readKeyspaceCopy(
   pieces: AsyncIterable<Uint8Array>,
@@ -107,7 +107,7 @@ export async function describeKeyspace(
   return { ...size, copy };
 }
 
-/** Counts the rows, and chooses where a restore cuts them into tablets. Fails as `rows` does. */
+/** Counts the rows and chooses the tablet boundaries. Fails as `rows` does. */
 export async function measureKeyspace(
   readRows: KeyspaceRows,
   { tabletBytes = TABLET_BYTES }: { readonly tabletBytes?: number } = {},

@@ -1,4 +1,4 @@
-/** The blobs that the files of a saved keyspace need. */
+/** Lists the blobs that the files in a saved keyspace reference. */
 import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
 import type { BlobId } from "../storage/blobs/blob-id.ts";
 import { blobCount } from "../fs/contents/content-blobs.ts";
@@ -11,9 +11,9 @@ import type { KeyspaceRows } from "./keyspace-rows.ts";
 
 export interface NamedBlob {
   readonly id: BlobId;
-  /** A file needs so many of its bytes. It may have more, which others need. */
+  /** The length that this file requires. The blob may be longer if other files use the rest. */
   readonly bytesMin: number;
-  /** The same blob may come again. */
+  /** True if other files may reference the same blob. */
   readonly isShared: boolean;
 }
 
@@ -37,7 +37,7 @@ export async function eachNamedBlob(
   });
 }
 
-/** The path of a file that needs the blob, for messages. */
+/** Returns the path of a file that references the blob, for error messages. */
 export async function fileWith(rows: KeyspaceRows, id: BlobId): Promise<string | undefined> {
   const finder = new BlobFinder(id);
   await eachRow(rows, tupleRange(FILES), (key, value) => finder.look(key, value));

@@ -1,7 +1,8 @@
 /**
- * Work on many blobs beside each other, whose results are used in order.
+ * Processes blobs concurrently, and consumes the results in order.
  *
- * W1. At most `COUNT_MAX` blobs are under way, with `BYTES_MAX` bytes and one blob more. So memory does not grow with the data.
+ * W1. At most `COUNT_MAX` blobs are in flight, with at most `BYTES_MAX` bytes plus one blob. Memory use therefore does
+ *     not grow with the size of the data.
  */
 interface Started<T> {
   readonly bytes: number;
@@ -20,9 +21,9 @@ export class OrderedWork<T> {
     this.#use = use;
   }
 
-  /** Waits until there is room for more (W1). Fails with the error of any earlier work. */
+  /** Waits until there is capacity for more work (W1). Fails with the error of any earlier work. */
   async add(bytes: number, result: Promise<T>): Promise<void> {
-    result.catch(() => undefined); // it is reported when its turn comes
+    result.catch(() => undefined); // the error is reported when this result is consumed
     this.#started.push({ bytes, result });
     this.#bytes += bytes;
     while (this.#started.length >= COUNT_MAX || this.#bytes > BYTES_MAX) await this.#useOldest();

@@ -1,8 +1,8 @@
-/** Reads a part of a backup from a stream. Its bytes may come in pieces of any size. */
+/** Reads a part of a backup from a stream of chunks of any size. */
 import { createHash } from "node:crypto";
 import { BytesError, concatBytes, EMPTY_BYTES } from "../base/bytes.ts";
 
-/** Splits pieces of any size into parts of exact byte counts, and keeps a running digest. */
+/** Reads exact byte counts from the stream, and maintains a running digest. */
 export class PieceReader {
   readonly #pieces: AsyncIterator<Uint8Array, unknown>;
   readonly #hash = createHash("sha256");
@@ -13,7 +13,10 @@ export class PieceReader {
     this.#pieces = pieces[Symbol.asyncIterator]();
   }
 
-  /** Fails with `BytesError` if the stream ends early. Grows with the data that arrive, so that a damaged length cannot reserve gigabytes of memory. */
+  /**
+   * Fails with `BytesError` if the stream ends early. The buffer grows as data arrives, so that a damaged length cannot
+   * allocate gigabytes.
+   */
   async take(length: number): Promise<Uint8Array> {
     const parts: Uint8Array[] = [];
     for (let left = length; left > 0; ) {
@@ -34,7 +37,7 @@ export class PieceReader {
     return this.#taken;
   }
 
-  /** The digest of everything taken so far. */
+  /** Returns the digest of all bytes read so far. */
   digest(): Uint8Array {
     return this.#hash.copy().digest();
   }

@@ -1,6 +1,6 @@
 /**
- * Takes the contents of files along when a new cluster is made from the data folder of a node, because the metadata that come along name them.
- * The old folder keeps its own: a running node changes the last segment. File systems that can share blocks copy nothing.
+ * Copies the contents of files during a recovery, because the recovered metadata references them. The files are copied
+ * and not linked, because a running node appends to the last segment. File systems with reflinks share the blocks.
  */
 import { constants } from "node:fs";
 import { copyFile, mkdir, open, readdir, stat } from "node:fs/promises";
@@ -15,7 +15,7 @@ export async function blobBytesIn(node: string): Promise<number> {
   return bytes;
 }
 
-/** Everything is durable afterwards. `onProgress` gets the share that is done, from 0 to 1. */
+/** Resolves when the copy is durable. `onProgress` receives the completed fraction, from 0 to 1. */
 export async function copyBlobs(
   from: string,
   to: string,

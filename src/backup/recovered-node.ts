@@ -1,10 +1,10 @@
 /**
- * Makes a new cluster of one node from the data folder of another node: the last one that is left of its cluster.
- * Leaves  reading the old folder to `backup/survivor/surviving-folder.ts`, and filling the new one to `restored-node.ts`.
+ * Creates a single-node cluster from the data directory of the last surviving node of another cluster.
+ * Leaves  reading the old directory to `survivor/surviving-folder.ts`, and writing the new one to `restored-node.ts`.
  *
- * X1. The new folder has another cluster key (K2 of `group/peers/handshake.ts`). So if a lost node comes back, the new cluster
- *     and the old node refuse each other, and their histories never mix.
- * X2. Each recovery begins another log, also of the same folder, because its digest is drawn.
+ * X1. The new directory has a new cluster key (K2 of `group/peers/handshake.ts`). If a lost node returns, it and the
+ *     new cluster reject each other, so their histories never mix.
+ * X2. Each recovery starts a different log, even from the same directory, because its digest is random.
  */
 import { snapshotFile } from "../coordination/snapshot-file.ts";
 import type { SurvivingFolder } from "./survivor/surviving-folder.ts";
@@ -14,18 +14,18 @@ import { type KeyspaceRows, type KeyspaceSize, measureKeyspace } from "./keyspac
 import { makeCluster, type NewClusterPlan, type RestoredMember } from "./restored-node.ts";
 
 const DIGEST_BYTES = 32;
-/** Between so many pages other work gets its turn, such as Ctrl-C. */
-const PAGES_AT_ONCE = 8;
-/** For a node that its cluster had not listed yet. `althing member update` changes it. */
+/** Yields to the event loop after this many pages, so that signals are handled. */
+const PAGES_PER_YIELD = 8;
+/** Used if the old cluster did not list the node yet. `althing member update` changes it. */
 const UNKNOWN_ADDRESS = "127.0.0.1:7401";
 
 export interface RecoveryPlan extends Pick<NewClusterPlan, "open" | "secret" | "signal" | "keepHistory"> {
-  /** The data folder to make. It must be missing or empty. */
+  /** The data directory to create. It must be missing or empty. */
   readonly folder: string;
   /** The name of the new cluster. */
   readonly cluster: string;
   readonly ports: { readonly kernels: Kernels; readonly random: Random };
-  /** Called with the number of keys of the keyspace that were read. First all keys are counted, then they are copied. */
+  /** Called with the number of keys read so far. The keys are first counted, then copied. */
   readonly onProgress?: (step: "counting" | "copying", keys: number) => void;
 }
 
@@ -34,7 +34,7 @@ export interface RecoveredNode {
   readonly keyspace: Pick<KeyspaceSize, "keys" | "bytes">;
 }
 
-/** Fails with DATA_CORRUPT if a value of the old folder is damaged, and with errors of the new folder's disk. */
+/** Fails with DATA_CORRUPT if a value in the old directory is damaged, and with errors of the new directory's disk. */
 export async function recoverNode(survivor: SurvivingFolder, plan: RecoveryPlan): Promise<RecoveredNode> {
   const { folder, cluster, ports, onProgress, signal, ...rest } = plan;
   const { identity, members, self, store } = survivor;
@@ -87,7 +87,7 @@ function rowsOf({ keyspace }: SurvivingFolder, signal: AbortSignal | undefined):
     let pages = 0;
     for (const page of keyspace.pages()) {
       await take(page);
-      if (++pages % PAGES_AT_ONCE !== 0) continue;
+      if (++pages % PAGES_PER_YIELD !== 0) continue;
       await new Promise((resolve) => setImmediate(resolve));
       signal?.throwIfAborted();
     }

@@ -1,4 +1,4 @@
-/** Puts the contents of files into a restored data folder while no node runs. */
+/** Writes the contents of files into a restored data directory, offline. */
 import { slotOfBlob } from "../fs/contents/blob-nodes.ts";
 import { BLOBS_FOLDER } from "../node/files/local-blobs.ts";
 import type { Ports } from "../ports/ports.ts";
@@ -11,9 +11,9 @@ export type SavedBlobs = (take: (blob: SavedBlob) => Promise<void> | void) => Pr
 
 export interface BlobFilling {
   readonly blobs: SavedBlobs;
-  /** Whether the folder's node should have the blobs of a slot. */
+  /** True if this node stores the blobs of the slot. */
   readonly isOwner: (slot: number) => boolean;
-  /** Called with the bytes that were read so far. */
+  /** Called with the number of bytes read so far. */
   readonly onProgress: (bytes: number) => void;
 }
 
@@ -29,7 +29,7 @@ export async function fillBlobs(ports: Ports, { blobs, isOwner, onProgress }: Bl
       onProgress(bytes);
       const slot = slotOfBlob(id);
       if (!isOwner(slot)) return;
-      store ??= await BlobStore.open(ports, { folder: BLOBS_FOLDER, hasRoomFor: () => true }); // a full disk says so
+      store ??= await BlobStore.open(ports, { folder: BLOBS_FOLDER, hasRoomFor: () => true }); // a full disk reports its own error
       await puts.add(body.length, store.put({ id, slot, parts: [body] }));
     });
     await puts.end();

@@ -1,16 +1,16 @@
 /**
- * The keyspace of a restored cluster: its tablets are declared in the directory and filled while no node runs.
- * Owns    the directory entries of restored folders, and the engine that all tablets of a node share.
- * Leaves  the rows to `keyspace-rows.ts`; splitting and merging tablets later to their leaders.
- * Source  a tablet that begins with data, like one half of a split: Chang et al. 2006 (Bigtable), section 5.3; ADR 15.
+ * Restores the keyspace offline: declares its tablets in the tablet directory, and fills them.
+ * Owns    the tablet directory of the restored cluster, and the engine that all tablets of a node share.
+ * Leaves  the rows to `keyspace-rows.ts`, and later splits and merges to the tablet leaders.
+ * Source  Chang et al. 2006 (Bigtable), section 5.3 (a tablet that starts with data, as after a split); ADR 15.
  *
- * D1. The directory names a node as a replica of a tablet only if the node holds the whole tablet. Therefore every
- *     entry of the old cluster's tablets and machines is removed first.
- * D2. All replicas of a tablet start equal: they have the same rows at the same timestamp, and a log that begins like
- *     the restored log of the meta group. Its members are bound to their data folders, and its chain is derived from
- *     the backup.
- * D3. No tablet descriptor names bootstrap members. A bootstrap member that finds no data starts with an empty tablet.
- *     A node that has lost its restored rows must instead get them from the other replicas.
+ * D1. The tablet directory lists a node as a replica of a tablet only if the node holds the whole tablet. All entries
+ *     of the old cluster's tablets and nodes are therefore removed first.
+ * D2. All replicas of a tablet start equal: they have the same rows at the same timestamp, and a log that starts like
+ *     the restored log of the meta group. Its members are bound to their data directories, and its chain hash is
+ *     derived from the backup.
+ * D3. No tablet descriptor lists bootstrap members. A bootstrap member that finds no data starts with an empty tablet,
+ *     whereas a node that has lost its restored rows must fetch them from the other replicas.
  */
 import { ACCESS_KEY_PREFIX, USER_PREFIX } from "../access/user-rows.ts";
 import { assert } from "../base/assert.ts";
@@ -44,14 +44,17 @@ import { TabletMachine } from "../txn/tablet/tablet-machine.ts";
 import { firstCheckpointMeta } from "./first-checkpoint-meta.ts";
 import type { KeyspaceRows } from "./keyspace-rows.ts";
 
-/** The folder in which `node/` keeps the engine of all tablets. */
+/** The subdirectory in which `node/` stores the engine of all tablets. */
 const FOLDER = "tablets";
 const ENGINE_FOLDER = "tablets/engine";
 /** Rows go to the engine in batches of this size. */
 const BATCH_BYTES = 16 * 1024 * 1024;
 const FIRST_EPOCH = 1;
 
-/** Removes all but the users from the directory: the old cluster's machines and tablets. Returns true if there were tablets. */
+/**
+ * Removes the old cluster's nodes and tablets from the tablet directory. Users remain. Returns true if there were
+ * tablets.
+ */
 export function clearDirectory(store: Store, point: ApplyPoint): boolean {
   const hadTablets = store.directory.list(TABLET_PREFIX).length > 0;
   const gone = store.directory
@@ -63,8 +66,8 @@ export function clearDirectory(store: Store, point: ApplyPoint): boolean {
 }
 
 /**
- * Declares tablets for the whole key space, cut at `cuts`, on the nodes of the configuration.
- * The directory must have no tablets.
+ * Declares tablets for the whole keyspace, split at `cuts`, on the nodes of the configuration. The tablet directory
+ * must be empty.
  */
 export function declareTablets(
   store: Store,
@@ -99,7 +102,7 @@ export function declareTablets(
   return tablets;
 }
 
-/** In as many updates as it takes, because no node runs. */
+/** Applies the changes in several updates. They need not be atomic, because no node is running. */
 export function changeAll(store: Store, point: ApplyPoint, changes: DirectoryUpdate["changes"]): void {
   for (let at = 0; at < changes.length; at += DIRECTORY_CHANGES_MAX)
     change(store, point, { expect: [], changes: changes.slice(at, at + DIRECTORY_CHANGES_MAX) });
@@ -113,14 +116,14 @@ function change(store: Store, point: ApplyPoint, update: DirectoryUpdate | undef
 
 export interface TabletFilling {
   readonly nodeId: number;
-  /** Makes the engines of the node's data folder. */
+  /** Opens the engines in the node's data directory. */
   readonly engines: EngineOpener;
   /** All declared tablets, in key order. */
   readonly tablets: readonly TabletDescriptor[];
   /** The start of the meta group's restored log. */
   readonly start: LogStart;
   readonly rows: KeyspaceRows;
-  /** The timestamp of every restored row. It is below all timestamps that the new cluster will hand out. */
+  /** The timestamp of every restored row. It is below all timestamps that the new cluster will issue. */
   readonly at: Timestamp;
   /** Called with the number of keys read so far, including those of tablets on other nodes. */
   readonly onProgress: (keys: number) => void;
@@ -179,7 +182,7 @@ function openTablet(
     return { range, unsavedBytes: 0, put: () => undefined, save: () => Promise.resolve() };
   }
   const store = new TabletStore({ tablet, range, sharedEngine: share, kernels, clock });
-  store.raiseHorizon(timestamp(at - 1)); // versions before `at` are unknown, so reads below it must be refused
+  store.raiseHorizon(timestamp(at - 1)); // versions before `at` are unknown, so reads below it must be rejected
   const machine = new TabletMachine({ store, children: noChildren });
   const meta = firstCheckpointMeta(machine, { ...start, configuration: { members, outgoing: [] } }); // D2
   return {
@@ -192,7 +195,7 @@ function openTablet(
   };
 }
 
-/** A tablet never splits while no node runs. */
+/** A tablet never splits during a restore. */
 const noChildren = { isKnown: () => false, onDurable: () => undefined };
 
 function storedValue(value: Uint8Array): Uint8Array {

@@ -1,25 +1,27 @@
 /**
- * The data folders of a new cluster, made from a backup or from the folder of a last survivor (`recovered-node.ts`) while no node runs.
+ * Writes the data directories of a new cluster, offline, from a backup or a surviving node (`recovered-node.ts`).
  *
- * The restored state takes the place of the first entry of the new log. Each folder gets a checkpoint at index 1, and a
- * log whose first record says that it begins after index 1. The chain hash of that entry is derived from the backup
- * file, so folders from two different files have two different logs, and Raft notices this at the first append.
+ * The restored state replaces the first entry of the new log. Each directory gets a checkpoint at index 1, and a log
+ * that starts after index 1. The chain hash of that entry is derived from the backup, so directories restored from
+ * different files have different logs, and Raft detects this at the first append.
  *
- * B1. One run makes all folders, with one new cluster key, and each folder lists the incarnations of all others. So a
- *     cluster refuses a folder from another run. Without this rule a voter's folder could be replaced by a second
- *     restore of the same file, and that voter would vote against writes that it had acknowledged before (M2 of
+ * B1. One run creates all directories, with one new cluster key, and each lists the incarnations of all others. A
+ *     cluster therefore rejects a directory from another run. Otherwise a voter's directory could be replaced by a
+ *     second restore of the same file, and that voter would forget writes that it had acknowledged (M2 of
  *     `group/members/membership.ts`).
- * B2. Keys keep their revisions and leases. What belongs to the old cluster's machines is removed: members,
- *     client sessions, alarms. Timestamps begin above every timestamp that the old cluster can have handed out
- *     (`restoredBound`), and above the clock of this machine.
- * B3. A folder is marked as joined before a node can run on it. A node that later finds an empty log there knows that
- *     it has lost its data, and does not take this for a first start.
- * B4. No tablet is declared without its data: of the old cluster's directory only the users remain.
- * B5. All folders begin with the same state. What is drawn for it, such as the encryption of access keys, is drawn once.
- * B6. The new cluster goes on with a revision that the old one has never reached, and everything before it counts as compacted. Example: the backup
- *     is from revision 100, the old cluster ended at 120, and a client has seen 120. Its watch asks the new cluster for 121. If the new one went on
- *     with 101, the watch would be silent until 121, and the client would never hear of the changes 101 to 120, nor that its own are gone. Now the
- *     watch is cancelled as compacted, and the client reads everything again. `--bump-revision --mark-compacted` of etcd does the same.
+ * B2. Keys keep their revisions and leases. Members, client sessions and alarms are removed. Timestamps start above
+ *     every timestamp that the old cluster can have issued (`restoredBound`), and above this machine's clock.
+ * B3. A directory is marked as joined before a node can run on it. A node that later finds an empty log there knows
+ *     that it has lost its data, and does not mistake this for a first start.
+ * B4. No tablet is declared without its data: only the users remain of the old tablet directory.
+ * B5. All directories start with the same state. Random values, such as those that encrypt access keys, are generated
+ *     once.
+ * B6. The new cluster continues at a revision that the old one never reached, and all earlier revisions count as
+ *     compacted, as with etcd's `--bump-revision --mark-compacted`.
+ *
+ * Example of B6: the backup is at revision 100, the old cluster reached 120, and a client resumes its watch at 121. If
+ * the new cluster continued at 101, the client would miss the new revisions 101 to 120, and never learn that the old
+ * ones are gone. With B6 its watch is cancelled as compacted, and it reads all keys again.
  */
 import { type MovedKeys, movedKeys } from "../access/moved-keys.ts";
 import { assert } from "../base/assert.ts";
@@ -54,32 +56,32 @@ import { fillBlobs, type SavedBlobs } from "./restored-blobs.ts";
 import { changeAll, clearDirectory, declareTablets, fillTablets } from "./restored-keyspace.ts";
 import { readBlobs } from "./saved-blobs.ts";
 
-/** The folders in which `node/` keeps the log and the meta group's engine. */
+/** The subdirectories in which `node/` stores the log and the meta group's engine. */
 const WAL_FOLDER = "wal";
 const META_FOLDER = "meta";
 const ENGINE_FOLDER = "meta/engine";
 
-/** B6. As many as a busy cluster makes in a week, as etcd's documentation advises. */
+/** B6. About a week of revisions in a busy cluster, as etcd's documentation advises. */
 export const REVISIONS_SKIPPED = 1_000_000_000;
 
 const FIRST = { index: logIndex(1), term: term(1) };
 
 export interface RestoredMember extends InitialMember {
-  /** The data folder to make: an absolute path. It must be missing or empty. */
+  /** The absolute path of the data directory to create. It must be missing or empty. */
   readonly folder: string;
 }
 
-/** What the new cluster begins with. Each part is read once for every folder. */
+/** The initial state of the new cluster. Each part is read once per data directory. */
 export interface ClusterContent {
-  /** A snapshot file of etcd's data. */
+  /** Returns the snapshot of the key-value store. */
   snapshot(): AsyncIterable<Uint8Array>;
-  /** Undefined: the content has no copy of the keyspace. */
+  /** Undefined if there is no copy of the keyspace. */
   readonly rows: KeyspaceRows | undefined;
-  /** The contents of the files that the keyspace names. Default: somebody else brings them. */
+  /** The contents of the files that the keyspace references. Default: the caller copies them. */
   readonly blobs?: SavedBlobs | undefined;
 }
 
-/** Where a data folder is made. */
+/** The ports and engines of a data directory that is being created. */
 export interface FolderSite {
   readonly ports: Ports;
   readonly engines: EngineOpener;
@@ -87,41 +89,44 @@ export interface FolderSite {
 
 export interface NewClusterPlan {
   readonly content: ClusterContent;
-  /** It tells logs that begin with different contents apart: SHA-256 of the backup, for example. */
+  /** Distinguishes logs that start with different contents, for example the SHA-256 of the backup. */
   readonly digest: Uint8Array;
-  /** The keyspace in the content; undefined: there is none. */
+  /** The size of the keyspace in `content`. Undefined if there is none. */
   readonly keyspace?: Pick<KeyspaceSize, "keys" | "cuts"> | undefined;
   /** The name of the new cluster. */
   readonly cluster: string;
-  /** The consensus engine of the new cluster. Default: the default of every node. */
+  /** The consensus engine of the new cluster. Default: as in `nodeDefaults`. */
   readonly consensus?: ConsensusEngine;
   readonly members: readonly RestoredMember[];
   /** The secret that the operator chose for the new cluster. Default: a random one. */
   readonly secret?: Uint8Array | undefined;
   /** The secret of the old cluster. Without it the access keys of S3 clients do not work in the new one. */
   readonly oldSecret?: Uint8Array | undefined;
-  /** Without B6: old revisions can be read, and watches of the old cluster's clients may miss changes. Default false. */
+  /**
+   * Disables B6: old revisions stay readable, but watches of the old cluster's clients may miss changes. Default false.
+   */
   readonly keepHistory?: boolean;
   /** Ids up to this one were used in the old cluster. New members get higher ones. */
   readonly usedIds?: number;
   /** Default: on this machine's disk, with LMDB. */
   readonly open?: (folder: string) => Promise<FolderSite>;
   /**
-   * Called before a folder is filled, and while it is filled, with the number of keys read so far. Then come the contents of files, with their bytes.
+   * Called before and while a directory is written: first with the number of keys read so far, then also with the bytes
+   * of file contents.
    */
   readonly onProgress?: (member: RestoredMember, keys: number, fileBytes?: number) => void;
   readonly signal?: AbortSignal;
 }
 
 export interface RestorePlan extends Omit<NewClusterPlan, "content"> {
-  /** The backup file. The caller has checked it. */
+  /** The backup file. The caller must have verified it. */
   readonly file: string;
 }
 
 export interface Restored {
-  /** True: the old cluster had a keyspace, but the backup does not contain it. */
+  /** True if the old cluster had a keyspace that the backup does not contain. */
   readonly lacksKeyspace: boolean;
-  /** How many access keys do not work in the new cluster. */
+  /** The number of access keys that do not work in the new cluster. */
   readonly lostKeys: number;
 }
 
@@ -136,31 +141,31 @@ export async function restoreNodes({ file, ...plan }: RestorePlan): Promise<Rest
   return await makeCluster({ ...plan, content });
 }
 
-/** Fails with errors of the content, the engine and the disk. Folders made before the error remain. */
+/** Fails with errors of the content, the engine and the disk. Partial results are not removed. */
 export async function makeCluster(plan: NewClusterPlan): Promise<Restored> {
   await using scope = new Scope();
   const { open = openSite, secret } = plan;
   let key: ClusterKey | undefined;
-  const made: (FolderSite & { readonly member: RestoredMember; readonly identity: Identity })[] = [];
+  const created: (FolderSite & { readonly member: RestoredMember; readonly identity: Identity })[] = [];
   for (const member of plan.members) {
     const { ports, engines } = await open(member.folder);
     const { cluster, consensus = nodeDefaults.consensus } = plan;
     const { identity, lock } = await openDataFolder(ports, { nodeId: member.id, cluster, consensus });
     scope.own(lock);
     key ??= drawClusterKey(ports.random, secret);
-    made.push({ member, ports, engines, identity: await keepKey(ports.disk, identity, key) }); // B1
+    created.push({ member, ports, engines, identity: await keepKey(ports.disk, identity, key) }); // B1
   }
   const start: LogStart = {
     ...FIRST,
-    chain: chainHash(0, FIRST.term, made[0]?.ports.kernels.crc32(plan.digest) ?? 0),
-    configuration: configurationOf(made.map(({ member, identity }) => ({ ...member, ...identity }))), // B1
+    chain: chainHash(0, FIRST.term, created[0]?.ports.kernels.crc32(plan.digest) ?? 0),
+    configuration: configurationOf(created.map(({ member, identity }) => ({ ...member, ...identity }))), // B1
   };
-  const wallUs = Math.max(0, Math.floor((made[0]?.ports.clock.wallMs() ?? 0) * 1_000)); // one reading for all folders
+  const wallUs = Math.max(0, Math.floor((created[0]?.ports.clock.wallMs() ?? 0) * 1_000)); // one reading for all directories
   let lacksKeyspace = false;
   let keys: MovedKeys | undefined;
   const moveKeys = (directory: Pick<Directory, "list">, ports: Ports): MovedKeys =>
-    (keys ??= movedKeys(directory, { from: plan.oldSecret, to: demandKey(key).secret }, ports)); // B5
-  for (const { member, ports, engines, identity } of made) {
+    (keys ??= movedKeys(directory, { from: plan.oldSecret, to: requireKey(key).secret }, ports)); // B5
+  for (const { member, ports, engines, identity } of created) {
     plan.signal?.throwIfAborted();
     plan.onProgress?.(member, 0);
     lacksKeyspace = await restoreState({ ports, engines }, plan, { start, wallUs, member, moveKeys });
@@ -171,8 +176,8 @@ export async function makeCluster(plan: NewClusterPlan): Promise<Restored> {
   return { lacksKeyspace, lostKeys: keys?.lost ?? 0 };
 }
 
-function demandKey(key: ClusterKey | undefined): ClusterKey {
-  assert(key !== undefined, "B1: the folders have a key before they have a state");
+function requireKey(key: ClusterKey | undefined): ClusterKey {
+  assert(key !== undefined, "B1: the directories have a key before they have a state");
   return key;
 }
 
@@ -221,7 +226,7 @@ async function restoreState(
   const store = new Store({ engine, kernels, clock });
   await readSnapshotFile(content.snapshot(), kernels, (state) => store.restore(state));
   const point = { ...FIRST, session: sessionId(0), sequence: 0 };
-  forgetMachines(store, Math.max(usedIds, ...members.map(({ id }) => id)), point);
+  resetClusterState(store, Math.max(usedIds, ...members.map(({ id }) => id)), point);
   const hadTablets = clearDirectory(store, point); // B4
   changeAll(store, point, moveKeys(store.directory, ports).changes);
   if (content.rows !== undefined && keyspace !== undefined && keyspace.keys > 0) {
@@ -257,8 +262,8 @@ async function restoreState(
   return hadTablets && content.rows === undefined;
 }
 
-/** B2. The old members' ids stay used, so that the next new member gets another id. */
-function forgetMachines(store: Store, used: number, point: ApplyPoint): void {
+/** B2. The ids of the old members are not reused. */
+function resetClusterState(store: Store, used: number, point: ApplyPoint): void {
   for (const { alarm, memberId } of store.alarms) {
     const request = { action: AlarmAction.DEACTIVATE, alarm, memberId };
     store.apply(command(CommandTag.alarm, AlarmRequest, request), point);
@@ -266,7 +271,7 @@ function forgetMachines(store: Store, used: number, point: ApplyPoint): void {
   store.apply(command(CommandTag.memberId, MemberIdRequest, { used }), point);
 }
 
-/** Writes a log with one record, which says that the log begins after `start`. */
+/** Writes a log whose only record states that the log starts after `start`. */
 async function beginLog(ports: Ports, start: LogStart): Promise<void> {
   const { wal } = await Wal.open(ports, {
     folder: WAL_FOLDER,

@@ -1,11 +1,11 @@
 /**
- * The part of a backup with the contents of files: every blob that the rows of the saved keyspace name, in the order of the rows.
+ * The part of a backup that holds the contents of files: every blob that the saved rows reference, in row order.
  *
  *     "ALTBLB01"  record …  u8 0  u53 number of records  SHA-256 of everything before it
  *     record: u8 1  u53 session  u53 counter  u32 length  the blob, `length` bytes
- *             u8 2  u53 session  u53 counter                 the same blob came before, for another file
+ *             u8 2  u53 session  u53 counter                 a duplicate of an earlier blob
  *
- * V1. A part that was checked has all blobs that its keyspace names, each with all bytes that the files need.
+ * V1. A verified part contains every blob that its keyspace references, with at least the length that the files need.
  */
 import { createHash, type Hash } from "node:crypto";
 import { ByteReader, BytesError, ByteWriter, equalBytes, utf8 } from "../base/bytes.ts";
@@ -22,22 +22,22 @@ const Record = { end: 0, blob: 1, again: 2 } as const;
 
 export interface SavedBlob {
   readonly id: BlobId;
-  /** Undefined: it came before. */
+  /** Undefined for a duplicate of an earlier blob. */
   readonly body: Uint8Array | undefined;
 }
 
 export interface BlobsSummary {
-  /** Without those that came before. */
+  /** The number of blobs, without duplicates. */
   readonly blobs: number;
-  /** The size of the blobs. */
+  /** The total size of the blobs. */
   readonly bytes: number;
   /** The length of the part. */
   readonly length: number;
-  /** The SHA-256 at its end. */
+  /** The SHA-256 at the end of the part. */
   readonly digest: Uint8Array;
 }
 
-/** Counts what it has written or read. */
+/** Counts the records and bytes that were written or read. */
 class Tally {
   records = 0;
   blobs = 0;
@@ -61,7 +61,7 @@ export class BlobsWriter {
     this.#write = write;
   }
 
-  /** What was written so far. */
+  /** The size of the blobs written so far. */
   get bytes(): number {
     return this.#length;
   }
@@ -96,7 +96,7 @@ export class BlobsWriter {
   }
 }
 
-/** Passes the blobs to `take`. Fails with DATA_CORRUPT if anything is damaged or missing, and as `take` and `pieces` do. */
+/** Passes the blobs to `take`. Fails with DATA_CORRUPT if data is damaged or missing, and as `take` and `pieces` do. */
 export async function readBlobs(
   pieces: AsyncIterable<Uint8Array>,
   take: (blob: SavedBlob) => Promise<void> | void,
@@ -152,7 +152,7 @@ class BlobsReader {
     this.#input = input;
   }
 
-  /** Undefined: there are no more. Not to be called again then. */
+  /** Returns undefined at the end, and must not be called after that. */
   async next(): Promise<SavedBlob | undefined> {
     const type = (await this.#input.take(1))[0];
     if (type === Record.end) return undefined;

@@ -1,12 +1,13 @@
 /**
- * Downloads a backup of a running cluster into a file. The data are written to a temporary file, checked as they
- * arrive, and synced. Then the file gets its real name, so a file under that name is always complete.
+ * Downloads a backup of a running cluster into a file. The data is written to a temporary file, verified as it arrives,
+ * synced, and then renamed, so a file under the final name is always complete.
  *
- * The copy of the keyspace is opened before the snapshot of etcd's keys is taken, so the snapshot is the newer one. A
+ * The copy of the keyspace is opened before the snapshot of the key-value store is taken, so the snapshot is newer. A
  * transaction in the copy may depend on an etcd key, for example on the revision of a lock. That key is then in the
  * backup too.
  *
- * The contents of files come last. From before the copy until then a hold keeps the nodes from deleting any (J1 of `fs/upkeep/holds.ts`).
+ * The contents of files are downloaded last. A hold prevents their deletion from before the copy until then
+ * (`fs/upkeep/holds.ts`).
  */
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import path from "node:path";
@@ -34,15 +35,15 @@ import { describeKeyspace } from "./keyspace-rows.ts";
 
 export interface DownloadOptions {
   readonly signal: AbortSignal;
-  /** For nodes on other machines, which ask for it if there are files. */
+  /** Required by nodes on other machines if the cluster has files. */
   readonly accessKey?: AccessKey | undefined;
-  /** Called with the bytes received so far, of all parts. */
+  /** Called with the number of bytes received so far. */
   readonly onProgress: (bytes: number) => void;
 }
 
 /**
- * Fails with `GrpcError` and AlthingError, with DATA_CORRUPT or DATA_FOREIGN if the received data are not a complete
- * backup of Althing, or with an error of the file system. In each case no file remains.
+ * Fails with `GrpcError`, `AlthingError` or a file system error. DATA_CORRUPT and DATA_FOREIGN mean that the received
+ * data is not a complete Althing backup. No file remains after a failure.
  */
 export async function downloadBackup(
   client: GrpcClient,
@@ -52,24 +53,24 @@ export async function downloadBackup(
   const { signal } = options;
   let copy: KeyspaceCopy | undefined;
   let blobs: BlobDownload | undefined;
-  const aside = `${file}.part`;
+  const partial = `${file}.part`;
   try {
-    await revisionOf(client, signal); // after this answer the node also knows of a keyspace that was created before
+    await revisionOf(client, signal); // a linearizable read, so the node knows of a recently created keyspace
     blobs = await BlobDownload.open(client.endpoint, options);
     copy = await openKeyspaceCopy(client.endpoint, { ...options, timeoutMs: client.timeoutMs });
-    const handle = await open(aside, "w", 0o600); // readable by the owner only: a backup holds every value
+    const handle = await open(partial, "w", 0o600); // readable by the owner only: a backup holds every value
     let summary: BackupSummary;
     try {
-      summary = await download(client, { file: aside, handle }, { copy, blobs }, options);
+      summary = await download(client, { file: partial, handle }, { copy, blobs }, options);
       await handle.sync();
     } finally {
       await handle.close();
     }
-    await rename(aside, file);
+    await rename(partial, file);
     await syncFolder(path.dirname(file));
     return summary;
   } catch (error) {
-    await rm(aside, { force: true });
+    await rm(partial, { force: true });
     throw error instanceof GrpcError ? GrpcError.ofRead(error) : error;
   } finally {
     copy?.close();
@@ -88,7 +89,7 @@ async function download(
   if (copy === undefined) {
     throw new AlthingError(
       "UNREACHABLE",
-      `Cannot keep the backup of ${client.endpoint}: this endpoint does not serve the keyspace`,
+      `Cannot back up ${client.endpoint}: this endpoint does not serve the keyspace`,
       { details: { next: "use the endpoint of another node" } },
     );
   }
@@ -111,7 +112,7 @@ async function downloadSnapshot(
   handle: FileHandle,
   { signal, onProgress }: DownloadOptions,
 ): Promise<SnapshotSummary> {
-  // A node answers this only after it has applied every write acknowledged before, so its snapshot contains them too.
+  // The read is linearizable, so a later snapshot from this node contains every write acknowledged before it.
   const least = await revisionOf(client, signal);
   const pieces = writing(handle, blobs(client, signal), onProgress);
   const summary = await describeSnapshotFile(pieces, nodeKernels).catch((error: unknown) => {
@@ -125,8 +126,8 @@ async function downloadSnapshot(
   if (summary.revision >= least) return summary;
   throw new AlthingError(
     "CONFLICT",
-    `Cannot keep the snapshot of ${client.endpoint}: it ends at revision ${summary.revision}, the cluster was at ${least}`,
-    { details: { next: "run it again, or use the endpoint of another node" } },
+    `Cannot use the snapshot of ${client.endpoint}: it ends at revision ${summary.revision}, the cluster was at ${least}`,
+    { details: { next: "retry, or use the endpoint of another node" } },
   );
 }
 
@@ -136,19 +137,19 @@ async function revisionOf(client: GrpcClient, signal: AbortSignal): Promise<numb
 }
 
 async function* blobs(client: GrpcClient, signal: AbortSignal): AsyncGenerator<Uint8Array, void, undefined> {
-  const silence = new AbortController();
-  const onAbort = (): void => silence.abort();
+  const idle = new AbortController();
+  const onAbort = (): void => idle.abort();
   signal.addEventListener("abort", onAbort, { once: true });
   const timer = setTimeout(onAbort, client.timeoutMs);
   try {
-    const stream = await client.stream(maintenance.snapshot, { signal: silence.signal });
+    const stream = await client.stream(maintenance.snapshot, { signal: idle.signal });
     stream.send({ own: true });
     stream.finish();
     for await (const { blob } of stream) {
-      timer.refresh(); // the timeout is for each piece, because the time for the whole depends on its size
+      timer.refresh(); // the timeout applies to each chunk, because the total time depends on the size
       yield blob;
     }
-    if (!silence.signal.aborted) return;
+    if (!idle.signal.aborted) return;
     const why = signal.aborted ? "the call was cancelled" : `no data for ${client.timeoutMs} ms`;
     throw new GrpcError(signal.aborted ? grpcCode.cancelled : grpcCode.deadlineExceeded, why, {
       progress: "lost",
@@ -160,7 +161,7 @@ async function* blobs(client: GrpcClient, signal: AbortSignal): AsyncGenerator<U
   }
 }
 
-/** Passes the pieces on. Each is written before the next one is read. */
+/** Writes each chunk to the file and then yields it. */
 async function* writing(
   handle: FileHandle,
   pieces: AsyncIterable<Uint8Array>,
@@ -179,7 +180,7 @@ async function writeAll(handle: FileHandle, bytes: Uint8Array): Promise<void> {
   for (let at = 0; at < bytes.length; ) at += (await handle.write(bytes, at)).bytesWritten;
 }
 
-/** Syncs a folder, which makes the names in it durable. */
+/** Syncs a directory, which makes its entries durable. */
 export async function syncFolder(folder: string): Promise<void> {
   const handle = await open(folder, "r");
   try {

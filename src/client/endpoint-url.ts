@@ -1,12 +1,12 @@
 /**
- * Addresses of nodes as users write them: `host:port`, a host, or a URL.
+ * Parses endpoints as users write them: `host:port`, a host, or a URL.
  * Source  WHATWG URL, section 4 (parts of a URL); RFC 3986, section 3.2.3 (ports).
  */
 import { AlthingError } from "../base/errors.ts";
 
 export const DEFAULT_PORT = 7400;
 
-/** The URL without a path, or the reason why `text` is not an endpoint. */
+/** Returns the URL without a path, or the reason why `text` is not an endpoint. */
 export function readEndpoint(text: string): { readonly url: string } | { readonly why: string } {
   let url: URL;
   try {
@@ -17,14 +17,14 @@ export function readEndpoint(text: string): { readonly url: string } | { readonl
   if (url.protocol !== "http:" && url.protocol !== "https:") return { why: `${url.protocol} is not http: or https:` };
   if (url.username !== "" || url.password !== "") return { why: "it contains credentials, which nodes do not use" };
   if (url.pathname !== "/" || url.search !== "" || url.hash !== "") return { why: "it has a path" };
-  // The URL parser drops a port that is the scheme's default. Here a written port always counts.
+  // The URL parser drops the default port of a scheme, but an explicit port must be preserved.
   const written = /:(\d+)$/.exec(text.replace(/\/$/, ""))?.[1];
   const port = written ?? (url.protocol === "https:" ? "443" : String(DEFAULT_PORT));
   if (Number(port) === 0) return { why: "no node can be reached at port 0" };
   return { url: `${url.protocol}//${url.hostname}:${port}` };
 }
 
-/** A list of nodes as programs give it. Fails with CONFIG_INVALID. */
+/** Parses the `endpoints` argument of the public API. Fails with CONFIG_INVALID. */
 export function urlsOf(endpoints: string | readonly string[]): readonly string[] {
   const texts = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
   if (!Array.isArray(texts) || texts.some((text) => typeof text !== "string")) {

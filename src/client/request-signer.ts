@@ -1,13 +1,13 @@
 /**
- * Signs the requests of a client with an access key, so that a node on another machine knows the user. The secret stays here.
+ * Signs requests with an access key, so that a node can authenticate the user. The secret is never sent.
  * Source  AWS Signature Version 4, "Create a signed AWS API request".
  *
- * The body is not a part of the signature, but its `content-md5` is.
+ * The body is not signed, but its `content-md5` header is.
  */
 import { nodeKernels } from "../host/node-kernels.ts";
 import { ALGORITHM, scopeOf, SignatureVerifier, UNSIGNED_PAYLOAD } from "../protocols/aws/signature.ts";
 
-/** `althing key create` makes one. */
+/** Create one with `althing key create`. */
 export interface AccessKey {
   readonly id: string;
   readonly secret: string;
@@ -15,9 +15,9 @@ export interface AccessKey {
 
 export interface UnsignedRequest {
   readonly method: string;
-  /** With the query. */
+  /** The path and the query. */
   readonly path: string;
-  /** Names in lower case, among them `host`. */
+  /** Header names must be in lower case, and must include `host`. */
   readonly headers: Readonly<Record<string, string>>;
 }
 
@@ -26,13 +26,13 @@ export class RequestSigner {
   readonly #region: string;
   readonly #signer = new SignatureVerifier(nodeKernels);
 
-  /** For nodes any region will do, because they do not compare it. */
+  /** Althing nodes accept any region. */
   constructor(key: AccessKey, region = "us-east-1") {
     this.#key = key;
     this.#region = region;
   }
 
-  /** The headers with those of the signature. */
+  /** Returns the request's headers plus the signature headers. */
   signed(
     { method, path: url, headers }: UnsignedRequest,
     nowMs: number = Date.now(),

@@ -1,4 +1,4 @@
-/** Why a connection failed or broke, in a few plain words. */
+/** Returns a short description of a connection error. */
 export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if ("code" in error) {

@@ -1,13 +1,13 @@
 /**
- * Reads the data folder of a stopped node whose cluster has lost its majority for good, for `althing recover`.
- * Owns    what each group's log and checkpoint say, with the end of the log applied in memory.
- * Leaves  making a new cluster of it to `backup/recovered-node.ts`.
- * Source  the plan that `cockroach debug recover` makes from the replicas that are left; etcd's `--force-new-cluster`.
+ * Reads the data directory of a stopped node whose cluster has permanently lost its majority, for `althing recover`.
+ * Owns    the state of each group: its checkpoint, with the tail of its log applied in memory.
+ * Leaves  creating a new cluster from that state to `backup/recovered-node.ts`.
+ * Source  the plan that `cockroach debug recover` builds from surviving replicas; etcd's `--force-new-cluster`.
  *
- * Z1. The folder keeps its content: it may be the only copy. Only what every start does to it is done here too, which is to
- *     repair the end of a log that a crash has torn.
- * Z2. Nobody knows whether the last entries of a log were committed. They are applied in memory only, because the node may
- *     still have to join its old cluster again, if the other nodes come back after all.
+ * Z1. The directory is not modified, because it may be the only copy. The one exception is the repair of a torn log
+ *     tail, which every start performs.
+ * Z2. It is unknown whether the last entries of a log were committed. They are applied in memory only, because the node
+ *     may still have to rejoin its old cluster if the other nodes return.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, type LogIndex, logIndex, META_GROUP, nodeId, term } from "../../base/ids.ts";
@@ -39,7 +39,7 @@ import { readDamageMark } from "../../node/store-damage.ts";
 import { SurvivingKeyspace, type SurvivingState } from "./surviving-keyspace.ts";
 import { SurvivingTablet } from "./surviving-tablet.ts";
 
-/** The folders in which a node keeps its log and its engines. */
+/** The subdirectories in which a node stores its log and its engines. */
 const WAL_FOLDER = "wal";
 const META_FOLDER = "meta";
 const TABLETS_FOLDER = "tablets";
@@ -49,18 +49,18 @@ const readers: Readonly<Record<ConsensusEngine, SurvivingLogReader>> = {
   paxos: survivingPaxosLog,
 };
 
-/** What is known of one group. */
+/** The surviving state of one consensus group. */
 export interface SurvivingGroup {
   readonly group: GroupId;
-  /** The keys of a tablet. Undefined: the group of etcd's data. */
+  /** The key range of a tablet. Undefined for the meta group. */
   readonly range: KeyRange | undefined;
-  /** Entries up to here were committed for certain. */
+  /** Entries up to this index are known to be committed. */
   readonly committed: LogIndex;
-  /** The last entry that the node has. It is kept, as are all before it. */
+  /** The last entry on this node. It and all earlier entries are applied. */
   readonly last: LogIndex;
   /** The node has lost entries that it had acknowledged. */
   readonly isDamaged: boolean;
-  /** False: the group had taken this node's vote away, or removed it. So others may have much that this node lacks. */
+  /** False if the node was demoted or removed. Other nodes may then have much newer data. */
   readonly isVoter: boolean;
 }
 
@@ -70,7 +70,7 @@ export class SurvivingFolder {
   readonly members: readonly Member[];
   readonly store: Store;
   readonly keyspace: SurvivingKeyspace;
-  /** That of etcd's data first, then the tablets by their ids. */
+  /** The meta group first, then the tablets ordered by id. */
   readonly groups: readonly SurvivingGroup[];
   /** The size of all data in the engines. A copy needs about as much, or less. */
   readonly usedBytes: number;
@@ -95,8 +95,8 @@ export class SurvivingFolder {
   }
 
   /**
-   * Undefined: the folder is not that of a node. Fails with DATA_LOCKED, DATA_OLDER, DATA_NEWER, DATA_FOREIGN (the node kept no data
-   * of a cluster), DATA_CORRUPT, DISK_FAILED.
+   * Returns undefined if the directory is not a data directory. Fails with DATA_LOCKED, DATA_OLDER, DATA_NEWER,
+   * DATA_CORRUPT, DISK_FAILED, or DATA_FOREIGN if the node stored no cluster data.
    */
   static async open(ports: Ports, engines: EngineOpener): Promise<SurvivingFolder | undefined> {
     await using scope = new Scope();
@@ -146,12 +146,12 @@ export class SurvivingFolder {
     return new SurvivingFolder({ identity, members, store, keyspace, groups, usedBytes, scope: scope.move() });
   }
 
-  /** This node as the old cluster listed it. Undefined: it did not. */
+  /** This node's entry in the old member list, if there is one. */
   get self(): Member | undefined {
     return this.members.find(({ id }) => id === this.identity.nodeId);
   }
 
-  /** The keys of the keyspace of which this node has no tablet: their values are lost with the other nodes. */
+  /** The key ranges for which this node has no tablet. Their values are lost. */
   get lostKeys(): readonly KeyRange[] {
     const hasKeyspace = this.groups.length > 1 || TabletMap.from(this.store.directory).isBootstrapped;
     return hasKeyspace ? this.keyspace.missing : [];
@@ -164,7 +164,7 @@ export class SurvivingFolder {
 
 interface Place {
   readonly group: GroupId;
-  /** Under which id the WAL has the group's records. Undefined: it has none. */
+  /** The id under which the WAL stores the group's records. Undefined if it has none. */
   readonly log: GroupId | undefined;
   readonly range: KeyRange | undefined;
 }
@@ -180,7 +180,7 @@ class GroupReader {
     this.#recovery = recovery;
   }
 
-  /** Loads the last checkpoint into the machine, and applies what the log has after it. */
+  /** Loads the last checkpoint into the state machine, and applies the log entries after it. */
   async read<Result, Query, Answer>(
     machine: StateMachine<Result, Query, Answer>,
     { group, log: from, range }: Place,
@@ -211,7 +211,7 @@ class GroupReader {
   }
 }
 
-/** For a folder that has no checkpoint yet. Its configuration does not matter: no member of it is asked. */
+/** Used if there is no checkpoint yet. The configuration is irrelevant, because no member is contacted. */
 const EMPTY_LOG: LogStart = { index: logIndex(0), term: term(0), chain: 0, configuration: EMPTY_CONFIGURATION };
 
 const nobody: ReplicaListener<unknown> = {
@@ -221,16 +221,19 @@ const nobody: ReplicaListener<unknown> = {
   noSession: () => undefined,
 };
 
-/** `SurvivingTablet` carries out splits without them. */
+/** `SurvivingTablet` applies splits without creating children. */
 const noChildren = { isKnown: () => false, onDurable: () => undefined };
 
 function demandData({ acceptor, programGroup }: Identity): void {
   const what =
     acceptor === true
-      ? "an acceptor, which keeps the log and no data"
+      ? "an acceptor, which stores the log and no data"
       : programGroup === true
         ? "a program's own state machine, which only that program can read"
         : undefined;
   if (what === undefined) return;
-  throw new AlthingError("DATA_FOREIGN", `Cannot recover from this folder: it is that of ${what}; nothing was changed`);
+  throw new AlthingError(
+    "DATA_FOREIGN",
+    `Cannot recover from this directory: it belongs to ${what}; nothing was changed`,
+  );
 }

@@ -1,21 +1,20 @@
 /**
- * The keyspace as the tablets of one stopped node have it: one value for each key, and the key ranges of which the node
- * has no tablet.
- * Source  what an observer may conclude about a transaction in doubt: Gray & Lamport 2006, section 4.
+ * Merges the tablets of one stopped node into one value per key, and reports the key ranges that have no tablet there.
+ * Source  Gray & Lamport 2006, section 4 (what an observer may conclude about an in-doubt transaction).
  *
- * The node may have received the logs of its tablets up to different moments. So two of its tablets may hold the same key:
- * one was split or merged, and the other has not heard of it. And a transaction may have reached only some of them.
+ * The logs of the node's tablets may end at different times. Two tablets may therefore hold the same key, if one has
+ * applied a split or merge and the other has not. A transaction may also have reached only some of them.
  *
- * Y1. The newest version of a key counts, whichever tablet has it. If a tablet has no value for the key, then the key did
- *     not exist at that tablet's GC horizon, because a deletion at or below the horizon leaves no trace.
- * Y2. A prepared write counts unless the node's own tablets show that its transaction was not committed. Then no write
- *     of that transaction counts. So what was acknowledged is kept as far as the node has it.
+ * Y1. The newest version of a key wins, whichever tablet has it. If a tablet has no value for the key, the key did not
+ *     exist at that tablet's GC horizon, because a deletion at or below the horizon leaves no tombstone.
+ * Y2. A prepared write is kept unless the node's own tablets show that its transaction did not commit. In that case all
+ *     writes of the transaction are discarded. Acknowledged writes thus survive if the node has them.
  *
- * Example of Y1. Tablet 1000 was merged into 999 an hour ago, and its replica here has not heard of it. Since then
- * the key "m" was deleted, and the deletion was garbage collected.
+ * Example of Y1. Tablet 1000 was merged into 999 an hour ago, but its replica here has not applied the merge. Since
+ * then the key "m" was deleted, and the tombstone was garbage collected.
  *   1000  has "m" with a version of 9:00
  *   999   has no "m", and its horizon is 9:50
- * So "m" was deleted. If only versions were compared, the old value would come back.
+ * So "m" was deleted. If only versions were compared, the old value would reappear.
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import type { GroupId } from "../../base/ids.ts";
@@ -44,7 +43,7 @@ export interface SurvivingRow {
   readonly value: Uint8Array;
 }
 
-/** A part of the keys, and the tablets that hold all of it. */
+/** A key range, and the tablets that cover all of it. */
 interface Part {
   readonly range: KeyRange;
   readonly states: readonly TabletState[];
@@ -55,15 +54,15 @@ interface PreparedWrite {
   readonly version: Version;
 }
 
-/** Rows that are read at a time. */
+/** The number of rows per read. */
 const PAGE_ROWS = 128;
 
 export class SurvivingKeyspace {
   readonly #tablets: readonly SurvivingState[];
   readonly #parts: readonly Part[];
-  /** Y2: those that count, in key order. */
+  /** The prepared writes that are kept (Y2), in key order. */
   readonly #writes: readonly PreparedWrite[];
-  /** How each transaction with prepared writes was settled. */
+  /** The outcome of each transaction that has prepared writes. */
   readonly #outcomes = new Map<string, boolean>();
 
   constructor(tablets: readonly SurvivingState[]) {
@@ -85,7 +84,7 @@ export class SurvivingKeyspace {
     return this.#parts.filter(({ states }) => states.length === 0).map(({ range }) => range);
   }
 
-  /** Transactions that were under way, by their outcome. */
+  /** The number of in-doubt transactions, by outcome. */
   get unfinished(): { readonly kept: number; readonly rolledBack: number } {
     const kept = [...this.#outcomes.values()].filter(Boolean).length;
     return { kept, rolledBack: this.#outcomes.size - kept };
@@ -137,7 +136,7 @@ export class SurvivingKeyspace {
     return isKept;
   }
 
-  /** False if it was not, or cannot have been. */
+  /** Returns false if the transaction did not commit, or cannot have committed. */
   #wasCommitted({ transaction, attempt, at, anchor }: Intent): boolean {
     const anchors = this.#holding(anchor);
     if (anchors.length === 0) return true; // the decision was in a tablet that is lost
@@ -151,7 +150,7 @@ export class SurvivingKeyspace {
     return staged.keys.every((key) => this.#isPrepared(key, { transaction, attempt, at }));
   }
 
-  /** True also if the key's tablet is lost, or has settled the write so long ago that nothing is left to see. */
+  /** Also true if the key's tablet is lost, or resolved the write so long ago that no trace remains. */
   #isPrepared(key: Uint8Array, write: { transaction: TransactionId; attempt: number; at: Timestamp }): boolean {
     const { transaction, attempt, at } = write;
     const states = this.#holding(key);
@@ -170,19 +169,21 @@ export class SurvivingKeyspace {
   }
 }
 
-/** Y1. A deletion wins over a version with the same timestamp: it stands for what a tablet knows as of its horizon. */
+/**
+ * Y1. A deletion wins over a version with the same timestamp, because it represents the state at a tablet's horizon.
+ */
 function newer(a: Version | undefined, b: Version): Version {
   if (a === undefined || b.timestamp > a.timestamp) return b;
   return b.timestamp === a.timestamp && b.value === undefined ? b : a;
 }
 
-/** Reads one tablet's keys with their newest versions, some at a time. */
+/** A cursor over one tablet's keys and their newest versions. */
 class Head {
   readonly #state: TabletState;
   readonly #to: Uint8Array | undefined;
   #page: (readonly [key: Uint8Array, version: Version])[] = [];
   #at = 0;
-  /** Where the next page begins; undefined: there is none. */
+  /** The first key of the next page. Undefined after the last page. */
   #from: Uint8Array | undefined;
 
   constructor(state: TabletState, { from, to }: KeyRange) {
@@ -197,7 +198,7 @@ class Head {
     return this.#page[this.#at];
   }
 
-  /** What the tablet says of `key`, which is not above the next one. */
+  /** Returns this tablet's version of `key`, which must not be above the cursor. */
   take(key: Uint8Array): Version {
     const { row } = this;
     if (row !== undefined && equalBytes(row[0], key)) {
@@ -218,7 +219,7 @@ class Head {
   }
 }
 
-/** Cuts the keys wherever a tablet begins or ends. */
+/** Splits the keyspace at every tablet boundary. */
 function partsOf(states: readonly TabletState[]): readonly Part[] {
   const cuts = states
     .flatMap(({ range: { from, to } }) => (to === undefined ? [from] : [from, to]))
@@ -235,7 +236,7 @@ function partsOf(states: readonly TabletState[]): readonly Part[] {
   return joined(parts);
 }
 
-/** Joins neighbours that no tablet has, so that a lost range is named once. */
+/** Joins adjacent ranges without a tablet, so that a lost range is reported once. */
 function joined(parts: readonly Part[]): readonly Part[] {
   const all: Part[] = [];
   for (const part of parts) {

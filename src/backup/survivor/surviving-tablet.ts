@@ -1,10 +1,10 @@
 /**
- * A tablet of a stopped node, with the end of its log applied in memory. Nothing of it is written to the disk.
- * Owns    what a split does here: the tablet's range ends at the cut, but the rows behind it stay readable.
+ * A tablet of a stopped node, with the tail of its log applied in memory. Nothing is written to disk.
+ * Owns    splits during recovery: the tablet's range ends at the split key, but the rows after it stay readable.
  *
- * In a running node the child of a split can be read only after the next checkpoint (T3 of `keyspace/tablet-store.ts`),
- * and there is none here: entries at the end of the log may never have been committed, so the node's files must not
- * contain them.
+ * In a running node the child of a split is readable only after the next checkpoint (T3 of `keyspace/tablet-store.ts`).
+ * Recovery takes no checkpoint: the last log entries may never have been committed, so the node's files must not
+ * contain their effects.
  */
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { DurableState, MachineSnapshot } from "../../group/state-machine.ts";
@@ -14,7 +14,7 @@ import type { TabletSplit, TabletStore } from "../../keyspace/tablet-store.ts";
 import type { TabletBackend } from "../../txn/tablet/tablet-machine.ts";
 
 export class SurvivingTablet implements TabletBackend {
-  /** With all rows, also those behind a split. */
+  /** Holds all rows, including those after a split key. */
   readonly store: TabletStore;
   readonly durable: DurableState;
   #range: KeyRange;
@@ -33,12 +33,12 @@ export class SurvivingTablet implements TabletBackend {
     return this.store.horizon;
   }
 
-  /** The next entries find the new end. The rows stay where they are. */
+  /** Later entries see the shortened range. No rows are moved. */
   split({ at }: TabletSplit): void {
     this.#range = { from: this.#range.from, to: at.slice() };
   }
 
-  /** A merge in the few entries after a split is not carried out: the right tablet still has its rows. */
+  /** A merge that follows such a split is skipped, because the right tablet still has its rows. */
   mergeRight(packed: Uint8Array): readonly MergedRow[] | undefined {
     if (this.#range.to !== this.store.range.to) return undefined;
     const rows = this.store.mergeRight(packed);

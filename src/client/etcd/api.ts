@@ -1,6 +1,6 @@
 /**
- * The calls of etcd's v3 protocol that the command line makes, by service. A call is a read, a change that is safe to
- * repeat because sending it twice has the effect of once, or a change that is not.
+ * The methods of etcd's v3 protocol that Althing's clients call, by service. Each method is a read, an idempotent write
+ * (`repeatable`), or a write that must be sent at most once.
  * Source  etcd 3.4: rpc.proto, v3lock.proto and v3election.proto.
  */
 import type { Infer, InferInput } from "../../base/protobuf.ts";
@@ -83,12 +83,12 @@ export const maintenance: Service<{
   snapshot: call("/etcdserverpb.Maintenance/Snapshot", m.SnapshotRequest, m.SnapshotResponse, "read"),
 };
 
-/** Safe to repeat: a second Lock call under the same lease finds the key that the first one made. */
+/** Lock is idempotent: a second call with the same lease finds the key that the first one created. */
 export const lock: Service<{ lock: [typeof m.LockRequest, typeof m.LockResponse] }> = {
   lock: call("/v3lockpb.Lock/Lock", m.LockRequest, m.LockResponse, "repeatable"),
 };
 
-/** Campaign is safe to repeat for the same reason. */
+/** Campaign is idempotent for the same reason as Lock. */
 export const election: Service<{
   campaign: [typeof m.CampaignRequest, typeof m.CampaignResponse];
   observe: [typeof m.LeaderRequest, typeof m.LeaderResponse];

@@ -1,6 +1,6 @@
 /**
- * Keeps a lease alive: it renews the lease after each third of its time to live. Each renewal is a call of its own,
- * with one request and one response. So it has a deadline, and moves to another node when one is paused or gone.
+ * Keeps a lease alive by renewing it after each third of its time to live (TTL). Each renewal is a separate unary call,
+ * so it has a deadline, and fails over when a node is paused or down.
  */
 import { messageOf } from "../../base/errors.ts";
 import { clock } from "../clock.ts";
@@ -13,11 +13,11 @@ import { lease } from "./api.ts";
 const RETRY_MS = 200;
 
 /**
- * Yields the remaining seconds after each renewal. The last value is 0: the lease has ended. Fails when no node has
- * answered for the lease's time to live, and on any error that a retry would not cure.
+ * Yields the remaining seconds after each renewal. A value of 0 is the last one, and means that the lease has ended.
+ * Fails if no node has responded for a whole TTL, and on any error that is not transient.
  */
 export async function* keepLease(client: GrpcClient, id: bigint, signal: AbortSignal): AsyncGenerator<number> {
-  let livesUntil = performance.now() + client.timeoutMs; // the time to live is unknown before the first answer
+  let livesUntil = performance.now() + client.timeoutMs; // the TTL is unknown before the first response
   let timeoutMs = client.timeoutMs;
   while (!signal.aborted) {
     const sent = performance.now();

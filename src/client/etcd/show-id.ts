@@ -1,4 +1,4 @@
-/** Ids of 64 bits are signed on the wire and unsigned for people. */
+/** Formats a 64-bit id, which is signed on the wire, as unsigned hexadecimal. */
 export function showId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }

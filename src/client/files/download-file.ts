@@ -1,9 +1,10 @@
 /**
- * Fetches a file of the cluster, a large one in several ranges at a time, and compares what has been written with the file's etag.
+ * Downloads a file from the cluster, a large one in concurrent ranges, and verifies the result against the ETag.
  *
- * D1. The file appears under its name when it is complete and has the right contents. Until then it is in `.althing-….part` beside it.
- * D2. A download that broke off goes on where it stopped. Behind the contents, the partial file has one byte for each range: 1 if the range is
- *     there. Its name depends on the etag, so ranges of different versions are never mixed.
+ * D1. The file appears under its name only when it is complete and verified. Until then it is `.althing-….part` in the
+ *     same directory.
+ * D2. An interrupted download resumes. After its contents, the partial file has one byte per range, which is 1 if the
+ *     range is complete. Its name depends on the ETag, so ranges of different versions are never mixed.
  */
 import { createHash } from "node:crypto";
 import { constants, type FileHandle, mkdir, open, rename, rm } from "node:fs/promises";
@@ -15,13 +16,13 @@ import { hasSameContents } from "./file-etag.ts";
 import { forEachConcurrently } from "./for-each-concurrently.ts";
 import type { CopyJob } from "./upload-file.ts";
 
-const RANGES_AT_ONCE = 8;
+const CONCURRENT_RANGES = 8;
 
-/** Returns whether anything had to be fetched. Fails with AlthingError and errors of the file system. */
+/** Returns false if the local file was already up to date. Fails with `AlthingError` and file system errors. */
 export async function downloadFile(job: CopyJob, file: FileInfo, local: string): Promise<boolean> {
   const { progress } = job;
   const { size, etag } = file;
-  if (await isThere(local, file)) {
+  if (await isUpToDate(local, file)) {
     progress.had(size);
     progress.file();
     return false;
@@ -39,9 +40,9 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
     await handle.truncate(size);
     if ((await hasSameContents(handle, file)) === false) {
       await rm(partial, { force: true });
-      const why = `what is on this disk has not the digest ${etag}`;
+      const why = `the downloaded data does not match the ETag ${etag}`;
       throw new AlthingError("DATA_CORRUPT", `Cannot fetch ${file.path}: ${why}; ${local} was not changed`, {
-        details: { localPath: local, next: "run it again" },
+        details: { localPath: local, next: "retry" },
       });
     }
   } finally {
@@ -70,7 +71,7 @@ async function fetchRanges(
     if (mark === 1) progress.had(Math.min(PART_BYTES, size - range * PART_BYTES));
     else missing.push(range);
   }
-  await forEachConcurrently(missing, RANGES_AT_ONCE, async (range) => {
+  await forEachConcurrently(missing, CONCURRENT_RANGES, async (range) => {
     await gate.run(async () => {
       let at = range * PART_BYTES;
       const to = Math.min(at + PART_BYTES, size);
@@ -85,12 +86,12 @@ async function fetchRanges(
   });
 }
 
-async function isThere(local: string, file: FileInfo): Promise<boolean> {
+async function isUpToDate(local: string, file: FileInfo): Promise<boolean> {
   let handle: FileHandle;
   try {
     handle = await open(local, "r");
   } catch {
-    return false; // also if it cannot be read: writing it then says why
+    return false; // also if it is unreadable: the write then reports the cause
   }
   try {
     const found = await handle.stat();

@@ -1,7 +1,7 @@
 /**
- * The etag that a local file would have in the cluster, to compare the two.
- * Source  the Amazon S3 guide, "Checking object integrity": the MD5 of the content, or for an upload in parts the MD5 of the parts' MD5s and
- *         their number.
+ * Computes the ETag that a local file would have in the cluster, to compare the two.
+ * Source  the Amazon S3 guide, "Checking object integrity": the MD5 of the content, or for a multipart upload the MD5
+ *         of the parts' MD5s and their count.
  */
 import { createHash } from "node:crypto";
 import type { FileHandle } from "node:fs/promises";
@@ -9,7 +9,7 @@ import type { FileInfo } from "../../fs/files/file-service.ts";
 
 const READ_BYTES = 1024 * 1024;
 
-/** Undefined: the file's etag says nothing of its contents, as after `append`. */
+/** Returns undefined if the ETag is not derived from the contents, as after `append`. */
 export async function hasSameContents(
   handle: FileHandle,
   { etag, size, partSizes }: Pick<FileInfo, "etag" | "size" | "partSizes">,
@@ -25,7 +25,7 @@ export async function hasSameContents(
   return from === size && `${all.digest("hex")}-${partSizes.length}` === etag;
 }
 
-/** Of the bytes up to `to`, or up to the end of the file. */
+/** Returns the MD5 of the bytes from `from` to `to`, or to the end of the file if it is shorter. */
 export async function md5Of(handle: FileHandle, from: number, to: number): Promise<Buffer> {
   const hash = createHash("md5");
   const buffer = Buffer.allocUnsafe(Math.max(1, Math.min(READ_BYTES, to - from)));

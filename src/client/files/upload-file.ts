@@ -1,9 +1,9 @@
 /**
- * Stores a local file in the cluster: a small one in one request, a large one in parts, several at a time.
+ * Uploads a local file to the cluster: a small one in one request, a large one in concurrent parts.
  * Source  the Amazon S3 guide, "Uploading and copying objects using multipart upload".
  *
- * U1. An upload that broke off goes on where it stopped: its parts are still in the cluster, and those with the same MD5 as the local file are not
- *     sent again. Nothing has to be remembered on this machine.
+ * U1. An interrupted upload resumes. Its parts are still in the cluster, and parts whose MD5 matches the local file are
+ *     not sent again. The client stores no state.
  * U2. A file that changes while it is read is not stored.
  */
 import { createHash } from "node:crypto";
@@ -37,13 +37,13 @@ export interface StoredFile {
   readonly path: string;
   readonly size: number;
   readonly etag: string;
-  /** False: the same contents were there already. */
+  /** False if the destination already had the same contents. */
   readonly isNew: boolean;
 }
 
-const PARTS_AT_ONCE = 8;
+const CONCURRENT_PARTS = 8;
 
-/** `known` is the file that has the path now, if the caller knows it. Fails with AlthingError and errors of the file system. */
+/** `known` is the current file at `path`, if the caller has it. Fails with `AlthingError` and file system errors. */
 export async function uploadFile(job: CopyJob, local: string, path: string, known?: FileInfo): Promise<StoredFile> {
   const { service, gate, progress, signal } = job;
   const handle = await open(local, "r");
@@ -58,9 +58,13 @@ export async function uploadFile(job: CopyJob, local: string, path: string, know
     const checkUnchanged = async (): Promise<void> => {
       const after = await handle.stat();
       if (after.size === size && after.mtimeMs === before.mtimeMs) return;
-      throw new AlthingError("CONFLICT", `Cannot store ${local}: it was changed meanwhile; ${path} is as before`, {
-        details: { localPath: local, next: "run it again" },
-      });
+      throw new AlthingError(
+        "CONFLICT",
+        `Cannot store ${local}: it was modified during the upload; ${path} was not changed`,
+        {
+          details: { localPath: local, next: "retry" },
+        },
+      );
     };
     const contentType = contentTypeOf(local);
     const attributes = contentType === undefined ? {} : { contentType };
@@ -94,16 +98,16 @@ async function uploadParts(
   attributes: { readonly contentType?: string },
 ): Promise<{ readonly upload: string; readonly parts: readonly PartRef[] }> {
   const partBytes = partBytesFor(size);
-  const begun = await unfinishedUpload(service, handle, path, size, signal);
-  const upload = begun?.upload ?? (await service.call("start-upload", { path, ...attributes }, { signal })).upload;
-  const parts = new Map(begun?.parts.map(({ part, etag }) => [part, etag]));
+  const unfinished = await unfinishedUpload(service, handle, path, size, signal);
+  const upload = unfinished?.upload ?? (await service.call("start-upload", { path, ...attributes }, { signal })).upload;
+  const parts = new Map(unfinished?.parts.map(({ part, etag }) => [part, etag]));
   const missing: number[] = [];
   for (let part = 1; (part - 1) * partBytes < size; part++) {
     if (parts.has(part)) progress.had(Math.min(partBytes, size - (part - 1) * partBytes));
     else missing.push(part);
   }
   try {
-    await forEachConcurrently(missing, PARTS_AT_ONCE, async (part) => {
+    await forEachConcurrently(missing, CONCURRENT_PARTS, async (part) => {
       const from = (part - 1) * partBytes;
       await gate.run(async () => {
         const bytes = await readRange(handle, from, Math.min(from + partBytes, size));
@@ -113,13 +117,13 @@ async function uploadParts(
       });
     });
   } catch (error) {
-    if (parts.size === 0) await service.call("abort-upload", { path, upload }).catch(() => undefined); // there is nothing to go on with
+    if (parts.size === 0) await service.call("abort-upload", { path, upload }).catch(() => undefined); // there is nothing to resume
     throw error;
   }
   return { upload, parts: [...parts].map(([part, etag]) => ({ part, etag })).sort((a, b) => a.part - b.part) };
 }
 
-/** U1. An upload of the same path whose parts are all parts of this file. */
+/** U1. Finds an unfinished upload to the same path whose parts all match this file. */
 async function unfinishedUpload(
   service: FileService,
   handle: FileHandle,
@@ -148,7 +152,7 @@ async function readRange(handle: FileHandle, from: number, to: number): Promise<
   const bytes = new Uint8Array(to - from);
   for (let at = 0; at < bytes.length; ) {
     const { bytesRead } = await handle.read(bytes, at, bytes.length - at, from + at);
-    if (bytesRead === 0) return bytes.subarray(0, at); // it has become shorter, which U2 notices
+    if (bytesRead === 0) return bytes.subarray(0, at); // the file was truncated, which U2 detects
     at += bytesRead;
   }
   return bytes;

@@ -1,8 +1,8 @@
 /**
- * Sends calls to whichever endpoint answers.
+ * A gRPC client with failover between endpoints.
  *
  * F1. A call that may already have changed something is never sent twice. The client tries the next endpoint only after
- *     a `not-sent` failure, after a refusal that promises that nothing was done, or for a call marked `repeatable`.
+ *     a `not-sent` failure, after a rejection that guarantees no effect, or for a call marked `repeatable`.
  * F2. All attempts of one call share one deadline.
  */
 
@@ -13,8 +13,8 @@ import { REMOVED_TEXT } from "../../protocols/grpc/status-mapping.ts";
 import { type CallOptions, GrpcConnection, type GrpcMethod, type GrpcStream } from "./connection.ts";
 import { GrpcError } from "./status.ts";
 
-/** Refusals after which the server has done nothing. The texts are etcd's own. */
-const notDone: ReadonlySet<string> = new Set([
+/** etcd's messages for requests that were rejected without any effect. */
+const rejectedWithoutEffect: ReadonlySet<string> = new Set([
   "etcdserver: no leader",
   "etcdserver: not leader",
   "etcdserver: server stopped",
@@ -28,10 +28,10 @@ export class GrpcClient {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
   readonly #connections = new Map<string, GrpcConnection>();
-  /** The endpoint that answered last; the next call starts with it. */
+  /** The endpoint that responded last; the next call starts with it. */
   #preferred = 0;
 
-  /** `endpoints` are URLs from `endpoints.ts`. `timeoutMs` limits each unary call; Infinity means no limit. */
+  /** `endpoints` are URLs without a path. `timeoutMs` limits each unary call; Infinity means no limit. */
   constructor(endpoints: readonly string[], options: { readonly timeoutMs: number }) {
     this.endpoints = endpoints;
     this.timeoutMs = options.timeoutMs;
@@ -44,7 +44,7 @@ export class GrpcClient {
     options: CallOptions = {},
   ): Promise<Response> {
     try {
-      return await this.#anywhere(options, method.repeatable, (connection, left) =>
+      return await this.#withFailover(options, method.repeatable, (connection, left) =>
         connection.unary(method, request, left),
       );
     } catch (error) {
@@ -53,19 +53,19 @@ export class GrpcClient {
   }
 
   /**
-   * Opens a stream on the first endpoint that answers. It stays there;
-   * the caller must reopen it elsewhere if it breaks.
+   * Opens a stream on the first endpoint that responds. The stream does not fail over: the
+   * caller must reopen it elsewhere if it breaks.
    */
   async stream<Request, Response>(
     method: GrpcMethod<Request, Response>,
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): Promise<GrpcStream<Request, Response>> {
-    return await this.#anywhere(options, true, (connection) =>
+    return await this.#withFailover(options, true, (connection) =>
       Promise.resolve(connection.stream(method, { signal: options.signal })),
     );
   }
 
-  /** The endpoint that answered last. */
+  /** The endpoint that responded last. */
   get endpoint(): string {
     return this.endpoints[this.#preferred] ?? "";
   }
@@ -80,40 +80,40 @@ export class GrpcClient {
     this.#connections.clear();
   }
 
-  async #anywhere<T>(
+  async #withFailover<T>(
     options: CallOptions,
     repeatable: boolean,
     attempt: (connection: GrpcConnection, options: CallOptions) => Promise<T>,
   ): Promise<T> {
     const timeoutMs = options.timeoutMs ?? this.timeoutMs;
     const deadline = performance.now() + timeoutMs;
-    const leftMs = (): number => deadline - performance.now();
-    let someoneThere = false;
-    /** An error that names its cause. It says more than that the other endpoints do not answer. */
+    const remainingMs = (): number => deadline - performance.now();
+    let transient = false;
+    /** An error that names its cause. It takes precedence over connection errors. */
     let explained: GrpcError | undefined;
     for (let tried = 0; ; tried++) {
       const index = (this.#preferred + tried) % this.endpoints.length;
       const endpoint = this.endpoints[index] ?? "";
       try {
-        // An endpoint that never answers leaves time for the others.
-        const share = leftMs() / (this.endpoints.length - (tried % this.endpoints.length));
+        // An endpoint that never responds leaves time for the others.
+        const share = remainingMs() / (this.endpoints.length - (tried % this.endpoints.length));
         const connection = await this.#connect(endpoint, { timeoutMs: bound(share), signal: options.signal });
-        const result = await attempt(connection, { timeoutMs: bound(leftMs()), signal: options.signal });
+        const result = await attempt(connection, { timeoutMs: bound(remainingMs()), signal: options.signal });
         this.#preferred = index;
         return result;
       } catch (error) {
-        if (!(error instanceof GrpcError) || options.signal?.aborted === true || !mayMoveOn(error, repeatable))
+        if (!(error instanceof GrpcError) || options.signal?.aborted === true || !mayFailOver(error, repeatable))
           throw error;
         if (error.detail !== undefined) explained = error;
         // A removed node will not return, and a node that names the cause knows that waiting does not help.
-        else if (error.progress !== "not-sent" && error.message !== REMOVED_TEXT) someoneThere = true;
+        else if (error.progress !== "not-sent" && error.message !== REMOVED_TEXT) transient = true;
         const roundOver = (tried + 1) % this.endpoints.length === 0;
         if (!roundOver) continue;
-        // A further round makes sense only if a node answered: its cluster exists, but has no leader yet.
-        if (!someoneThere || leftMs() <= PAUSE_MS) throw explained ?? error;
+        // A further round makes sense only if a node responded: its cluster exists, but has no leader yet.
+        if (!transient || remainingMs() <= PAUSE_MS) throw explained ?? error;
       }
       await sleep(clock, PAUSE_MS);
-      someoneThere = false;
+      transient = false;
       explained = undefined;
     }
   }
@@ -132,12 +132,12 @@ function bound(ms: number): number | undefined {
   return ms === Number.POSITIVE_INFINITY ? undefined : Math.max(1, ms);
 }
 
-function mayMoveOn(error: GrpcError, repeatable: boolean): boolean {
+function mayFailOver(error: GrpcError, repeatable: boolean): boolean {
   switch (error.progress) {
     case "not-sent":
       return true;
     case "answered":
-      return error.code === grpcCode.unavailable && (repeatable || notDone.has(error.message));
+      return error.code === grpcCode.unavailable && (repeatable || rejectedWithoutEffect.has(error.message));
     case "lost":
       return repeatable && error.code === grpcCode.unavailable;
   }

@@ -19,7 +19,7 @@ export interface GrpcMethod<Request, Response> {
   readonly path: string;
   readonly request: { encode(value: Request): Uint8Array };
   readonly response: { decode(bytes: Uint8Array): Response };
-  /** True if the call can be repeated after its answer was lost: reads, and writes that set a state. */
+  /** True if the call is idempotent, so it can be retried after its response was lost. */
   readonly repeatable: boolean;
   /** True if the call never changes anything. */
   readonly reads: boolean;
@@ -31,10 +31,10 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** An open stream: send messages, and read the answers. Flow control delays answers until they are read. */
+/** A bidirectional stream. Flow control holds back responses until they are read. */
 export interface GrpcStream<Request, Response> extends AsyncIterable<Response> {
   send(request: Request): void;
-  /** Says that no more requests follow. */
+  /** Signals that no more requests follow. */
   finish(): void;
   /** Cancels the call. The iteration then ends without an error. */
   cancel(): void;
@@ -43,13 +43,13 @@ export interface GrpcStream<Request, Response> extends AsyncIterable<Response> {
 const CONNECT_MS = 3_000;
 const WINDOW_BYTES = 4 * 1024 * 1024;
 const KEEPALIVE_MS = 5_000;
-const KEEPALIVE_ANSWER_MS = 5_000;
+const KEEPALIVE_TIMEOUT_MS = 5_000;
 
 export class GrpcConnection {
   readonly endpoint: string;
   readonly #session: http2.ClientHttp2Session;
   readonly #keepalive: NodeJS.Timeout;
-  #lastAnswer = performance.now();
+  #lastAck = performance.now();
 
   private constructor(endpoint: string, session: http2.ClientHttp2Session) {
     this.endpoint = endpoint;
@@ -66,8 +66,8 @@ export class GrpcConnection {
     const budgetMs = Math.max(1, Math.min(CONNECT_MS, options.timeoutMs ?? CONNECT_MS));
     try {
       await new Promise<void>((resolve, reject) => {
-        const timer = setTimeout(() => reject(new Error(`no answer within ${Math.round(budgetMs)} ms`)), budgetMs);
-        const onAbort = (): void => reject(new Error("given up"));
+        const timer = setTimeout(() => reject(new Error(`no response within ${Math.round(budgetMs)} ms`)), budgetMs);
+        const onAbort = (): void => reject(new Error("cancelled"));
         const settle = (act: () => void) => () => {
           clearTimeout(timer);
           options.signal?.removeEventListener("abort", onAbort);
@@ -75,7 +75,7 @@ export class GrpcConnection {
         };
         options.signal?.addEventListener("abort", onAbort, { once: true });
         if (options.signal?.aborted === true) onAbort();
-        // A port that is not for clients says so right behind its SETTINGS.
+        // A peer port sends GOAWAY with an explanation immediately after its SETTINGS.
         session.once("goaway", (_code: number, _last: number, text?: Uint8Array) => {
           if (text !== undefined && text.length > 0) settle(() => reject(new Error(Buffer.from(text).toString())))();
         });
@@ -115,7 +115,7 @@ export class GrpcConnection {
     for await (const message of call) answer ??= { message };
     if (answer !== undefined) return answer.message;
     if (options.signal?.aborted === true) throw this.#error(grpcCode.cancelled, "the call was cancelled", "lost");
-    throw this.#error(grpcCode.internal, "the server answered without a message", "lost");
+    throw this.#error(grpcCode.internal, "the server responded without a message", "lost");
   }
 
   stream<Request, Response>(
@@ -148,19 +148,19 @@ export class GrpcConnection {
   }
 
   /**
-   * The TCP connection to a paused or unreachable peer stays open for minutes.
-   * Only a missing ping answer reveals the problem.
+   * The TCP connection to a paused or unreachable peer stays open for minutes. Only an unacknowledged ping reveals the
+   * problem.
    */
   #ping(): void {
     if (!this.usable) return;
     const answered = this.#session.ping((error) => {
-      if (error === null) this.#lastAnswer = performance.now();
+      if (error === null) this.#lastAck = performance.now();
     });
-    if (!answered) return; // ten pings are already unanswered
+    if (!answered) return; // ten pings are already outstanding
     const sent = performance.now();
     setTimeout(() => {
-      if (this.usable && this.#lastAnswer < sent) this.#session.destroy(new Error("the endpoint stopped answering"));
-    }, KEEPALIVE_ANSWER_MS).unref();
+      if (this.usable && this.#lastAck < sent) this.#session.destroy(new Error("the endpoint stopped responding"));
+    }, KEEPALIVE_TIMEOUT_MS).unref();
   }
 
   #error(code: number, message: string, progress: CallProgress): GrpcError {
@@ -170,10 +170,10 @@ export class GrpcConnection {
 
 type CallEnd = { readonly type: "ok" } | { readonly type: "failed"; readonly error: GrpcError };
 
-/** With a longer delay, `setTimeout` fires at once. */
+/** With a longer delay, `setTimeout` fires immediately. */
 const TIMER_MS_MAX = 0x7fff_ffff;
 
-/** The stream is paused when so many messages wait for the consumer. */
+/** The stream is paused when this many messages are queued for the consumer. */
 const QUEUE_MAX = 64;
 
 class Call<Request, Response> implements GrpcStream<Request, Response> {
@@ -202,7 +202,7 @@ class Call<Request, Response> implements GrpcStream<Request, Response> {
       const { timeoutMs } = options;
       const delayMs = Math.min(timeoutMs, TIMER_MS_MAX);
       this.#timer = setTimeout(() => {
-        this.#fail(grpcCode.deadlineExceeded, `no answer within ${Math.round(timeoutMs)} ms`, "lost");
+        this.#fail(grpcCode.deadlineExceeded, `no response within ${Math.round(timeoutMs)} ms`, "lost");
       }, delayMs);
     }
     const { signal } = options;
@@ -259,7 +259,7 @@ class Call<Request, Response> implements GrpcStream<Request, Response> {
     if (headers["grpc-status"] !== undefined) {
       this.#onStatus(headers); // trailers only
     } else if (status !== 200) {
-      this.#fail(statusOfHttp(status), `the endpoint answered with HTTP status ${status}`, "answered");
+      this.#fail(statusOfHttp(status), `the endpoint responded with HTTP status ${status}`, "answered");
     } else if (!String(headers["content-type"]).startsWith("application/grpc")) {
       this.#fail(grpcCode.unknown, "the endpoint does not speak gRPC", "answered");
     }
@@ -271,7 +271,7 @@ class Call<Request, Response> implements GrpcStream<Request, Response> {
       for (const message of this.#parser.push(chunk)) this.#queue.push(this.#method.response.decode(message));
     } catch (error) {
       const what = error instanceof FramingError ? "badly framed" : "undecodable";
-      this.#fail(grpcCode.internal, `${what} answer: ${reasonOf(error)}`, "lost");
+      this.#fail(grpcCode.internal, `${what} response: ${reasonOf(error)}`, "lost");
       return;
     }
     if (this.#queue.length >= QUEUE_MAX) this.#stream.pause();
@@ -296,13 +296,13 @@ class Call<Request, Response> implements GrpcStream<Request, Response> {
 
   #onEnd(): void {
     if (this.#status?.type === "ok" && !this.#parser.atBoundary) {
-      this.#fail(grpcCode.internal, "the answer ends inside a message", "lost");
+      this.#fail(grpcCode.internal, "the response ends inside a message", "lost");
     } else if (this.#status !== undefined) {
       this.#settle(this.#status);
     }
   }
 
-  /** REFUSED_STREAM promises that nothing was processed (RFC 9113, section 8.7). Any other break leaves it open. */
+  /** REFUSED_STREAM guarantees that nothing was processed (RFC 9113, section 8.7). Otherwise the outcome is unknown. */
   #brokenAt(): CallProgress {
     return this.#stream.rstCode === http2.constants.NGHTTP2_REFUSED_STREAM ? "not-sent" : "lost";
   }
@@ -312,7 +312,7 @@ class Call<Request, Response> implements GrpcStream<Request, Response> {
       this.#onEnd();
       return;
     }
-    this.#fail(grpcCode.unavailable, "the connection broke before an answer came", this.#brokenAt());
+    this.#fail(grpcCode.unavailable, "the connection was lost before the response arrived", this.#brokenAt());
   }
 
   #failed(code: number, message: string, progress: CallProgress): CallEnd {

@@ -4,7 +4,7 @@
  */
 const PREFIX = 5;
 
-/** A larger answer is refused before it is buffered. */
+/** A larger response is rejected before it is buffered. */
 export const ANSWER_BYTES_MAX: number = 256 * 1024 * 1024;
 
 export class FramingError extends Error {

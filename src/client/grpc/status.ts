@@ -1,6 +1,5 @@
 /**
- * How a call ends on the client's side: the error with its status, and how a status is read from the wire. The codes
- * are those that the server uses (`grpc-code.ts`).
+ * The error of a failed gRPC call, and the decoding of its status. `grpc-code.ts` defines the codes.
  * Source  grpc.io, "HTTP to gRPC Status Code Mapping".
  */
 import { grpcCode } from "../../coordination/grpc-code.ts";
@@ -14,10 +13,10 @@ export function grpcStatusName(code: number): string {
 }
 
 /**
- * How far a failed call got. This decides whether it may be sent again:
+ * How far a failed call got, which decides whether it may be retried:
  * - `not-sent`: no byte was sent, or the connection was never established;
- * - `answered`: the server refused it with a status;
- * - `lost`: it was sent, but no status came back. A write may or may not have happened.
+ * - `answered`: the server rejected it with a status;
+ * - `lost`: it was sent, but no status was received. A write may or may not have happened.
  */
 export type CallProgress = "not-sent" | "answered" | "lost";
 
@@ -27,7 +26,7 @@ export class GrpcError extends Error {
   readonly endpoint: string;
   /** True if the call only reads, so it changed nothing. */
   readonly ofRead: boolean;
-  /** The cause, if the node knows more than etcd's text says. */
+  /** The cause, if the node has more detail than etcd's message. */
   readonly detail: string | undefined;
 
   constructor(
@@ -50,14 +49,14 @@ export class GrpcError extends Error {
     this.detail = options.detail;
   }
 
-  /** The same error for a call that only reads. */
+  /** Returns a copy of the error that is marked as that of a read. */
   static ofRead(error: GrpcError): GrpcError {
     const { code, message, progress, endpoint, detail } = error;
     return new GrpcError(code, message, { progress, endpoint, ofRead: true, detail, cause: error });
   }
 }
 
-/** The gRPC status for an HTTP answer without `grpc-status`. */
+/** Returns the gRPC status for an HTTP response without `grpc-status`. */
 export function statusOfHttp(httpStatus: number): number {
   switch (httpStatus) {
     case 400:

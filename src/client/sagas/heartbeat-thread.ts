@@ -1,4 +1,4 @@
-/** The thread of `standby-heartbeat.ts`. It connects to the journal only when a heartbeat is overdue for the first time. */
+/** The worker thread of `standby-heartbeat.ts`. It connects to the journal when a heartbeat is first overdue. */
 import { parentPort, workerData } from "node:worker_threads";
 import { hasCode } from "../../base/errors.ts";
 import { workerTimings } from "../../saga/engine/engine-options.ts";
@@ -9,7 +9,7 @@ const { beatMs } = workerTimings;
 /** Heartbeats of this thread are numbered from here, so that they differ from those of the main thread. */
 const FIRST_BEAT = 2 ** 30;
 
-const connect = await loadConnector(workerData as JournalAddress); // of `standby-heartbeat.ts`
+const connect = await loadConnector(workerData as JournalAddress); // set by `standby-heartbeat.ts`
 let journal: Pick<Journal, "beat"> | undefined;
 let beats = FIRST_BEAT;
 let current: Cover | undefined;

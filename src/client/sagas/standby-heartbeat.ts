@@ -8,7 +8,7 @@ import { Worker } from "node:worker_threads";
 import { siblingModule } from "../../host/sibling-module.ts";
 import type { SagaEvent, StandbyHeartbeat } from "../../saga/engine/engine-options.ts";
 
-/** Where the journal is: in the cluster with these URLs, or in a PostgreSQL database. */
+/** The location of the journal: a cluster or a PostgreSQL database. */
 export type JournalAddress = { readonly urls: readonly string[] } | { readonly postgres: string };
 
 /** A message to the thread. It replaces the previous one. */
