@@ -6,9 +6,10 @@
  * F2. All attempts of one call share one deadline.
  */
 
+import { constantDelay } from "../../base/backoff.ts";
+import { Retries } from "../../ports/retry.ts";
 import { clock } from "../clock.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
-import { sleep } from "../../ports/clock.ts";
 import { REMOVED_TEXT } from "../../protocols/grpc/status-mapping.ts";
 import { type CallOptions, GrpcConnection, type GrpcMethod, type GrpcStream } from "./connection.ts";
 import { GrpcError } from "./status.ts";
@@ -22,7 +23,7 @@ const rejectedWithoutEffect: ReadonlySet<string> = new Set([
   REMOVED_TEXT,
 ]);
 
-const PAUSE_MS = 100;
+const RETRY_DELAY_MS = 100;
 
 export class GrpcClient {
   readonly endpoints: readonly string[];
@@ -88,6 +89,8 @@ export class GrpcClient {
     const timeoutMs = options.timeoutMs ?? this.timeoutMs;
     const deadline = performance.now() + timeoutMs;
     const remainingMs = (): number => deadline - performance.now();
+    const retryForMs = timeoutMs - 2 * RETRY_DELAY_MS; // the last attempt needs time too
+    const rounds = new Retries({ clock }, { ...constantDelay(RETRY_DELAY_MS), timeoutMs: retryForMs });
     let transient = false;
     /** An error that names its cause. It takes precedence over connection errors. */
     let explained: GrpcError | undefined;
@@ -110,9 +113,8 @@ export class GrpcClient {
         const roundOver = (tried + 1) % this.endpoints.length === 0;
         if (!roundOver) continue;
         // A further round makes sense only if a node responded: its cluster exists, but has no leader yet.
-        if (!transient || remainingMs() <= PAUSE_MS) throw explained ?? error;
+        if (!transient || !(await rounds.wait())) throw explained ?? error;
       }
-      await sleep(clock, PAUSE_MS);
       transient = false;
       explained = undefined;
     }
