@@ -310,3 +310,15 @@ async function collect(stream: AsyncIterable<string>): Promise<readonly string[]
   for await (const message of stream) found.push(message);
   return found;
 }
+
+test("concurrent first calls share one connection, so close() closes all of them", async () => {
+  const sessions = new Set<unknown>();
+  const client = connect(
+    await serve((stream, headers) => {
+      sessions.add(stream.session);
+      answer(["ok"])(stream, headers);
+    }),
+  );
+  await Promise.all([1, 2, 3].map(() => client.unary(read, "x", { timeoutMs: 10_000 })));
+  expect(sessions.size).toBe(1);
+});

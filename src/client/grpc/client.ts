@@ -124,6 +124,11 @@ export class GrpcClient {
     const known = this.#connections.get(endpoint);
     if (known?.usable === true) return known;
     const opened = await GrpcConnection.open(endpoint, options);
+    const concurrent = this.#connections.get(endpoint);
+    if (concurrent?.usable === true) {
+      opened.close(); // another call has connected in the meantime
+      return concurrent;
+    }
     this.#connections.set(endpoint, opened);
     return opened;
   }
