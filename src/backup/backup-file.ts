@@ -50,7 +50,7 @@ export interface BackupParts {
 }
 
 /**
- * Fails with DATA_FOREIGN or DATA_NEWER if the format version is not supported, with DATA_CORRUPT if the header is
+ * Fails with DATA_OLDER or DATA_NEWER if the format version is not supported, with DATA_CORRUPT if the header is
  * incomplete or an etcd snapshot is damaged, and with file system errors.
  */
 export async function openBackup(file: string): Promise<BackupParts> {
@@ -83,7 +83,7 @@ function checkVersion(file: string, version: string): void {
   const [code, next] =
     version > VERSION
       ? (["DATA_NEWER", "restore it with the version of althing that wrote it"] as const)
-      : (["DATA_FOREIGN", "a pre-release build wrote it; restore it with that build, or create a new backup"] as const);
+      : (["DATA_OLDER", "a pre-release build wrote it; restore it with that build, or create a new backup"] as const);
   throw new AlthingError(code, message, { details: { next } });
 }
 

@@ -170,7 +170,7 @@ describe("the files of a backup", () => {
   );
 
   test.each([
-    ["01", "DATA_FOREIGN", "format version 1, and this build reads only version 2"],
+    ["01", "DATA_OLDER", "format version 1, and this build reads only version 2"],
     ["03", "DATA_NEWER", "format version 3"],
     ["\0x", "DATA_CORRUPT", "its header is damaged"],
   ])("a backup with the version %j is rejected, and no directory is created", async (version, code, text) => {
