@@ -68,6 +68,7 @@ function stageApiReference(): void {
     out: "pages/api",
     plugin: ["typedoc-plugin-markdown"],
     router: "module",
+    groupOrder: ["Functions", "Classes", "Interfaces", "*"],
     entryFileName: "index",
     readme: "none",
     disableSources: true,
