@@ -4,9 +4,9 @@ import { errors } from "../../src/base/errors.ts";
 export const errorsPagePath = "docs/reference/errors.md";
 
 const meaning = {
-  safe: "Nothing was done, or doing it twice equals doing it once: send the same call again.",
-  unsafe: "It may already have been done: look before sending it again, or make the call idempotent.",
-  never: "The same call will fail again: change something first.",
+  safe: "The request had no effect, or is idempotent. You can retry it.",
+  unsafe: "The request may have taken effect. Check the state before you retry, or make the request idempotent.",
+  never: "The same request will fail again. Fix the cause first.",
 } as const;
 
 /** The text of the page, with a line feed at its end. */
@@ -16,10 +16,10 @@ export function errorsPage(): string {
     "",
     "<!-- Written by scripts/generate.ts from src/base/errors.ts; a test compares the two. -->",
     "",
-    "Every operating error is an `AlthingError` with a `code` of this table, `details`, and often a `cause`. A failed",
-    "assertion is not here: it is a bug, and the node stops. Messages read *Cannot do what: why*.",
+    "Operational errors are instances of `AlthingError`, with a `code` from this table, `details` and often a `cause`. A",
+    "failed assertion has no code: it is a bug, and it stops the node. See [troubleshooting](../guide/troubleshooting.md).",
     "",
-    "`retry` says what the caller may do:",
+    "The `retry` property states whether the caller can retry:",
     "",
     ...Object.entries(meaning).map(([retry, text]) => `- \`${retry}\`: ${text}`),
     "",

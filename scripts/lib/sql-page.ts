@@ -8,24 +8,25 @@ export const sqlPagePath = "docs/reference/sql.md";
 /** The text of the page, with a line feed at its end. */
 export function sqlPage(): string {
   const lines = [
-    "# What SQL has",
+    "# SQL compatibility",
     "",
     "<!-- Written by scripts/generate.ts from test/sql/features.ts. A test runs each example here and on PostgreSQL 15. -->",
     "",
-    "Every example works on PostgreSQL 15. Those without a mark under Althing are refused with an error that names the feature; nothing is ignored. The column for CockroachDB",
-    "is what the documentation of its version 24.1 says; it is empty where that says nothing. [The guide](../guide/sql.md) begins at the beginning.",
+    "Every example works on PostgreSQL 15. Althing rejects those without a check mark, with an error that names the feature.",
+    "The CockroachDB column follows the documentation of version 24.1, and is empty where that has no information. See",
+    "[the SQL guide](../guide/sql.md) for an introduction.",
   ];
   for (const [area, features] of Object.entries(sqlFeatures)) {
     lines.push(
       "",
       `## ${area}`,
       "",
-      "| | Althing | CockroachDB | Example |",
+      "| Feature | Althing | CockroachDB | Example |",
       "|---|:-:|:-:|---|",
       ...features.map(row),
     );
   }
-  lines.push("", "## Clients and the protocol", "", "| | Test |", "|---|---|");
+  lines.push("", "## Clients and the protocol", "", "| Feature | Test |", "|---|---|");
   lines.push(...testedFeatures.map(({ name, file, title }) => `| ${name} | [${title}](../../${file}) |`));
   return `${[...lines, ...functionLines()].join("\n")}\n`;
 }
@@ -35,17 +36,17 @@ function functionLines(): readonly string[] {
   const named = (...types: readonly string[]): readonly string[] =>
     allFunctions.flatMap(({ name, type }) => (types.includes(type) && /^\w/.test(name) ? name : []));
   const groups = {
-    Values: named("scalar"),
-    Sets: named("set"),
-    Aggregates: named("aggregate"),
-    Windows: named("window"),
-    "Of the session": [...sessionFunctions().keys()].filter((name) => !name.startsWith("althing_")),
+    Scalar: named("scalar"),
+    "Set-returning": named("set"),
+    Aggregate: named("aggregate"),
+    Window: named("window"),
+    Session: [...sessionFunctions().keys()].filter((name) => !name.startsWith("althing_")),
   };
   return [
     "",
     "## Functions",
     "",
-    "Other functions of PostgreSQL 15 are refused by their name. In a query over the catalog all of them work.",
+    "Other PostgreSQL 15 functions fail with 0A000, except in queries on the system catalogs.",
     ...Object.entries(groups).flatMap(([group, names]) => [
       "",
       `**${group}:** ${[...new Set(names)]

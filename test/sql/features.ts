@@ -79,7 +79,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       sql: "select p.name, o.total from people p, lateral (select * from orders where person = p.id order by total desc limit 1) o",
     },
     {
-      name: "sub-queries, also correlated ones",
+      name: "subqueries, including correlated ones",
       sql: "select name, (select count(*) from orders where person = p.id) from people p where exists (select from orders where person = p.id)",
       cockroachdb: partly,
     },
@@ -89,7 +89,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       cockroachdb: partly,
     },
     {
-      name: "changes inside of WITH",
+      name: "data-modifying statements in WITH",
       sql: "with gone as (delete from orders where total < 6 returning *) select count(*) from gone",
     },
     {
@@ -139,9 +139,9 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "system columns", sql: "select ctid, xmin from people", ...later },
     { name: "TABLESAMPLE", sql: "select * from people tablesample bernoulli (50)", ...later },
   ],
-  Changes: [
+  "Data modification": [
     {
-      name: "INSERT with many rows, and from a query",
+      name: "multi-row INSERT, and INSERT … SELECT",
       sql: "insert into people select id + 10, name, age from people",
       cockroachdb: yes,
     },
@@ -155,14 +155,14 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     },
     { name: "RETURNING", sql: "update people set age = 5 returning id, age", cockroachdb: yes },
     {
-      name: "telling inserted rows from updated ones",
+      name: "distinguishing inserted from updated rows",
       sql: "insert into people values (1, 'Eve') on conflict (id) do update set age = 1 returning xmax = 0",
     },
     {
-      name: "assigning to an item, a field or a member",
+      name: "assigning to an array element, a field or a JSON member",
       sql: "create table a (l int[], p people, j jsonb); update a set l[1] = 1, p.age = 2, j['k'] = '3'",
     },
-    { name: "changing rows through a view", sql: "create view v as table orders; delete from v", ...later },
+    { name: "updatable views", sql: "create view v as table orders; delete from v", ...later },
     {
       name: "WHERE CURRENT OF",
       sql: "declare o cursor for table orders; fetch o; delete from orders where current of o",
@@ -233,7 +233,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "CREATE TABLE … AS", sql: "create table copy as select * from people" },
     { name: "SELECT … INTO", sql: "select id into ids from people union select id from orders" },
     {
-      name: "storage parameters and UNLOGGED: kept in the catalog, without effect",
+      name: "storage parameters and UNLOGGED: stored in the catalog, without effect",
       sql: "create unlogged table a (id int primary key with (fillfactor = 70)) with (autovacuum_enabled = off)",
     },
     { name: "CREATE TABLE … LIKE", sql: "create table a (like people including all)" },
@@ -255,14 +255,14 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     },
     { name: "savepoints", sql: "savepoint a; delete from orders; rollback to a", cockroachdb: yes },
     {
-      name: "definitions that roll back with their transaction",
+      name: "transactional DDL",
       sql: "savepoint a; drop table orders; rollback to a; select * from orders",
     },
     { name: "advisory locks", sql: "select pg_try_advisory_xact_lock(7)", cockroachdb: no },
     { name: "LISTEN and NOTIFY", sql: "listen news; notify news, 'x'", cockroachdb: no },
     { name: "LOCK TABLE in all eight modes", sql: "lock table people in share mode nowait" },
   ],
-  "Programs in the database": [
+  "Server-side programming": [
     {
       name: "functions",
       sql: "create function f() returns int language sql as 'select 1'",
@@ -278,7 +278,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "DO blocks", sql: "do $$ begin end $$", ...later },
     { name: "extensions", sql: "create extension hstore", ...later },
   ],
-  Rights: [
+  Permissions: [
     { name: "roles", sql: "create role reader", cockroachdb: yes, ...later },
     { name: "GRANT", sql: "grant select on people to public", cockroachdb: yes, ...later },
     { name: "row-level security", sql: "alter table people enable row level security", ...later },
@@ -349,7 +349,7 @@ export const testedFeatures: readonly TestedFeature[] = [
     title: "a cancel request ends the statement that runs, and nothing else",
   },
   {
-    name: "`node.sql` inside a program",
+    name: "`node.sql` on an embedded node",
     file: clients,
     title: "takes parameters, gives typed rows, and rolls back what throws",
   },
