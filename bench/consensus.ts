@@ -170,8 +170,8 @@ interface CoreLoad {
 
 const coreLoads: readonly CoreLoad[] = [
   { name: "one proposal at a time", count: 60_000, window: 1, commandsPerBody: 1 },
-  { name: "256 proposals under way", count: 200_000, window: 256, commandsPerBody: 1 },
-  { name: "256 under way, 64 commands each", count: 30_000, window: 256, commandsPerBody: 64 },
+  { name: "256 proposals in flight", count: 200_000, window: 256, commandsPerBody: 1 },
+  { name: "256 in flight, 64 commands each", count: 30_000, window: 256, commandsPerBody: 64 },
 ];
 
 function benchCores(rounds: number): Row[] {
@@ -340,9 +340,13 @@ export async function benchConsensus(args: readonly string[]): Promise<void> {
     const date = new Date().toISOString().slice(0, 10);
     const { cpu, cores, memoryGiB, kernel, disk, node } = hardware(own);
     const machine = `${cpu}, ${cores} cores, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}`;
-    const page = [`# Raft beside Paxos, ${date}`, "", `${machine}. Medians of ${rounds} rounds.`, "", ...parts].join(
-      "\n",
-    );
+    const page = [
+      `# Raft compared with Paxos, ${date}`,
+      "",
+      `${machine}. Medians of ${rounds} rounds.`,
+      "",
+      ...parts,
+    ].join("\n");
     process.stdout.write(page);
     if (values.part !== undefined) return;
     const results = join(dirname(fileURLToPath(import.meta.url)), "results");

@@ -67,13 +67,13 @@ function pageOf(measured: readonly Measurement[], folder: string, command: strin
 
 \`${command.trim()}\` on ${cpu}, ${cores} cores shared by all, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}.
 
-| | | Seconds | CPU time, s | MB/s a core |
+| | | Seconds | CPU time, s | MB/s per core |
 |---|---|--:|--:|--:|
 ${rows.join("\n")}
 
-"A core" divides by the CPU time of all processes. It depends less than the seconds on what else the machine does, so the ratios below compare it too.
+"Per core" divides by the CPU time of all processes. It depends less than the seconds on what else the machine does, so the ratios below compare it too.
 
-| Aim | Found | Holds |
+| Target | Found | Holds |
 |---|---|---|
 ${aims.join("\n")}
 `;
@@ -89,7 +89,7 @@ function aimsOf(measured: readonly Measurement[]): readonly Aim[] {
     const own = find("word count", who);
     if (own === undefined) return;
     const found = own.megabytes / own.cpuSeconds;
-    add(`word count, ${name}: at least ${least} MB/s a core`, `${Math.round(found)}`, found >= least);
+    add(`word count, ${name}: at least ${least} MB/s per core`, `${Math.round(found)}`, found >= least);
   };
   /** Our CPU time is at most so many times theirs. */
   const ratio = (what: string, who: string, peer: string, most: number, text: string): void => {

@@ -37,7 +37,7 @@ interface Load {
 
 const many = [1, 64] as const;
 /** The load that says how fast runs can be begun. */
-const FILLING = "1 step, 64 at once";
+const FILLING = "1 step, 64 concurrent";
 const TIMERS = 10_000;
 const RECOVERED = 1_000;
 /** Steps of the long run, and how many of them are compared at its two ends. */
@@ -50,13 +50,13 @@ const REST_MS = 10_000;
 /** So long new runs of a load begin, in each round. Fast and slow systems take the same time. */
 const LOAD_MS = 1_000;
 const sizes = [1, 3, 10] as const;
-const loadOf = (size: number, atOnce: number): string => `${size} step${size === 1 ? "" : "s"}, ${atOnce} at once`;
+const loadOf = (size: number, atOnce: number): string => `${size} step${size === 1 ? "" : "s"}, ${atOnce} concurrent`;
 const loads: readonly Load[] = [
   ...sizes.flatMap((size) =>
     many.map((atOnce): Load => ({ name: loadOf(size, atOnce), job: { type: "steps", size, atOnce }, steps: size })),
   ),
-  { name: "5 steps undone, 1 at once", job: { type: "undo", size: 5, atOnce: 1 }, steps: 10 },
-  { name: "5 steps undone, 64 at once", job: { type: "undo", size: 5, atOnce: 64 }, steps: 10 },
+  { name: "5 steps undone, 1 concurrent", job: { type: "undo", size: 5, atOnce: 1 }, steps: 10 },
+  { name: "5 steps undone, 64 concurrent", job: { type: "undo", size: 5, atOnce: 64 }, steps: 10 },
   { name: "100 steps at the same time", job: { type: "fan", size: 100, atOnce: 1 }, steps: 100 },
 ];
 
@@ -296,7 +296,7 @@ async function measureRecovery(system: SagaSystem, trial: Trial, { scale }: Opti
 const MISSING = "–";
 const aims = [
   {
-    name: "PostgreSQL, 64 at once: steps a second",
+    name: "PostgreSQL, 64 concurrent: steps per second",
     system: "postgres",
     atOnce: 64,
     what: "stepsPerSecond",
@@ -304,13 +304,19 @@ const aims = [
   },
   { name: "the same: CPU time", system: "postgres", atOnce: 64, what: "cpuMsPerStep", aim: "1/10" },
   {
-    name: "PostgreSQL, 1 at once: steps a second",
+    name: "PostgreSQL, 1 concurrent: steps per second",
     system: "postgres",
     atOnce: 1,
     what: "stepsPerSecond",
     aim: "1.5 ×",
   },
-  { name: "three nodes, 64 at once: steps a second", system: "nodes", atOnce: 64, what: "stepsPerSecond", aim: "5 ×" },
+  {
+    name: "three nodes, 64 concurrent: steps per second",
+    system: "nodes",
+    atOnce: 64,
+    what: "stepsPerSecond",
+    aim: "5 ×",
+  },
 ] as const;
 
 function publish(results: readonly Result[], { rounds, scale, part }: Options, folder: string): void {
@@ -335,7 +341,7 @@ function publish(results: readonly Result[], { rounds, scale, part }: Options, f
     row(["", ...results.map(({ system }) => system.name)]),
     `|---|${results.map(() => "--:").join("|")}|`,
     each(
-      `${whole(RECOVERED * scale)} runs go on after \`kill -9\``,
+      `${whole(RECOVERED * scale)} runs resume after \`kill -9\``,
       ({ recovery }) => recovery && `${(recovery.ms / 1_000).toFixed(1)} s`,
     ),
     each("CPU time of that", ({ recovery }) => recovery && `${whole(recovery.cpuMs)} ms`),
@@ -360,15 +366,15 @@ function publish(results: readonly Result[], { rounds, scale, part }: Options, f
   const page = `# Sagas, ${date}
 
 \`npm run bench saga -- --rounds ${rounds}\` on ${cpu}, ${cores} cores shared by all, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}.
-${results.map(({ system }) => `${system.name}: version ${system.version}`).join("; ")}. Medians of ${rounds} rounds. Only ratios of one run compare.
+${results.map(({ system }) => `${system.name}: version ${system.version}`).join("; ")}. Medians of ${rounds} rounds. Compare only figures from the same run.
 ${failures === "" ? "" : `\nNot measured:\n${failures}\n`}
-## Beside DBOS
+## Compared with DBOS
 
 | Althing | aim | 1 step | 3 steps | 10 steps |
 |---|--:|--:|--:|--:|
 ${ratios.join("\n")}
 
-## Steps a second
+## Steps per second
 
 Every step is on the disk before the next one begins. A step that is undone counts twice.
 

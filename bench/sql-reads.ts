@@ -129,7 +129,11 @@ async function main(): Promise<void> {
     ] as const) {
       const times: number[] = [];
       for (let i = 0; i < 3; i++) times.push(await micros({ sql: point, clients, count, restMs }));
-      say(`${point}, ${clients} at once${restMs > 0 ? `, with ${restMs} ms between` : ""}`, Math.min(...times), "each");
+      say(
+        `${point}, ${clients} concurrent${restMs > 0 ? `, with ${restMs} ms between` : ""}`,
+        Math.min(...times),
+        "each",
+      );
     }
     for (const sql of [
       "select sum(abalance) from t",

@@ -39,9 +39,9 @@ interface Load {
 }
 
 const loads: readonly Load[] = [1, 16].flatMap((clients) => [
-  { name: `point selects, ${clients} at once`, flags: ["-S"], clients },
-  { name: `updates and inserts, ${clients} at once`, flags: ["-N"], clients },
-  { name: `TPC-B, ${clients} at once`, flags: [], clients },
+  { name: `point selects, ${clients} concurrent`, flags: ["-S"], clients },
+  { name: `updates and inserts, ${clients} concurrent`, flags: ["-N"], clients },
+  { name: `TPC-B, ${clients} concurrent`, flags: [], clients },
 ]);
 
 /** PostgreSQL counts the time of a connection's process once that has ended. */

@@ -194,14 +194,14 @@ function publish(
 ${cpu}, ${cores} cores shared by all, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}.
 
 Three nodes, ${TABLETS} tablets led by the nodes ${leaders.join(", ")}; values of 256 bytes; clients in the process of node 1, medians of ${rounds}
-rounds. etcd ${etcdSpec.version()} in the same run: a transaction of as many puts, over gRPC (\`h2load\`). Only ratios of one run compare.
+rounds. etcd ${etcdSpec.version()} in the same run: a transaction of as many puts, over gRPC (\`h2load\`). Compare only figures from the same run.
 
-| | Transactions a second | p50 | p99 | etcd, a second |
+| | Transactions per second | p50 | p99 | etcd, per second |
 |---|--:|--:|--:|--:|
 ${lines.join("\n")}
 
 A commit over two tablets takes ${alone} times as long as one over one with one client (p50; aim: at most 1.7), and ${together} times as long with
-64, where the processor is what everybody waits for.
+64, where the CPU is the bottleneck.
 `;
   process.stdout.write(page);
   if (isQuick) return say("Not written to bench/results: a quick run is no measurement");

@@ -80,10 +80,10 @@ export function renderFsReport(result: FsResult): string {
     `${machine.cpu}, ${machine.cores} cores shared by all servers and the load generator, ${machine.memoryGiB} GiB, ` +
       `Linux ${machine.kernel}, ${machine.disk}, Node.js ${machine.node}.`,
     "",
-    `Three copies of everything on one machine, medians of ${result.rounds} interleaved rounds. Althing syncs the copies before it answers, SeaweedFS ` +
-      "does not. Only ratios of one run compare; `bench/README.md` says how it is measured and checked.",
+    `Three copies of everything on one machine, medians of ${result.rounds} interleaved rounds. Althing syncs the copies before it responds, SeaweedFS ` +
+      "does not. Compare only figures from the same run; `bench/README.md` says how it is measured and checked.",
     "",
-    `| | ${titles.join(" | ")} | Ratio | Aim |`,
+    `| | ${titles.join(" | ")} | Ratio | Target |`,
     `|---|${"--:|".repeat(systems.length + 2)}`,
     ...smallRows(systems),
     ...largeRows(result),
@@ -98,7 +98,7 @@ export function renderFsReport(result: FsResult): string {
       `| its MD5 and SHA-256 alone, on one core | ${whole(median(result.digests))} |`,
     );
   }
-  if (names !== undefined || stream !== undefined) lines.push("", "| Althing alone | | Aim |", "|---|--:|--:|");
+  if (names !== undefined || stream !== undefined) lines.push("", "| Althing alone | | Target |", "|---|--:|--:|");
   if (names !== undefined) {
     const { keys, firstPageMs, foldersMs, keysPerSecond, renamedFiles, renameMs } = names;
     lines.push(
@@ -116,7 +116,7 @@ export function renderFsReport(result: FsResult): string {
   }
   lines.push(
     "",
-    `Groups that lost their leader meanwhile: ${result.lostTerms}; requests to Althing that had to be repeated: ${result.repeated}; aim: none.`,
+    `Groups that lost their leader meanwhile: ${result.lostTerms}; requests to Althing that had to be retried: ${result.repeated}; aim: none.`,
   );
   return `${lines.join("\n")}\n`;
 }
@@ -134,7 +134,7 @@ function smallRows(systems: readonly SystemResult[]): readonly string[] {
     };
     return [
       row("requests/s", ({ perSecond }) => perSecond, aim?.rate),
-      row("µs of CPU time a request", ({ cpuUs }) => cpuUs, aim?.cpu),
+      row("µs of CPU time per request", ({ cpuUs }) => cpuUs, aim?.cpu),
       row("p50, ms", ({ p50Ms }) => p50Ms),
       row("p99, ms", ({ p99Ms }) => p99Ms),
     ];

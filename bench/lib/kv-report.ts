@@ -51,9 +51,9 @@ export function renderReport(result: KvResult): string {
       `Linux ${machine.kernel}, ${machine.disk}, Node.js ${machine.node}.`,
     "",
     `Three nodes each on one machine, 256-byte values, load on the leader, medians of ${result.rounds} interleaved rounds. ` +
-      "Only ratios of one run compare; `bench/README.md` says how it is measured and checked.",
+      "Compare only figures from the same run; `bench/README.md` says how it is measured and checked.",
     "",
-    `| Requests per second (mean latency) | ${names.join(" | ")} | Ratio | Aim |`,
+    `| Requests per second (mean latency) | ${names.join(" | ")} | Ratio | Target |`,
     `|---|${"--:|".repeat(systems.length)}--:|--:|`,
   ];
   for (const variant of Object.keys(base?.rates ?? {})) {
@@ -66,7 +66,7 @@ export function renderReport(result: KvResult): string {
     const aim = aims[variant];
     lines.push(`| ${variant} | ${cells.join(" | ")} | ${ratio} | ${aim === undefined ? "" : `≥ ${aim}`} |`);
   }
-  lines.push("", `| | ${names.join(" | ")} | Aim |`, `|---|${"--:|".repeat(systems.length)}--:|`);
+  lines.push("", `| | ${names.join(" | ")} | Target |`, `|---|${"--:|".repeat(systems.length)}--:|`);
   const row = (what: string, cell: (system: SystemResult) => string, aim: string): void => {
     lines.push(`| ${what} | ${systems.map(cell).join(" | ")} | ${aim} |`);
   };
@@ -81,7 +81,7 @@ export function renderReport(result: KvResult): string {
     "≤ 300 MB",
   );
   row(
-    "worst small read on the leader beside large requests",
+    "worst small read on the leader during large requests",
     ({ steadiness }) => {
       const worst = Math.max(...(steadiness?.disturbed.map(({ worstReadMs }) => worstReadMs) ?? []));
       return steadiness === undefined ? "" : `${worst.toFixed(0)} ms, ${steadiness.lostTerms} terms lost`;
@@ -95,7 +95,7 @@ export function renderReport(result: KvResult): string {
     };
     const kills = systems.map((system) => system.gapsMs?.length ?? 0);
     row(
-      `no answer after a leader is killed, p50 of ${[...new Set(kills)].join(" and ")} kills`,
+      `unavailability after a leader is killed, p50 of ${[...new Set(kills)].join(" and ")} kills`,
       (system) => gap(system, 0.5),
       "",
     );

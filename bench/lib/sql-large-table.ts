@@ -158,7 +158,7 @@ export function largeTablePage(systems: readonly System[], found: readonly Large
     lineOf(name, (one) => one[field], aim);
   return [
     "",
-    `| A table of ${whole(found[0].rows)} rows | ${systems.map(({ name }) => name).join(" | ")} | Aim |`,
+    `| A table of ${whole(found[0].rows)} rows | ${systems.map(({ name }) => name).join(" | ")} | Target |`,
     `|---|${"--:|".repeat(systems.length + 1)}`,
     line("COPY, rows/s", "copiedPerSecond", "≥ 100,000"),
     line("sum of a column, rows/s", "summedPerSecond", ""),

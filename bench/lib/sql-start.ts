@@ -47,9 +47,9 @@ export function startPage(folder: string): string {
   };
   return [
     "",
-    "| A node inside a program | Althing | Aim |",
+    "| An embedded node | Althing | Target |",
     "|---|--:|--:|",
-    line("from the import to the first answer, in a new folder", fresh),
+    line("from the import to the first response, in a new directory", fresh),
     line("the same with data", again),
     `| the whole process after ${IDLE_MS / 1_000} s without work, MB | ${(startIn(used, IDLE_MS).bytes / 1e6).toFixed(0)} | ≤ 250 |`,
     "",
