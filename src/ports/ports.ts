@@ -4,6 +4,7 @@ import type { Kernels } from "./kernels.ts";
 import type { Network } from "./network.ts";
 import type { Observer } from "./observer.ts";
 import type { Random } from "./random.ts";
+import type { TaskRegistry } from "./task-registry.ts";
 
 /** Everything outside the program that a node can reach. `host/` implements it on Node.js, `sim/` from a seed. */
 export interface Ports {
@@ -13,4 +14,6 @@ export interface Ports {
   readonly disk: Disk;
   readonly kernels: Kernels;
   readonly observer: Observer;
+  /** Lists the background tasks of the node. The node adds it to the ports that it was given. */
+  readonly tasks?: TaskRegistry | undefined;
 }
