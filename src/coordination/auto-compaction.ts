@@ -1,9 +1,10 @@
 /**
- * Compacts the history by itself, by age or by number of revisions; off by default. Only the leader proposes
- * compactions. But every node records which revision was the newest at which time, so that a new leader can continue.
+ * Compacts the history automatically, by age or by number of revisions; off by default. Only the leader proposes
+ * compactions, but every node records which revision was the newest at which time, so that a new leader can continue.
  * The modes and the intervals are those of etcd's `--auto-compaction-mode`.
  */
-import type { Timer } from "../ports/clock.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../ports/background-task.ts";
+import type { EtcdError } from "./etcd-error.ts";
 import { CompactionRequest } from "./messages.ts";
 import type { ReplicatedStore } from "./replicated-store.ts";
 import { CommandTag, command } from "./store/command.ts";
@@ -24,26 +25,23 @@ export class AutoCompaction {
   readonly #store: ReplicatedStore;
   /** The newest revision at several times, oldest first. */
   #samples: { readonly atMs: number; readonly revision: number }[] = [];
-  #timer: Timer | undefined;
-  #closed = false;
+  readonly #task: BackgroundTask | undefined;
 
-  constructor(store: ReplicatedStore, mode: AutoCompactionMode) {
+  constructor(ports: TaskPorts, store: ReplicatedStore, mode: AutoCompactionMode) {
     this.#store = store;
-    if (mode.type !== "off") this.#schedule(mode);
+    if (mode.type === "off") return;
+    this.#task = new BackgroundTask(ports, {
+      name: "auto-compaction",
+      intervalMs: intervalMs(mode),
+      step: async (): Promise<StepResult> => {
+        await this.#compact(this.#due(mode) ?? 0);
+        return "idle";
+      },
+    });
   }
 
   close(): void {
-    this.#closed = true;
-    this.#timer?.cancel();
-  }
-
-  #schedule(mode: Exclude<AutoCompactionMode, { readonly type: "off" }>): void {
-    if (this.#closed) return;
-    this.#timer = this.#store.clock.timer(intervalMs(mode), () => {
-      const revision = this.#due(mode);
-      if (revision !== undefined) this.#compact(revision);
-      this.#schedule(mode);
-    });
+    this.#task?.stop();
   }
 
   /** The revision up to which the history can be compacted. */
@@ -59,19 +57,15 @@ export class AutoCompaction {
     return newest.revision;
   }
 
-  #compact(revision: number): void {
+  async #compact(revision: number): Promise<void> {
     const { handle, local, observer } = this.#store;
     if (!handle.isReadyLeader || revision <= Math.max(local.compactRevision, 1)) return;
     const bytes = command(CommandTag.compact, CompactionRequest, { revision });
-    this.#store.submit(
-      bytes,
-      (error, _result) => {
-        // COMPACTED: a client has compacted the same revision. After other errors the next interval tries again.
-        const type = error === undefined ? "auto-compacted" : "auto-compaction-failed";
-        observer.observe({ type, revision, ...(error === undefined ? {} : { why: error.code }) });
-      },
-      { urgent: true }, // it makes room on a full disk
-    );
+    const error = await new Promise<EtcdError | undefined>((resolve) => {
+      this.#store.submit(bytes, (failure, _result) => resolve(failure), { urgent: true }); // urgent: it frees space on a full disk
+    });
+    if (error === undefined) observer.observe({ type: "auto-compacted", revision });
+    else if (error.code !== "COMPACTED") throw error; // COMPACTED: a client has compacted the same revision
   }
 }
 

@@ -43,7 +43,7 @@ export interface CoordinationOptions {
   readonly handle: CoordinationHandle;
   /** The state machine that `handle` replicates. */
   readonly store: Store;
-  readonly ports: Pick<Ports, "clock" | "random" | "observer"> & { readonly kernels: Kernels };
+  readonly ports: Pick<Ports, "clock" | "random" | "observer" | "tasks"> & { readonly kernels: Kernels };
   readonly clusterId: bigint;
   readonly limits: Pick<Limits, "requestBytesMax" | "txnOperationsMax" | "deletedKeysMax" | "watchQueueBytesMax">;
   readonly electionMs: number;
@@ -145,8 +145,8 @@ export class Coordination {
       mayLeave: options.mayLeave ?? (() => Promise.resolve()),
     });
     this.maintenance = new MaintenanceService(replicated, { version: options.version ?? ETCD_VERSION, kernels });
-    this.#autoCompaction = new AutoCompaction(replicated, options.autoCompaction ?? { type: "off" });
-    this.alarms = new MemberAlarms(replicated);
+    this.#autoCompaction = new AutoCompaction(ports, replicated, options.autoCompaction ?? { type: "off" });
+    this.alarms = new MemberAlarms(ports, replicated);
     const proof = options.readLevel ?? "linearizable";
     this.#oracle = new TimestampOracle({ handle, store, clock, proof, attemptMs });
     const { callTimeoutMs } = options;

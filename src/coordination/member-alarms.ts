@@ -11,7 +11,7 @@
  */
 import type { GroupStatus } from "../group/handle.ts";
 import type { Outcome } from "../group/outcome.ts";
-import type { Timer } from "../ports/clock.ts";
+import { BackgroundTask, type TaskPorts } from "../ports/background-task.ts";
 import { AlarmAction, AlarmRequest, AlarmType } from "./messages.ts";
 import type { ReplicatedStore } from "./replicated-store.ts";
 import { CommandTag, command } from "./store/command.ts";
@@ -48,18 +48,24 @@ const CORRUPT: AlarmKind = {
 export class MemberAlarms {
   readonly #store: ReplicatedStore;
   readonly #stopListening: () => void;
-  #timer: Timer | undefined;
-  #closed = false;
+  readonly #task: BackgroundTask;
   readonly #kinds: AlarmKind[] = [NOSPACE, CORRUPT];
   /** Kinds for which a proposal is in progress. */
   readonly #proposing = new Set<AlarmKind>();
 
-  constructor(store: ReplicatedStore) {
+  constructor(ports: TaskPorts, store: ReplicatedStore) {
     this.#store = store;
     this.#stopListening = store.handle.onChange(() => {
       if (store.local.isWhole) this.#check(NOSPACE); // at once, because until then the other nodes send new data
     });
-    this.#schedule();
+    this.#task = new BackgroundTask(ports, {
+      name: "alarms",
+      intervalMs: INTERVAL_MS,
+      step: () => {
+        if (store.local.isWhole) for (const kind of this.#kinds) this.#check(kind);
+        return "idle";
+      },
+    });
   }
 
   /** Raises and clears another kind of alarm from now on. */
@@ -68,22 +74,14 @@ export class MemberAlarms {
   }
 
   close(): void {
-    this.#closed = true;
     this.#stopListening();
-    this.#timer?.cancel();
+    this.#task.stop();
   }
 
   /** Raises CORRUPT at once instead of at the next check. Resolves when the proposal has ended, even if it failed. */
   raiseCorrupt(): Promise<void> {
     return new Promise((resolve) => {
       this.#propose(CORRUPT, BigInt(this.#store.handle.nodeId), AlarmAction.ACTIVATE, resolve);
-    });
-  }
-
-  #schedule(): void {
-    this.#timer = this.#store.clock.timer(INTERVAL_MS, () => {
-      if (this.#store.local.isWhole) for (const kind of this.#kinds) this.#check(kind);
-      if (!this.#closed) this.#schedule();
     });
   }
 

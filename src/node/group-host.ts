@@ -34,7 +34,7 @@ import { Group } from "../group/group.ts";
 import type { RecoveryOptions } from "../group/group-options.ts";
 import type { Peers } from "../group/peers/peers.ts";
 import type { StateMachine } from "../group/state-machine.ts";
-import type { Timer } from "../ports/clock.ts";
+import { BackgroundTask, type StepResult } from "../ports/background-task.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { NodeLog, WalDamage } from "../storage/wal/write-ahead-log.ts";
 import {
@@ -111,8 +111,8 @@ export class GroupHost {
   /** Groups that `onUnknownGroup` wanted to be opened and a full disk prevented: it is asked again about them. */
   readonly #awaitingSpace = new Set<GroupId>();
   readonly #unknown: UnknownGroups;
+  readonly #repairTask: BackgroundTask;
   #hasFolder = false;
-  #clearTimer: Timer | undefined;
   #closed = false;
   /**
    * Asked from time to time while another node sends messages for a group that is not open here. The group is opened
@@ -124,6 +124,11 @@ export class GroupHost {
 
   constructor(port: HostPort) {
     this.#port = port;
+    this.#repairTask = new BackgroundTask(port.ports, {
+      name: "log-repair",
+      step: () => this.#clearRepaired(),
+      busyDelayMs: CLEAR_EVERY_MS,
+    });
     this.#unknown = new UnknownGroups(port.ports.clock, (group, from) => this.#openUnknown(group, from));
   }
 
@@ -250,7 +255,7 @@ export class GroupHost {
       stop();
       this.#port.joined();
     });
-    if (replica.promises !== NO_PROMISES) this.#clearPromisesSoon();
+    if (replica.promises !== NO_PROMISES) this.#repairTask.wake(CLEAR_EVERY_MS);
     ports.observer.observe({ type: "group-opened", group, isNew: bootstrap !== undefined });
     options.opened?.(opened);
     return opened;
@@ -315,7 +320,7 @@ export class GroupHost {
 
   async closeAll(): Promise<void> {
     this.#closed = true;
-    this.#clearTimer?.cancel();
+    this.#repairTask.stop();
     this.#unknown.close();
     await Promise.all([...this.#open].map(([group, open]) => this.#stop(group, open)));
     await this.#unknown.idle();
@@ -357,31 +362,26 @@ export class GroupHost {
   }
 
   /**
-   * V3: the promises are cleared once a checkpoint has what the group sent again. Until then a restart begins with
-   * them.
+   * V3: clears the promises of a repaired replica once a checkpoint contains what the group has sent again. Until then
+   * a restart begins with them.
    */
-  #clearPromisesSoon(): void {
-    if (this.#clearTimer !== undefined || this.#closed) return;
-    this.#clearTimer = this.#port.ports.clock.timer(CLEAR_EVERY_MS, () => {
-      this.#clearTimer = undefined;
-      this.#clearRepaired().catch((error: unknown) => {
-        if (hasCode(error, "DISK_FULL")) this.#clearPromisesSoon();
-        else this.#port.fail(error);
-      });
-    });
-  }
-
-  async #clearRepaired(): Promise<void> {
+  async #clearRepaired(): Promise<StepResult> {
     const { registry } = this.#port;
-    let isOpen = false;
-    for (const [group, { group: opened }] of [...this.#open]) {
-      const replica = registry.replica(group);
-      if (replica?.type !== "hosted" || replica.promises === NO_PROMISES) continue;
-      const { damaged, checkpoint } = opened.status();
-      if (damaged || checkpoint < replica.promises.index) isOpen = true;
-      else await registry.clearPromises(group);
+    let result: StepResult = "idle";
+    try {
+      for (const [group, { group: opened }] of [...this.#open]) {
+        const replica = registry.replica(group);
+        if (replica?.type !== "hosted" || replica.promises === NO_PROMISES) continue;
+        const { damaged, checkpoint } = opened.status();
+        if (damaged || checkpoint < replica.promises.index) result = "busy";
+        else await registry.clearPromises(group);
+      }
+      return result;
+    } catch (error) {
+      if (hasCode(error, "DISK_FULL")) throw error;
+      this.#port.fail(error);
+      return "done";
     }
-    if (isOpen) this.#clearPromisesSoon();
   }
 
   /** A failed disk stops the node, whoever called (H3 of `group/group.ts`). */

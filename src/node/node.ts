@@ -16,11 +16,12 @@ import type { StoreResult } from "../coordination/store/store-result.ts";
 import type { GroupHandle, GroupStatus } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
 import type { Ports } from "../ports/ports.ts";
+import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
 import { clusterId, NodeRuntime } from "./node-runtime.ts";
-import { ResourceSampler } from "./resource-sampler.ts";
+import { sampleResources } from "./resource-sampler.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMark, removeDamageMark } from "./store-damage.ts";
 import { Keyspace, type KeyspaceTuning } from "./tablets/keyspace.ts";
@@ -53,6 +54,8 @@ export class AlthingNode {
   readonly files: NodeFiles | undefined;
   /** What maps of jobs have emitted. Undefined on an acceptor. */
   readonly jobRuns: JobRuns | undefined;
+  /** The background tasks of this node. */
+  readonly tasks: TaskRegistry;
   /** Resolves with the reason when the node cannot go on. The owner then closes it. */
   readonly failed: Promise<unknown>;
   readonly #runtime: NodeRuntime;
@@ -69,6 +72,7 @@ export class AlthingNode {
     users: Users | undefined;
     files: NodeFiles | undefined;
     jobRuns: JobRuns | undefined;
+    tasks: TaskRegistry;
     scope: Scope;
   }) {
     this.config = parts.runtime.config;
@@ -82,6 +86,7 @@ export class AlthingNode {
     this.users = parts.users;
     this.files = parts.files;
     this.jobRuns = parts.jobRuns;
+    this.tasks = parts.tasks;
     this.#scope = parts.scope;
   }
 
@@ -91,18 +96,20 @@ export class AlthingNode {
    * DISK_FULL, DISK_FAILED.
    */
   static async open(
-    ports: Ports,
+    hostPorts: Ports,
     engines: EngineOpener,
     config: NodeConfig,
     tuning: KeyspaceTuning & { readonly files?: FilesTuning } = {},
   ): Promise<AlthingNode> {
+    const tasks = new TaskRegistry();
+    const ports = { ...hostPorts, tasks };
     await using scope = new Scope();
     const runtime = scope.own(await NodeRuntime.open(ports, config));
     const { engine, store, group } = await openMeta(runtime, engines);
     scope.own(engine);
     scope.own(group);
-    const sampler = new ResourceSampler(ports, engine);
-    scope.defer(() => sampler.close());
+    const sampler = sampleResources(ports, engine);
+    scope.defer(() => sampler.stop());
     let keyspace: Keyspace | undefined;
     const coordination = scope.own(
       new Coordination({
@@ -157,7 +164,7 @@ export class AlthingNode {
     scope.defer(() => {
       isClosing = true;
     });
-    const parts = { runtime, engine, store, group, coordination, keyspace, users, files, jobRuns };
+    const parts = { runtime, engine, store, group, coordination, keyspace, users, files, jobRuns, tasks };
     return new AlthingNode({ ...parts, scope: scope.move() });
   }
 

@@ -4,7 +4,7 @@ import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
 import { FakeDisk, FakeObserver } from "../sim/testing/fake-ports.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
-import { ResourceSampler } from "./resource-sampler.ts";
+import { sampleResources } from "./resource-sampler.ts";
 
 class Worn extends FakeDisk {
   error: AlthingError | undefined;
@@ -17,11 +17,11 @@ class Worn extends FakeDisk {
   }
 }
 
-test("ResourceSampler reports at once and every ten seconds, also if the disk gives no answer, and not after close()", async () => {
+test("sampleResources() reports immediately and every ten seconds, also if the disk fails, and not after stop()", async () => {
   const [clock, disk, observer] = [new ManualClock(), new Worn(), new FakeObserver()];
   disk.roomBytes = 77;
   let sized = 0;
-  const sampler = new ResourceSampler(
+  const sampler = sampleResources(
     { clock, disk, observer },
     { size: () => ({ fileBytes: 4_096, usedBytes: ++sized }) },
   );
@@ -38,7 +38,7 @@ test("ResourceSampler reports at once and every ten seconds, also if the disk gi
   const gate = new Deferred<void>();
   disk.gate = gate.promise;
   await clock.advance(10_000);
-  sampler.close();
+  sampler.stop();
   gate.resolve(); // the answer of the disk comes after the close
   await clock.advance(60_000);
   expect([sized, clock.timerCount]).toEqual([3, 0]);

@@ -212,6 +212,7 @@ function dataServices(
       node: Number(node.group.nodeId),
       firstDatabase: { name: "althing", owner: "althing" },
       observer,
+      tasks: node.tasks,
       mirror: new ChildSchemaMirror(),
       userNames: () => users.list({ limit: Number.POSITIVE_INFINITY }).map(({ name }) => name),
       placement: (range) =>

@@ -1,21 +1,19 @@
 /**
- * Gets the copies that this node should have and does not, or that its disk has damaged, from other nodes.
+ * Fetches from other nodes the copies that are missing or damaged on this node.
  *
- * Y1. A damaged copy is replaced only by bytes whose checksums another node has compared.
- * Y2. A blob that cannot be fetched now is tried again until it is here or no node has it. At most `AT_ONCE` blobs are fetched at the same time, and `QUEUE_MAX` wait. The next audit finds what did not fit.
+ * Y1. A damaged copy is replaced only by bytes whose checksums another node has verified.
+ * Y2. A fetch is retried until the blob is here or no node has it. At most `CONCURRENCY` blobs are fetched at a time,
+ *     and `QUEUE_MAX` wait. The next audit finds those that did not fit.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
-import type { Observer } from "../../ports/observer.ts";
+import { BackgroundTask, type TaskPorts } from "../../ports/background-task.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 import { READ_BYTES_MAX, slotOfBlob } from "./blob-nodes.ts";
 import type { BlobPart } from "./content-blobs.ts";
 
-export interface CopyFetcherOptions {
-  readonly clock: Pick<Clock, "timer">;
-  readonly observer: Observer;
+export interface CopyFetcherOptions extends TaskPorts {
   readonly self: NodeId;
   /** Reads from any node but `except`. */
   readonly readPart: (part: BlobPart, except: NodeId) => Promise<Uint8Array>;
@@ -23,34 +21,41 @@ export interface CopyFetcherOptions {
   readonly put: (blob: NewBlob) => Promise<void>;
 }
 
-/** `gone`: no node has it. `later`: a node that may have it does not answer, or this disk cannot take it now. */
+/** `gone`: no node has it. `later`: a node that may have it does not respond, or this disk cannot take it now. */
 export type FetchResult = "here" | "gone" | "damaged" | "later";
 
-const AT_ONCE = 4;
+const CONCURRENCY = 4;
 const RETRY_MS = 5_000;
 export const QUEUE_MAX = 10_000;
 
 export class CopyFetcher {
   readonly #options: CopyFetcherOptions;
   readonly #waiting = new Map<string, BlobId>();
-  /** What could not be fetched. It waits for the timer. */
-  #later: BlobId[] = [];
-  #timer: Timer | undefined;
+  /** Blobs whose fetch has failed. The task queues them again. */
+  readonly #later: BlobId[] = [];
+  readonly #task: BackgroundTask;
   #working = 0;
-  #isClosed = false;
 
   constructor(options: CopyFetcherOptions) {
     this.#options = options;
+    this.#task = new BackgroundTask(options, {
+      name: "blob-fetch-retry",
+      step: () => {
+        this.add(this.#later.splice(0));
+        return "idle";
+      },
+      backlog: () => this.#waiting.size + this.#later.length,
+    });
   }
 
-  /** Fetches the blobs when it is their turn. */
+  /** Queues the blobs. */
   add(ids: readonly BlobId[]): void {
-    if (this.#isClosed) return; // no worker would take them, and the loop below would never end
+    if (this.#task.signal.aborted) return; // no worker would take them, and the loop below would never end
     for (const id of ids) {
       if (this.#waiting.size + this.#later.length >= QUEUE_MAX) break; // Y2
       this.#waiting.set(blobIdText(id), id);
     }
-    while (this.#working < AT_ONCE && this.#waiting.size > 0) void this.#work();
+    while (this.#working < CONCURRENCY && this.#waiting.size > 0) void this.#work();
   }
 
   /** Fetches one blob now. */
@@ -75,29 +80,19 @@ export class CopyFetcher {
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#task.stop();
     this.#waiting.clear();
-  }
-
-  #tryLater(id: BlobId): void {
-    this.#later.push(id);
-    if (this.#isClosed) return;
-    this.#timer ??= this.#options.clock.timer(RETRY_MS, () => {
-      this.#timer = undefined;
-      const ids = this.#later;
-      this.#later = [];
-      this.add(ids);
-    });
   }
 
   async #work(): Promise<void> {
     this.#working++;
     try {
       for (const [text, id] of this.#waiting) {
-        if (this.#isClosed) return;
+        if (this.#task.signal.aborted) return;
         this.#waiting.delete(text);
-        if ((await this.fetch(id)) === "later") this.#tryLater(id);
+        if ((await this.fetch(id)) !== "later") continue;
+        this.#later.push(id);
+        this.#task.wake(RETRY_MS);
       }
     } finally {
       this.#working--;

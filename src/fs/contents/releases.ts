@@ -13,12 +13,11 @@
  * Example: node 1 deletes a film that a client of node 3 has half received.
  *     1. Node 1 waits a moment: a read may have got the film's extents before the deletion, and begin only now.
  *     2. It asks all nodes who reads the film. Node 3 does, so it asks again later.
- *     3. The client is done. Now every node is told to delete the blobs, whether it should have them or not.
+ *     3. The client is done. Now every node is calls to delete the blobs, whether it should have them or not.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
-import { type Clock, sleep } from "../../ports/clock.ts";
-import type { Observer } from "../../ports/observer.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { type BlobNodes, type BlobPlacement, type BlobRun, BLOBS_A_REQUEST } from "./blob-nodes.ts";
 import { blobRun, bytesIn } from "./content-blobs.ts";
 import type { Extent } from "./content-store.ts";
@@ -34,9 +33,7 @@ interface Release {
   readonly wasNamed: boolean;
 }
 
-export interface ReleasesOptions {
-  readonly clock: Clock;
-  readonly observer: Observer;
+export interface ReleasesOptions extends TaskPorts {
   readonly nodes: BlobNodes;
   readonly placement: Pick<BlobPlacement, "everybody">;
   readonly blobBytes: number;
@@ -51,20 +48,27 @@ const READERS_MS: number = 60 * 60 * 1_000;
 
 export class Releases {
   readonly #options: ReleasesOptions;
-  /** In the order of `atMs`, as long as the delays are equal; those that wait for readers are in `#busy`. */
   #waiting: Release[] = [];
   /** Waiting, or being deleted. */
   readonly #pending = new Set<Release>();
   /** E5: bytes by bucket. */
   readonly #overflow = new Map<string | undefined, number>();
   #namedCount = 0;
-  #isWorking = false;
   /** E4 */
   readonly #missed = new Set<NodeId>();
-  readonly #closing = new AbortController();
+  readonly #task: BackgroundTask;
 
   constructor(options: ReleasesOptions) {
     this.#options = options;
+    this.#task = new BackgroundTask(options, {
+      name: "blob-deletion",
+      step: () => this.#deleteDue(),
+      intervalMs: () => {
+        const nextMs = this.#waiting.reduce((least, { atMs }) => Math.min(least, atMs), Number.POSITIVE_INFINITY);
+        return Math.max(0, Math.ceil(nextMs - options.clock.monotonicMs()));
+      },
+      backlog: () => this.#pending.size,
+    });
   }
 
   /** The size of the contents whose blobs are not deleted yet. */
@@ -98,7 +102,7 @@ export class Releases {
     extents: readonly Extent[],
     { wasNamed = true, bucket }: { readonly wasNamed?: boolean; readonly bucket?: string | undefined } = {},
   ): void {
-    if (extents.length === 0 || this.#closing.signal.aborted) return;
+    if (extents.length === 0 || this.#task.signal.aborted) return;
     const { clock, observer, blobBytes } = this.#options;
     const bytes = bytesIn(extents);
     if ((wasNamed ? this.#namedCount : this.#pending.size - this.#namedCount) >= RELEASES_MAX) {
@@ -113,53 +117,43 @@ export class Releases {
     this.#waiting.push(release);
     this.#pending.add(release);
     if (wasNamed) this.#namedCount++;
-    if (!this.#isWorking) void this.#work();
+    this.#task.wake(wasNamed ? FIRST_MS : 0);
   }
 
-  /** Does not wait for other nodes: what is not deleted yet, the next audit finds. */
+  /** Does not wait for other nodes. The next audit finds the blobs that were not deleted. */
   close(): void {
-    this.#closing.abort();
+    this.#task.stop();
   }
 
-  async #work(): Promise<void> {
-    const { clock } = this.#options;
-    const { signal } = this.#closing;
-    this.#isWorking = true;
-    while (this.#waiting.length > 0 && !signal.aborted) {
-      const nowMs = clock.monotonicMs();
-      const due = this.#waiting.filter(({ atMs }) => atMs <= nowMs).slice(0, BLOBS_A_REQUEST);
-      if (due.length === 0) {
-        const nextMs = this.#waiting.reduce((least, { atMs }) => Math.min(least, atMs), Number.POSITIVE_INFINITY);
-        await sleep(clock, Math.min(nextMs - nowMs, FIRST_MS), signal);
-        continue;
-      }
-      const taken = new Set(due);
-      this.#waiting = this.#waiting.filter((release) => !taken.has(release));
-      const held =
-        due.some(({ wasNamed }) => wasNamed) && (await this.#isHeld()) ? due.filter((one) => one.wasNamed) : [];
-      const free = held.length === 0 ? due : due.filter(({ wasNamed }) => !wasNamed);
-      const busy = await this.#withReaders(free, nowMs);
-      for (const release of [...held, ...busy]) {
-        release.atMs = nowMs + AGAIN_MS; // E2, E3
-        this.#waiting.push(release);
-      }
-      const unused = free.filter((release) => !busy.has(release));
-      await this.#delete(unused.flatMap(({ runs }) => runs));
-      for (const release of unused) {
-        this.#pending.delete(release);
-        if (release.wasNamed) this.#namedCount--;
-      }
-      if (free.some(({ wasNamed }) => wasNamed)) this.#overflow.clear(); // E5
+  async #deleteDue(): Promise<StepResult> {
+    const nowMs = this.#options.clock.monotonicMs();
+    const due = this.#waiting.filter(({ atMs }) => atMs <= nowMs).slice(0, BLOBS_A_REQUEST);
+    const taken = new Set(due);
+    this.#waiting = this.#waiting.filter((release) => !taken.has(release));
+    const held =
+      due.some(({ wasNamed }) => wasNamed) && (await this.#isHeld()) ? due.filter((one) => one.wasNamed) : [];
+    const free = held.length === 0 ? due : due.filter(({ wasNamed }) => !wasNamed);
+    const busy = await this.#withReaders(free, nowMs);
+    for (const release of [...held, ...busy]) {
+      release.atMs = nowMs + AGAIN_MS; // E2, E3
+      this.#waiting.push(release);
     }
-    this.#isWorking = false;
+    const unused = free.filter((release) => !busy.has(release));
+    await this.#delete(unused.flatMap(({ runs }) => runs));
+    for (const release of unused) {
+      this.#pending.delete(release);
+      if (release.wasNamed) this.#namedCount--;
+    }
+    if (free.some(({ wasNamed }) => wasNamed)) this.#overflow.clear(); // E5
+    return due.length === BLOBS_A_REQUEST ? "busy" : "idle";
   }
 
   async #isHeld(): Promise<boolean> {
     try {
       return await this.#options.isHeld();
     } catch (error) {
-      if (!(error instanceof AlthingError)) throw error;
-      return true;
+      this.#task.reportError(error);
+      return true; // E3
     }
   }
 
@@ -170,7 +164,7 @@ export class Releases {
     for (let from = 0; from < runs.length; from += BLOBS_A_REQUEST) {
       const some = runs.slice(from, from + BLOBS_A_REQUEST);
       const ids = some.map(({ run }) => ({ session: run.session, counter: run.first }));
-      await this.#tellAll(async (node) => {
+      await this.#callAll(async (node) => {
         for (const index of await this.#options.nodes.beingRead(node, ids)) {
           const one = some[index];
           if (one !== undefined) busy.add(one.release);
@@ -183,20 +177,20 @@ export class Releases {
   async #delete(runs: readonly BlobRun[]): Promise<void> {
     for (let from = 0; from < runs.length; from += BLOBS_A_REQUEST) {
       const some = runs.slice(from, from + BLOBS_A_REQUEST);
-      for (const node of await this.#tellAll((to) => this.#options.nodes.delete(to, some))) this.#missed.add(node);
+      for (const node of await this.#callAll((to) => this.#options.nodes.delete(to, some))) this.#missed.add(node);
     }
   }
 
   /** Returns the nodes that did not respond. */
-  async #tellAll(tell: (node: NodeId) => Promise<void>): Promise<readonly NodeId[]> {
+  async #callAll(call: (node: NodeId) => Promise<void>): Promise<readonly NodeId[]> {
     const silent: NodeId[] = [];
-    const told = this.#options.placement.everybody.map((node) =>
-      tell(node).catch((error: unknown) => {
+    const calls = this.#options.placement.everybody.map((node) =>
+      call(node).catch((error: unknown) => {
         if (!(error instanceof AlthingError)) throw error;
         silent.push(node);
       }),
     );
-    await Promise.all(told);
+    await Promise.all(calls);
     return silent;
   }
 }

@@ -25,7 +25,7 @@ import { OwedCopies } from "./owed-copies.ts";
 import { Releases } from "./releases.ts";
 
 export interface ReplicatedContentsOptions {
-  readonly ports: Pick<Ports, "clock" | "observer" | "kernels">;
+  readonly ports: Pick<Ports, "clock" | "observer" | "kernels" | "tasks">;
   readonly nodes: BlobNodes;
   readonly placement: BlobPlacement;
   readonly ids: Pick<BlobIds, "newId" | "settle" | "requestAudit">;
@@ -62,16 +62,16 @@ export class ReplicatedContents implements ContentStore {
     const { ports, nodes, placement, putHere: put, blobBytes = BLOB_BYTES_MAX } = options;
     this.#blobBytes = blobBytes;
     this.#memory = new BodyMemory(options.bodies, options.uploadBytesMax ?? UPLOAD_BYTES_MAX);
-    const { clock, observer } = ports;
+    const { clock, observer, tasks } = ports;
     const owed = new OwedCopies(ports, nodes, placement);
     const owe: OwedCopies["add"] = (node, id) => owed.add(node, id);
     this.#owed = owed;
     this.#copies = new CopyWriter({ clock, nodes, placement, owe });
     const reader = new ContentReader({ clock, nodes, placement, openReads: this.openReads, owe, blobBytes });
     this.#reader = reader;
-    this.releases = new Releases({ clock, observer, nodes, placement, blobBytes, isHeld: options.isHeld });
+    this.releases = new Releases({ clock, observer, tasks, nodes, placement, blobBytes, isHeld: options.isHeld });
     const readPart: ContentReader["readPart"] = (part, except) => reader.readPart(part, except);
-    this.fetcher = new CopyFetcher({ clock, observer, self: nodes.self, readPart, put });
+    this.fetcher = new CopyFetcher({ clock, observer, tasks, self: nodes.self, readPart, put });
   }
 
   write(options: { readonly inline?: boolean } = {}): ContentWriter {

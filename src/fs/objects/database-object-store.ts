@@ -12,6 +12,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
+import type { TaskRegistry } from "../../ports/task-registry.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
 import { NameTree } from "../namespace/name-tree.ts";
@@ -80,6 +81,7 @@ export interface ObjectStoreOptions {
   readonly random: Random;
   readonly kernels: Kernels;
   readonly observer: Observer;
+  readonly tasks?: TaskRegistry | undefined;
   /** This node, in what it counts (`bucket-counts.ts`). Two nodes with one name only wait for each other. */
   readonly node: string;
   /**
@@ -149,7 +151,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   readonly #lifecycle: Lifecycle;
 
   constructor(options: ObjectStoreOptions) {
-    const { contents, clock, random, kernels, observer, node, demandSessions, tuning = {} } = options;
+    const { contents, clock, random, kernels, observer, tasks, node, demandSessions, tuning = {} } = options;
     this.contents = contents;
     const database = options.database.withValues(storedRows);
     const newId = idsOf(random);
@@ -173,7 +175,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     this.snapshots = new DatabaseSnapshots({ ...own, removeGarbage });
     this.#node = node;
     this.#buckets = new BucketTable(database, clock);
-    this.#pending = new PendingSpace({ database, contents, clock, observer, node });
+    this.#pending = new PendingSpace({ database, contents, clock, observer, tasks, node });
     this.#parts = {
       database,
       contents,
@@ -209,6 +211,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       changes: this.#parts.changes,
       clock,
       observer,
+      tasks,
       layouts,
       node,
       abortSome: (work, bucket, limit) => this.#uploads.abortSome(work, bucket, limit),
@@ -223,6 +226,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       trash: this.trash,
       random,
       observer,
+      tasks,
       node,
     });
   }
@@ -237,6 +241,7 @@ class DatabaseObjectStore implements OpenObjectStore {
 
   close(): Promise<void> {
     this.#pending.close();
+    this.#garbage.close();
     return this.#lifecycle.close();
   }
 

@@ -9,9 +9,7 @@
  * W3. An entry that cannot be processed is logged and skipped, so it does not block the others.
  */
 import type { Tuple } from "../../keyspace/tuple.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Observer } from "../../ports/observer.ts";
-import { reportTaskFailure } from "../../ports/task-failure.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { type Amount, countChange } from "./bucket-counts.ts";
 import { type BucketRow, decodeBucket, trashOf } from "./bucket-table.ts";
@@ -38,10 +36,8 @@ const ROWS_PER_ENTRY = 10;
 /** A step of parts also ends after this many extents for each row that it may remove. */
 const EXTENTS_PER_ROW = 4;
 
-export interface GarbageOptions {
+export interface GarbageOptions extends TaskPorts {
   readonly changes: ChangeQueue;
-  readonly clock: Clock;
-  readonly observer: Observer;
   readonly layouts: Layouts;
   readonly node: string;
   /** Aborts some uploads of a bucket that is gone. Returns whether there may be more. */
@@ -53,38 +49,33 @@ export interface GarbageOptions {
 export class Garbage {
   readonly #options: GarbageOptions;
   readonly #stepRows: number;
-  #isRunning = false;
-  /** An entry may have been added after the last step took its snapshot. */
-  #isRequested = false;
+  readonly #task: BackgroundTask;
 
   constructor(options: GarbageOptions) {
     this.#options = options;
     this.#stepRows = options.stepRows ?? STEP_ROWS;
-  }
-
-  /** Starts removing all garbage. What fails is left to the next call; every node calls this about once a minute. */
-  soon(): void {
-    this.#isRequested = true;
-    if (this.#isRunning) return;
-    this.#isRunning = true;
-    this.#options.clock.laterTurn(() => void this.#removeSoon());
-  }
-
-  async #removeSoon(): Promise<void> {
-    try {
-      while (this.#isRequested) {
-        this.#isRequested = false;
+    this.#task = new BackgroundTask(options, {
+      name: "file-garbage",
+      step: async (): Promise<StepResult> => {
         await this.removeAll();
-      }
-    } catch (error) {
-      reportTaskFailure(this.#options.observer, "file-garbage", error);
-    } finally {
-      this.#isRunning = false;
-    }
+        return "idle";
+      },
+    });
+  }
+
+  /** Starts removing all garbage. Every node also calls this about once a minute. */
+  soon(): void {
+    this.#task.wake();
+  }
+
+  /** Does not wait for the current transaction. Any node can resume the work. */
+  close(): void {
+    this.#task.stop();
   }
 
   async removeAll(): Promise<void> {
-    for (let from: Tuple | undefined = allGarbage.from; from !== undefined; ) from = await this.#step(from);
+    let from: Tuple | undefined = allGarbage.from;
+    while (from !== undefined && !this.#task.signal.aborted) from = await this.#step(from);
   }
 
   /** Works on the first entry from `from` on. Returns where to continue; undefined: there was none. */
@@ -105,7 +96,7 @@ export class Garbage {
       });
     } catch (error) {
       if (entry === undefined || !isAboutContents(error)) throw error;
-      reportTaskFailure(this.#options.observer, "file-garbage", error);
+      this.#task.reportError(error);
       return [...entry, null]; // W3: null is the smallest element
     }
   }

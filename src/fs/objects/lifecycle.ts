@@ -14,10 +14,11 @@
  */
 import { Liveness, type LivenessSession } from "../../database/liveness.ts";
 import { SessionRows } from "../../database/session-rows.ts";
-import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
+import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
+import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
-import { reportTaskFailure } from "../../ports/task-failure.ts";
+import type { TaskRegistry } from "../../ports/task-registry.ts";
 import { listTree, type TreeListing, type TreeListOptions } from "../namespace/tree-list.ts";
 import type { BucketTable } from "./bucket-table.ts";
 import { isAboutContents } from "./change-queue.ts";
@@ -39,6 +40,7 @@ export interface LifecycleOptions {
   readonly trash: TrashStore;
   readonly random: Random;
   readonly observer: Observer;
+  readonly tasks?: TaskRegistry | undefined;
   readonly node: string;
   /** How often a node looks whether there is something to do. Default: an hour. */
   readonly everyMs?: number;
@@ -61,12 +63,11 @@ interface Judged {
 export class Lifecycle {
   readonly #options: LifecycleOptions;
   readonly #clock: Clock;
-  readonly #stop = new AbortController();
-  #timer: Timer | undefined;
+  readonly #task: BackgroundTask;
+  #hasBegun = false;
   readonly #liveness: Liveness<object>;
   /** The session of this node's current or last pass. */
   #session: LivenessSession | undefined;
-  #running: Promise<void> = Promise.resolve();
 
   constructor(options: LifecycleOptions) {
     this.#options = options;
@@ -75,29 +76,33 @@ export class Lifecycle {
     const timings = { ttlMs: everyMs / 2, heartbeatMs: everyMs / 8 }; // two checks are always more than a TTL apart
     const rows = new SessionRows(parts.database, DUTY, () => ({}));
     this.#liveness = new Liveness(rows, { clock: parts.clock, random }, timings);
+    this.#task = new BackgroundTask(
+      { ...options, clock: parts.clock },
+      {
+        name: "file-lifecycle",
+        step: async (): Promise<StepResult> => {
+          // A pass can read every object, so a failed one is not retried before the next interval.
+          await this.#runIfOwner().catch((error: unknown) => this.#task.reportError(error));
+          return "idle";
+        },
+        intervalMs: () => (this.#hasBegun ? this.#intervalMs() : undefined),
+      },
+    );
   }
 
   begin(): void {
-    const { everyMs = EVERY_MS, random } = this.#options;
-    this.#timer = this.#clock.timer(everyMs * (0.75 + random.unit() / 2), () => {
-      this.#running = this.#look();
-    });
+    this.#hasBegun = true;
+    this.#task.wake(this.#intervalMs());
   }
 
   /** Resolves when the last step has ended. */
-  async close(): Promise<void> {
-    this.#timer?.cancel();
-    this.#stop.abort();
-    await this.#running;
+  close(): Promise<void> {
+    return this.#task.close();
   }
 
-  async #look(): Promise<void> {
-    try {
-      await this.#runIfOwner();
-    } catch (error) {
-      reportTaskFailure(this.#options.observer, "lifecycle", error); // the next round continues
-    }
-    if (!this.#stop.signal.aborted) this.begin();
+  #intervalMs(): number {
+    const { everyMs = EVERY_MS, random } = this.#options;
+    return everyMs * (0.75 + random.unit() / 2);
   }
 
   async #runIfOwner(): Promise<void> {
@@ -119,7 +124,7 @@ export class Lifecycle {
         if (!(await this.#bucket(name))) return;
       } catch (error) {
         if (!isAboutContents(error)) throw error;
-        reportTaskFailure(this.#options.observer, "lifecycle", error); // X2
+        this.#task.reportError(error); // X2
       }
     }
   }
@@ -133,8 +138,8 @@ export class Lifecycle {
 
   /** False: this node is to stop, or another one works. */
   async #pause(): Promise<boolean> {
-    await sleep(this.#clock, PAUSE_MS, this.#stop.signal);
-    return !this.#stop.signal.aborted && this.#session?.isValid === true;
+    await sleep(this.#clock, PAUSE_MS, this.#task.signal);
+    return !this.#task.signal.aborted && this.#session?.isValid === true;
   }
 
   async #trashOf(bucket: string): Promise<boolean> {

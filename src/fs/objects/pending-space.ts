@@ -15,9 +15,7 @@
  */
 import type { Database } from "../../database/database.ts";
 import { jsonFields, jsonValues } from "../../database/value-codec.ts";
-import { type Clock, sleep } from "../../ports/clock.ts";
-import type { Observer } from "../../ports/observer.ts";
-import { reportTaskFailure } from "../../ports/task-failure.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
 import type { RowReader } from "../namespace/transaction-rows.ts";
 import { countedIn } from "./bucket-counts.ts";
@@ -38,32 +36,35 @@ interface Report {
   readonly untilMs: number;
 }
 
-export interface PendingSpaceOptions {
+export interface PendingSpaceOptions extends TaskPorts {
   readonly database: Database<Uint8Array>;
   readonly contents: Pick<ContentStore, "pendingBytes">;
-  readonly clock: Clock;
-  readonly observer: Observer;
   readonly node: string;
 }
 
 export class PendingSpace {
   readonly #options: PendingSpaceOptions;
-  readonly #closing = new AbortController();
+  readonly #task: BackgroundTask;
   /** The buckets that may have a report of this node. */
   readonly #reported = new Set<string>();
-  #isRunning = false;
 
   constructor(options: PendingSpaceOptions) {
     this.#options = options;
+    this.#task = new BackgroundTask(options, {
+      name: "pending-space",
+      step: () => this.#reportAll(),
+      busyDelayMs: REPORT_MS,
+      backlog: () => this.#reported.size,
+    });
   }
 
   /** Call after contents were released. Reports until all of them are deleted. */
   watch(): void {
-    if (!this.#isRunning) void this.#run();
+    this.#task.wake(REPORT_MS);
   }
 
   close(): void {
-    this.#closing.abort();
+    this.#task.stop();
   }
 
   /** What all nodes have reported for a bucket. */
@@ -87,25 +88,19 @@ export class PendingSpace {
     throw new Refusal("space-pending", `Cannot store the object: ${why}`, { limit, pendingBytes });
   }
 
-  async #run(): Promise<void> {
-    const { contents, clock, observer } = this.#options;
-    const { signal } = this.#closing;
-    this.#isRunning = true;
-    while (this.#reported.size > 0 || contents.pendingBytes(0).size > 0) {
-      await sleep(clock, REPORT_MS, signal);
-      if (signal.aborted) return;
-      const pending = contents.pendingBytes(REPORT_MS);
-      for (const bucket of pending.keys()) this.#reported.add(bucket);
-      for (const bucket of this.#reported) {
-        try {
-          await this.#report(bucket, pending.get(bucket) ?? 0);
-          if (!pending.has(bucket)) this.#reported.delete(bucket);
-        } catch (error) {
-          reportTaskFailure(observer, "pending-space", error);
-        }
+  async #reportAll(): Promise<StepResult> {
+    const { contents } = this.#options;
+    const pending = contents.pendingBytes(REPORT_MS);
+    for (const bucket of pending.keys()) this.#reported.add(bucket);
+    for (const bucket of this.#reported) {
+      try {
+        await this.#report(bucket, pending.get(bucket) ?? 0);
+        if (!pending.has(bucket)) this.#reported.delete(bucket);
+      } catch (error) {
+        this.#task.reportError(error);
       }
     }
-    this.#isRunning = false;
+    return this.#reported.size > 0 || contents.pendingBytes(0).size > 0 ? "busy" : "idle";
   }
 
   async #report(bucket: string, bytes: number): Promise<void> {

@@ -303,7 +303,7 @@ describe("Upkeep", () => {
     duringScan = () => Promise.reject(new AlthingError("GROUP_NO_LEADER", "Cannot read on"));
     await untilAudited();
     expect(placesOf(blob(2))).toEqual([1]);
-    expect(observer.of("audit-delayed").length).toBeGreaterThan(0);
+    expect(observer.of("task-delayed").length).toBeGreaterThan(0);
     duringScan = async () => void version++;
     await untilAudited();
     expect(placesOf(blob(2))).toEqual([1]);

@@ -27,10 +27,9 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
-import { type Clock, sleep } from "../../ports/clock.ts";
-import type { Observer } from "../../ports/observer.ts";
-import type { Random } from "../../ports/random.ts";
-import { reportTaskFailure } from "../../ports/task-failure.ts";
+import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
+import { sleep } from "../../ports/clock.ts";
+import type { Ports } from "../../ports/ports.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { BlobStore } from "../../storage/blobs/blob-store.ts";
 import {
@@ -47,7 +46,7 @@ import { type AuditResult, audit } from "./audit.ts";
 import type { UpkeepNodes, UpkeepState } from "./upkeep-nodes.ts";
 
 export interface UpkeepOptions {
-  readonly ports: { readonly clock: Clock; readonly observer: Observer; readonly random: Random };
+  readonly ports: Pick<Ports, "clock" | "observer" | "random" | "tasks">;
   readonly nodes: Pick<BlobNodes, "self" | "beingRead" | "fetch"> & UpkeepNodes;
   readonly placement: BlobPlacement & { readonly version: number };
   readonly isConnected: (node: NodeId) => boolean;
@@ -87,8 +86,8 @@ export interface UpkeepTuning {
 const CHECK_MS = 60_000;
 /** K6: no table was before this one. */
 const FIRST_VERSION = 1;
-/** Looks at the slot table in this time: who drains a node waits for what follows. */
-const LOOKS = 12;
+/** How often the slot table is polled within `checkMs`. Draining a node waits for the audit that follows. */
+const POLLS = 12;
 /** Of `checkMs`: a reader that got its extents just before the deletion has a second to register. */
 const READER_SHARE = 1 / 60;
 const ABSENT_MS: number = 10 * 60_000;
@@ -100,7 +99,8 @@ const FETCHES = 4;
 
 export class Upkeep {
   readonly #options: UpkeepOptions;
-  readonly #closing = new AbortController();
+  readonly #repairTask: BackgroundTask;
+  readonly #metricsTask: BackgroundTask;
   readonly #heardMs = new Map<NodeId, number>();
   /** K2: copies that are about to be deleted. */
   readonly #leaving = new Set<string>();
@@ -128,12 +128,34 @@ export class Upkeep {
 
   constructor(options: UpkeepOptions) {
     this.#options = options;
-    void this.#run();
+    const { ports, placement, tuning: { checkMs = CHECK_MS } = {} } = options;
+    const jittered = (ms: number): number => ms * (0.5 + ports.random.unit() / 2); // nodes do not audit in lockstep
+    let checkedVersion = placement.version;
+    this.#repairTask = new BackgroundTask(ports, {
+      name: "blob-repair",
+      step: async (): Promise<StepResult> => {
+        checkedVersion = placement.version;
+        await this.#check();
+        return "idle";
+      },
+      intervalMs: () => jittered(checkMs),
+      backlog: () => this.#missing.size + this.#surplus.surplus.length,
+    });
+    this.#metricsTask = new BackgroundTask(ports, {
+      name: "blob-metrics",
+      step: async (): Promise<StepResult> => {
+        if (placement.version !== checkedVersion) this.#repairTask.wake();
+        await this.#publish();
+        return "idle";
+      },
+      intervalMs: () => jittered(checkMs / POLLS),
+    });
   }
 
-  /** Does not wait for the audit, which may itself wait for the database. What it asks for later fails, and ends it. */
+  /** Does not wait for an audit, which may be blocked by the database. Its next request fails and ends it. */
   close(): void {
-    this.#closing.abort();
+    this.#repairTask.stop();
+    this.#metricsTask.stop();
   }
 
   /** K2: the indexes of the blobs that this node has, should have, and keeps, if its slot table has that version. */
@@ -165,35 +187,12 @@ export class Upkeep {
     };
   }
 
-  async #run(): Promise<void> {
-    const { ports, tuning = {} } = this.#options;
-    const { clock, observer, random } = ports;
-    const { checkMs = CHECK_MS } = tuning;
-    const { signal } = this.#closing;
-    while (!signal.aborted) {
-      const { version } = this.#options.placement;
-      for (let i = 0; i < LOOKS && !signal.aborted && this.#options.placement.version === version; i++) {
-        await sleep(clock, (checkMs / LOOKS) * (0.5 + random.unit() / 2), signal); // not all nodes at once
-        if (!signal.aborted)
-          await this.#publish().catch((error: unknown) => reportTaskFailure(observer, "file-metrics", error));
-      }
-      if (signal.aborted) return;
-      try {
-        await this.#look();
-      } catch (error) {
-        if (!(error instanceof AlthingError)) reportTaskFailure(observer, "audit", error);
-        else if (error.code !== "CLOSED")
-          observer.observe({ type: "audit-delayed", level: "info", why: error.message });
-      }
-    }
-  }
-
   /** Updates the metrics. It needs no database, so they also follow the disk between audits and without a leader. */
   async #publish(): Promise<void> {
     this.#options.ports.observer.observe({ type: "files-checked", ...(await this.state()) });
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { placement, sessionCount, losses, ports, store } = this.#options;
     const absent = this.#absent();
     const { version } = placement;
@@ -276,7 +275,7 @@ export class Upkeep {
       seed: ports.random.below(2 ** 32),
       blobBytes,
       listMax: this.#options.tuning?.listMax,
-      signal: this.#closing.signal,
+      signal: this.#repairTask.signal,
     });
     const { missing, named, isCut, orphans, orphanBytes } = result;
     this.#missing.clear();
@@ -320,7 +319,7 @@ export class Upkeep {
     const next = ids.values();
     const work = async (): Promise<void> => {
       for (const id of next) {
-        if (this.#closing.signal.aborted || placement.version !== version) return;
+        if (this.#repairTask.signal.aborted || placement.version !== version) return;
         const result = await fetcher.fetch(id);
         const text = blobIdText(id);
         if (result === "here" || result === "gone") this.#missing.delete(text);
@@ -335,7 +334,7 @@ export class Upkeep {
     const { nodes, placement, store, isHeld, ports, tuning } = this.#options;
     this.#hasLeftOrphans = orphans.length > 0; // also if the next call fails
     if (orphans.length === 0 || (await isHeld())) return; // K4
-    await sleep(ports.clock, (tuning?.checkMs ?? CHECK_MS) * READER_SHARE, this.#closing.signal);
+    await sleep(ports.clock, (tuning?.checkMs ?? CHECK_MS) * READER_SHARE, this.#repairTask.signal);
     const opened = await store();
     let leftBytes = 0;
     for (let from = 0; opened !== undefined && from < orphans.length; from += BLOBS_A_REQUEST) {

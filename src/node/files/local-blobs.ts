@@ -27,7 +27,7 @@ import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import { BlobStore, type BlobStoreOptions, type NewBlob, newReadBuffers } from "../../storage/blobs/blob-store.ts";
 
 export interface LocalBlobsOptions {
-  readonly ports: Pick<Ports, "disk" | "kernels" | "clock" | "observer" | "random">;
+  readonly ports: Pick<Ports, "disk" | "kernels" | "clock" | "observer" | "random" | "tasks">;
   /** True if the disk has room for so many bytes more. The reserve is shared with the log. */
   readonly hasRoomFor: (bytes: number) => boolean;
   /** How long the oldest write of the log has waited for the disk. */

@@ -18,7 +18,7 @@ import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
 import { FilesReporter } from "../../fs/upkeep/files-report.ts";
 import { type BlobExport, type Hold, Holds } from "../../fs/upkeep/holds.ts";
-import { Scrubber } from "../../fs/upkeep/scrubber.ts";
+import { scrubBlobs } from "../../fs/upkeep/scrubber.ts";
 import { Upkeep, type UpkeepTuning } from "../../fs/upkeep/upkeep.ts";
 import type { UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import type { PeerCalls } from "../../group/peers/node-calls.ts";
@@ -136,6 +136,7 @@ export class NodeFiles implements BlobExport {
       random: ports.random,
       kernels: ports.kernels,
       observer: ports.observer,
+      tasks: ports.tasks,
       node: String(self),
       demandSessions: demandSession,
       tuning: options.tuning,
@@ -167,7 +168,7 @@ export class NodeFiles implements BlobExport {
     });
     scope.own(upkeep);
     this.#upkeep = upkeep;
-    scope.own(new Scrubber({ clock: ports.clock, store, bytesPerSecond: scrubBytesPerSecond }));
+    scope.own(scrubBlobs({ ports, store, bytesPerSecond: scrubBytesPerSecond }));
     serveBlobs({ calls, local, nodes, fail: (error) => runtime.fail(error) });
   }
 

@@ -1,21 +1,19 @@
 /**
- * Runs garbage collection on this node's disk, in bounded steps, one tablet after the other.
- * Owns    when it is done. Leaves which versions are removed to `keyspace/gc-pass.ts`, and the rows of destroyed
+ * Runs garbage collection on this node's disk, in bounded steps, one tablet at a time.
+ * Owns    the schedule. Leaves which versions are removed to `keyspace/gc-pass.ts`, and the rows of destroyed
  *         replicas to `keyspace/shared-engine.ts`.
  * Source  the compactions of Chang et al. 2006 (Bigtable), section 5.4; here there are no files to compact.
  */
-import { AlthingError } from "../../base/errors.ts";
-import { sleep, type Timer } from "../../ports/clock.ts";
-import type { Ports } from "../../ports/ports.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { TabletEngine } from "./tablet-engine.ts";
 import type { TabletReplica } from "./tablet-replicas.ts";
 
 export interface GcWorkerOptions {
-  readonly ports: Pick<Ports, "clock" | "observer">;
+  readonly ports: TaskPorts;
   readonly engine: Pick<TabletEngine, "opened">;
   readonly replicas: () => Iterable<TabletReplica>;
   readonly everyMs: number;
-  /** While this is true, one round follows the other soon. */
+  /** Whether writes were recently rejected because the disk is full. Rounds then follow each other quickly. */
   readonly isRoomWanted: () => boolean;
 }
 
@@ -24,58 +22,50 @@ const HURRIED_MS = 1_000;
 
 export class GcWorker {
   readonly #options: GcWorkerOptions;
-  #timer: Timer | undefined;
-  #round: Promise<void> | undefined;
-  /** `hurry` has nothing to do: a round is under way, or comes soon. */
-  #isSoon = false;
-  #isClosed = false;
+  readonly #task: BackgroundTask;
+  /** The rest of the current round. Each function removes some rows, and returns whether more remain. */
+  #round: (() => Promise<boolean>)[] = [];
 
   constructor(options: GcWorkerOptions) {
     this.#options = options;
-    this.#schedule(options.everyMs);
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#timer?.cancel();
-    await this.#round;
-  }
-
-  /** A disk is full: the next round comes soon. */
-  hurry(): void {
-    if (this.#isSoon) return;
-    this.#timer?.cancel();
-    this.#schedule(HURRIED_MS);
-  }
-
-  #schedule(delayMs: number): void {
-    if (this.#isClosed) return;
-    this.#isSoon = delayMs <= HURRIED_MS;
-    this.#timer = this.#options.ports.clock.timer(delayMs, () => {
-      this.#isSoon = true;
-      const { everyMs, isRoomWanted } = this.#options;
-      this.#round = this.#collectAll().then(() =>
-        this.#schedule(isRoomWanted() ? Math.min(everyMs, HURRIED_MS) : everyMs),
-      );
+    const { ports, everyMs, isRoomWanted } = options;
+    this.#task = new BackgroundTask(ports, {
+      name: "gc",
+      step: () => this.#step(),
+      intervalMs: () => (isRoomWanted() ? Math.min(everyMs, HURRIED_MS) : everyMs),
+      busyDelayMs: PAUSE_MS,
+      backlog: () => this.#round.length,
     });
   }
 
-  async #collectAll(): Promise<void> {
-    const { engine, replicas } = this.#options;
-    const { opened } = engine;
-    if (opened === undefined) return;
-    for (const { store } of replicas()) await this.#repeat(async () => store.isReady && (await store.gcStep()));
-    await this.#repeat(() => opened.gcStep());
+  close(): Promise<void> {
+    return this.#task.close();
   }
 
-  async #repeat(step: () => Promise<boolean>): Promise<void> {
-    const { clock, observer } = this.#options.ports;
-    try {
-      while (!this.#isClosed && (await step())) await sleep(clock, PAUSE_MS);
-    } catch (error) {
-      if (!(error instanceof AlthingError)) throw error;
-      // The disk is full, or there is damage, which is reported elsewhere. The next round tries again.
-      observer.observe({ type: "gc-delayed", level: "warn", why: error.message });
+  /** Called while a disk is full. Starts the next round early. */
+  hurry(): void {
+    if (this.#round.length === 0) this.#task.wake(HURRIED_MS);
+  }
+
+  async #step(): Promise<StepResult> {
+    const { engine, replicas } = this.#options;
+    const { opened } = engine;
+    if (this.#round.length === 0 && opened !== undefined) {
+      const tablets = [...replicas()].map(
+        ({ store }) =>
+          async () =>
+            store.isReady && (await store.gcStep()),
+      );
+      this.#round = [...tablets, () => opened.gcStep()].reverse();
     }
+    for (let collect = this.#round.at(-1); collect !== undefined; collect = this.#round.at(-1)) {
+      try {
+        if (this.#task.signal.aborted || (await collect())) return "busy";
+      } catch (error) {
+        this.#task.reportError(error); // a full disk or damage; the other tablets are still collected
+      }
+      this.#round.pop();
+    }
+    return "idle";
   }
 }

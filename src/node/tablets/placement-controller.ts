@@ -1,24 +1,22 @@
 /**
- * Updates the slot table when nodes join, leave or are drained, and the tablets' declared replicas when the table has
- * changed. It runs on the meta group's leader. Each step is one update of the directory, which is rejected if somebody
- * else has changed the same records.
- * Owns    when the next table is made. Leaves the choice of the table to `placement.ts`, and moving replicas to each
- *         tablet's controller.
- * Source  Garage's layout changes (deuxfleurs 2022): one table for all, and a new version when nodes change.
+ * Updates the slot table when nodes join, leave or are drained, and the declared replicas of tablets when the table has
+ * changed. It runs on the leader of the meta group. Each step is one update of the tablet directory, which is rejected
+ * if another node has changed the same records.
+ * Owns    when the next table is computed. Leaves the choice of the table to `placement.ts`, and moving replicas to the
+ *         controller of each tablet.
+ * Source  Garage's layout changes (deuxfleurs 2022): one table for all nodes, and a new version when nodes change.
  */
-import { AlthingError } from "../../base/errors.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { placeTablet, type TabletMap } from "../../keyspace/tablet-map.ts";
-import type { Timer } from "../../ports/clock.ts";
-import type { Ports } from "../../ports/ports.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { SlotTable } from "../../ring/slot-table.ts";
 import { eligibleNodes } from "./node-records.ts";
 import { betterReplicas, nextSlotTable, SLOTS_NAME, slotTable, slotTableUpdate } from "./placement.ts";
 
 export interface PlacementControllerOptions {
-  readonly ports: Pick<Ports, "clock" | "observer">;
+  readonly ports: TaskPorts;
   readonly directory: Directory;
   readonly map: () => TabletMap;
   readonly meta: {
@@ -28,57 +26,42 @@ export interface PlacementControllerOptions {
   };
 }
 
-/** Waits for this time after a change: members are added one after the other, and should lead to one new table. */
+/** The delay after a change. Members are added one by one, and should lead to a single new table. */
 const WAIT_MS = 1_000;
-/** The most tablets in one update. The next update follows a second later. */
-const TABLETS_AT_ONCE = 16;
+/** The maximum number of tablets in one update. The next update follows a second later. */
+const BATCH_SIZE = 16;
 
 export class PlacementController {
   readonly #options: PlacementControllerOptions;
   readonly #stop: readonly (() => void)[];
-  #timer: Timer | undefined;
-  #updating: Promise<void> | undefined;
-  /** The table that fits these nodes, and the descriptors that fit the table. Most changes of the directory concern neither. */
+  readonly #task: BackgroundTask;
+  /** The table that fits these nodes, and the descriptors that fit the table. Most changes affect neither. */
   #checked:
     | { readonly table: SlotTable; readonly placesText: string; readonly placed: WeakSet<TabletDescriptor> }
     | undefined;
-  #isClosed = false;
 
   constructor(options: PlacementControllerOptions) {
     this.#options = options;
-    const check = (): void => this.#checkSoon();
-    this.#stop = [options.directory.onChange(check), options.meta.onChange(check)];
-    check();
+    const { directory, meta, ports } = options;
+    this.#task = new BackgroundTask(ports, {
+      name: "tablet-placement",
+      step: async (): Promise<StepResult> => {
+        const update = this.#next();
+        if (update !== undefined) await directory.update(update); // the change wakes the task again
+        return "idle";
+      },
+    });
+    const wake = (): void => {
+      // This checks the directory, because the map receives the first table only after this listener.
+      if (meta.isReadyLeader && directory.get(SLOTS_NAME) !== undefined) this.#task.wake(WAIT_MS);
+    };
+    this.#stop = [directory.onChange(wake), meta.onChange(wake)];
+    wake();
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#timer?.cancel();
     for (const stop of this.#stop) stop();
-    await this.#updating;
-  }
-
-  #checkSoon(): void {
-    const { directory, meta, ports } = this.#options;
-    if (this.#isClosed || this.#timer !== undefined || !meta.isReadyLeader) return;
-    if (directory.get(SLOTS_NAME) === undefined) return; // not the map: it hears of the first table after this listener
-    this.#timer = ports.clock.timer(WAIT_MS, () => {
-      this.#timer = undefined;
-      this.#updating = this.#update();
-    });
-  }
-
-  async #update(): Promise<void> {
-    try {
-      const update = this.#next();
-      // the change of the directory calls `#checkSoon` again
-      if (update !== undefined) await this.#options.directory.update(update);
-    } catch (error) {
-      if (!(error instanceof AlthingError)) throw error;
-      if (error.code === "CLOSED") return;
-      this.#options.ports.observer.observe({ type: "placement-delayed", level: "warn", why: error.message });
-      this.#checkSoon();
-    }
+    await this.#task.close();
   }
 
   /** The update that corrects the next difference between what is declared and what should be. */
@@ -103,7 +86,7 @@ export class PlacementController {
       }
       const update = placeTablet(directory, descriptor.tablet, { replicas: nodes, isPinned: false });
       if (update !== undefined) changes.push(update);
-      if (changes.length === TABLETS_AT_ONCE) break;
+      if (changes.length === BATCH_SIZE) break;
     }
     if (changes.length === 0) return undefined;
     return { expect: changes.flatMap(({ expect }) => expect), changes: changes.flatMap((one) => one.changes) };

@@ -29,6 +29,7 @@ import { containsKey, EVERY_KEY, type KeyRange } from "../../keyspace/key-range.
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import { TabletStore } from "../../keyspace/tablet-store.ts";
+import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { TabletResult } from "../../txn/tablet/tablet-command.ts";
@@ -91,14 +92,20 @@ export class TabletReplicas<Service extends ReplicaService> {
   #untold: GroupId[] = [];
   #isChangedAgain = false;
   #tellTimer: Timer | undefined;
-  #reconciling: Promise<void> | undefined;
-  #isDue = false;
+  readonly #task: BackgroundTask;
   #isStarted = false;
-  #retry: Timer | undefined;
-  #isClosed = false;
 
   constructor(options: TabletReplicasOptions<Service>) {
     this.#options = options;
+    this.#task = new BackgroundTask(options.ports, {
+      name: "tablet-replicas",
+      step: async (): Promise<StepResult> => {
+        await this.#reconcile().catch((error: unknown) => {
+          if (!hasCode(error, "CLOSED")) options.fail(error);
+        });
+        return "idle";
+      },
+    });
     options.host.onUnknownGroup = (group) => this.#openUnknown(group);
   }
 
@@ -154,7 +161,7 @@ export class TabletReplicas<Service extends ReplicaService> {
 
   #tellSome(): void {
     this.#tellTimer = undefined;
-    if (this.#isClosed) return;
+    if (this.#task.signal.aborted) return;
     if (this.#untold.length === 0) {
       this.#untold = [...this.#replicas.keys()];
       this.#isChangedAgain = false;
@@ -169,17 +176,12 @@ export class TabletReplicas<Service extends ReplicaService> {
    * background.
    */
   reconcileSoon(): void {
-    this.#isDue = true;
-    if (this.#reconciling !== undefined || !this.#isStarted || this.#isClosed) return;
-    this.#reconciling = this.#reconcileAll().finally(() => {
-      this.#reconciling = undefined;
-      if (this.#isDue) this.reconcileSoon();
-    });
+    if (this.#isStarted) this.#task.wake();
   }
 
   /** Resolves when the comparison that is under way has ended. */
-  async reconciled(): Promise<void> {
-    await this.#reconciling;
+  reconciled(): Promise<void> {
+    return this.#task.settled();
   }
 
   /**
@@ -187,10 +189,8 @@ export class TabletReplicas<Service extends ReplicaService> {
    * afterwards.
    */
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#retry?.cancel();
     this.#tellTimer?.cancel();
-    await this.#reconciling;
+    await this.#task.close();
     await this.#closeServices();
     await this.#options.host.closeAll();
     await this.#closeServices(); // of a group that was being opened
@@ -198,18 +198,6 @@ export class TabletReplicas<Service extends ReplicaService> {
 
   async #closeServices(): Promise<void> {
     await Promise.all([...this.#replicas.values()].map(({ service }) => service.close()));
-  }
-
-  async #reconcileAll(): Promise<void> {
-    while (this.#isDue && !this.#isClosed) {
-      this.#isDue = false;
-      try {
-        await this.#reconcile();
-      } catch (error) {
-        if (!hasCode(error, "CLOSED")) this.#options.fail(error);
-        return;
-      }
-    }
   }
 
   /** P1, P2. */
@@ -260,16 +248,12 @@ export class TabletReplicas<Service extends ReplicaService> {
 
   /** P3. */
   async #attempt(tablet: GroupId, work: () => Promise<void>): Promise<void> {
-    const { clock, observer } = this.#options.ports;
     try {
       await work();
     } catch (error) {
       if (!(error instanceof AlthingError) || error.code === "DISK_FAILED" || error.code === "CLOSED") throw error;
-      observer.observe({ type: "tablet-replicas-delayed", level: "warn", tablet, why: error.message });
-      this.#retry ??= clock.timer(RETRY_MS, () => {
-        this.#retry = undefined;
-        this.reconcileSoon();
-      });
+      this.#task.reportError(error, { tablet });
+      this.#task.wake(RETRY_MS);
     }
   }
 
@@ -386,6 +370,6 @@ export class TabletReplicas<Service extends ReplicaService> {
     await open.replica.store.destroy(); // if the disk is full, all of this is repeated
     this.#replicas.delete(tablet);
     this.#destroying.delete(tablet);
-    this.#isDue = true; // the directory may name this node again by now
+    this.#task.wake(); // the directory may name this node again by now
   }
 }

@@ -13,7 +13,7 @@
  *     the lock of the table, or a writer could add an entry after it was cleaned. The wait for that lock is short, because new writers queue behind it.
  *     Without the lock the log only stops growing, and its storage waits for a later try.
  */
-import { type Clock, sleep } from "../../ports/clock.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { BLOCKED_MS } from "../../txn/deadlock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { SqlError } from "../sql-error.ts";
@@ -135,22 +135,19 @@ export async function tryWithdrawing(service: TransactionService, store: Catalog
 }
 
 /** O1, O3 and O4, for statements whose node has died. Only in databases that this node has used. */
-export async function withdrawAbandoned(
-  service: TransactionService,
-  store: CatalogStore,
-  clock: Clock,
-  signal: AbortSignal,
-): Promise<void> {
+export function withdrawAbandoned(ports: TaskPorts, service: TransactionService, store: CatalogStore): BackgroundTask {
   const clean = new WeakSet<CatalogVersion>();
-  for (let pauses = 1; ; pauses++) {
-    await sleep(clock, PAUSE_MS, signal);
-    if (signal.aborted) return;
-    if (pauses % PAUSES_TO_LOOK === 0) await refresh(store);
+  let pauses = 0;
+  const step = async (): Promise<StepResult> => {
+    if (++pauses % PAUSES_TO_LOOK === 0) await refresh(store).catch((error: unknown) => task.reportError(error));
     for (const [database, catalog] of [...store.allNewest()]) {
       if (clean.has(catalog) || hasNoAnnouncement(catalog)) clean.add(catalog);
       else await tryWithdrawing(service, store, database);
     }
-  }
+    return "idle";
+  };
+  const task = new BackgroundTask(ports, { name: "sql-abandoned-ddl", step, intervalMs: PAUSE_MS });
+  return task;
 }
 
 const hasNoAnnouncement = (catalog: CatalogVersion): boolean =>
@@ -158,9 +155,5 @@ const hasNoAnnouncement = (catalog: CatalogVersion): boolean =>
 
 /** Otherwise the first writer would meet the announcement, however long ago its node has died. */
 async function refresh(store: CatalogStore): Promise<void> {
-  try {
-    for (const { oid } of await store.databases()) if (store.newest(oid) !== undefined) await store.current(oid);
-  } catch (error) {
-    if (!(error instanceof SqlError)) throw error;
-  }
+  for (const { oid } of await store.databases()) if (store.newest(oid) !== undefined) await store.current(oid);
 }

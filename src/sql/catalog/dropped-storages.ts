@@ -11,6 +11,7 @@
  *     another value, and a cleaner that is under way leaves such an entry for its next round.
  */
 import { equalBytes } from "../../base/bytes.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { SqlError } from "../sql-error.ts";
@@ -85,48 +86,44 @@ export async function tryDiscarding(
   }
 }
 
-/** How many rows go in one transaction: a millisecond or two of the tablet's time. */
+/** Rows per transaction, which occupy the tablet for one or two milliseconds. */
 export const ROWS_AT_ONCE = 100;
-/** Nobody waits for the space, but somebody may wait for the tablet. So cleaning rests this many times as long as each part has taken. */
+/** Cleaning competes with queries for the tablet, so it pauses this many times as long as each batch has taken. */
 const REST = 19;
-/** On a full disk everybody waits for the space. */
+/** On a full disk all writers wait for the space. */
 const ROWS_WHEN_FULL = 2_000;
-const PAUSE_MS = 20_000;
+const INTERVAL_MS = 20_000;
+
+export function cleanDroppedStorages(ports: TaskPorts & { clock: Clock }, service: TransactionService): BackgroundTask {
+  const cleaner = new StorageCleaner(service, ports.clock);
+  return new BackgroundTask(ports, {
+    name: "sql-dropped-tables",
+    step: async (signal): Promise<StepResult> => {
+      await cleaner.cleanAll(signal);
+      return "idle";
+    },
+    intervalMs: INTERVAL_MS,
+    backlog: () => cleaner.backlog,
+  });
+}
 
 export class StorageCleaner {
   readonly #service: TransactionService;
   readonly #clock: Clock;
-  readonly #stop = new AbortController();
+  /** The number of storages that are left in the current pass. */
+  backlog = 0;
 
   constructor(service: TransactionService, clock: Clock) {
     this.#service = service;
     this.#clock = clock;
   }
 
-  /** Cleans now and then until `close`. Errors are those of a cluster that has other worries now. */
-  async run(): Promise<void> {
-    const { signal } = this.#stop;
-    while (!signal.aborted) {
-      await sleep(this.#clock, PAUSE_MS, signal);
-      if (signal.aborted) return;
-      try {
-        await this.cleanAll();
-      } catch (error) {
-        if (!(error instanceof SqlError)) throw error;
-      }
-    }
-  }
-
-  close(): void {
-    this.#stop.abort();
-  }
-
-  async cleanAll(): Promise<void> {
+  async cleanAll(signal: AbortSignal = new AbortController().signal): Promise<void> {
     const listing = new SqlTransaction(this.#service, options);
     const entries: StoredRow[] = [];
     for await (const page of listing.statement().scan(databaseRange(garbageDatabase))) entries.push(...page);
     listing.rollBack();
-    const { signal } = this.#stop;
+    this.backlog = entries.length;
     for (const entry of entries) {
       if (signal.aborted) return;
       // Each part begins where the last has ended, and not with the deleted rows before it.
@@ -137,6 +134,7 @@ export class StorageCleaner {
         next = await this.#cleanPart(entry, next, isFull ? ROWS_WHEN_FULL : ROWS_AT_ONCE);
         await sleep(this.#clock, isFull ? 1 : 1 + REST * (this.#clock.monotonicMs() - startMs), signal);
       } while (next !== undefined && !signal.aborted);
+      this.backlog--;
     }
   }
 

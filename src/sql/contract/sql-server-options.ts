@@ -5,6 +5,7 @@ import type { Disk } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
+import type { TaskRegistry } from "../../ports/task-registry.ts";
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { StepLimits } from "../budget/budget.ts";
@@ -22,6 +23,7 @@ export interface SqlServerOptions {
   readonly kernels: Kernels;
   readonly timeZones: TimeZones;
   readonly observer: Observer;
+  readonly tasks?: TaskRegistry | undefined;
   /** From 1. Part of the sessions' numbers, so that any node knows whose session it is. */
   readonly node: number;
   /** Created at the first start of a cluster, together with `postgres`. */

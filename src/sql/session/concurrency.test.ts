@@ -286,9 +286,10 @@ test("cleaning after DROP TABLE ends with the node", async () => {
   await a.run("drop table t, u");
   const service = server.cluster.newGateway();
   const cleaner = new StorageCleaner(service, server.cluster.link.clock);
-  const running = cleaner.cleanAll();
+  const stop = new AbortController();
+  const running = cleaner.cleanAll(stop.signal);
   await server.cluster.pass(5); // it is in the middle of the first table
-  cleaner.close();
+  stop.abort();
   void service.close();
   await server.until(running);
 });

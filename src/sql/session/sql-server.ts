@@ -5,9 +5,10 @@
  */
 import { isCoreError } from "../../base/errors.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
+import type { BackgroundTask } from "../../ports/background-task.ts";
 import { withdrawAbandoned } from "../catalog/announced-checks.ts";
 import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
-import { StorageCleaner } from "../catalog/dropped-storages.ts";
+import { cleanDroppedStorages } from "../catalog/dropped-storages.ts";
 import { LogLanes } from "../dml/change-log.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -31,9 +32,8 @@ const MAINTENANCE_DATABASE = "postgres";
 export class LocalSqlServer implements SqlServer {
   readonly #parts: SharedParts;
   readonly #sessions = new Map<number, Session>();
-  readonly #cleaner: StorageCleaner;
+  readonly #tasks: readonly BackgroundTask[];
   readonly #longTransactions: LongTransactions;
-  readonly #stop = new AbortController();
   #temporaryFiles: TemporaryFiles | undefined;
   #counter = 0;
   #ready: Promise<void> | undefined;
@@ -41,13 +41,14 @@ export class LocalSqlServer implements SqlServer {
   constructor(options: SqlServerOptions) {
     const { transactions, clock, random } = options;
     const sessions = (): Iterable<Session> => this.#sessions.values();
-    this.#cleaner = new StorageCleaner(transactions, clock);
+    const store = new CatalogStore(transactions);
+    this.#tasks = [cleanDroppedStorages(options, transactions), withdrawAbandoned(options, transactions, store)];
     this.#longTransactions = new LongTransactions(options, () =>
       [...this.#sessions.values()].flatMap(({ block }) => block ?? []),
     );
     this.#parts = {
       ...options,
-      store: new CatalogStore(transactions),
+      store,
       plans: new PlanCache(),
       sequences: new SequenceValues(transactions),
       rowNumbers: new RowNumbers(clock, options.random),
@@ -106,8 +107,7 @@ export class LocalSqlServer implements SqlServer {
 
   /** Ends all sessions. */
   async close(): Promise<void> {
-    this.#stop.abort();
-    this.#cleaner.close();
+    for (const task of this.#tasks) task.stop();
     this.#longTransactions.close();
     this.#parts.notifications.close();
     await this.#parts.mirror?.close();
@@ -115,16 +115,14 @@ export class LocalSqlServer implements SqlServer {
   }
 
   async #start(): Promise<void> {
-    const { store, firstDatabase, disk, transactions, clock } = this.#parts;
+    const { store, firstDatabase, disk, transactions } = this.#parts;
     await loadParser();
     await store.initialize([...new Set([firstDatabase.name, MAINTENANCE_DATABASE])], firstDatabase.owner);
     const first = await newSnapshot(transactions).catch((error: unknown) => {
       throw isCoreError(error) ? storageError(error) : error;
     });
     if (disk !== undefined) this.#temporaryFiles = await TemporaryFiles.open(disk, "sql-temporary");
-    void this.#cleaner.run();
-    void withdrawAbandoned(transactions, store, clock, this.#stop.signal);
-    void this.#longTransactions.run(first);
+    this.#longTransactions.start(first);
   }
 
   #newId(): number {

@@ -47,7 +47,7 @@ const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 /** Buffers for reads of up to 1 MiB plus the prefix of the largest blob. Retains up to 17 MiB. */
 export const newReadBuffers = (): BufferPool => new BufferPool({ bufferBytes: 1024 * 1024 + BLOCK_BYTES, maxIdle: 16 });
 
-export type BlobPorts = Pick<Ports, "disk" | "kernels" | "clock" | "observer" | "random">;
+export type BlobPorts = Pick<Ports, "disk" | "kernels" | "clock" | "observer" | "random" | "tasks">;
 
 export interface BlobStoreOptions {
   /** Relative to the data folder; made if it is missing. */

@@ -18,6 +18,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
+import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { type BlobFiles, isUnreadable } from "./blob-files.ts";
@@ -52,7 +53,7 @@ export interface CompactorParts {
 }
 
 export class Compactor {
-  readonly #ports: Pick<Ports, "kernels" | "clock" | "observer">;
+  readonly #ports: Pick<Ports, "kernels" | "clock" | "observer" | "tasks">;
   readonly #parts: CompactorParts;
   /** The second record of each blob that has two. */
   #others = new BlobIndex();
@@ -60,9 +61,9 @@ export class Compactor {
   #copying: { readonly blobs: BlobIndex; readonly done: Promise<unknown> } | undefined;
   /** Segments that could not be copied, because a blob or its copy was damaged. A deletion in them lets them try again. */
   readonly #stuck = new Set<number>();
-  #work: Promise<void> | undefined;
-  /** Set after a full disk. Until it fires, only segments are removed that have nothing to copy. */
-  #retry: Timer | undefined;
+  readonly #task: BackgroundTask;
+  /** Set after a full disk. Until that time, only segments with nothing to copy are removed. */
+  #retryAtMs: number | undefined;
   /** A put was refused for want of room, since the last segment was retired. */
   #isShort = false;
   /** Runs from a deletion until the store has been idle. */
@@ -73,40 +74,42 @@ export class Compactor {
   #tidied: number | undefined;
   /** Set by `#tidyTimer` if the store was quiet, until the next put or mark. */
   #isIdle = false;
-  #closed = false;
 
-  constructor(ports: Pick<Ports, "kernels" | "clock" | "observer">, parts: CompactorParts) {
+  constructor(ports: Pick<Ports, "kernels" | "clock" | "observer" | "tasks">, parts: CompactorParts) {
     this.#ports = ports;
     this.#parts = parts;
-  }
-
-  /** Looks for garbage, unless that is under way. */
-  start(): void {
-    if (this.#closed || this.#work !== undefined || this.#next() === undefined) return;
-    this.#work = this.#run().finally(() => {
-      this.#work = undefined;
+    this.#task = new BackgroundTask(ports, {
+      name: "blob-compaction",
+      step: (signal) => this.#step(signal),
+      intervalMs: () => Math.max(1, (this.#retryAtMs ?? Number.POSITIVE_INFINITY) - ports.clock.monotonicMs()),
     });
   }
 
+  /** Starts compacting if a segment has enough garbage. */
+  start(): void {
+    if (this.isWorking || this.#next() !== undefined) this.#task.wake();
+  }
+
   get isWorking(): boolean {
-    return this.#work !== undefined;
+    return this.#task.isRunning;
   }
 
   /** Records have been marked as garbage, or were found so at the start. */
   noteGarbage(): void {
     this.notePut();
-    if (this.#tidyTimer === undefined && !this.#closed) this.#armTidy();
+    if (this.#tidyTimer === undefined) this.#armTidy();
     this.start();
   }
 
   notePut(): void {
     // An idle compaction that is interrupted resumes after the next quiet period.
-    if (this.#isIdle && this.isWorking && !this.#closed) this.#armTidy();
+    if (this.#isIdle && this.isWorking) this.#armTidy();
     this.#isQuiet = false;
     this.#isIdle = false;
   }
 
   #armTidy(): void {
+    if (this.#task.signal.aborted) return;
     this.#isQuiet = true;
     this.#tidyTimer = this.#ports.clock.timer(this.#parts.tidyMs, () => {
       this.#tidyTimer = undefined;
@@ -123,15 +126,13 @@ export class Compactor {
     this.start();
   }
 
-  async idle(): Promise<void> {
-    while (this.#work !== undefined) await this.#work;
+  idle(): Promise<void> {
+    return this.#task.settled();
   }
 
-  async close(): Promise<void> {
-    this.#closed = true;
-    this.#retry?.cancel();
+  close(): Promise<void> {
     this.#tidyTimer?.cancel();
-    await this.idle();
+    return this.#task.close();
   }
 
   /** Defined while a copy of the blob is being written: its place is not known yet, so a deletion must wait. */
@@ -158,32 +159,29 @@ export class Compactor {
       (segment !== active || mayRetire(segment)) &&
       !withGaps.has(segment) &&
       !this.#stuck.has(segment) &&
-      (this.#retry === undefined || segments.neededBytes(segment) === 0);
+      (this.#retryAtMs === undefined || segments.neededBytes(segment) === 0);
     const next = segments.worst(mayGo, { hasRoom: isRoomy, copyBytes, isIdle: this.#isIdle });
-    if (next === undefined && this.#retry === undefined) this.#tidied = undefined;
+    if (next === undefined && this.#retryAtMs === undefined) this.#tidied = undefined;
     return next;
   }
 
-  async #run(): Promise<void> {
+  async #step(signal: AbortSignal): Promise<StepResult> {
+    const { clock } = this.#ports;
+    if (clock.monotonicMs() >= (this.#retryAtMs ?? 0)) this.#retryAtMs = undefined;
     try {
-      for (let segment = this.#next(); segment !== undefined && !this.#closed; segment = this.#next()) {
+      for (let segment = this.#next(); segment !== undefined && !signal.aborted; segment = this.#next()) {
         await this.#compact(segment);
       }
     } catch (error) {
       this.#dropCopies();
-      if (hasCode(error, "CLOSED")) return;
-      if (hasCode(error, "DISK_FAILED")) {
-        this.#closed = true; // nobody knows which of its files are left
-        this.#parts.log.fail(error);
-        return;
-      }
-      if (!hasCode(error, "DISK_FULL")) throw error;
-      if (this.#closed) return;
-      this.#retry ??= this.#ports.clock.timer(RETRY_MS, () => {
-        this.#retry = undefined;
-        this.start();
-      });
+      if (hasCode(error, "DISK_FULL")) this.#retryAtMs ??= clock.monotonicMs() + RETRY_MS;
+      else if (!hasCode(error, "DISK_FAILED")) throw error;
+      this.#task.reportError(error);
+      if (error.code === "DISK_FULL") return "idle"; // no backoff: removing an empty segment frees space immediately
+      this.#parts.log.fail(error);
+      return "done"; // it is unknown which files are left
     }
+    return "idle";
   }
 
   async #compact(segment: number): Promise<void> {
@@ -223,7 +221,7 @@ export class Compactor {
       let to = from;
       for (let bytes = 0; to < live.length && bytes < copyBytes; to++) bytes += recordBytes(live[to]?.bodyBytes ?? 0);
       const isCopied = await this.#copy(live.slice(from, to));
-      if (!isCopied || this.#closed) return false;
+      if (!isCopied || this.#task.signal.aborted) return false;
       from = to;
     }
     for (let from = 0; from < marks.length; from += MARKS_MAX) {
