@@ -6,6 +6,7 @@
 import { grpcCode } from "../coordination/grpc-code.ts";
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import { histogramSamples } from "../host/observers/sampled-metrics.ts";
+import type { TaskStatus } from "../ports/task-registry.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { TransactionOutcome } from "../txn/transaction-service.ts";
 import { FIRST_CLASS_MS, LATENCY_CLASSES, services, type Traffic } from "../protocols/request-metrics.ts";
@@ -163,5 +164,38 @@ export function sqlMetrics({ heldBytes, sessionBytes, bytesMax, rejections }: Me
       help: "SQL statements that have failed at a limit: statement-memory, node-memory or step-time.",
       samples: Object.entries(rejections).map(([limit, value]) => ({ labels: { limit }, value })),
     },
+  ];
+}
+
+export function taskMetrics(tasks: readonly TaskStatus[]): readonly SampledMetric[] {
+  const metric = (
+    name: string,
+    type: "counter" | "gauge",
+    help: string,
+    read: (task: TaskStatus) => number | null,
+  ): SampledMetric => ({
+    name,
+    type,
+    help,
+    samples: tasks.flatMap((task) => {
+      const value = read(task);
+      return value === null ? [] : [{ labels: { task: task.name }, value }];
+    }),
+  });
+  return [
+    metric(
+      "althing_task_last_success_timestamp_seconds",
+      "gauge",
+      "Unix time of the last successful step of a background task.",
+      ({ lastSuccessAtMs }) => (lastSuccessAtMs === null ? null : lastSuccessAtMs / 1_000),
+    ),
+    metric("althing_task_errors_total", "counter", "Errors of a background task.", ({ errors }) => errors),
+    metric(
+      "althing_task_consecutive_failures",
+      "gauge",
+      "Failed steps of a background task since its last success.",
+      ({ consecutiveFailures }) => consecutiveFailures,
+    ),
+    metric("althing_task_backlog", "gauge", "Items that wait for a background task.", ({ backlog }) => backlog),
   ];
 }

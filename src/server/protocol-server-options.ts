@@ -2,6 +2,7 @@
 import type { Limits } from "../config/limits.ts";
 import type { BackgroundLane } from "../ports/background-lane.ts";
 import type { Observer } from "../ports/observer.ts";
+import type { TaskRegistry } from "../ports/task-registry.ts";
 import type { ReaderLane } from "../storage/engine/reader-lane.ts";
 import type { NodeReportOptions } from "../protocols/console/node-report.ts";
 import type { Traffic } from "../protocols/request-metrics.ts";
@@ -38,6 +39,8 @@ export interface ProtocolServerOptions {
    * others rely on: later it may have no file descriptor left to read the code.
    */
   readonly loadsOnDemand?: boolean;
+  /** The background tasks of the node, for the JSON API. */
+  readonly tasks?: TaskRegistry;
   readonly limits: Limits;
   /** Tasks of jobs that this node runs at once, for those who ask. Default: none. */
   readonly jobSlots?: number | undefined;

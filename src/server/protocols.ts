@@ -111,13 +111,13 @@ export function keyspaceApi(
   { keyspace, users, objects, store, sql }: Pick<DataServices, "keyspace"> & Partial<DataServices>,
   guard: FileGuard | undefined,
 ): Protocol {
-  const { limits, observer, jobSlots } = port;
+  const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
   const shared = { transactions, limits, budget: port.pending, observer, guard };
   const calls = new ClientCalls({ service, ...shared });
   const api = new JsonApi({
-    ...{ keyspace, users, jobSlots, ...shared },
+    ...{ keyspace, users, jobSlots, tasks, ...shared },
     files: objects && new StoredFiles(objects, nodeKernels),
     more: consoleRoutes({
       ...{ service, objects, guard, store },

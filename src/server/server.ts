@@ -36,7 +36,14 @@ import type { NodeReportOptions } from "../protocols/console/node-report.ts";
 import { RecentEvents } from "../protocols/console/recent-events.ts";
 import { Traffic } from "../protocols/request-metrics.ts";
 import { CallCounts } from "../protocols/grpc/call-counts.ts";
-import { type EtcdNumbers, etcdMetrics, requestMetrics, sqlMetrics, transactionMetrics } from "./node-metrics.ts";
+import {
+  type EtcdNumbers,
+  etcdMetrics,
+  requestMetrics,
+  sqlMetrics,
+  taskMetrics,
+  transactionMetrics,
+} from "./node-metrics.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import type { DataServices } from "./protocols.ts";
@@ -162,6 +169,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         limits: options.node.limits,
         timings: { unreadMs: options.node.timings.unreadMs },
         jobSlots: options.jobSlots,
+        tasks: node.tasks,
         observer,
         lane: node.store.lane,
         ...(node.store.readers === undefined ? {} : { readers: node.store.readers }),
@@ -179,6 +187,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   );
   metrics.addSource(() => etcdMetrics(etcdNumbers(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
+  metrics.addSource(() => taskMetrics(node.tasks.list()));
   if (data !== undefined) {
     const { keyspace, sqlMemory } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));

@@ -13,7 +13,7 @@ import { createProgram } from "../../src/cli/program.ts";
 import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
-import { requestMetrics, sqlMetrics, transactionMetrics } from "../../src/server/node-metrics.ts";
+import { requestMetrics, sqlMetrics, taskMetrics, transactionMetrics } from "../../src/server/node-metrics.ts";
 import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
 import {
   misnumberedDecisions,
@@ -53,7 +53,12 @@ describe("undocumentedMetrics()", () => {
   for (const { name } of Object.values(gauges)) catalogue.set(name, "gauge");
   for (const { name } of Object.values(histograms)) catalogue.set(name, "histogram");
   const counted = transactionMetrics({ committed: 0, retry: 0, aborted: 0, unknown: 0 }, 0);
-  for (const { name, type } of [...requestMetrics(new Traffic()), ...counted, ...sqlMetrics(MemoryPool.unlimited())])
+  for (const { name, type } of [
+    ...requestMetrics(new Traffic()),
+    ...counted,
+    ...taskMetrics([]),
+    ...sqlMetrics(MemoryPool.unlimited()),
+  ])
     catalogue.set(name, type);
 
   it("finds none", () =>
@@ -123,9 +128,7 @@ describe("misnumberedDecisions()", () => {
 
 describe("docs/internals/invariants.md", () => {
   it("is what the headers make it", () => {
-    expect(repository.get(invariantsPagePath), "run: npm run generate").toBe(
-      invariantsPage(repository),
-    );
+    expect(repository.get(invariantsPagePath), "run: npm run generate").toBe(invariantsPage(repository));
   });
   it("names at least one test for each invariant", () => {
     const alone: string[] = [];

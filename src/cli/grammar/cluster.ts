@@ -15,8 +15,13 @@ import { calling, common, oneShot } from "./command.ts";
 export function defineStatus(program: Command): void {
   calling(program.command("status"))
     .description("show each member's role, version, data size and health")
-    .action((options: ClientOptions) =>
-      oneShot(options, async (context) => (await import("../commands/status.ts")).status(context, options)),
+    .option("--tasks", "show the background tasks of each member instead")
+    .action((options: ClientOptions & { readonly tasks?: boolean }) =>
+      oneShot(options, async (context) =>
+        options.tasks === true
+          ? (await import("../commands/status-tasks.ts")).statusTasks(context, options)
+          : (await import("../commands/status.ts")).status(context, options),
+      ),
     );
 }
 

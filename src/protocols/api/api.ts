@@ -25,6 +25,7 @@ import type { KeyspaceAdmin } from "../../node/tablets/keyspace-admin.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
+import type { TaskRegistry } from "../../ports/task-registry.ts";
 import { type Body, readBody } from "../http/request-body.ts";
 import { respondJson } from "../http/respond.ts";
 import { isForwarded } from "../http/trusted-proxies.ts";
@@ -37,6 +38,7 @@ import { fileRoutes } from "./file-routes.ts";
 import { isDeeper } from "./json-depth.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
 import { StatementRunner } from "./statement-runner.ts";
+import { tasksRoute } from "./task-routes.ts";
 import { runRequest } from "./transaction-requests.ts";
 import { TransactionRoutes } from "./transaction-routes.ts";
 import { userRoutes } from "./user-routes.ts";
@@ -55,6 +57,8 @@ export interface ApiOptions {
   readonly files?: FileService | undefined;
   /** Who may use them. Default: everybody who can reach the port. */
   readonly guard?: FileGuard | undefined;
+  /** Default: the API does not list background tasks. */
+  readonly tasks?: TaskRegistry | undefined;
   readonly transactions: OpenTransactions;
   readonly limits: Pick<Limits, "transactionBytesMax">;
   readonly budget: ByteBudget;
@@ -94,6 +98,7 @@ export class JsonApi {
     const limitsRoute: ApiRoute = { method: "GET", path: LIMITS_NAME, answer: () => Promise.resolve(answer) };
     const overRequests = new TransactionRoutes(keyspace.service, transactions).routes();
     const routes = [run, limitsRoute, ...overRequests, ...adminRoutes(keyspace.admin), ...more];
+    if (options.tasks !== undefined) routes.push(tasksRoute(options.tasks));
     if (users !== undefined) routes.push(...userRoutes(users));
     if (files !== undefined) routes.push(...fileRoutes(files, guard));
     this.#routes = routes.map((route) => ({ route, parts: route.path.split("/") }));

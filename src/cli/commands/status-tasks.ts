@@ -1,0 +1,103 @@
+/**
+ * `althing status --tasks`: lists the background tasks of every member that stores data.
+ * The exit code is 3 if a member does not respond, or a task has failed several times in a row.
+ */
+import * as v from "valibot";
+import { AlthingError } from "../../base/errors.ts";
+import { showId } from "../../client/etcd/show-id.ts";
+import type { MemberReport } from "../../client/health/member-report.ts";
+import { ApiClient } from "../../client/http/api-client.ts";
+import { FAILURES_TO_WARN, type TaskStatus } from "../../ports/task-registry.ts";
+import type { ClientOptions, CommandContext } from "../context.ts";
+import type { ExitName } from "../exit-codes.ts";
+import { showDuration } from "../parse.ts";
+import { type SurveyOptions, survey } from "../status/survey.ts";
+import type { Column } from "../table.ts";
+import { printable } from "../text-width.ts";
+
+const PER_MEMBER_MS = 2_000;
+
+const columns: readonly Column[] = [
+  { title: "NODE" },
+  { title: "TASK" },
+  { title: "STATE" },
+  { title: "LAST SUCCESS" },
+  { title: "BACKLOG", align: "right" },
+  { title: "ERRORS", align: "right" },
+  { title: "LAST ERROR", shrink: true },
+];
+
+const optionalNumber = v.nullable(v.number());
+const tasksResponse = v.object({
+  nowMs: v.number(),
+  tasks: v.array(
+    v.looseObject({
+      name: v.string(),
+      state: v.picklist(["busy", "idle", "backoff", "done"]),
+      steps: v.number(),
+      errors: v.number(),
+      consecutiveFailures: v.number(),
+      lastSuccessAtMs: optionalNumber,
+      lastError: v.nullable(v.object({ atMs: v.number(), message: v.string() })),
+      backlog: optionalNumber,
+      nextStepInMs: optionalNumber,
+    }),
+  ),
+});
+
+interface MemberTasks {
+  readonly id: string;
+  readonly name: string;
+  /** The node's own clock, to which the times of its tasks refer. */
+  readonly nowMs: number | null;
+  readonly tasks: readonly TaskStatus[];
+  /** Why the tasks are unknown. */
+  readonly error: string | null;
+}
+
+export async function statusTasks(context: CommandContext, options: ClientOptions): Promise<ExitName> {
+  const { output, signal } = context;
+  const limits = { timeoutMs: options.timeout ?? PER_MEMBER_MS, signal };
+  const reports = await survey(await context.client(options), limits);
+  const dataNodes = reports.filter(({ member }) => !member.isAcceptor);
+  const members = await Promise.all(dataNodes.map((report) => tasksOf(report, limits)));
+  const problems = members.flatMap(problemsOf);
+  output.record({ healthy: problems.length === 0, members, problems });
+  output.table(columns, members.flatMap(rowsOf));
+  for (const problem of problems) output.note(`${output.noteStyle.bad("!")} ${printable(problem)}`);
+  return problems.length === 0 ? "success" : "unhealthy";
+}
+
+async function tasksOf({ member, status }: MemberReport, limits: SurveyOptions): Promise<MemberTasks> {
+  const unknown = { id: showId(member.id), name: member.name, nowMs: null, tasks: [] };
+  if (status === undefined) return { ...unknown, error: "it is unreachable" };
+  try {
+    return { ...unknown, ...(await new ApiClient(member.clientUrls, limits).get("tasks", tasksResponse)), error: null };
+  } catch (error) {
+    if (!(error instanceof AlthingError) || limits.signal.aborted) throw error;
+    return { ...unknown, error: error.message };
+  }
+}
+
+function problemsOf({ id, tasks, error }: MemberTasks): readonly string[] {
+  if (error !== null) return [`the tasks of member ${id} are unknown: ${error}`];
+  return tasks
+    .filter(({ consecutiveFailures }) => consecutiveFailures >= FAILURES_TO_WARN)
+    .map(
+      ({ name, consecutiveFailures, lastError }) =>
+        `${name} on member ${id} has failed ${consecutiveFailures} times in a row: ${lastError?.message}`,
+    );
+}
+
+function rowsOf({ id, nowMs, tasks }: MemberTasks): readonly (readonly string[])[] {
+  const ago = (atMs: number): string => `${showDuration(Math.max(1, (nowMs ?? atMs) - atMs))} ago`;
+  return tasks.map(({ name, state, lastSuccessAtMs, backlog, errors, lastError }) => [
+    id,
+    printable(name),
+    state,
+    lastSuccessAtMs === null ? "-" : ago(lastSuccessAtMs),
+    String(backlog ?? "-"),
+    String(errors),
+    lastError === null ? "-" : `${ago(lastError.atMs)}: ${printable(lastError.message)}`,
+  ]);
+}

@@ -1,0 +1,15 @@
+/** `GET tasks` of the JSON API: the background tasks of the node that receives the request. */
+import type { TaskRegistry } from "../../ports/task-registry.ts";
+import { fields, parseRequest } from "./fields.ts";
+import type { ApiRoute } from "./route.ts";
+
+export function tasksRoute(tasks: TaskRegistry): ApiRoute {
+  return {
+    method: "GET",
+    path: "tasks",
+    answer: ({ input }) => {
+      parseRequest(fields({}), input, "list the background tasks");
+      return Promise.resolve({ nowMs: Date.now(), tasks: tasks.list() });
+    },
+  };
+}
