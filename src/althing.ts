@@ -36,7 +36,7 @@ import {
   type KeyspaceServices,
   type NodeServices,
 } from "./embedded/services.ts";
-import { type Sql, sqlOf } from "./embedded/sql.ts";
+import { type Sql, sqlOf } from "./client/sql/sql.ts";
 import type { Files } from "./fs/files/files.ts";
 import { closeWriteGate } from "./host/lmdb/write-gate.ts";
 import type { AlthingNodeStatus } from "./node/node.ts";
@@ -51,8 +51,8 @@ export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
 export type { PgConfig } from "./embedded/pg-socket.ts";
 export type { CoordinationServices, KeyspaceServices } from "./embedded/services.ts";
-export type { Sql, SqlRows, SqlTransactionOptions } from "./embedded/sql.ts";
-export type { SqlParameter } from "./embedded/sql-values.ts";
+export type { Sql, SqlRows, SqlTransactionOptions } from "./client/sql/sql.ts";
+export type { SqlParameter } from "./client/sql/sql-values.ts";
 export type { FileEntry, Files } from "./fs/files/files.ts";
 export { float64 } from "./keyspace/tuple.ts";
 export type { ObservedEvent, Observer } from "./ports/observer.ts";

@@ -6,7 +6,7 @@ import { NodeRandom } from "../host/node-random.ts";
 import { openServer, type ServerOptions } from "../server/server.ts";
 import { PgPipes } from "./pg-pipes.ts";
 import type { NodeServices } from "./services.ts";
-import { SqlSessions } from "./sql-sessions.ts";
+import { SqlSessions } from "../client/sql/sql-sessions.ts";
 
 /** Fails as `openServer` does. */
 export async function openLocalNode(options: ServerOptions): Promise<NodeServices> {

@@ -24,7 +24,7 @@ import { type NodeCallName, nodeCallNames } from "./node-calls.ts";
 import { pgHandlers } from "./pg-calls.ts";
 import { PgPipes } from "./pg-pipes.ts";
 import { sqlHandlers } from "./sql-calls.ts";
-import { SqlSessions } from "./sql-sessions.ts";
+import { SqlSessions } from "../client/sql/sql-sessions.ts";
 import { streamHandlers } from "./stream-calls.ts";
 import { watchHandlers } from "./watch-calls.ts";
 

@@ -10,7 +10,7 @@ import { callOptionNames } from "../group/handle.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import type { KeyspaceAdmin } from "../node/tablets/keyspace-admin.ts";
 import type { PgTransport } from "./pg-socket.ts";
-import type { SqlService } from "./sql-service.ts";
+import type { SqlService } from "../client/sql/sql-service.ts";
 
 /** etcd's services as methods that take and return its messages. They fail with `EtcdError`. */
 export interface CoordinationServices {

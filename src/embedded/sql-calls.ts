@@ -1,7 +1,7 @@
 /** SQL between threads. */
 import type { Caller, CallHandlers } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
-import type { SqlAnswer, SqlRequest, SqlService } from "./sql-service.ts";
+import type { SqlAnswer, SqlRequest, SqlService } from "../client/sql/sql-service.ts";
 
 export const sqlCallNames = ["runSql", "openSql", "closeSql"] as const;
 export type SqlCallName = (typeof sqlCallNames)[number];

@@ -12,8 +12,8 @@
  * | bytea | Uint8Array |
  * | arrays | arrays |
  */
-import { hexOf } from "../base/bytes.ts";
-import { SqlError } from "../sql/sql-error.ts";
+import { hexOf } from "../../base/bytes.ts";
+import { SqlError } from "../../sql/sql-error.ts";
 
 /** The numbers of PostgreSQL's types. */
 const BOOL = 16;

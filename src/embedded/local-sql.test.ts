@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import { MemoryServer } from "../sql/session/testing/memory-server.ts";
-import { sqlOf } from "./sql.ts";
-import { SqlSessions } from "./sql-sessions.ts";
+import { sqlOf } from "../client/sql/sql.ts";
+import { SqlSessions } from "../client/sql/sql-sessions.ts";
 
 async function setUp() {
   const server = new MemoryServer();

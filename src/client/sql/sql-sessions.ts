@@ -4,8 +4,8 @@
  * A statement outside of a transaction takes a session that nobody uses, or opens another one. So statements run side by side, as those of several
  * clients do. Those of one transaction run one after the other, also if the application does not wait for each: `Promise.all([sql`…`, sql`…`])`.
  */
-import type { SqlServer, SqlSession } from "../sql/contract/sql-session.ts";
-import { SqlError } from "../sql/sql-error.ts";
+import type { SqlServer, SqlSession } from "../../sql/contract/sql-session.ts";
+import { SqlError } from "../../sql/sql-error.ts";
 import type { SqlAnswer, SqlRequest, SqlService } from "./sql-service.ts";
 
 /** More wait for one that is done. */

@@ -7,10 +7,10 @@
  *
  * What stands in `${…}` is sent as a parameter, never as text of the statement, so it cannot change what the statement does.
  */
-import { AlthingError } from "../base/errors.ts";
-import { checkKnownOptions } from "../base/known-options.ts";
-import { type IsolationOption, isolationLevelOf } from "../database/isolation-level.ts";
-import { SqlError } from "../sql/sql-error.ts";
+import { AlthingError } from "../../base/errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
+import { type IsolationOption, isolationLevelOf } from "../../database/isolation-level.ts";
+import { SqlError } from "../../sql/sql-error.ts";
 import type { SqlAnswer, SqlService } from "./sql-service.ts";
 import { parameterText, type SqlParameter, valueOf } from "./sql-values.ts";
 
