@@ -187,7 +187,7 @@ describe("EmbeddedNode", () => {
     const closing = node.close();
     await expect(node.status()).rejects.toMatchObject({ code: "CLOSED" });
     await Promise.all([closing, node.close()]);
-    await expect(node.status()).rejects.toThrow("Cannot tell the status: the node was closed");
+    await expect(node.status()).rejects.toThrow("Cannot get the status: the node is closed");
     await expect(node.kv.put("a", "2")).rejects.toThrow(Error);
     await expect(node.kv.get("a")).rejects.toThrow(Error);
   });

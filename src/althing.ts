@@ -1,5 +1,5 @@
 /**
- * `althing`: a node inside your own program.
+ * `althing`: a node embedded in your application.
  *
  * ```ts
  * import { start } from "althing";
@@ -8,11 +8,8 @@
  * console.log(await node.kv.get("greeting"));
  * ```
  *
- * It is the same node as that of `althing node`, with the same files. etcd clients can connect to `node.address`.
+ * It is the same node that `althing node` runs, with the same data directory. The guide is `docs/guide/embed.md`.
  */
-import { fromUtf8, utf8 } from "./base/bytes.ts";
-import { AlthingError } from "./base/errors.ts";
-import { checkNoOptions } from "./base/known-options.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "./config/limits.ts";
 import {
   type AutoCompaction,
@@ -25,21 +22,11 @@ import {
 import { checkStartOptions } from "./config/node-options.ts";
 import type { QuorumSpec } from "./consensus/quorum/quorum-spec.ts";
 import { parseQuorums } from "./consensus/quorum/spec-text.ts";
-import { DeleteRangeRequest, PutRequest, RangeRequest } from "./coordination/messages.ts";
-import type { Database } from "./database/database.ts";
+import type { EmbeddedNode } from "./embedded/embedded-node.ts";
 import { startNodeWorker } from "./embedded/node-worker.ts";
-import { type PgConfig, PgSocket } from "./embedded/pg-socket.ts";
 import type { ThreadOptions } from "./embedded/served-node.ts";
-import {
-  type CoordinationServices,
-  checkedCoordination,
-  type KeyspaceServices,
-  type NodeServices,
-} from "./embedded/services.ts";
-import { type Sql, sqlOf } from "./client/sql/sql.ts";
-import type { Files } from "./fs/files/files.ts";
+import type { NodeServices } from "./embedded/services.ts";
 import { closeWriteGate } from "./host/lmdb/write-gate.ts";
-import type { AlthingNodeStatus } from "./node/node.ts";
 import { type Observer, silentObserver } from "./ports/observer.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
@@ -49,12 +36,25 @@ export type { Key } from "./database/database-key.ts";
 export type { DatabaseTransaction } from "./database/database-transaction.ts";
 export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
+export type { EmbeddedNode } from "./embedded/embedded-node.ts";
 export type { PgConfig } from "./embedded/pg-socket.ts";
 export type { CoordinationServices, KeyspaceServices } from "./embedded/services.ts";
-export type { Sql, SqlRows, SqlTransactionOptions } from "./client/sql/sql.ts";
+export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";
+export type { Sql, SqlOptions, SqlRows, SqlTransactionOptions } from "./client/sql/sql.ts";
 export type { SqlParameter } from "./client/sql/sql-values.ts";
-export type { FileEntry, Files } from "./fs/files/files.ts";
+export type { FileData } from "./fs/files/file-data.ts";
+export type { BlockLocation, BucketEntry, FileInfo, Quota, Usage } from "./fs/files/file-service.ts";
+export type {
+  AppendOptions,
+  FileApi as Files,
+  FileEntry,
+  ListOptions,
+  ReadOptions,
+  WriteOptions,
+} from "./fs/files/files.ts";
+export type { FileSplit } from "./fs/files/splits.ts";
 export { float64 } from "./keyspace/tuple.ts";
+export type { WaitOptions } from "./ports/deadline.ts";
 export type { ObservedEvent, Observer } from "./ports/observer.ts";
 export { SqlError, type SqlErrorFields } from "./sql/sql-error.ts";
 
@@ -65,13 +65,13 @@ export const version = "0.1.0";
 export type StartOptions = NodeOptions &
   (
     | {
-        /** The node's data folder. It is made if it is missing. One process at a time may use it. */
+        /** The data directory, which is created if it is missing. Only one process may use it at a time. */
         readonly dir: string;
         readonly memory?: false;
       }
     | {
         /**
-         * For tests of your program: the same node with all its data in memory, in the caller's thread. Nothing is durable: `close` forgets everything.
+         * For tests: the node keeps all data in memory and runs in the caller's thread. `close` discards the data.
          */
         readonly memory: true;
         readonly dir?: undefined;
@@ -96,8 +96,8 @@ export interface NodeOptions {
   /** The consensus engine: the same on every node, for the life of the data. Default `raft`. */
   readonly consensus?: ConsensusEngine;
   /**
-   * For a new cluster with Paxos: which sets of its members are enough. The same on each member. Either a text such as
-   * `sizes:4,3`, or an object. Default: majorities. Afterwards the cluster's own configuration counts.
+   * The quorum system of a new Paxos cluster, the same on each member: a string such as `sizes:4,3`, or an object.
+   * Default: majorities. An existing cluster uses its stored configuration.
    */
   readonly quorums?: string | QuorumSpec;
   /** Allows addresses beyond loopback without encryption and credentials. Default false. */
@@ -107,141 +107,20 @@ export interface NodeOptions {
    */
   readonly domains?: readonly string[];
   /**
-   * Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+   * Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are trusted.
    * Default: none.
    */
   readonly trustedProxies?: readonly string[];
   readonly limits?: Partial<Limits>;
   readonly timings?: Partial<Timings>;
   readonly autoCompaction?: AutoCompaction;
-  /** Gets all events of the node, in the caller's thread. Default: nobody does. */
+  /** Receives all events of the node, in the caller's thread. Default: none. */
   readonly observer?: Observer;
   /**
-   * Runs the node in a thread of its own, so that it sends its heartbeats even while the application computes for a
-   * second. Default true, and false with `memory`. With false a single call is faster, but the node stands still whenever the application does.
+   * Runs the node in a worker thread, so that it sends heartbeats while the application blocks its event loop. Default
+   * true, and false with `memory`. With false, calls have lower latency, but a blocked event loop stalls the node.
    */
   readonly thread?: boolean;
-}
-
-/**
- * Keys and values as text. For bytes, transactions, watches and leases use `coordination` or any etcd client. A call
- * with something that is not a string fails with AlthingError REQUEST_INVALID before anything is sent.
- */
-export class KeyValue {
-  readonly #coordination: Pick<CoordinationServices, "kv">;
-
-  constructor(coordination: Pick<CoordinationServices, "kv">) {
-    this.#coordination = coordination;
-  }
-
-  /** Resolves with the revision when the write is durable on a majority. */
-  async put(key: string, value: string, options?: never): Promise<number> {
-    checkNoOptions("put", options);
-    demandText("put", "key", key);
-    demandText("put", "value", value);
-    const request = PutRequest.make({ key: utf8(key), value: utf8(value) });
-    return (await this.#coordination.kv.put(request)).header?.revision ?? 0;
-  }
-
-  /** Linearizable: sees every write that was acknowledged before the call. */
-  async get(key: string, options?: never): Promise<string | undefined> {
-    checkNoOptions("get", options);
-    demandText("get", "key", key);
-    const response = await this.#coordination.kv.range(RangeRequest.make({ key: utf8(key) }));
-    const [found] = response.kvs;
-    return found === undefined ? undefined : fromUtf8(found.value);
-  }
-
-  /** Returns whether there was something to delete. */
-  async delete(key: string, options?: never): Promise<boolean> {
-    checkNoOptions("delete", options);
-    demandText("delete", "key", key);
-    const response = await this.#coordination.kv.deleteRange(DeleteRangeRequest.make({ key: utf8(key) }));
-    return response.deleted > 0;
-  }
-}
-
-/** TypeScript checks this too. In JavaScript a number would become some text, or an empty value. */
-function demandText(doing: string, name: string, value: unknown): void {
-  if (typeof value === "string") return;
-  throw new AlthingError("REQUEST_INVALID", `Cannot ${doing}: the ${name} must be a string, not ${kindOf(value)}`);
-}
-
-function kindOf(value: unknown): string {
-  if (value === undefined || value === null) return String(value);
-  return typeof value === "object" ? "an object" : `a ${typeof value}`;
-}
-
-export class EmbeddedNode {
-  readonly kv: KeyValue;
-  /** Everything that etcd clients can do, as methods. */
-  readonly coordination: CoordinationServices;
-  /** Transactions over keys and values of your own types. Their number is limited by the disks of the cluster only. */
-  readonly db: Database;
-  /** Buckets and files of any size, for all nodes of the cluster and for S3 clients too. */
-  readonly files: Files;
-  /** Tables, for this program and for every client of PostgreSQL: ``await node.sql`select * from users where id = ${7}` ``. */
-  readonly sql: Sql;
-  /** Where the tablets of `db` are, and what transactions wait for. */
-  readonly keyspace: KeyspaceServices;
-  readonly #node: NodeServices;
-  #closing: Promise<void> | undefined;
-  #pgConnections = 0;
-
-  constructor(node: NodeServices) {
-    this.#node = node;
-    this.coordination = checkedCoordination(node.coordination);
-    this.db = node.db;
-    this.files = node.files;
-    this.sql = sqlOf(node.sql);
-    this.keyspace = node.keyspace;
-    this.kv = new KeyValue(node.coordination);
-  }
-
-  /** `host:port` of the public port. Throws AlthingError CONFIG_INVALID with `listen: false`. */
-  get address(): string {
-    if (this.#node.address !== "") return this.#node.address;
-    const why = "it was started with listen: false; remove that option, or use node.pgConfig() for SQL";
-    throw new AlthingError("CONFIG_INVALID", `Cannot get the address of the node: ${why}`);
-  }
-
-  /** The URL of the public port, as a list for `connect()`. Empty with `listen: false`. */
-  get endpoints(): readonly string[] {
-    return this.#node.address === "" ? [] : [`http://${this.#node.address}`];
-  }
-
-  /** The URL for PostgreSQL clients that use TCP: `postgres://althing@127.0.0.1:7400/althing`. Throws as `address` does. */
-  get connectionString(): string {
-    return `postgres://althing@${this.address}/althing`;
-  }
-
-  /** Options for `new pg.Pool()` whose connections reach this node without TCP and without a password. */
-  pgConfig(options?: never): PgConfig {
-    checkNoOptions("create the pg configuration", options);
-    const stream = (): PgSocket => new PgSocket(this.#node.pg, ++this.#pgConnections);
-    return { user: "althing", database: "althing", ssl: false, allowExitOnIdle: true, stream };
-  }
-
-  /** Resolves with the reason if the node cannot go on, for example after a disk error. Close the node then. */
-  get failed(): Promise<unknown> {
-    return this.#node.failed;
-  }
-
-  /** Fails with AlthingError CLOSED once `close` was called. */
-  async status(): Promise<AlthingNodeStatus> {
-    if (this.#closing !== undefined) throw new AlthingError("CLOSED", "Cannot tell the status: the node was closed");
-    return await this.#node.status();
-  }
-
-  /** Transfers the leadership, answers open requests and writes a checkpoint. A second call waits for the first. */
-  close(): Promise<void> {
-    this.#closing ??= this.#node.close();
-    return this.#closing;
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
-  }
 }
 
 /**
@@ -270,7 +149,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     timings: { ...defaultTimings, ...options.timings },
     autoCompaction: options.autoCompaction ?? nodeDefaults.autoCompaction,
   };
-  checkNodeConfig(node); // before a folder is made
+  checkNodeConfig(node); // before a directory is created
   const server = {
     node,
     dir: options.dir,
@@ -285,9 +164,12 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     expectsRows: true,
   };
   const { observer, memory = false, thread = !memory } = options;
-  if (thread) return new EmbeddedNode(await openInThread(server, observer));
-  const { openLocalNode } = await localNodeModule(); // with a thread, only that loads the whole node
-  return new EmbeddedNode(await openLocalNode({ ...server, observer: observer ?? silentObserver }));
+  const opening = thread
+    ? openInThread(server, observer)
+    : localNodeModule().then(({ openLocalNode }) => openLocalNode({ ...server, observer: observer ?? silentObserver }));
+  // The application's side loads while the node starts.
+  const [services, { OpenNode }] = await Promise.all([opening, import("./embedded/embedded-node.ts")]);
+  return new OpenNode(services);
 }
 
 async function openInThread(server: ThreadOptions["server"], observer: Observer | undefined): Promise<NodeServices> {
@@ -300,7 +182,7 @@ async function openInThread(server: ThreadOptions["server"], observer: Observer 
   return await openNodeThread(started, observer);
 }
 
-/** The built package has the node's 600 modules in one file too, which loads several times as fast (`scripts/lib/bundle.ts`). */
+/** The built package also has the node as one file, which loads several times as fast (`scripts/lib/bundle.ts`). */
 function localNodeModule(): Promise<typeof import("./embedded/local-node.ts")> {
   if (import.meta.url.endsWith(".ts")) return import("./embedded/local-node.ts");
   return import(new URL("./bundle/local-node.js", import.meta.url).href);

@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  client.close();
+  await client.close();
   await node.close();
   await rm(dir, { recursive: true, force: true });
 });

@@ -1,5 +1,5 @@
 /**
- * `althing/client`: the database and the files of a cluster, for programs that do not run a node.
+ * `althing/client`: the services of a cluster, for applications that do not run a node.
  *
  * ```ts
  * import { connect } from "althing/client";
@@ -7,65 +7,110 @@
  * await client.db.transaction(async (tx) => tx.put("visits", ((await tx.get("visits")) ?? 0) + 1));
  * ```
  *
- * `db` and `files` are the same as those of a node inside your program (`start` of `althing`). The guides are
- * `docs/guide/transactions.md` and `docs/guide/files.md`.
+ * `kv`, `db`, `sql` and `files` have the same interfaces as those of an embedded node (`start` in `althing`). The guide
+ * is `docs/guide/choosing-an-api.md`.
  */
+import { checkKnownOptions } from "./base/known-options.ts";
+import { clock } from "./client/clock.ts";
 import { DEFAULT_PORT, urlsOf } from "./client/endpoint-url.ts";
-import { type ConnectOptions, openHttpFiles } from "./client/http-files.ts";
+import { type KeyValue, KvClient } from "./client/etcd/key-value.ts";
+import { RemoteKv } from "./client/etcd/remote-kv.ts";
+import { openHttpFiles } from "./client/http-files.ts";
 import { openRemoteTransactions } from "./client/remote-database.ts";
+import type { AccessKey } from "./client/request-signer.ts";
+import { remoteSqlSessions, type SqlLogin } from "./client/sql/remote-sql.ts";
+import { openSql, type Sql } from "./client/sql/sql.ts";
 import { type Database, openDatabase } from "./database/database.ts";
-import type { RemoteTransactions } from "./database/remote/remote-transactions.ts";
-import type { Files } from "./fs/files/files.ts";
-import { NodeClock } from "./host/node-clock.ts";
+import type { FileApi } from "./fs/files/files.ts";
 import { NodeRandom } from "./host/node-random.ts";
+import { type WaitOptions, withDeadline } from "./ports/deadline.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
-export type { ConnectOptions } from "./client/http-files.ts";
+export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";
 export type { AccessKey } from "./client/request-signer.ts";
+export type { SqlLogin } from "./client/sql/remote-sql.ts";
+export type { Sql, SqlOptions, SqlRows, SqlTransactionOptions } from "./client/sql/sql.ts";
+export type { SqlParameter } from "./client/sql/sql-values.ts";
+export { EtcdError } from "./coordination/etcd-error.ts";
 export type { Database } from "./database/database.ts";
 export type { Key } from "./database/database-key.ts";
 export type { DatabaseTransaction } from "./database/database-transaction.ts";
 export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
+export type { FileData } from "./fs/files/file-data.ts";
+export type { BlockLocation, BucketEntry, FileInfo, Quota, Usage } from "./fs/files/file-service.ts";
+export type {
+  AppendOptions,
+  FileApi as Files,
+  FileEntry,
+  ListOptions,
+  ReadOptions,
+  WriteOptions,
+} from "./fs/files/files.ts";
+export type { FileSplit } from "./fs/files/splits.ts";
 export { float64 } from "./keyspace/tuple.ts";
+export type { WaitOptions } from "./ports/deadline.ts";
+export { SqlError, type SqlErrorFields } from "./sql/sql-error.ts";
 
-export class Client {
+/** A connection to a cluster. Idle connections do not keep the process alive. */
+export interface Client extends AsyncDisposable {
+  /** Small string values with revisions, watches and expiry. etcd clients see the same keys. */
+  readonly kv: KeyValue;
+  /** ACID transactions over structured keys and values. */
   readonly db: Database;
-  readonly files: Files;
-  /** The URLs of the nodes that `connect` was given. */
+  /** PostgreSQL-compatible SQL, over a connection pool that fails over between the endpoints. */
+  readonly sql: Sql;
+  /** Buckets and files of any size. S3 clients see the same objects. */
+  readonly files: FileApi;
+  /** The URLs of the nodes that were passed to `connect`. */
   readonly endpoints: readonly string[];
-  readonly #transactions: RemoteTransactions;
+  /** Closes idle connections and ends watches. Running calls and transactions continue; new ones fail with CLOSED. */
+  close(): Promise<void>;
+}
 
-  constructor(transactions: RemoteTransactions, files: Files, endpoints: readonly string[]) {
-    this.endpoints = endpoints;
-    this.#transactions = transactions;
-    this.files = files;
-    // `keepsAlive`, because the pause before a retry may be the only thing that keeps the process running.
-    this.db = openDatabase(transactions, { clock: new NodeClock({ keepsAlive: true }), random: new NodeRandom() });
-  }
-
-  /** No transaction begins any more. Open ones go on to their end, and so do calls of `files`. */
-  close(): void {
-    this.#transactions.close();
-    this.files.close();
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    this.close();
-    return Promise.resolve();
-  }
+/** `signal` and `timeoutMs` apply to the `connect` call only. */
+export interface ConnectOptions extends WaitOptions {
+  /** Credentials for `files`, which nodes on other machines require. `althing key create` creates them. */
+  readonly accessKey?: AccessKey;
+  /** The login for `sql`. */
+  readonly sql?: SqlLogin;
 }
 
 /**
- * Connects to a cluster. `endpoints` names some of its nodes, as a list or separated by commas. The client uses the
- * first node that answers, and the next one when that node fails. Fails with AlthingError CONFIG_INVALID, UNREACHABLE,
- * or REQUEST_INVALID if another kind of server answers.
+ * Connects to a cluster. `endpoints` names some of its nodes, as an array or separated by commas. The client uses the
+ * first node that responds, and fails over to the next one. Fails with AlthingError CONFIG_INVALID, UNREACHABLE, or
+ * REQUEST_INVALID if another kind of server responds.
  */
 export async function connect(
   endpoints: string | readonly string[] = `127.0.0.1:${DEFAULT_PORT}`,
   options: ConnectOptions = {},
 ): Promise<Client> {
   const urls = urlsOf(endpoints);
-  const files = openHttpFiles(urls, options); // checks the options, and opens no connection yet
-  return new Client(await openRemoteTransactions(urls), files, urls);
+  checkKnownOptions("connect", options, ["accessKey", "sql", "signal", "timeoutMs"]);
+  const { accessKey } = options;
+  // These three connect on first use.
+  const files = openHttpFiles(urls, accessKey === undefined ? {} : { accessKey });
+  const sessions = remoteSqlSessions(urls, options.sql);
+  const kv = new RemoteKv(urls);
+  const transactions = await withDeadline(clock, "connect", options, async (signal) => {
+    const opened = await openRemoteTransactions(urls);
+    if (signal?.aborted === true) opened.close();
+    return opened;
+  });
+  const ports = { clock, random: new NodeRandom() };
+  const close = async (): Promise<void> => {
+    transactions.close();
+    files.rejectNewCalls();
+    files.close();
+    await Promise.all([kv.close(), sessions.end()]);
+  };
+  return {
+    kv: new KvClient(kv, clock),
+    db: openDatabase(transactions, ports),
+    sql: openSql(sessions, ports),
+    files,
+    endpoints: urls,
+    close,
+    [Symbol.asyncDispose]: close,
+  };
 }

@@ -71,7 +71,7 @@ export async function openAlthing({ url, isHanging, stepped, woken, hanging }: P
     end: async (id) => (await engine.run(id).result()) as number,
     close: async () => {
       await engine.close();
-      client?.close();
+      await client?.close();
     },
   };
 }

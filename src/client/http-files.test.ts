@@ -27,7 +27,7 @@ const others: Server[] = [];
 const filesAt = (addresses: readonly string[], idleTimeoutMs = 30_000): Files => {
   const urls = addresses.map((address) => `http://${address}`);
   const service = new HttpFiles({ urls, clock: new NodeClock(), retryForMs: 2_000, idleTimeoutMs });
-  return new Files(service, { kernels: nodeKernels, random: new NodeRandom() });
+  return new Files(service, { clock: new NodeClock(), kernels: nodeKernels, random: new NodeRandom() });
 };
 
 const open = (): Promise<ProtocolServer> =>

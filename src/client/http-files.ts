@@ -55,6 +55,7 @@ export function openHttpFiles(urls: readonly string[], options: ConnectOptions =
   checkKnownOptions("connect", options, ["accessKey"]);
   const { accessKey } = options;
   return new Files(new HttpFiles({ urls, accessKey, clock: new NodeClock({ keepsAlive: true }) }), {
+    clock: new NodeClock({ keepsAlive: true }),
     kernels: nodeKernels,
     random: new NodeRandom(),
   });

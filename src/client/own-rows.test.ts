@@ -45,7 +45,7 @@ beforeAll(async () => {
   await node.sql`create table prices as select 7 as cents`;
 });
 afterAll(async () => {
-  client.close();
+  await client.close();
   await node.close();
 });
 

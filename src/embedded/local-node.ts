@@ -1,12 +1,13 @@
 /** A node in the thread of its application, for `thread: false`. */
 import { assert } from "../base/assert.ts";
 import { Files } from "../fs/files/files.ts";
+import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { openServer, type ServerOptions } from "../server/server.ts";
+import { localSqlSessions } from "./local-sql.ts";
 import { PgPipes } from "./pg-pipes.ts";
 import type { NodeServices } from "./services.ts";
-import { SqlSessions } from "../client/sql/sql-sessions.ts";
 
 /** Fails as `openServer` does. */
 export async function openLocalNode(options: ServerOptions): Promise<NodeServices> {
@@ -18,14 +19,15 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     "a node that is embedded holds the state",
   );
   const { admin, database } = keyspace;
+  const sql = localSqlSessions(server.sql);
   const pg = new PgPipes(server.sql, options.observer);
   return {
     address: server.address,
     failed: server.failed,
     coordination,
     db: database,
-    files: new Files(files, { kernels: nodeKernels, random: new NodeRandom() }),
-    sql: new SqlSessions(server.sql),
+    files: new Files(files, { clock: new NodeClock(), kernels: nodeKernels, random: new NodeRandom() }),
+    sql,
     pg,
     keyspace: {
       tablets: () => admin.tablets(),
@@ -41,6 +43,6 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
       resolve: (id) => admin.resolve(id),
     },
     status: async () => server.node.status(),
-    close: () => pg.closeAll().then(() => server.close()),
+    close: () => Promise.all([sql.end(), pg.closeAll()]).then(() => server.close()),
   };
 }

@@ -1,13 +1,15 @@
 /** What programs do with `node.sql` beside one statement after the other. */
 import { expect, test } from "vitest";
+import { openSql } from "../client/sql/sql.ts";
+import { NodeClock } from "../host/node-clock.ts";
+import { NodeRandom } from "../host/node-random.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import { MemoryServer } from "../sql/session/testing/memory-server.ts";
-import { sqlOf } from "../client/sql/sql.ts";
-import { SqlSessions } from "../client/sql/sql-sessions.ts";
+import { localSqlSessions } from "./local-sql.ts";
 
 async function setUp() {
   const server = new MemoryServer();
-  const sql = sqlOf(new SqlSessions(server.server));
+  const sql = openSql(localSqlSessions(server.server), { clock: new NodeClock(), random: new NodeRandom() });
   await server.until(sql`create table t (id int primary key, name text)`);
   const ids = async () =>
     (await server.until(sql<{ readonly id: number }>`select id from t order by id`)).map(({ id }) => id);
@@ -77,7 +79,7 @@ test("a statement that is still waiting when its transaction ends is given up", 
 test("a session that has lost an advisory lock says so once, and is replaced", async () => {
   const memory = new MemoryServer();
   const clock = new ManualClock();
-  const sessions = new SqlSessions(memory.newServer(2, { clock, transactions: memory.cluster.newGateway({ clock }) }));
+  const sessions = localSqlSessions(memory.newServer(2, { clock, transactions: memory.cluster.newGateway({ clock }) }));
   const run = (text: string) => memory.until(sessions.run({ session: undefined, text, parameters: [] }));
   await run("select pg_advisory_lock(1)");
   await (await memory.connect()).run("select pg_advisory_lock(1)"); // the time of the first node stands still

@@ -82,7 +82,11 @@ class NodeThread {
       failed: this.#failed.promise,
       coordination: this.#coordination(),
       db: this.#database(limits),
-      files: new Files(fileClient(this.port, this.#streams), { kernels: nodeKernels, random: new NodeRandom() }),
+      files: new Files(fileClient(this.port, this.#streams), {
+        clock: new NodeClock(),
+        kernels: nodeKernels,
+        random: new NodeRandom(),
+      }),
       sql: sqlClient(this.port),
       pg: pgClient(this.port),
       keyspace: this.#keyspace(),

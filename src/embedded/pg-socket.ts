@@ -56,10 +56,10 @@ export class PgSocket extends Duplex {
   override _writev(chunks: readonly { readonly chunk: Buffer }[], done: (error?: Error) => void): void {
     const bytes = Buffer.concat(chunks.map(({ chunk }) => chunk));
     const isTerminate = bytes.length === TERMINATE_BYTES && bytes[0] === TERMINATE;
-    this.#transport.write(this.#id, bytes).then(
-      () => done(),
-      (error: Error) => done(isTerminate ? undefined : error), // `pool.end()` succeeds after `node.close()`
-    );
+    // `pool.end()` succeeds after `node.close()`.
+    const failed = (error: Error): void => done(isTerminate ? undefined : error);
+    const written = (): void => done();
+    this.#transport.write(this.#id, bytes).then(written, failed);
   }
 
   /** The protocol has no half-open state. */

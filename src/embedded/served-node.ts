@@ -20,11 +20,11 @@ import { decodeData, encodeData } from "./error-wire.ts";
 import { etcdHandlers } from "./etcd-calls.ts";
 import { EventQueue } from "./event-calls.ts";
 import { fileHandlers, fileItems } from "./file-calls.ts";
+import { localSqlSessions } from "./local-sql.ts";
 import { type NodeCallName, nodeCallNames } from "./node-calls.ts";
 import { pgHandlers } from "./pg-calls.ts";
 import { PgPipes } from "./pg-pipes.ts";
 import { sqlHandlers } from "./sql-calls.ts";
-import { SqlSessions } from "../client/sql/sql-sessions.ts";
 import { streamHandlers } from "./stream-calls.ts";
 import { watchHandlers } from "./watch-calls.ts";
 
@@ -93,12 +93,13 @@ function handlersOf(
     idleMs: IDLE_MS,
   });
   const sessions = new TransactionSessions(service, transactions);
+  const sqlSessions = localSqlSessions(sql);
   const pg = new PgPipes(sql, observer);
   return {
     ...etcdHandlers(node.coordination),
     ...fileHandlers(files),
     ...pgHandlers(pg),
-    ...sqlHandlers(new SqlSessions(sql)),
+    ...sqlHandlers(sqlSessions),
     ...streamHandlers(node.coordination, (request, options) => fileItems(files, request, options)),
     ...watchHandlers(node.coordination.watches),
     transaction: (body, call) => {
@@ -115,7 +116,7 @@ function handlersOf(
     close: (_, call) => {
       transactions.close();
       sessions.close();
-      pg.closeAll()
+      Promise.all([sqlSessions.end(), pg.closeAll()])
         .then(() => server.close())
         .finally(() => events.close())
         .then(() => call.answer(EMPTY_BYTES), call.fail);

@@ -27,12 +27,17 @@ test.each(["read committed", "repeatable read", "serializable"] as const)(
   },
 );
 
-test.each([{ isolation: "serializable, read only" }, { readOnly: "yes" }, { retries: -1 }, { retries: "1" }])(
-  "the options %j are rejected",
-  async (options) => {
-    await expect(inTransaction(options, "select 1")).rejects.toMatchObject({ code: "REQUEST_INVALID" });
-  },
-);
+test.each([
+  { isolation: "serializable, read only" },
+  { readOnly: "yes" },
+  { maxAttempts: 0 },
+  { maxAttempts: "1" },
+  { retries: 1 },
+  { int8: "long" },
+  { timeoutMs: -1 },
+])("the options %j are rejected", async (options) => {
+  await expect(inTransaction(options, "select 1")).rejects.toMatchObject({ code: "REQUEST_INVALID" });
+});
 
 test("a column named __proto__ is an own property of its row", async () => {
   const [row = {}] = await node.sql`select '{"sealed":true}'::jsonb as "__proto__"`;

@@ -67,6 +67,19 @@ export interface SqlPool {
   connect(): Promise<SqlClient>;
 }
 
+/** What `ctx.tx` needs of `node.sql` or `connect().sql`. */
+export interface SqlHandle {
+  query(text: string, parameters?: readonly never[]): Promise<readonly unknown[]>;
+  exec(script: string): Promise<void>;
+  transaction<T>(work: (sql: SqlHandle) => Promise<T>): Promise<T>;
+}
+
+/** A SQL database for `ctx.tx`. */
+export type SqlDatabase = SqlPool | SqlHandle;
+
+/** The argument of the function that `ctx.tx` runs: the transaction's `sql`, or a connection of the pool. */
+export type SqlClientOf<D extends SqlDatabase> = D extends SqlPool ? ClientOf<D> : D;
+
 /** The pool's own type of a connection. `connect` of `pg` can also be called with a callback. */
 export type ClientOf<P extends SqlPool> = P["connect"] extends {
   (): Promise<infer C>;
@@ -184,14 +197,15 @@ export interface SagaContext<I = unknown> extends CommonContext {
     options?: TxStepOptions<T, I>,
   ): Promise<T>;
   /**
-   * The same in a PostgreSQL database of your own: `pool` is a `Pool` of the npm package `pg`. The transaction also writes a row into the table
-   * `althing_saga.step` of that database, which it makes if necessary. Leave BEGIN and COMMIT to the engine.
+   * A step that is a SQL transaction, and takes effect exactly once. `database` is `node.sql`, `connect().sql` or a
+   * `pg.Pool`. The transaction also writes a row to the table `althing_saga.step`, which is created if necessary. Do not
+   * run BEGIN or COMMIT in `work`.
    */
-  tx<T, P extends SqlPool>(
+  tx<T, D extends SqlDatabase>(
     name: string,
-    pool: P,
-    work: (client: ClientOf<P>) => T | Promise<T>,
-    options?: SqlStepOptions<T, I, ClientOf<P>>,
+    database: D,
+    work: (client: SqlClientOf<D>) => T | Promise<T>,
+    options?: SqlStepOptions<T, I, SqlClientOf<D>>,
   ): Promise<T>;
   /**
    * A step that a service does over HTTP: `ctx.http("charge", "https://bank.example/charge", { body, compensate: "https://bank.example/refund" })`. It
@@ -249,10 +263,10 @@ export interface ForwardContext<P = unknown> extends CommonContext {
     work: (tx: DatabaseTransaction<JsonCompatible>) => T | Promise<T>,
     options?: ForwardOptions,
   ): Promise<T>;
-  tx<T, Pool extends SqlPool>(
+  tx<T, D extends SqlDatabase>(
     name: string,
-    pool: Pool,
-    work: (client: ClientOf<Pool>) => T | Promise<T>,
+    database: D,
+    work: (client: SqlClientOf<D>) => T | Promise<T>,
     options?: ForwardOptions,
   ): Promise<T>;
   http<T>(

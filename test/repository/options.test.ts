@@ -8,7 +8,6 @@ import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import * as althing from "../../src/althing.ts";
 import * as client from "../../src/client.ts";
-import * as fs from "../../src/fs.ts";
 import * as mapreduce from "../../src/mapreduce.ts";
 import * as paxos from "../../src/paxos.ts";
 import * as raft from "../../src/raft.ts";
@@ -99,12 +98,16 @@ const forward = {
 const probes: Probes = {
   ...probesOf("althing ", { start: [{ memory: true, ...unknown }] }, althing),
   ...probesOf("althing/client ", { connect: [node.address, unknown] }, client),
-  ...probesOf("althing/fs ", { connect: [node.address, unknown] }, fs),
   ...probesOf("althing/raft ", { replicate: [{ ...member, ...unknown }] }, raft),
   ...probesOf("althing/paxos ", { replicate: [{ ...member, ...unknown }] }, paxos),
   ...probesOf("althing/mapreduce ", { "csv byteCsv run": ["file", unknown], job: [unknown] }, mapreduce),
 
-  ...probesOf("Sql.", { transaction: [nothing, unknown] }, { ...node.sql }),
+  ...probesOf(
+    "Sql.",
+    { transaction: [nothing, unknown], query: ["", [], unknown], exec: ["", unknown], with: [unknown] },
+    { ...node.sql },
+  ),
+  ...probesOf("KeyValue.", { "get delete list watch": ["a", unknown], put: ["a", "b", unknown] }, node.kv),
   ...probesOf("Database.", { "snapshot transaction": [nothing, unknown] }, node.db),
   ...probesOf("Reader.", scan, node.db),
   ...probesOf("DatabaseTransaction.", { "get getMany": [["a"], unknown], "scan scanAll": [unknown] }, (probe) =>
@@ -210,7 +213,6 @@ const probes: Probes = {
 
 /** Calls whose counterparts in other libraries take a TTL, a prefix, a lock or a timeout. */
 const withoutOptions: Probes = {
-  ...probesOf("KeyValue.", { "get delete": ["a", unknown], put: ["a", "b", unknown] }, node.kv),
   ...probesOf("DatabaseTransaction.", { delete: ["a", unknown], "put insert": ["a", 1, unknown] }, (probe) =>
     node.db.transaction(probe),
   ),
@@ -258,10 +260,8 @@ test.each(Object.entries({ ...withoutOptions, ...ofDatabase }))("%s rejects all 
 });
 
 test("options or an address in place of a connection name the right call", async () => {
-  for (const entry of [client, fs]) {
-    for (const endpoints of [{ endpoints: [node.address] }, 7400, [7400], null])
-      await expect(call(entry, "connect", [endpoints])).rejects.toThrow("must be a string or an array of strings");
-  }
+  for (const endpoints of [{ endpoints: [node.address] }, 7400, [7400], null])
+    await expect(call(client, "connect", [endpoints])).rejects.toThrow("must be a string or an array of strings");
   for (const address of [node.address, `http://${node.address}`])
     await expect(saga.openEngine(address, {})).rejects.toThrow("await connect(endpoints)");
 });

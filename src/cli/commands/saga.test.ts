@@ -49,7 +49,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await engine.close();
-  client.close();
+  await client.close();
   await server.close({ graceMs: 0 });
   await keyspace.close();
 });

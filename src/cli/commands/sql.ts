@@ -2,7 +2,10 @@
 import { readFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { PgClient, PgError, type PgFields, type PgResult } from "../../client/sql/pg-client.ts";
+import { hasCode } from "../../base/errors.ts";
+import { PgSession } from "../../client/sql/pg-session.ts";
+import type { SqlResponse } from "../../client/sql/sql-service.ts";
+import { SqlError } from "../../sql/sql-error.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import type { ExitName } from "../exit-codes.ts";
@@ -40,7 +43,7 @@ export async function sql(context: CommandContext, options: SqlOptions): Promise
     return "success";
   } finally {
     signal.removeEventListener("abort", onAbort);
-    client.close();
+    await client.close();
   }
 }
 
@@ -56,31 +59,24 @@ async function textOfFile(path: string): Promise<string> {
   }
 }
 
-async function connectTo({ env, output }: CommandContext, options: SqlOptions): Promise<PgClient> {
+async function connectTo({ env, output }: CommandContext, options: SqlOptions): Promise<PgSession> {
   const { urls } = await resolveEndpoints(options.endpoints, env, process.cwd());
-  let last: unknown;
-  for (const url of urls) {
-    const { hostname: host, port } = new URL(url);
-    try {
-      return await PgClient.open({
-        host,
-        port: Number(port),
-        user: options.user,
-        database: options.database,
-        timeoutMs: options.timeout ?? CONNECT_MS,
-        password: () => passwordFor(options.user, env),
-        notice: (fields) => output.note(messageOf(fields)),
-      });
-    } catch (error) {
-      if (error instanceof PgError) throw failureOf(error); // it has answered, so another node would say the same
-      last = error;
-    }
+  try {
+    return await PgSession.open(urls, {
+      user: options.user,
+      database: options.database,
+      applicationName: "althing sql",
+      connectTimeoutMs: options.timeout ?? CONNECT_MS,
+      password: () => passwordFor(options.user, env),
+      onNotice: (severity, notice) => output.note(noticeText(severity, notice)),
+    });
+  } catch (error) {
+    if (hasCode(error, "UNREACHABLE")) throw new CliFailure("unreachable", error.message);
+    throw error instanceof SqlError ? failureOf(error) : error;
   }
-  const why = last instanceof Error ? last.message : String(last);
-  throw new CliFailure("unreachable", `Cannot reach a node at ${urls.join(", ")}: ${why}`);
 }
 
-async function passwordFor(user: string, env: CommandContext["env"]): Promise<string> {
+function passwordFor(user: string, env: CommandContext["env"]): string {
   const given = env["PGPASSWORD"];
   if (given !== undefined) return given;
   throw new CliFailure("permission", `Cannot log in as ${user}: the user has a password`, {
@@ -88,37 +84,35 @@ async function passwordFor(user: string, env: CommandContext["env"]): Promise<st
   });
 }
 
-const messageOf = (fields: PgFields): string =>
+const noticeText = (severity: string, { message, detail, hint }: SqlError): string =>
   [
-    `${fields["S"] ?? "ERROR"}:  ${fields["M"] ?? ""}`,
-    ...(fields["D"] === undefined ? [] : [`DETAIL:  ${fields["D"]}`]),
-    ...(fields["H"] === undefined ? [] : [`HINT:  ${fields["H"]}`]),
+    `${severity}:  ${message}`,
+    ...(detail === undefined ? [] : [`DETAIL:  ${detail}`]),
+    ...(hint === undefined ? [] : [`HINT:  ${hint}`]),
   ].join("\n");
 
-function failureOf({ fields }: PgError): CliFailure {
-  const code = fields["C"] ?? "";
+function failureOf({ code, message, hint, fields }: SqlError): CliFailure {
   const exit = code.startsWith("28")
     ? "permission"
-    : code === "57P03"
+    : code === "57P03" || code === "08006"
       ? "unreachable"
       : code === "23505"
         ? "conflict"
         : "failure";
-  const hint = fields["H"];
-  const detail = fields["D"] === undefined ? "" : `; ${fields["D"]}`;
-  return new CliFailure(exit, `${fields["M"] ?? ""} (${code})${detail}`, hint === undefined ? {} : { next: hint });
+  const detail = fields.detail === undefined ? "" : `; ${fields.detail}`;
+  return new CliFailure(exit, `${message} (${code})${detail}`, hint === undefined ? {} : { next: hint });
 }
 
 /** Runs statements and prints their results. */
 class SqlShell {
-  readonly #client: PgClient;
+  readonly #client: PgSession;
   readonly #output: Output;
   readonly #isCsv: boolean;
   isTimed = false;
   /** Each value on a line of its own, and not cut. */
   isExpanded = false;
 
-  constructor(client: PgClient, output: Output, isCsv: boolean) {
+  constructor(client: PgSession, output: Output, isCsv: boolean) {
     this.#client = client;
     this.#output = output;
     this.#isCsv = isCsv;
@@ -133,18 +127,18 @@ class SqlShell {
   async run(statement: string): Promise<void> {
     const from = performance.now();
     try {
-      for await (const result of this.#client.query(statement)) this.#show(result);
+      for (const result of await this.#client.query(statement)) this.#show(result);
     } catch (error) {
-      throw error instanceof PgError ? failureOf(error) : error;
+      throw error instanceof SqlError ? failureOf(error) : error;
     }
     if (this.isTimed) this.#output.note(`Time: ${(performance.now() - from).toFixed(1)} ms`);
   }
 
-  #show({ columns, rows, tag }: PgResult): void {
+  #show({ columns, rows, tag }: SqlResponse): void {
     const output = this.#output;
     const names = columns.map(({ name }) => name);
     const record = (row: readonly (string | null)[]): object =>
-      Object.fromEntries(row.map((value, i) => [names[i] ?? "", jsonOf(value, columns[i]?.typeOid)]));
+      Object.fromEntries(row.map((value, i) => [names[i] ?? "", jsonOf(value, columns[i]?.oid)]));
     output.record({
       tag,
       ...(columns.length === 0 ? {} : { rows: rows.map(record) }),
@@ -163,10 +157,10 @@ class SqlShell {
   }
 
   /** Numbers are never cut, and no column is left out: rows that do not fit then are shown expanded. */
-  #table({ columns, rows }: Pick<PgResult, "columns" | "rows">): void {
+  #table({ columns, rows }: Pick<SqlResponse, "columns" | "rows">): void {
     const output = this.#output;
-    const heads = columns.map(({ name, typeOid }): Column => {
-      const isNumber = [20, 21, 23, 26, 700, 701, 1700].includes(typeOid);
+    const heads = columns.map(({ name, oid }): Column => {
+      const isNumber = [20, 21, 23, 26, 700, 701, 1700].includes(oid);
       return { title: printable(name), shrink: !isNumber, align: isNumber ? "right" : "left" };
     });
     const cells = rows.map((row) => row.map((value) => printable((value ?? "").replaceAll("\n", "⏎"))));
@@ -183,11 +177,11 @@ class SqlShell {
 }
 
 /** Numbers that JSON has exactly are numbers; `bigint` and `numeric` stay texts. */
-function jsonOf(value: string | null, typeOid = 0): unknown {
+function jsonOf(value: string | null, oid = 0): unknown {
   if (value === null) return null;
-  if ([21, 23, 26, 700, 701].includes(typeOid)) return Number.isFinite(Number(value)) ? Number(value) : value;
-  if (typeOid === 16) return value === "t";
-  return typeOid === 114 || typeOid === 3802 ? JSON.parse(value) : value;
+  if ([21, 23, 26, 700, 701].includes(oid)) return Number.isFinite(Number(value)) ? Number(value) : value;
+  if (oid === 16) return value === "t";
+  return oid === 114 || oid === 3802 ? JSON.parse(value) : value;
 }
 
 const csvField = (value: string | null): string => {
@@ -219,14 +213,14 @@ const HELP = `Statements end with a semicolon.
   \\x         show each value on a line of its own, and whole
   \\i FILE    run a file      \\q         quit (also Ctrl-D)`;
 
-async function typed(shell: SqlShell, client: PgClient, { output, signal }: CommandContext): Promise<void> {
+async function typed(shell: SqlShell, client: PgSession, { output, signal }: CommandContext): Promise<void> {
   const lines = await TypedLines.open(join(homedir(), ".althing_sql_history"), () => client.cancel(), signal);
   output.note("\\? for help, \\q to quit");
   /** The beginning of a statement, and all that was typed since the last whole one. */
   let [pending, entry] = ["", ""];
   try {
     for (;;) {
-      const state = client.transaction === "I" ? "" : client.transaction === "T" ? "*" : "!";
+      const state = { none: "", open: "*", failed: "!" }[client.transaction];
       const line = await lines.next(`althing${state}${pending === "" ? "=" : "-"}> `);
       if (line.type !== "line") {
         if (line.type === "end") return;

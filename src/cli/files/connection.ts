@@ -3,6 +3,7 @@ import { HttpFiles } from "../../client/http-files.ts";
 import type { AccessKey } from "../../client/request-signer.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Files } from "../../fs/files/files.ts";
+import { NodeClock } from "../../host/node-clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { isLoopback } from "../../protocols/address.ts";
@@ -35,7 +36,10 @@ export async function withFiles<T extends ExitName | object>(
     retryForMs: options.timeout ?? PATIENCE_MS,
   });
   try {
-    return await work({ service, files: new Files(service, { kernels: nodeKernels, random: new NodeRandom() }) });
+    return await work({
+      service,
+      files: new Files(service, { clock: new NodeClock(), kernels: nodeKernels, random: new NodeRandom() }),
+    });
   } catch (error) {
     throw explained(error);
   } finally {

@@ -50,6 +50,7 @@ export class GrpcConnection {
   readonly #session: http2.ClientHttp2Session;
   readonly #keepalive: NodeJS.Timeout;
   #lastAck = performance.now();
+  #openCalls = 0;
 
   private constructor(endpoint: string, session: http2.ClientHttp2Session) {
     this.endpoint = endpoint;
@@ -141,7 +142,12 @@ export class GrpcConnection {
     };
     if (options.timeoutMs !== undefined) headers["grpc-timeout"] = grpcTimeout(options.timeoutMs);
     try {
-      return this.#session.request(headers);
+      const stream = this.#session.request(headers);
+      // Only an open call keeps the process alive.
+      if (this.#openCalls++ === 0) this.#session.ref();
+      return stream.once("close", () => {
+        if (--this.#openCalls === 0) this.#session.unref();
+      });
     } catch (error) {
       throw this.#error(grpcCode.unavailable, reasonOf(error), "not-sent");
     }

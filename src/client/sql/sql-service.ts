@@ -1,25 +1,29 @@
-/** SQL of a node, as its application calls it: text in, text out, so that every call can cross a thread. */
+/** The contract below `Sql`. Parameters and results are strings, so every call can cross a thread or a socket. */
 import type { ColumnType } from "./sql-values.ts";
 
 export interface SqlRequest {
-  /** Of `open`. Without one the statement is a transaction of its own. */
+  /** A session from `open`. Without one, the request is a transaction of its own. */
   readonly session?: number | undefined;
   readonly text: string;
-  readonly parameters: readonly (string | null)[];
+  /** Undefined: `text` is a script of any number of statements, and its results are discarded. */
+  readonly parameters: readonly (string | null)[] | undefined;
 }
 
-export interface SqlAnswer {
+export interface SqlResponse {
   readonly columns: readonly (ColumnType & { readonly name: string })[];
   readonly rows: readonly (readonly (string | null)[])[];
-  /** `UPDATE 5` */
+  /** The command tag, such as `UPDATE 5`. */
   readonly tag: string;
 }
 
-/** All of it fails with `SqlError`. */
+export const EMPTY_RESPONSE: SqlResponse = { columns: [], rows: [], tag: "" };
+
+/** Methods fail with `SqlError`, or with AlthingError CLOSED or UNREACHABLE. */
 export interface SqlService {
-  /** A session of its own, for a transaction. */
+  /** Reserves a session for a transaction. */
   open(): Promise<number>;
-  /** The transaction in it is rolled back, if it is still open. */
+  /** Cancels the running statement, rolls back an open transaction and releases the session. */
   close(session: number): Promise<void>;
-  run(request: SqlRequest): Promise<SqlAnswer>;
+  /** An aborted signal cancels the statement, which then fails with 57014 unless it has already finished. */
+  run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse>;
 }

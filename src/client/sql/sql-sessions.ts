@@ -1,190 +1,149 @@
 /**
- * The node's half of `node.sql`: sessions that statements of the application share.
+ * The connection pool behind `node.sql` and `connect().sql`.
  *
- * A statement outside of a transaction takes a session that nobody uses, or opens another one. So statements run side by side, as those of several
- * clients do. Those of one transaction run one after the other, also if the application does not wait for each: `Promise.all([sql`…`, sql`…`])`.
+ * A statement outside a transaction takes an idle connection or opens another one, so such statements run concurrently.
+ * The statements of one transaction run in the order of their calls, even if the application does not await each one.
  */
-import type { SqlServer, SqlSession } from "../../sql/contract/sql-session.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { SqlError } from "../../sql/sql-error.ts";
-import type { SqlAnswer, SqlRequest, SqlService } from "./sql-service.ts";
+import type { SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
 
-/** More wait for one that is done. */
-const SESSIONS_MAX = 64;
+/** One session of a SQL server. */
+export interface SqlConnection {
+  readonly inTransaction: boolean;
+  /** The connection must not be used for another caller. */
+  readonly isBroken: boolean;
+  /** One request at a time. It does not start the statement once `signal` is aborted. */
+  run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse>;
+  /** The running statement fails with 57014. Does nothing if there is none. */
+  cancel(): void;
+  close(): Promise<void>;
+}
 
-/** The session of a transaction, and its newest statement. */
-interface Owned {
-  readonly session: SqlSession;
+/** Further callers wait for a connection. */
+const CONNECTIONS_MAX = 64;
+
+/** The connection of a transaction. */
+interface Reserved {
+  readonly connection: SqlConnection;
+  /** The latest statement. */
   last: Promise<unknown>;
-  /** BEGIN was run. When no transaction is open after that, it is over. */
+  /** BEGIN has run. The transaction has ended if the connection has no transaction afterwards. */
   hasBegun: boolean;
 }
 
-const silent = { notice: () => undefined, notification: () => undefined, setting: () => undefined };
-
 export class SqlSessions implements SqlService {
-  readonly #server: SqlServer;
-  readonly #free: SqlSession[] = [];
-  readonly #waiting: ((session: SqlSession | Promise<SqlSession>) => void)[] = [];
-  /** They have lost an advisory lock. One more statement hears of that, and then they go. */
-  readonly #terminated = new WeakSet<SqlSession>();
-  readonly #owned = new Map<number, Owned>();
+  readonly #connect: () => Promise<SqlConnection>;
+  readonly #idle: SqlConnection[] = [];
+  readonly #waiting: ((connection: SqlConnection | Promise<SqlConnection>) => void)[] = [];
+  readonly #reserved = new Map<number, Reserved>();
   #count = 0;
-  #numbers = 0;
+  #lastNumber = 0;
+  #isClosed = false;
 
-  constructor(server: SqlServer) {
-    this.#server = server;
-  }
-
-  async #take(): Promise<SqlSession> {
-    const free = this.#free.pop();
-    if (free !== undefined) return free;
-    if (this.#count >= SESSIONS_MAX) return await new Promise((resolve) => this.#waiting.push(resolve));
-    this.#count++;
-    try {
-      const listener = { ...silent, terminated: () => void this.#terminated.add(session) };
-      const session: SqlSession = await this.#server.open({
-        user: "althing",
-        database: "althing",
-        settings: new Map(),
-        listener,
-      });
-      return session;
-    } catch (error) {
-      this.#count--;
-      throw error;
-    }
-  }
-
-  #give(session: SqlSession): void {
-    const next = this.#waiting.shift();
-    if (this.#terminated.has(session)) {
-      this.#count--;
-      next?.(this.#take());
-    } else if (next === undefined) this.#free.push(session);
-    else next(session);
+  constructor(connect: () => Promise<SqlConnection>) {
+    this.#connect = connect;
   }
 
   async open(): Promise<number> {
-    const number = ++this.#numbers;
-    this.#owned.set(number, { session: await this.#take(), last: Promise.resolve(), hasBegun: false });
+    const number = ++this.#lastNumber;
+    this.#reserved.set(number, { connection: await this.#acquire(), last: Promise.resolve(), hasBegun: false });
     return number;
   }
 
   async close(number: number): Promise<void> {
-    const owned = this.#owned.get(number);
-    if (owned === undefined) return;
-    this.#owned.delete(number);
-    const { session } = owned;
-    session.cancel(); // a statement that the application did not wait for
+    const reserved = this.#reserved.get(number);
+    if (reserved === undefined) return;
+    this.#reserved.delete(number);
+    reserved.connection.cancel(); // a statement that the application did not await
+    await inOrder(reserved, () => this.#release(reserved.connection));
+  }
+
+  async run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+    const { session } = request;
+    if (session === undefined) return await this.#runAlone(request, signal);
+    const reserved = this.#reserved.get(session);
+    if (reserved === undefined) throw transactionEnded();
+    return await inOrder(reserved, async () => {
+      const { connection } = reserved;
+      if (!this.#reserved.has(session) || (reserved.hasBegun && !connection.inTransaction)) throw transactionEnded();
+      const response = await runOn(connection, request, signal);
+      reserved.hasBegun ||= connection.inTransaction;
+      return response;
+    });
+  }
+
+  /** New statements and transactions fail with CLOSED. Running ones continue, and their connections close afterwards. */
+  async end(): Promise<void> {
+    this.#isClosed = true;
+    for (const resolve of this.#waiting.splice(0)) resolve(this.#acquire());
+    await Promise.all(this.#idle.splice(0).map((connection) => connection.close()));
+  }
+
+  async #runAlone(request: SqlRequest, signal: AbortSignal | undefined): Promise<SqlResponse> {
+    const connection = await this.#acquire();
     try {
-      await inTurn(owned, () => rollBack(session));
+      const response = await runOn(connection, request, signal);
+      if (!connection.inTransaction) return response;
+      throw new SqlError("0A000", "a statement cannot begin a transaction for the ones after it", {
+        hint: "The transaction was rolled back. Use sql.transaction(async (sql) => …).",
+      });
     } finally {
-      this.#give(session);
+      await this.#release(connection);
     }
   }
 
-  async run({ session: number, text, parameters }: SqlRequest): Promise<SqlAnswer> {
-    if (number !== undefined) {
-      const owned = this.#owned.get(number);
-      if (owned === undefined) throw isOver();
-      return await inTurn(owned, async () => {
-        const { session } = owned;
-        if (this.#owned.get(number) !== owned || (owned.hasBegun && session.transaction === "none")) throw isOver();
-        const answer = await runIn(session, text, parameters);
-        owned.hasBegun ||= session.transaction !== "none";
-        return answer;
-      });
+  async #acquire(): Promise<SqlConnection> {
+    if (this.#isClosed) throw new AlthingError("CLOSED", "Cannot run the statement: close() was called");
+    for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
+      if (!idle.isBroken) return idle;
+      this.#discard(idle);
     }
-    const session = await this.#take();
+    if (this.#count >= CONNECTIONS_MAX) return await new Promise((resolve) => this.#waiting.push(resolve));
+    this.#count++;
     try {
-      const answer = await runIn(session, text, parameters);
-      if (session.transaction === "none") return answer;
-      await rollBack(session); // the next statement may have another session, and this one would belong to somebody else
-      throw new SqlError("0A000", "a statement cannot begin a transaction for the ones after it", {
-        hint: "Use sql.transaction(async (sql) => …).",
-      });
-    } finally {
-      this.#give(session);
+      return await this.#connect();
+    } catch (error) {
+      this.#count--;
+      this.#waiting.shift()?.(this.#acquire());
+      throw error;
     }
+  }
+
+  /** Never fails: a connection that cannot roll back is closed, which rolls back too. */
+  async #release(connection: SqlConnection): Promise<void> {
+    if (connection.inTransaction && !connection.isBroken)
+      await connection.run({ text: "ROLLBACK", parameters: undefined }).catch(() => undefined);
+    const next = this.#waiting.shift();
+    if (connection.inTransaction || connection.isBroken || this.#isClosed) {
+      this.#discard(connection);
+      next?.(this.#acquire());
+    } else if (next === undefined) this.#idle.push(connection);
+    else next(connection);
+  }
+
+  #discard(connection: SqlConnection): void {
+    this.#count--;
+    void connection.close();
   }
 }
 
-/** What a string or a row takes in memory beside its content. */
-const TEXT_BYTES = 24;
+const transactionEnded = (): SqlError => new SqlError("25P01", "Cannot run the statement: its transaction has ended");
 
-const isOver = (): SqlError => new SqlError("25P01", "Cannot run the statement: its transaction is over");
-
-function inTurn<T>(owned: Owned, work: () => Promise<T>): Promise<T> {
-  const result = owned.last.then(work);
-  owned.last = result.catch(() => undefined); // whoever has called it hears of it
+function inOrder<T>(reserved: Reserved, work: () => Promise<T>): Promise<T> {
+  const result = reserved.last.then(work);
+  reserved.last = result.catch(() => undefined); // the caller receives the error
   return result;
 }
 
-async function rollBack(session: SqlSession): Promise<void> {
-  if (session.transaction !== "none") for await (const _ of session.query("ROLLBACK")) void _;
+function runOn(connection: SqlConnection, request: SqlRequest, signal: AbortSignal | undefined): Promise<SqlResponse> {
+  if (signal === undefined) return connection.run(request);
+  const cancel = (): void => connection.cancel();
+  signal.addEventListener("abort", cancel, { once: true });
+  return connection.run(request, signal).finally(() => signal.removeEventListener("abort", cancel));
 }
 
-async function runIn(session: SqlSession, text: string, parameters: readonly (string | null)[]): Promise<SqlAnswer> {
-  try {
-    const { parameterTypes } = await session.prepare("", text, []);
-    const { environment } = session;
-    if (parameters.length !== parameterTypes.length) {
-      throw new SqlError(
-        "08P01",
-        `the statement has ${parameterTypes.length} parameters, and ${parameters.length} were given`,
-      );
-    }
-    const values = parameters.map((value, i) => {
-      if (value?.includes("\0") === true)
-        throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
-      return value === null ? null : (parameterTypes[i]?.parse(value, -1, environment) ?? null);
-    });
-    await session.bind("", "", values);
-    const result = await session.execute("", 0, true);
-    switch (result.type) {
-      case "empty":
-        return { columns: [], rows: [], tag: "" };
-      case "done":
-        return { columns: [], rows: [], tag: result.tag };
-      case "rows": {
-        const rows: (readonly (string | null)[])[] = [];
-        const { budget } = environment;
-        let bytes = 0;
-        try {
-          for (let batch = await result.next(); batch !== undefined; batch = await result.next()) {
-            for (const row of batch) {
-              if (budget.isDue) await budget.pause();
-              const texts = row.map((value, i) =>
-                value === null ? null : (result.columns[i]?.type.textOf(value, environment) ?? null),
-              );
-              const size = texts.reduce((sum, text) => sum + TEXT_BYTES + (text?.length ?? 0), TEXT_BYTES);
-              budget.hold(size); // the whole result is in memory at once
-              bytes += size;
-              rows.push(texts);
-            }
-          }
-        } catch (error) {
-          session.fail();
-          throw error;
-        } finally {
-          budget.release(bytes);
-        }
-        const columns = result.columns.map(({ name, type }) => ({
-          name,
-          oid: type.oid,
-          ...(type.element === undefined ? {} : { element: type.element.oid }),
-        }));
-        return { columns, rows, tag: result.end?.type === "done" ? result.end.tag : "" };
-      }
-      case "copy-in":
-        return await result.fail("COPY needs a client of PostgreSQL's protocol");
-      case "copy-out":
-        throw new SqlError("0A000", "COPY TO STDOUT needs a client of PostgreSQL's protocol");
-    }
-  } catch (error) {
-    session.fail(); // it has not seen a parameter that makes no sense
-    throw error;
-  } finally {
-    await session.sync();
-  }
+/** For `SqlConnection.run`. */
+export function throwIfCancelled(signal: AbortSignal | undefined): void {
+  if (signal?.aborted === true) throw new SqlError("57014", "canceling statement due to user request");
 }

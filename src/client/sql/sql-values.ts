@@ -1,21 +1,21 @@
 /**
- * Values of SQL as values of JavaScript, and back. Between threads they are text.
+ * Converts between JavaScript values and the text format of SQL values.
  *
  * | SQL | JavaScript |
  * |---|---|
  * | boolean | boolean |
  * | smallint, integer, oid, real, double precision | number |
- * | bigint | number, and bigint beyond 2^53 |
+ * | bigint | number, bigint or string, as the option `int8` selects |
  * | numeric, uuid, time, interval, text | string |
  * | date, timestamp, timestamptz | Date; ±infinity is a string |
- * | json, jsonb | what JSON.parse gives |
+ * | json, jsonb | the result of JSON.parse |
  * | bytea | Uint8Array |
  * | arrays | arrays |
  */
 import { hexOf } from "../../base/bytes.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 
-/** The numbers of PostgreSQL's types. */
+/** PostgreSQL's type OIDs. */
 const BOOL = 16;
 const BYTEA = 17;
 const INT8 = 20;
@@ -23,29 +23,38 @@ const numbers: ReadonlySet<number> = new Set([21, 23, 26, 700, 701]);
 const json: ReadonlySet<number> = new Set([114, 3802]);
 const dates: ReadonlySet<number> = new Set([1082, 1114, 1184]);
 
-/** How a column's text is read. */
+export const int8Types = ["number", "bigint", "string"] as const;
+export type Int8Type = (typeof int8Types)[number];
+
 export interface ColumnType {
   readonly oid: number;
-  /** Of the items of an array. */
-  readonly element?: number;
+  /** The OID of the elements, if the type is an array. */
+  readonly element?: number | undefined;
 }
 
-export function valueOf(text: string | null, { oid, element }: ColumnType): unknown {
+export function valueOf(text: string | null, { oid, element }: ColumnType, int8: Int8Type): unknown {
   if (text === null) return null;
-  if (element !== undefined) return arrayOf(text, element);
+  if (element !== undefined) return arrayOf(text, element, int8);
   if (oid === BOOL) return text === "t";
   if (numbers.has(oid)) return Number(text);
-  if (oid === INT8) {
-    const value = Number(text);
-    return Number.isSafeInteger(value) ? value : BigInt(text);
-  }
+  if (oid === INT8) return int8Of(text, int8);
   if (json.has(oid)) return JSON.parse(text) as unknown;
   if (oid === BYTEA) return Uint8Array.from(Buffer.from(text.slice(2), "hex"));
   if (dates.has(oid)) return dateOf(text, oid);
   return text;
 }
 
-/** Timestamps without a zone are taken as UTC, which is what they were written as. */
+function int8Of(text: string, type: Int8Type): number | bigint | string {
+  if (type !== "number") return type === "bigint" ? BigInt(text) : text;
+  const value = Number(text);
+  if (Number.isSafeInteger(value)) return value;
+  throw new SqlError("22003", `bigint value ${text} is out of range for a JavaScript number`, {
+    detail: "The statement has run; only the conversion of its result failed.",
+    hint: 'Use sql.with({ int8: "bigint" }) or sql.with({ int8: "string" }).',
+  });
+}
+
+/** A timestamp without a time zone is read as UTC, as `parameterText` writes it. */
 function dateOf(text: string, oid: number): Date | string {
   if (text.endsWith("infinity") || text.endsWith(" BC")) return text;
   const TIMESTAMPTZ = 1184;
@@ -58,19 +67,19 @@ function dateOf(text: string, oid: number): Date | string {
 }
 
 /** `{1,NULL,"a b",{…}}`, perhaps with bounds in front: `[0:1]={1,2}`. */
-function arrayOf(text: string, element: number): unknown {
+function arrayOf(text: string, element: number, int8: Int8Type): unknown {
   let at = text.indexOf("{");
   const list = (): unknown[] => {
     const items: unknown[] = [];
     at++; // {
     while (text[at] !== "}") {
       if (text[at] === "{") items.push(list());
-      else if (text[at] === '"') items.push(valueOf(quoted(), { oid: element }));
+      else if (text[at] === '"') items.push(valueOf(quoted(), { oid: element }, int8));
       else {
         const from = at;
         while (text[at] !== "," && text[at] !== "}") at++;
         const item = text.slice(from, at);
-        items.push(item === "NULL" ? null : valueOf(item, { oid: element }));
+        items.push(item === "NULL" ? null : valueOf(item, { oid: element }, int8));
       }
       if (text[at] === ",") at++;
     }
@@ -89,7 +98,7 @@ function arrayOf(text: string, element: number): unknown {
   return list();
 }
 
-/** What a program may pass as a parameter. Objects become JSON. */
+/** The value of a parameter. Objects become JSON. */
 export type SqlParameter =
   | null
   | undefined
@@ -102,15 +111,15 @@ export type SqlParameter =
   | readonly unknown[]
   | object;
 
-/** As PostgreSQL reads it. The statement decides which type it is. */
+/** The value in PostgreSQL's text format. The statement determines its type. */
 export function parameterText(value: SqlParameter): string | null {
   if (value === null || value === undefined) return null;
   if (typeof value === "string") return value;
   if (typeof value !== "object") return String(value);
   if (value instanceof Promise) {
-    // Other libraries join statements so. As JSON it would be `{}`.
+    // Other libraries compose statements this way. As JSON, the promise would become `{}`.
     throw new SqlError("0A000", "a promise or another statement as a parameter is not supported", {
-      hint: "Await it first, or put the text together for sql.query(text, parameters).",
+      hint: "Await it first, or build the SQL text for sql.query(text, parameters).",
     });
   }
   if (value instanceof Date) return value.toISOString();

@@ -1,149 +1,259 @@
 /**
- * SQL for the program that a node runs in.
+ * The `Sql` interface of `node.sql` and `connect().sql`.
  *
  * ```ts
  * const users = await node.sql<{ id: number; name: string }>`select id, name from users where age > ${18}`;
  * ```
  *
- * What stands in `${…}` is sent as a parameter, never as text of the statement, so it cannot change what the statement does.
+ * Each `${…}` is sent as a parameter and never becomes SQL text, which prevents SQL injection.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { CallerDeadline } from "../../database/caller-deadline.ts";
 import { type IsolationOption, isolationLevelOf } from "../../database/isolation-level.ts";
+import { transactionRetryPolicy } from "../../database/transaction-runner.ts";
+import { checkWaitOptions, type WaitOptions, withDeadline } from "../../ports/deadline.ts";
+import { Retries, type RetryPorts } from "../../ports/retry.ts";
 import { SqlError } from "../../sql/sql-error.ts";
-import type { SqlAnswer, SqlService } from "./sql-service.ts";
-import { parameterText, type SqlParameter, valueOf } from "./sql-values.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
+import { type Int8Type, int8Types, parameterText, type SqlParameter, valueOf } from "./sql-values.ts";
 
-/** An array of rows, with what else the server said. */
+/** The rows of a statement, with its command tag. */
 export type SqlRows<Row> = readonly Row[] & {
-  /** Rows that were returned, or changed by INSERT, UPDATE or DELETE. */
+  /** The number of rows returned, or changed by INSERT, UPDATE or DELETE. */
   readonly count: number;
-  /** The statement's tag: `UPDATE 5`. */
+  /** The command tag, such as `UPDATE 5`. */
   readonly command: string;
 };
 
 type AnyRow = Readonly<Record<string, unknown>>;
 
-export interface Sql {
-  /** One statement. Fails with `SqlError`, whose `sqlState` is PostgreSQL's code. */
-  <Row extends object = AnyRow>(
-    text: TemplateStringsArray,
-    ...parameters: readonly SqlParameter[]
-  ): Promise<SqlRows<Row>>;
-  /** The same with the text as a value, and `$1`, `$2`, … in it. */
-  query<Row extends object = AnyRow>(text: string, parameters?: readonly SqlParameter[]): Promise<SqlRows<Row>>;
+export interface SqlOptions extends WaitOptions {
   /**
-   * Runs `work` in one transaction. Commits when it returns, and rolls back when it throws. After a conflict with another transaction (40001, 40P01) it runs
-   * again, so it should do nothing but SQL.
+   * The JavaScript type of `bigint` columns, including `count(*)`. Default `"number"`, which fails with 22003 for a
+   * value outside ±(2^53 − 1).
    */
-  transaction<T>(work: (sql: Sql) => Promise<T>, options?: SqlTransactionOptions): Promise<T>;
+  readonly int8?: Int8Type | undefined;
 }
 
-export interface SqlTransactionOptions {
+export interface SqlTransactionOptions extends SqlOptions {
   /** Default READ COMMITTED, as in PostgreSQL. */
   readonly isolation?: IsolationOption;
   /** Writes fail with 25006. Default false. */
   readonly readOnly?: boolean;
-  /** How often it may run again. Default 10. */
-  readonly retries?: number;
+  /** The maximum number of attempts, including the first one. Default 21. */
+  readonly maxAttempts?: number;
 }
 
-export function sqlOf(service: SqlService, session?: number): Sql {
+/** Statements fail with `SqlError`, whose `code` is the SQLSTATE, or with AlthingError ABORTED, TIMEOUT or CLOSED. */
+export interface Sql {
+  /** Runs one statement. */
+  <Row extends object = AnyRow>(
+    text: TemplateStringsArray,
+    ...parameters: readonly SqlParameter[]
+  ): Promise<SqlRows<Row>>;
+  /** Runs one statement with the placeholders `$1`, `$2`, …. */
+  query<Row extends object = AnyRow>(
+    text: string,
+    parameters?: readonly SqlParameter[],
+    options?: SqlOptions,
+  ): Promise<SqlRows<Row>>;
+  /**
+   * Runs a script, such as a migration file, and discards its results. The script is one transaction unless it has its
+   * own BEGIN and COMMIT.
+   */
+  exec(script: string, options?: WaitOptions): Promise<void>;
+  /**
+   * Runs `work` in a transaction, which commits when `work` returns and rolls back when it throws. After a conflict
+   * (40001, 40P01) `work` is retried with backoff, so it should have no other side effects. `signal` and `timeoutMs`
+   * cover all attempts, and fail the call with ABORTED or TXN_TIMEOUT, or with OUTCOME_UNKNOWN during the commit.
+   * Inside a transaction this creates a savepoint, and takes no options.
+   */
+  transaction<T>(work: (sql: Sql) => Promise<T>, options?: SqlTransactionOptions): Promise<T>;
+  /** Returns a `Sql` whose calls have these default options: ``await sql.with({ timeoutMs: 500 })`select 1` ``. */
+  with(options: SqlOptions): Sql;
+}
+
+export interface SqlPorts extends RetryPorts {
+  readonly clock: Clock;
+}
+
+/** An open transaction or savepoint. */
+interface Block {
+  readonly session: number;
+  /** The latest savepoint. Savepoints run one at a time, because a rollback undoes everything after its savepoint. */
+  lastSavepoint: Promise<unknown>;
+}
+
+interface Context {
+  readonly service: SqlService;
+  readonly ports: SqlPorts;
+  readonly defaults: SqlOptions;
+  readonly block?: Block;
+}
+
+const sqlOptionNames = ["signal", "timeoutMs", "int8"] as const;
+
+export const openSql = (service: SqlService, ports: SqlPorts): Sql => sqlOf({ service, ports, defaults: {} });
+
+function sqlOf(context: Context): Sql {
+  const { service, ports, defaults, block } = context;
+  const run = (text: string, parameters: SqlRequest["parameters"], options: WaitOptions): Promise<SqlResponse> => {
+    if (typeof text !== "string") throw invalid("run the statement", "its text must be a string");
+    return withDeadline(ports.clock, "run the statement", options, (signal) =>
+      service.run({ session: block?.session, text, parameters }, signal),
+    );
+  };
   const query = async <Row extends object>(
     text: string,
     parameters: readonly SqlParameter[] = [],
+    given?: SqlOptions,
   ): Promise<SqlRows<Row>> => {
-    const { columns, rows, tag } = await service.run({ session, text, parameters: parameters.map(parameterText) });
-    const objects = rows.map((row) => {
-      const object: Record<string, unknown> = {};
-      for (const [i, column] of columns.entries()) {
-        const value = valueOf(row[i] ?? null, column);
-        // An assignment to `__proto__` would replace the row's prototype.
-        if (column.name !== "__proto__") object[column.name] = value;
-        else
-          Object.defineProperty(object, column.name, { value, enumerable: true, writable: true, configurable: true });
-      }
-      return object as Row; // the caller says what the statement returns
-    });
-    const count = Number(/ (\d+)$/.exec(tag)?.[1] ?? objects.length);
-    return Object.assign(objects, { count, command: tag });
+    if (!Array.isArray(parameters)) throw invalid("run the statement", "the parameters must be an array");
+    const options = merged("run the statement", defaults, given, sqlOptionNames);
+    return rowsOf(await run(text, parameters.map(parameterText), options), options.int8 ?? "number");
   };
   const tagged = <Row extends object>(
     text: TemplateStringsArray,
     ...parameters: readonly SqlParameter[]
   ): Promise<SqlRows<Row>> => {
-    if (typeof text === "string")
-      throw new TypeError("Cannot call sql with a text: write sql`…`, or sql.query(text, parameters)");
+    if (!Array.isArray(text))
+      throw new TypeError("Cannot call sql as a function: write sql`…`, or sql.query(text, parameters)");
     return query<Row>(
-      text.reduce((all, part, i) => `${all}$${i}${part}`),
+      text.reduce((all: string, part: string, i) => `${all}$${i}${part}`),
       parameters,
     );
   };
-  let inner: Promise<unknown> = Promise.resolve();
-  const transaction = async <T>(work: (sql: Sql) => Promise<T>, options: SqlTransactionOptions = {}): Promise<T> => {
-    if (session !== undefined) {
-      const [name] = Object.entries(options).find(([, value]) => value !== undefined) ?? [];
-      if (name !== undefined) throw invalid(`an inner transaction is a savepoint, and has no option ${name}`);
-      // One after the other: a savepoint takes back everything that came after it.
-      const result = inner.then(() => savepoint(service, session, work));
-      inner = result.catch(() => undefined);
-      return await result;
+  const methods: Pick<Sql, keyof Sql> = {
+    query,
+    exec: async (script, options) => {
+      await run(script, undefined, merged("run the script", defaults, options, ["signal", "timeoutMs"]));
+    },
+    transaction: (work, options) =>
+      block === undefined ? transaction(context, work, options) : savepoint(context, block, work, options),
+    with: (options) =>
+      sqlOf({ ...context, defaults: merged("set the SQL options", defaults, options, sqlOptionNames) }),
+  };
+  return Object.assign(tagged, methods);
+}
+
+const invalid = (action: string, why: string): AlthingError =>
+  new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${why}`);
+
+/** Checks the given options and adds the defaults. Throws REQUEST_INVALID. */
+function merged(action: string, defaults: SqlOptions, given: SqlOptions | undefined, known: readonly string[]) {
+  if (given === undefined) return defaults;
+  checkKnownOptions(action, given, known);
+  checkWaitOptions(action, given);
+  const { signal = defaults.signal, timeoutMs = defaults.timeoutMs, int8 = defaults.int8 } = given;
+  if (int8 !== undefined && !int8Types.includes(int8))
+    throw invalid(action, 'int8 must be "number", "bigint" or "string"');
+  return { signal, timeoutMs, int8 };
+}
+
+function rowsOf<Row>({ columns, rows, tag }: SqlResponse, int8: Int8Type): SqlRows<Row> {
+  const objects = rows.map((row) => {
+    const object: Record<string, unknown> = {};
+    for (const [i, column] of columns.entries()) {
+      const value = valueOf(row[i] ?? null, column, int8);
+      // An assignment to `__proto__` would replace the row's prototype.
+      if (column.name !== "__proto__") object[column.name] = value;
+      else Object.defineProperty(object, column.name, { value, enumerable: true, writable: true, configurable: true });
     }
-    const begin = beginStatement(options);
-    for (let left = options.retries ?? 10; ; left--) {
-      const own = await service.open();
+    return object as Row; // the caller declares what the statement returns
+  });
+  return Object.assign(objects, { count: Number(/ (\d+)$/.exec(tag)?.[1] ?? objects.length), command: tag });
+}
+
+const ACTION = "run the transaction";
+const transactionOptionNames = ["isolation", "readOnly", "maxAttempts", ...sqlOptionNames];
+
+async function transaction<T>(
+  context: Context,
+  work: (sql: Sql) => Promise<T>,
+  options: SqlTransactionOptions = {},
+): Promise<T> {
+  const { signal, timeoutMs, int8 } = merged(ACTION, context.defaults, options, transactionOptionNames);
+  const { isolation, readOnly = false, maxAttempts = transactionRetryPolicy.maxAttempts } = options;
+  if (typeof readOnly !== "boolean") throw invalid(ACTION, "readOnly must be true or false");
+  if (typeof maxAttempts !== "number" || !(maxAttempts >= 1)) throw invalid(ACTION, "maxAttempts must be at least 1");
+  const level = isolation === undefined ? "" : ` ISOLATION LEVEL ${isolationLevelOf(isolation).replace("-", " ")}`;
+  const begin = `BEGIN${level}${readOnly ? " READ ONLY" : ""}`;
+  const retries = new Retries(context.ports, { ...transactionRetryPolicy, maxAttempts });
+  const deadline = new CallerDeadline(context.ports.clock, {
+    ...(signal === undefined ? {} : { signal }),
+    ...(timeoutMs === undefined ? {} : { timeoutMs }),
+  });
+  try {
+    for (;;) {
       try {
-        return await inTransaction(service, own, work, begin);
+        return await attempt({ ...context, defaults: { int8 } }, begin, deadline, work);
       } catch (error) {
-        if (left <= 0 || !(error instanceof SqlError) || !["40001", "40P01"].includes(error.sqlState)) throw error;
-      } finally {
-        await service.close(own);
+        const isConflict = error instanceof SqlError && (error.code === "40001" || error.code === "40P01");
+        if (!isConflict || !(await deadline.race(retries.wait()))) throw error;
       }
     }
-  };
-  return Object.assign(tagged, { query, transaction });
-}
-
-const invalid = (why: string): AlthingError =>
-  new AlthingError("REQUEST_INVALID", `Cannot run the transaction: ${why}`);
-
-/** Checks the options. Fails with REQUEST_INVALID. */
-function beginStatement(options: SqlTransactionOptions): string {
-  checkKnownOptions("run the transaction", options, ["isolation", "readOnly", "retries"]);
-  const { isolation, readOnly = false, retries = 0 } = options;
-  if (typeof readOnly !== "boolean") throw invalid("readOnly must be true or false");
-  if (typeof retries !== "number" || !(retries >= 0)) throw invalid("retries must be a number from 0");
-  const level = isolation === undefined ? "" : ` ISOLATION LEVEL ${isolationLevelOf(isolation).replace("-", " ")}`;
-  return `BEGIN${level}${readOnly ? " READ ONLY" : ""}`;
-}
-
-async function inTransaction<T>(
-  service: SqlService,
-  session: number,
-  work: (sql: Sql) => Promise<T>,
-  begin: string,
-): Promise<T> {
-  const run = (text: string): Promise<SqlAnswer> => service.run({ session, text, parameters: [] });
-  await run(begin);
-  const result = await work(sqlOf(service, session));
-  const { tag } = await run("COMMIT");
-  if (tag === "COMMIT") return result;
-  // PostgreSQL answers COMMIT with ROLLBACK then, which nobody would notice here.
-  throw new SqlError("25P02", "the transaction was rolled back, because a statement in it had failed", {
-    hint: "To go on after an error, run the statement in an inner transaction.",
-  });
-}
-
-/** A transaction in a transaction: what it did is undone if it throws, and the outer one may go on. */
-async function savepoint<T>(service: SqlService, session: number, work: (sql: Sql) => Promise<T>): Promise<T> {
-  const run = (text: string): Promise<unknown> => service.run({ session, text, parameters: [] });
-  await run("SAVEPOINT inner_transaction");
-  try {
-    const result = await work(sqlOf(service, session));
-    await run("RELEASE SAVEPOINT inner_transaction");
-    return result;
-  } catch (error) {
-    await run("ROLLBACK TO SAVEPOINT inner_transaction");
-    throw error;
+  } finally {
+    deadline.close();
   }
+}
+
+async function attempt<T>(
+  context: Context,
+  begin: string,
+  deadline: CallerDeadline,
+  work: (sql: Sql) => Promise<T>,
+): Promise<T> {
+  const { service } = context;
+  const opening = service.open();
+  try {
+    const session = await deadline.race(opening);
+    const run = (text: string): Promise<SqlResponse> => deadline.race(service.run({ session, text, parameters: [] }));
+    await run(begin);
+    const result = await deadline.race(
+      work(sqlOf({ ...context, block: { session, lastSavepoint: Promise.resolve() } })),
+    );
+    if (deadline.end !== undefined) throw deadline.end;
+    const { tag } = await run("COMMIT").catch((cause: unknown) => {
+      if (cause !== deadline.end) throw cause;
+      const message = "Cannot tell whether the transaction has committed: the call was cancelled during the commit";
+      throw new AlthingError("OUTCOME_UNKNOWN", message, { cause });
+    });
+    if (tag === "COMMIT") return result;
+    // PostgreSQL responds to the COMMIT of a failed transaction with the tag ROLLBACK, and without an error.
+    throw new SqlError("25P02", "the transaction was rolled back, because a statement in it had failed", {
+      hint: "To continue after an error, run the statement in an inner transaction.",
+    });
+  } finally {
+    // A failure to close cannot change the outcome, and a caller whose deadline has passed does not wait for it.
+    await deadline.race(opening.then((session) => service.close(session))).catch(() => undefined);
+  }
+}
+
+/** An inner transaction: if `work` throws, its changes are undone and the outer transaction may continue. */
+async function savepoint<T>(
+  context: Context,
+  block: Block,
+  work: (sql: Sql) => Promise<T>,
+  options: SqlTransactionOptions = {},
+): Promise<T> {
+  const [name] = Object.entries(options).find(([, value]) => value !== undefined) ?? [];
+  if (name !== undefined) throw invalid(ACTION, `an inner transaction is a savepoint, and has no option ${name}`);
+  const { session } = block;
+  const run = (text: string): Promise<unknown> => context.service.run({ session, text, parameters: [] });
+  const done = block.lastSavepoint.then(async () => {
+    await run("SAVEPOINT inner_transaction");
+    try {
+      const result = await work(sqlOf({ ...context, block: { session, lastSavepoint: Promise.resolve() } }));
+      await run("RELEASE SAVEPOINT inner_transaction");
+      return result;
+    } catch (error) {
+      await run("ROLLBACK TO SAVEPOINT inner_transaction");
+      await run("RELEASE SAVEPOINT inner_transaction"); // an enclosing savepoint has the same name
+      throw error;
+    }
+  });
+  block.lastSavepoint = done.catch(() => undefined);
+  return await done;
 }

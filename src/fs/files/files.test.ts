@@ -1,6 +1,7 @@
 /** The file API over an object store in memory: what programs see, and what they are told when they are wrong. */
 import { Blob } from "node:buffer";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { NodeClock } from "../../host/node-clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { FileWorld } from "../testing/file-world.ts";
@@ -9,7 +10,7 @@ import { StoredFiles } from "./stored-files.ts";
 
 let world: FileWorld;
 let files: Files;
-const ports = { kernels: nodeKernels, random: new NodeRandom() };
+const ports = { clock: new NodeClock(), kernels: nodeKernels, random: new NodeRandom() };
 const all = async <T>(items: AsyncIterable<T>): Promise<readonly T[]> => {
   const found: T[] = [];
   for await (const item of items) found.push(item);

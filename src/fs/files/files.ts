@@ -1,12 +1,13 @@
 /**
- * Files for TypeScript programs: buckets, and in them files of any size, named by paths such as `photos/2024/cat.jpg`.
- * Leaves  the requests to a `FileService`: this node, the one in another thread, or a cluster over HTTP.
- * Source  `docs/guide/files.md`, which explains it to users. The names follow the Fetch Standard (`text`, `json`, `bytes`) and the file
- *         functions of Node.js and Deno.
+ * The file API: buckets with files of any size, named by paths such as `photos/2024/cat.jpg`.
+ * Leaves  the requests to a `FileService`: this node, a node in another thread, or a cluster over HTTP.
+ * Source  the method names follow the Fetch Standard (`text`, `json`, `bytes`) and the file APIs of Node.js and Deno.
  */
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { Deadline, type WaitOptions, waitOptionNames, withDeadline } from "../../ports/deadline.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Random } from "../../ports/random.ts";
 import { comparePaths } from "../namespace/name-order.ts";
@@ -14,7 +15,9 @@ import { type FileData, partsOf } from "./file-data.ts";
 import type {
   BlockLocation,
   BucketEntry,
+  FileCallName,
   FileCallOptions,
+  FileCalls,
   FileInfo,
   FileService,
   Quota,
@@ -27,7 +30,7 @@ import { type FileSplit, splitsOf } from "./splits.ts";
 import { digestOf, upload, type UploadOptions } from "./upload.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 
-export interface ReadOptions extends FileCallOptions {
+export interface ReadOptions extends WaitOptions {
   /** The first byte. Default 0. */
   readonly from?: number;
   /** The end of the range, which is not included. Default: the end of the file. */
@@ -36,19 +39,27 @@ export interface ReadOptions extends FileCallOptions {
   readonly ifMatch?: string;
 }
 
-export interface ListOptions extends FileCallOptions {
-  /** Paths that have it behind the given beginning are told as one folder. Usually `/`. Default: there are no folders. */
+export interface ListOptions extends WaitOptions {
+  /**
+   * Groups paths that contain the delimiter after the prefix into one folder entry. Usually `/`. Default: no folders.
+   */
   readonly delimiter?: string;
 }
 
 export type FileEntry = ({ readonly type: "file" } & FileInfo) | { readonly type: "folder"; readonly path: string };
 
-export interface AppendOptions extends FileCallOptions {
-  /** A repeated call with the same token changes nothing. Default: a random one, so that a call counts once whatever happens. */
+export interface AppendOptions extends WaitOptions {
+  /** An idempotency token: a retry with the same token changes nothing. Default: a random token for each call. */
   readonly token?: string;
 }
 
+export interface WriteOptions extends Omit<UploadOptions, "signal">, WaitOptions {}
+
+/** The part of `Files` that applications see. The node or the client that owns it closes it. */
+export type FileApi = Omit<Files, "close" | "rejectNewCalls" | typeof Symbol.asyncDispose>;
+
 export interface FilesPorts {
+  readonly clock: Pick<Clock, "timer">;
   readonly kernels: Pick<Kernels, "md5">;
   readonly random: Random;
 }
@@ -60,12 +71,14 @@ const TOKEN_BYTES = 16;
 const REMOVE_FILES = 1_000;
 
 /**
- * Methods fail with AlthingError: NOT_FOUND, ALREADY_EXISTS, CHECK_FAILED, QUOTA_EXCEEDED, DISK_FULL, REQUEST_INVALID, and the errors of a cluster
- * that cannot answer. The guide says what to do for each.
+ * Methods fail with AlthingError: NOT_FOUND, ALREADY_EXISTS, CHECK_FAILED, QUOTA_EXCEEDED, DISK_FULL, REQUEST_INVALID,
+ * and the errors of an unavailable cluster. `timeoutMs` covers the whole call, except in `list`, `trash` and
+ * `emptyTrash`, where it covers each page.
  */
 export class Files {
   readonly #service: FileService;
   readonly #ports: FilesPorts;
+  #rejectsCalls = false;
 
   constructor(service: FileService, ports: FilesPorts) {
     this.#service = service;
@@ -74,70 +87,70 @@ export class Files {
 
   // buckets
 
-  async buckets(options?: FileCallOptions): Promise<readonly BucketEntry[]> {
+  async buckets(options?: WaitOptions): Promise<readonly BucketEntry[]> {
     return (await this.#call("buckets", {}, options)).buckets;
   }
 
   /** Fails with ALREADY_EXISTS. */
-  async createBucket(bucket: string, options?: FileCallOptions): Promise<void> {
+  async createBucket(bucket: string, options?: WaitOptions): Promise<void> {
     await this.#call("create-bucket", { bucket }, options);
   }
 
-  /** Fails with CONFLICT while there is something in it. */
-  async removeBucket(bucket: string, options?: FileCallOptions): Promise<void> {
+  /** Fails with CONFLICT unless the bucket is empty. */
+  async removeBucket(bucket: string, options?: WaitOptions): Promise<void> {
     await this.#call("remove-bucket", { bucket }, options);
   }
 
-  /** Of a bucket, or of a folder, whose path ends in `/`. Null: no limit. */
-  async quota(path: string, options?: FileCallOptions): Promise<Quota> {
+  /** The quota of a bucket, or of a folder, whose path ends in `/`. Null means no limit. */
+  async quota(path: string, options?: WaitOptions): Promise<Quota> {
     return await this.#call("quota", { path }, options);
   }
 
   /**
-   * Hard limits for a bucket or a folder. A field that is not given stays as it is; null removes the limit. The first quota of a folder reads the names of
-   * all its files, to count them.
+   * Sets hard limits for a bucket or a folder. An absent field is unchanged, and null removes the limit. Setting the
+   * first quota of a folder scans the names of all its files.
    */
-  async setQuota(path: string, quota: Partial<Quota>, options?: FileCallOptions): Promise<void> {
+  async setQuota(path: string, quota: Partial<Quota>, options?: WaitOptions): Promise<void> {
     checkKnownOptions("set the quota", quota, ["bytes", "files"]);
     await this.#call("quota", { path, ...quota }, options);
   }
 
   /** The folders with a quota whose paths begin with `path`, at most 1,000. */
-  async folderQuotas(path: string, options?: FileCallOptions): Promise<readonly (Quota & { readonly path: string })[]> {
+  async folderQuotas(path: string, options?: WaitOptions): Promise<readonly (Quota & { readonly path: string })[]> {
     return (await this.#call("quotas", { path }, options)).quotas;
   }
 
-  // what was
+  // snapshots and trash
 
   /**
-   * Keeps a bucket or a folder as it is now, at once and whatever is in it. Its files are then read below `<path>.snapshot/<name>/`, and can be copied from
-   * there. Fails with ALREADY_EXISTS.
+   * Takes an atomic snapshot of a bucket or folder, in constant time. Its files can be read and copied under
+   * `<path>.snapshot/<name>/`. Fails with ALREADY_EXISTS.
    */
-  async snapshot(path: string, name: string, options?: FileCallOptions): Promise<void> {
+  async snapshot(path: string, name: string, options?: WaitOptions): Promise<void> {
     await this.#call("make-snapshot", { path, name }, options);
   }
 
-  /** Those of a bucket or folder, and of the folders in it. */
-  async snapshots(path: string, options?: FileCallOptions): Promise<readonly SnapshotEntry[]> {
+  /** The snapshots of a bucket or folder, and of its subfolders. */
+  async snapshots(path: string, options?: WaitOptions): Promise<readonly SnapshotEntry[]> {
     return (await this.#call("snapshots", { path }, options)).snapshots;
   }
 
-  async removeSnapshot(path: string, name: string, options?: FileCallOptions): Promise<void> {
+  async removeSnapshot(path: string, name: string, options?: WaitOptions): Promise<void> {
     await this.#call("remove-snapshot", { path, name }, options);
   }
 
-  /** For how many days deleted files of a bucket can be brought back. Null: not at all. */
-  async trashDays(bucket: string, options?: FileCallOptions): Promise<number | null> {
+  /** The number of days for which deleted files of a bucket can be restored. Null: the bucket has no trash. */
+  async trashDays(bucket: string, options?: WaitOptions): Promise<number | null> {
     return (await this.#call("trash-days", { bucket }, options)).days;
   }
 
-  /** From now on. What is in the trash already stays as long as it was to. */
-  async setTrashDays(bucket: string, days: number | null, options?: FileCallOptions): Promise<void> {
+  /** Sets the retention of the trash. Files that are already in it keep their expiry time. */
+  async setTrashDays(bucket: string, days: number | null, options?: WaitOptions): Promise<void> {
     await this.#call("trash-days", { bucket, days }, options);
   }
 
   /** Deleted files whose path begins with `path`. If one was deleted several times, the last one comes first. */
-  async *trash(path: string, options?: FileCallOptions): AsyncGenerator<TrashedFile, void, undefined> {
+  async *trash(path: string, options?: WaitOptions): AsyncGenerator<TrashedFile, void, undefined> {
     for (let next: string | undefined; ; ) {
       const page = await this.#call("trash", { path, ...(next !== undefined && { next }) }, options);
       yield* page.files;
@@ -146,14 +159,17 @@ export class Files {
     }
   }
 
-  /** Brings back the file that was deleted last under this path. Fails with CHECK_FAILED if there is a new one, unless `replace` is set. */
-  async restore(path: string, options: { readonly replace?: boolean } & FileCallOptions = {}): Promise<void> {
-    checkKnownOptions(`restore ${path}`, options, ["signal", "replace"]);
-    await this.#service.call("restore", { path, replace: options.replace ?? false }, signalOf(options));
+  /**
+   * Restores the file most recently deleted at this path. Fails with CHECK_FAILED if the path exists, unless `replace`
+   * is set.
+   */
+  async restore(path: string, options: { readonly replace?: boolean } & WaitOptions = {}): Promise<void> {
+    checkKnownOptions(`restore ${path}`, options, [...waitOptionNames, "replace"]);
+    await this.#send("restore", { path, replace: options.replace ?? false }, options);
   }
 
-  /** Removes deleted files for good, and returns how many. */
-  async emptyTrash(path: string, options?: FileCallOptions): Promise<number> {
+  /** Permanently removes deleted files, and returns their number. */
+  async emptyTrash(path: string, options?: WaitOptions): Promise<number> {
     let removed = 0;
     for (let next: string | undefined; ; ) {
       const step = await this.#call("empty-trash", { path, ...(next !== undefined && { next }) }, options);
@@ -171,23 +187,25 @@ export class Files {
 
   async bytes(path: string, options: ReadOptions = {}): Promise<Uint8Array> {
     checkRead(path, options);
-    const { signal, ...range } = options;
-    const { file, bytes } = await this.#service.open({ path, ...range }, signalOf(options));
-    const end = Math.min(range.to ?? file.size, file.size);
-    const whole = new Uint8Array(Math.max(0, end - (range.from ?? 0)));
-    let at = 0;
-    for await (const piece of bytes) {
-      whole.set(piece, at);
-      at += piece.length;
-    }
-    return whole;
+    const { signal, timeoutMs, ...range } = options;
+    return await this.#within(`read ${path}`, options, async (call) => {
+      const { file, bytes } = await this.#service.open({ path, ...range }, call);
+      const end = Math.min(range.to ?? file.size, file.size);
+      const whole = new Uint8Array(Math.max(0, end - (range.from ?? 0)));
+      let at = 0;
+      for await (const piece of bytes) {
+        whole.set(piece, at);
+        at += piece.length;
+      }
+      return whole;
+    });
   }
 
   async text(path: string, options?: ReadOptions): Promise<string> {
     return new TextDecoder().decode(await this.bytes(path, options));
   }
 
-  /** The caller says what type it is. */
+  /** The type is not validated. */
   async json<T = unknown>(path: string, options?: ReadOptions): Promise<T> {
     return JSON.parse(await this.text(path, options)) as T;
   }
@@ -195,44 +213,50 @@ export class Files {
   // writing
 
   /**
-   * Creates or replaces a file. It appears when all of it is durable on enough nodes; until then, readers see the old one. Bytes must not
-   * change before the call has ended.
+   * Creates or replaces a file atomically: readers see the old file until the new one is durable. `data` must not
+   * change during the call.
    */
-  async write(path: string, data: FileData, options: UploadOptions = {}): Promise<{ readonly etag: string }> {
-    checkKnownOptions(`write ${path}`, options, ["signal", "contentType", "metadata", "ifMatch", "createNew"]);
-    const { etag } = await upload(this.#service, this.#ports.kernels, path, data, options);
+  async write(path: string, data: FileData, options: WriteOptions = {}): Promise<{ readonly etag: string }> {
+    checkKnownOptions(`write ${path}`, options, [
+      ...waitOptionNames,
+      "contentType",
+      "metadata",
+      "ifMatch",
+      "createNew",
+    ]);
+    const { signal, timeoutMs, ...attributes } = options;
+    const { etag } = await this.#within(`write ${path}`, options, (call) =>
+      upload(this.#service, this.#ports.kernels, path, data, { ...attributes, ...call }),
+    );
     return { etag };
   }
 
   /**
-   * Adds data at the end of a file, which is created if it is missing. Any number of writers may do so at once: each call's data are there
-   * once and in one piece, at the offset that the call returns. At most 64 MiB in a call.
+   * Appends up to 64 MiB to a file, and creates the file if it is missing. Writers may append concurrently: the data of
+   * each call is stored once and contiguously, at the returned offset.
    */
   async append(path: string, data: FileData, options: AppendOptions = {}): Promise<{ readonly offset: number }> {
-    checkKnownOptions(`append to ${path}`, options, ["signal", "token"]);
+    checkKnownOptions(`append to ${path}`, options, [...waitOptionNames, "token"]);
     const { token = hexOf(this.#ports.random.bytes(TOKEN_BYTES)) } = options;
-    for await (const { bytes, isLast } of partsOf(data, () => APPEND_BYTES_MAX)) {
-      if (!isLast) break;
-      const target = { type: "append", path, token } as const;
-      const { offset = 0 } = await this.#service.write(
-        target,
-        bytes,
-        digestOf(this.#ports.kernels, bytes),
-        signalOf(options),
-      );
-      return { offset };
-    }
-    const why = `one call can add ${APPEND_BYTES_MAX} bytes; nothing was written`;
-    throw new AlthingError("REQUEST_TOO_LARGE", `Cannot append to ${path}: ${why}`);
+    return await this.#within(`append to ${path}`, options, async (call) => {
+      for await (const { bytes, isLast } of partsOf(data, () => APPEND_BYTES_MAX)) {
+        if (!isLast) break;
+        const target = { type: "append", path, token } as const;
+        const { offset = 0 } = await this.#service.write(target, bytes, digestOf(this.#ports.kernels, bytes), call);
+        return { offset };
+      }
+      const why = `one call can add ${APPEND_BYTES_MAX} bytes; nothing was written`;
+      throw new AlthingError("REQUEST_TOO_LARGE", `Cannot append to ${path}: ${why}`);
+    });
   }
 
   // names
 
-  async stat(path: string, options?: FileCallOptions): Promise<FileInfo> {
+  async stat(path: string, options?: WaitOptions): Promise<FileInfo> {
     return await this.#call("stat", { path }, options);
   }
 
-  async exists(path: string, options?: FileCallOptions): Promise<boolean> {
+  async exists(path: string, options?: WaitOptions): Promise<boolean> {
     try {
       await this.stat(path, options);
       return true;
@@ -243,96 +267,89 @@ export class Files {
   }
 
   /**
-   * All files whose path begins with `path`, in the order of their bytes: `photos` is a whole bucket, `photos/2024/` a folder. What changes
-   * during a long listing may be in it or not.
+   * Lists the files whose path starts with `path`, in byte order: `photos` is a bucket, `photos/2024/` a folder.
+   * Concurrent changes may or may not appear.
    */
   async *list(path: string, options: ListOptions = {}): AsyncGenerator<FileEntry, void, undefined> {
-    checkKnownOptions(`list ${path}`, options, ["signal", "delimiter"]);
+    checkKnownOptions(`list ${path}`, options, [...waitOptionNames, "delimiter"]);
     const { delimiter } = options;
     const request = { path, ...(delimiter === undefined ? {} : { delimiter }) };
     let next: string | undefined;
     do {
-      const page = await this.#service.call(
-        "list",
-        next === undefined ? request : { ...request, next },
-        signalOf(options),
-      );
+      const page = await this.#send("list", next === undefined ? request : { ...request, next }, options);
       yield* inOrder(page.files, page.folders);
       ({ next } = page);
     } while (next !== undefined);
   }
 
   /** Copies a file within the cluster. The copy shares the bytes on the disks, so it costs the same for any size. */
-  async copy(from: string, to: string, options: WriteChecks & FileCallOptions = {}): Promise<void> {
-    const { signal, ...checks } = options;
-    checkKnownOptions(`copy ${from}`, checks, ["ifMatch", "createNew"]);
-    await this.#service.call("copy", { from, to, ...checks }, signalOf(options));
+  async copy(from: string, to: string, options: WriteChecks & WaitOptions = {}): Promise<void> {
+    checkKnownOptions(`copy ${from}`, options, [...waitOptionNames, "ifMatch", "createNew"]);
+    const { signal, timeoutMs, ...checks } = options;
+    await this.#send("copy", { from, to, ...checks }, options);
   }
 
   /**
-   * Renames a file, or a folder with everything in it, at once: nobody sees half of it. The paths of folders end in `/`. Fails with
-   * ALREADY_EXISTS if there is a file or folder `to`, unless `replace` is set.
+   * Atomically renames a file, or a folder with its contents. Folder paths end in `/`. Fails with ALREADY_EXISTS if
+   * `to` exists, unless `replace` is set.
    */
-  async rename(
-    from: string,
-    to: string,
-    options: { readonly replace?: boolean } & FileCallOptions = {},
-  ): Promise<void> {
-    checkKnownOptions(`rename ${from}`, options, ["signal", "replace"]);
+  async rename(from: string, to: string, options: { readonly replace?: boolean } & WaitOptions = {}): Promise<void> {
+    checkKnownOptions(`rename ${from}`, options, [...waitOptionNames, "replace"]);
     const { replace = false } = options;
-    await this.#service.call("rename", { from, to, replace }, signalOf(options));
+    await this.#send("rename", { from, to, replace }, options);
   }
 
   /**
-   * Removes a file. With `recursive`, everything whose path begins with `path`, which then ends in `/` or is a bucket; the bucket stays.
-   * What is not there is no error. Returns the number of files, for a single one always 1.
+   * Removes a file. With `recursive`, removes the contents of a bucket or of a folder, whose path ends in `/`. A
+   * missing file is not an error. Returns the number of removed files, which is always 1 without `recursive`.
    */
-  async remove(path: string, options: { readonly recursive?: boolean } & FileCallOptions = {}): Promise<number> {
-    checkKnownOptions(`remove ${path}`, options, ["signal", "recursive"]);
-    const calls = signalOf(options);
+  async remove(path: string, options: { readonly recursive?: boolean } & WaitOptions = {}): Promise<number> {
+    checkKnownOptions(`remove ${path}`, options, [...waitOptionNames, "recursive"]);
     if (options.recursive !== true) {
-      await this.#service.call("remove", { paths: [path] }, calls);
+      await this.#send("remove", { paths: [path] }, options);
       return 1;
     }
     if (path.includes("/") && !path.endsWith("/")) {
       const why = `a folder ends in /; ${path} would also be the beginning of other names`;
       throw new AlthingError("REQUEST_INVALID", `Cannot remove ${path} with all that is in it: ${why}`);
     }
-    let removed = 0;
-    let next: string | undefined;
-    do {
-      const request = { path: folderPath(path), limit: REMOVE_FILES, ...(next === undefined ? {} : { next }) };
-      const page = await this.#service.call("list", request, calls);
-      if (page.files.length > 0)
-        await this.#service.call("remove", { paths: page.files.map((file) => file.path) }, calls);
-      removed += page.files.length;
-      ({ next } = page);
-    } while (next !== undefined);
-    return removed;
+    return await this.#within(`remove ${path}`, options, async (calls) => {
+      let removed = 0;
+      let next: string | undefined;
+      do {
+        const request = { path: folderPath(path), limit: REMOVE_FILES, ...(next === undefined ? {} : { next }) };
+        const page = await this.#service.call("list", request, calls);
+        if (page.files.length > 0)
+          await this.#service.call("remove", { paths: page.files.map((file) => file.path) }, calls);
+        removed += page.files.length;
+        ({ next } = page);
+      } while (next !== undefined);
+      return removed;
+    });
   }
 
   /** The bytes and files whose path begins with `path`. */
-  async usage(path: string, options?: FileCallOptions): Promise<Usage> {
+  async usage(path: string, options?: WaitOptions): Promise<Usage> {
     return await this.#call("usage", { path }, options);
   }
 
-  /** Whether every file has all its copies, and what is wrong if not. For operators. */
-  async health(options?: FileCallOptions): Promise<FilesReport> {
+  /** Reports files with missing replicas, for operators. */
+  async health(options?: WaitOptions): Promise<FilesReport> {
     return await this.#call("health", {}, options);
   }
 
-  // for jobs that run beside their data
+  // data locality for jobs
 
   /** Which nodes have which bytes of a file. The ranges are in order and cover the file. */
-  async blockLocations(path: string, options?: FileCallOptions): Promise<readonly BlockLocation[]> {
+  async blockLocations(path: string, options?: WaitOptions): Promise<readonly BlockLocation[]> {
     return (await this.#call("locate", { path }, options)).blocks;
   }
 
   /**
-   * Cuts a file into `count` ranges of about the same size, fewer if it is small. Each range says which nodes have most of it. The etag
-   * makes sure that all readers see the same contents.
+   * Splits a file into at most `count` ranges of similar size. Each range names the nodes that store most of it, and
+   * has the etag, so that all readers see the same version.
    */
-  async splits(path: string, count: number, options?: FileCallOptions): Promise<readonly FileSplit[]> {
+  async splits(path: string, count: number, options?: WaitOptions): Promise<readonly FileSplit[]> {
     if (!Number.isSafeInteger(count) || count < 1) {
       throw new AlthingError(
         "REQUEST_INVALID",
@@ -353,29 +370,56 @@ export class Files {
     return Promise.resolve();
   }
 
-  /** A call whose only option is `signal`. */
-  readonly #call: FileService["call"] = (name, request, options) => {
-    checkKnownOptions(`call the file operation ${name}`, options, ["signal"]);
-    return this.#service.call(name, request, options);
-  };
+  /** Later calls fail with CLOSED. Running ones continue. */
+  rejectNewCalls(): void {
+    this.#rejectsCalls = true;
+  }
+
+  /** A request whose only options are `signal` and `timeoutMs`. */
+  #call<Name extends FileCallName>(name: Name, request: FileCalls[Name]["request"], options: WaitOptions = {}) {
+    checkKnownOptions(`call the file operation ${name}`, options, waitOptionNames);
+    return this.#send(name, request, options);
+  }
+
+  #send<Name extends FileCallName>(name: Name, request: FileCalls[Name]["request"], options: WaitOptions) {
+    return this.#within(`call the file operation ${name}`, options, (call) => this.#service.call(name, request, call));
+  }
+
+  #within<T>(action: string, options: WaitOptions, work: (call: FileCallOptions) => Promise<T>): Promise<T> {
+    this.#requireOpen(action);
+    if (options.timeoutMs === undefined) return work(signalOf(options));
+    return withDeadline(this.#ports.clock, action, options, (signal) => work(signalOf({ signal })));
+  }
+
+  #requireOpen(action: string): void {
+    if (this.#rejectsCalls) throw new AlthingError("CLOSED", `Cannot ${action}: close() was called`);
+  }
 
   async *#pieces(path: string, options: ReadOptions): AsyncGenerator<Uint8Array, void, undefined> {
     checkRead(path, options);
-    const { signal, ...range } = options;
-    const { bytes } = await this.#service.open({ path, ...range }, signalOf(options));
-    yield* bytes;
+    this.#requireOpen(`read ${path}`);
+    const { signal, timeoutMs, ...range } = options;
+    const deadline = timeoutMs === undefined ? undefined : new Deadline(this.#ports.clock, `read ${path}`, options);
+    try {
+      const { bytes } = await this.#service.open({ path, ...range }, signalOf(deadline ?? options));
+      yield* bytes;
+    } catch (error) {
+      throw deadline?.signal.aborted === true ? deadline.signal.reason : error;
+    } finally {
+      deadline?.close();
+    }
   }
 }
 
 function checkRead(path: string, options: ReadOptions): void {
-  checkKnownOptions(`read ${path}`, options, ["signal", "from", "to", "ifMatch"]);
+  checkKnownOptions(`read ${path}`, options, [...waitOptionNames, "from", "to", "ifMatch"]);
   for (const at of [options.from, options.to]) {
     if (at === undefined || (Number.isSafeInteger(at) && at >= 0)) continue;
     throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: a range has whole numbers from 0, not ${at}`);
   }
 }
 
-const signalOf = ({ signal }: FileCallOptions): FileCallOptions => (signal === undefined ? {} : { signal });
+const signalOf = ({ signal }: WaitOptions): FileCallOptions => (signal === undefined ? {} : { signal });
 
 /** A bucket's name without a slash could be the beginning of another one; with it, everything in the bucket begins with it. */
 const folderPath = (path: string): string => (path.endsWith("/") ? path : `${path}/`);

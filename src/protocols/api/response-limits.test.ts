@@ -31,7 +31,7 @@ it("althing/client and the JSON API refuse large reads, and end a scan at the li
   const { json } = await run([{ type: "scan", prefix: { text: "g" }, limit: 1_000 }]);
   const [scan] = (json as { results: { rows: unknown[]; more: boolean }[] }).results;
   expect([scan?.rows.length, scan?.more]).toEqual([17, true]);
-  client.close();
+  await client.close();
   await server.close({ graceMs: 0 });
   await keyspace.close();
 });

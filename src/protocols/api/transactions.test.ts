@@ -345,7 +345,7 @@ describe("transactions of both protocols on one node", () => {
     return {
       end: () => {
         ending.resolve();
-        client.close();
+        void client.close();
         return work.catch((failure: unknown) => failure);
       },
     };
@@ -372,7 +372,7 @@ describe("transactions of both protocols on one node", () => {
     await post(`${handles.pop()}/rollback`);
     expect(await client.db.transaction((tx) => tx.get("a"), once)).toBeUndefined();
     for (const handle of handles) await post(`${handle}/rollback`);
-    client.close();
+    await client.close();
   });
 
   it("O5: cannot be reached through the other protocol, even with the right handle", async () => {

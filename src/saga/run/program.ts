@@ -21,7 +21,6 @@ import type {
   Attempt,
   Branches,
   BranchResults,
-  ClientOf,
   First,
   ForwardContext,
   HttpOptions,
@@ -30,7 +29,8 @@ import type {
   Saga,
   SagaContext,
   SignalOptions,
-  SqlPool,
+  SqlClientOf,
+  SqlDatabase,
   SqlStepOptions,
   StepOptions,
   TxStepOptions,
@@ -93,7 +93,10 @@ const stepOptions = ["retry", "timeoutMs", "compensate"] as const satisfies read
   unknown
 >)[];
 
-const isPool = (value: unknown): value is SqlPool => typeof value === "object" && value !== null && "connect" in value;
+const isSqlDatabase = (value: unknown): value is SqlDatabase =>
+  typeof value === "function"
+    ? "transaction" in value
+    : typeof value === "object" && value !== null && "connect" in value;
 
 /** Inside, a compensation also gets the path of its step. */
 interface PathOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
@@ -134,17 +137,18 @@ export class Scope<I = unknown> implements SagaContext<I> {
   }
 
   tx<T>(name: string, work: (tx: Transaction) => T | Promise<T>, options?: TxStepOptions<T, I>): Promise<T>;
-  tx<T, P extends SqlPool>(
+  tx<T, D extends SqlDatabase>(
     name: string,
-    pool: P,
-    work: (client: ClientOf<P>) => T | Promise<T>,
-    options?: SqlStepOptions<T, I, ClientOf<P>>,
+    database: D,
+    work: (client: SqlClientOf<D>) => T | Promise<T>,
+    options?: SqlStepOptions<T, I, SqlClientOf<D>>,
   ): Promise<T>;
   tx<T>(name: string, ...given: readonly unknown[]): Promise<T> {
-    const [pool, work, options = {}] = typeof given[0] === "function" ? [undefined, ...given] : given;
+    const [pool, work, options = {}] =
+      typeof given[0] === "function" && !("transaction" in given[0]) ? [undefined, ...given] : given;
     return checked(name, options, stepOptions, () => {
-      if (typeof work !== "function" || (pool !== undefined && !isPool(pool))) {
-        throw invalid(`do the step ${name}`, "it needs a function, and before it perhaps a Pool of the package pg");
+      if (typeof work !== "function" || (pool !== undefined && !isSqlDatabase(pool))) {
+        throw invalid(`do the step ${name}`, "it needs a function, optionally preceded by node.sql or a pg.Pool");
       }
       // The overloads above tie the types of `work` and `compensate` to the presence of a pool.
       const { compensate, ...rest } = options as Omit<StepOptions<T, I>, "compensate"> & { compensate?: never };

@@ -10,7 +10,7 @@
  *     process 2                             insert waits for process 1 …           no row: it does the work
  */
 import { AlthingError } from "../../base/errors.ts";
-import type { SqlClient, SqlPool } from "../context.ts";
+import type { SqlClient, SqlDatabase, SqlHandle } from "../context.ts";
 import type { JsonValue } from "../entry.ts";
 import { inTransaction } from "./sql-transaction.ts";
 
@@ -24,23 +24,26 @@ export const stepTable = `create table if not exists althing_saga.step (
 const LOCK = 7_400_014;
 
 export interface SqlStep {
-  readonly pool: SqlPool;
+  readonly pool: SqlDatabase;
   readonly run: string;
   /** Rows may outlive their run, and a later run may have the same id. It has another instance. */
   readonly instance: string;
   readonly path: string;
 }
 
+/** Runs the statements on the step table. */
+type Querier = Pick<SqlClient, "query">;
+
 const ROW = "run = $1 and instance = $2 and path = $3";
 
-/** `work` resolves with the JSON of its result. */
-export async function doOnce(
+/** `work` resolves with the JSON of its result. `Client` is the pool's connection, or the transaction's `sql`. */
+export async function doOnce<Client = SqlClient>(
   { pool, run, instance, path }: SqlStep,
   signal: AbortSignal,
-  work: (client: SqlClient) => Promise<JsonValue>,
+  work: (client: Client) => Promise<JsonValue>,
 ): Promise<JsonValue> {
   const key = [run, instance, path];
-  return await inStepTransaction(pool, async (client) => {
+  return await inStepTransaction(pool, async (client, userClient) => {
     const begun =
       "insert into althing_saga.step (run, instance, path) values ($1, $2, $3) on conflict do nothing returning 1";
     const { rows } = await client.query(begun, key);
@@ -49,7 +52,7 @@ export async function doOnce(
       if (!isUndone) return result; // Q1
       throw new AlthingError("SESSION_EXPIRED", `Cannot do the step ${path}: another process has undone it`);
     }
-    const result = await work(client);
+    const result = await work(userClient as Client);
     signal.throwIfAborted(); // another attempt waits for this one
     const done = `update althing_saga.step set result = $4 where ${ROW}`;
     await client.query(done, [...key, result ?? null]);
@@ -58,25 +61,25 @@ export async function doOnce(
 }
 
 /** Calls `undo` with the result of the work, if it has happened and is not undone yet. */
-export async function undoOnce(
+export async function undoOnce<Client = SqlClient>(
   { pool, run, instance, path }: SqlStep,
-  undo: (client: SqlClient, result: JsonValue) => unknown,
+  undo: (client: Client, result: JsonValue) => unknown,
 ): Promise<void> {
   const key = [run, instance, path];
-  await inStepTransaction(pool, async (client) => {
+  await inStepTransaction(pool, async (client, userClient) => {
     const begun =
       "insert into althing_saga.step (run, instance, path, is_undone) values ($1, $2, $3, true) on conflict do nothing returning 1";
     const { rows } = await client.query(begun, key);
     if (rows.length > 0) return; // Q2: it never happened, and never will
     const { result, isUndone } = await resultOf(client, key);
     if (isUndone) return;
-    await undo(client, result);
+    await undo(userClient as Client, result);
     await client.query(`update althing_saga.step set is_undone = true where ${ROW}`, key);
   });
 }
 
 async function resultOf(
-  client: SqlClient,
+  client: Querier,
   key: string[],
 ): Promise<{ readonly result: JsonValue; readonly isUndone: boolean }> {
   const found = `select result, is_undone from althing_saga.step where ${ROW} for update`;
@@ -87,9 +90,9 @@ async function resultOf(
 }
 
 /** Pools whose database has the table. */
-const prepared = new WeakSet<SqlPool>();
+const prepared = new WeakSet<SqlDatabase>();
 
-async function prepare(pool: SqlPool, client: SqlClient): Promise<void> {
+async function prepare(pool: SqlDatabase, client: Querier): Promise<void> {
   if (prepared.has(pool)) return;
   try {
     await client.query("select instance from althing_saga.step where false");
@@ -102,11 +105,29 @@ async function prepare(pool: SqlPool, client: SqlClient): Promise<void> {
   prepared.add(pool);
 }
 
-async function inStepTransaction<T>(pool: SqlPool, work: (client: SqlClient) => Promise<T>): Promise<T> {
+async function inStepTransaction<T>(
+  pool: SqlDatabase,
+  work: (client: Querier, userClient: unknown) => Promise<T>,
+): Promise<T> {
   try {
-    return await inTransaction(pool, work, (client) => prepare(pool, client));
+    if ("connect" in pool) {
+      return await inTransaction(
+        pool,
+        (client) => work(client, client),
+        (client) => prepare(pool, client),
+      );
+    }
+    await prepare(pool, querierOf(pool));
+    return await pool.transaction((sql) => work(querierOf(sql), sql));
   } catch (error) {
     prepared.delete(pool); // the table may be gone
     throw error;
   }
 }
+
+/** As in `pg`, a query without values may be a script. */
+const querierOf = (sql: SqlHandle): Querier => ({
+  query: async (text, values) => ({
+    rows: values === undefined ? await sql.exec(text).then(() => []) : await sql.query(text, values as never[]),
+  }),
+});

@@ -8,7 +8,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
-import type { Attempt, SqlClient, SqlPool, SqlStepOptions, TxStepOptions, Undo } from "../context.ts";
+import type { Attempt, SqlDatabase, SqlStepOptions, TxStepOptions, Undo } from "../context.ts";
 import type { JsonValue } from "../entry.ts";
 import { Mistake } from "../failure.ts";
 import { decodePayload } from "../payload.ts";
@@ -65,19 +65,19 @@ export function clusterStep<T, I>(
 
 export function poolStep<T, I>(
   host: TxHost,
-  pool: SqlPool,
-  work: (client: SqlClient) => T | Promise<T>,
-  compensate: SqlStepOptions<T, I, SqlClient>["compensate"],
+  pool: SqlDatabase,
+  work: (client: unknown) => T | Promise<T>,
+  compensate: SqlStepOptions<T, I, unknown>["compensate"],
 ): TxStep<T, I> {
   const { run, instance } = host;
   const undo = async (_: Attempt, known: Undo<T, I>, path: string): Promise<void> => {
-    await undoOnce({ pool, run, instance, path }, (client, data) =>
+    await undoOnce<unknown>({ pool, run, instance, path }, (client, data) =>
       compensate?.(client, { ...known, output: decodePayload<T>(data) }),
     );
   };
   return {
     action: async ({ signal }, path) => {
-      const storing = async (client: SqlClient): Promise<JsonValue> => host.stored(await work(client));
+      const storing = async (client: unknown): Promise<JsonValue> => host.stored(await work(client));
       return decodePayload<T>(await doOnce({ pool, run, instance, path }, signal, storing));
     },
     compensate: compensate === undefined ? undefined : undo,

@@ -91,7 +91,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await browser?.close();
       cluster?.child.kill("SIGKILL"); // its nodes end with it
       await engine?.close().catch(() => undefined); // perhaps no majority is left
-      client?.close();
+      await client?.close();
       await cluster?.done;
       await rm(folder, { recursive: true, force: true });
     }, 60_000);

@@ -12,7 +12,7 @@ let project: InstalledProject;
 let endpoint = "";
 
 beforeAll(async () => {
-  project = await InstalledProject.create(["vite", "pg", "drizzle-orm"]);
+  project = await InstalledProject.create(["vite", "drizzle-orm"]);
   endpoint = await project.startNode();
   await althing("fs", "mkdir", "buecher");
 });

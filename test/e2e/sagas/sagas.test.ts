@@ -155,7 +155,7 @@ whenLong(() => {
       node.process.start();
     });
     await engine.close();
-    client.close();
+    await client.close();
     await cluster.close();
   }, 1_200_000);
 });

@@ -37,7 +37,9 @@ describe("node.sql", () => {
   test("takes parameters, gives typed rows, and rolls back what throws", async () => {
     await node.sql`create table notes (id serial primary key, body text, tags text[], info jsonb, big bigint, at timestamptz)`;
     const at = new Date("2026-01-02T03:04:05Z");
-    const [note] = await node.sql<{ readonly id: number }>`insert into notes (body, tags, info, big, at)
+    const [note] = await node.sql.with({ int8: "bigint" })<{
+      readonly id: number;
+    }>`insert into notes (body, tags, info, big, at)
       values (${"it's"}, ${["a", 'b"c']}, ${{ x: [1] }}, ${2n ** 60n}, ${at}) returning *`;
     expect(note).toEqual({ id: 1, body: "it's", tags: ["a", 'b"c'], info: { x: [1] }, big: 2n ** 60n, at });
     const failing = node.sql.transaction(async (own) => {

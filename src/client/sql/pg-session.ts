@@ -1,0 +1,202 @@
+/**
+ * One connection of the `pg` driver to a node, with all values as strings. `connect().sql` and `althing sql` use it.
+ * Source  PostgreSQL's documentation, section 55.2 (message flow).
+ *
+ * Statements are submitted as custom query objects, as `pg-cursor` does: `pg`'s own results lack the complete command
+ * tag and the data of COPY TO STDOUT, and report an error before the transaction status is known.
+ */
+import { connect } from "node:net";
+import type { Client, Connection, FieldDef } from "pg";
+import { AlthingError, messageOf } from "../../base/errors.ts";
+import { SqlError, type SqlErrorFields } from "../../sql/sql-error.ts";
+import type { SqlResponse } from "./sql-service.ts";
+
+export interface PgSessionOptions {
+  readonly user: string;
+  readonly database: string;
+  readonly applicationName: string;
+  /** Called only if the node requires a password. */
+  readonly password: () => string;
+  /** The timeout for each node, including the login. */
+  readonly connectTimeoutMs: number;
+  readonly onNotice?: (severity: string, notice: SqlError) => void;
+}
+
+/** An ErrorResponse or NoticeResponse, as `pg` parses it. */
+type ServerMessage = Omit<SqlErrorFields, "position"> & {
+  readonly severity?: string | undefined;
+  readonly code?: string | undefined;
+  readonly message?: string | undefined;
+  readonly position?: string | undefined;
+};
+
+/** Members of `pg` that its type declarations omit. */
+type Driver = Client & { readonly processID: number; readonly secretKey: number; ref(): void; unref(): void };
+type CopyConnection = Connection & { sendCopyFail(message: string): void };
+
+const CANCEL_REQUEST_CODE = 80_877_102;
+
+export class PgSession {
+  /** The node of this session. */
+  readonly url: string;
+  readonly #client: Driver;
+  #isLost = false;
+
+  private constructor(url: string, client: Driver) {
+    this.url = url;
+    this.#client = client;
+    client.on("error", () => void (this.#isLost = true)); // a running statement fails too
+  }
+
+  /**
+   * Connects to the first of `urls` that responds. Fails with `SqlError` if a node rejects the login, and with
+   * AlthingError UNREACHABLE if none responds.
+   */
+  static async open(urls: readonly string[], options: PgSessionOptions): Promise<PgSession> {
+    const { default: pg } = await import("pg");
+    let failure: unknown;
+    for (const url of urls) {
+      const { hostname, port } = new URL(url);
+      let passwordError: unknown;
+      const client = new pg.Client({
+        host: hostname.replace(/^\[|\]$/g, ""),
+        port: Number(port),
+        ssl: false,
+        keepAlive: true,
+        keepAliveInitialDelayMillis: 10_000,
+        user: options.user,
+        database: options.database,
+        application_name: options.applicationName,
+        connectionTimeoutMillis: options.connectTimeoutMs,
+        password: () => {
+          try {
+            return options.password();
+          } catch (error) {
+            throw (passwordError = error);
+          }
+        },
+      });
+      client.on("notice", (notice) => options.onNotice?.(notice.severity ?? "NOTICE", sqlErrorOf(notice)));
+      const session = new PgSession(url, client as Driver);
+      try {
+        await client.connect();
+        return session;
+      } catch (error) {
+        client.connection.stream.destroy();
+        if (error === passwordError) throw error;
+        failure = error instanceof pg.DatabaseError ? sqlErrorOf(error) : error;
+        // Another node would reject the login too, unless this one is stopping, cut off or full.
+        if (failure instanceof SqlError && !/^(?:57P0|53300)/.test(failure.code)) throw failure;
+      }
+    }
+    if (failure instanceof SqlError) throw failure;
+    const message = `Cannot reach a node at ${urls.join(", ")}: ${messageOf(failure)}`;
+    throw new AlthingError("UNREACHABLE", message, { cause: failure });
+  }
+
+  get transaction(): "none" | "open" | "failed" {
+    const status = this.#client.getTransactionStatus();
+    return status === "T" ? "open" : status === "E" ? "failed" : "none";
+  }
+
+  get isLost(): boolean {
+    return this.#isLost;
+  }
+
+  /**
+   * Runs one statement with `parameters`, or any number of statements without. The lines of COPY TO STDOUT are the rows
+   * of a result without columns. Fails with `SqlError`: 08006 if the connection is lost.
+   */
+  async query(text: string, parameters?: readonly (string | null)[]): Promise<readonly SqlResponse[]> {
+    const client = this.#client;
+    client.ref();
+    try {
+      return await new Promise((resolve, reject) => {
+        client.query(this.#submittable(text, parameters, resolve, reject));
+      });
+    } finally {
+      client.unref(); // an idle connection does not keep the process alive
+    }
+  }
+
+  /** The running statement fails with 57014. The request uses a new connection, so it may also hit the next one. */
+  cancel(): void {
+    const { host, port, processID, secretKey } = this.#client;
+    const request = Buffer.alloc(16);
+    for (const [i, value] of [16, CANCEL_REQUEST_CODE, processID, secretKey].entries())
+      request.writeInt32BE(value | 0, i * 4);
+    connect({ host, port })
+      .on("error", () => undefined)
+      .end(request);
+  }
+
+  /** Rolls back an open transaction, and ends a running statement. */
+  async close(): Promise<void> {
+    this.#client.ref();
+    const ended = this.#client.end();
+    this.#client.connection.stream.destroy(); // does not wait for a node that may be unresponsive
+    await ended;
+  }
+
+  #submittable(
+    text: string,
+    parameters: readonly (string | null)[] | undefined,
+    resolve: (results: readonly SqlResponse[]) => void,
+    reject: (error: SqlError) => void,
+  ) {
+    const results: SqlResponse[] = [];
+    let columns: SqlResponse["columns"] = [];
+    let rows: (readonly (string | null)[])[] = [];
+    return {
+      submit: (connection: Connection): void => {
+        if (parameters === undefined) return connection.query(text);
+        connection.stream.cork();
+        connection.parse({ name: "", text, types: [] }, true);
+        connection.bind({ values: [...parameters] }, true);
+        connection.describe({ type: "P" }, true);
+        connection.execute({}, true);
+        connection.sync();
+        connection.stream.uncork();
+      },
+      handleRowDescription: ({ fields }: { readonly fields: readonly FieldDef[] }): void => {
+        columns = fields.map(({ name, dataTypeID }) => ({ name, oid: dataTypeID }));
+      },
+      handleDataRow: ({ fields }: { readonly fields: readonly (string | null)[] }) => rows.push(fields),
+      handleCopyData: ({ chunk }: { readonly chunk: Buffer }) => rows.push([chunk.toString().replace(/\n$/, "")]),
+      handleCopyInResponse: (connection: CopyConnection): void => {
+        connection.sendCopyFail("COPY FROM STDIN needs a PostgreSQL driver");
+        if (parameters !== undefined) connection.sync(); // the server ignores a Sync that arrives during COPY
+      },
+      handleCommandComplete: ({ text: tag }: { readonly text: string }): void => {
+        results.push({ columns, rows, tag });
+        [columns, rows] = [[], []];
+      },
+      handleEmptyQuery: () => undefined,
+      handleReadyForQuery: () => resolve(results),
+      handleError: (error: ServerMessage, connection: Connection): void => {
+        if (error.severity !== "ERROR") {
+          this.#isLost = true;
+          return reject(error.severity === undefined ? connectionLost(error) : sqlErrorOf(error));
+        }
+        const done = (): void => {
+          connection.off("readyForQuery", done).off("end", done);
+          reject(sqlErrorOf(error));
+        };
+        connection.on("readyForQuery", done).on("end", done);
+      },
+    };
+  }
+}
+
+function sqlErrorOf(error: ServerMessage): SqlError {
+  const { code = "XX000", message = "", detail, hint, where, schema, table, column, dataType, constraint } = error;
+  const position = error.position === undefined ? undefined : Number(error.position);
+  const fields = { detail, hint, position, where, schema, table, column, dataType, constraint };
+  return new SqlError(code, message, Object.fromEntries(Object.entries(fields).filter(([, v]) => v !== undefined)));
+}
+
+const connectionLost = (cause: unknown): SqlError =>
+  new SqlError("08006", "the connection to the node was lost", {
+    detail: "A COMMIT, or a statement outside a transaction, may or may not have taken effect.",
+    cause,
+  });

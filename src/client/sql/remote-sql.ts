@@ -1,0 +1,110 @@
+/** The connections of `connect().sql`: PostgreSQL sessions over TCP, on the first node that responds. */
+import { AlthingError } from "../../base/errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
+import { SqlError } from "../../sql/sql-error.ts";
+import { PgSession } from "./pg-session.ts";
+import { EMPTY_RESPONSE, type SqlRequest, type SqlResponse } from "./sql-service.ts";
+import { type SqlConnection, SqlSessions, throwIfCancelled } from "./sql-sessions.ts";
+
+export interface SqlLogin {
+  /** Default `althing`. */
+  readonly user?: string;
+  /** Default: the environment variable `PGPASSWORD`. */
+  readonly password?: string;
+  /** Default `althing`. */
+  readonly database?: string;
+}
+
+/** The first login also loads the node's SQL modules. */
+const CONNECT_MS = 10_000;
+/** A node that ignores a cancel request for this long loses the connection. */
+const CANCEL_MS = 5_000;
+
+/** Opens no connection yet. Throws AlthingError REQUEST_INVALID for an invalid login. */
+export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {}): SqlSessions {
+  checkKnownOptions("connect: sql", login, ["user", "password", "database"]);
+  for (const [name, value] of Object.entries(login)) {
+    if (value === undefined || typeof value === "string") continue;
+    throw new AlthingError("REQUEST_INVALID", `Cannot connect: sql.${name} must be a string`);
+  }
+  const { user = "althing", database = "althing" } = login;
+  const password = (): string => {
+    const known = login.password ?? process.env["PGPASSWORD"];
+    if (known !== undefined) return known;
+    throw new SqlError("28P01", `user "${user}" needs a password`, {
+      hint: "Set the option sql.password of connect().",
+    });
+  };
+  const options = { user, database, password, applicationName: "althing client", connectTimeoutMs: CONNECT_MS };
+  let first = 0;
+  return new SqlSessions(async () => {
+    const session = await PgSession.open([...urls.slice(first), ...urls.slice(0, first)], options);
+    first = urls.indexOf(session.url);
+    return new RemoteConnection(session);
+  });
+}
+
+/** json, jsonb, text, char and varchar: their values may look like arrays. */
+const SCALAR_TYPES = [114, 3802, 25, 1042, 1043];
+/** The protocol does not describe types. `pg_type` or `format_type` would start the catalog process on the node. */
+const ELEMENT_TYPE =
+  "SELECT CASE WHEN name LIKE '%[]' THEN left(name, -2)::regtype::oid END FROM (SELECT $1::oid::regtype::text AS name) t";
+
+class RemoteConnection implements SqlConnection {
+  readonly #session: PgSession;
+  /** By type OID: the element type, or undefined if the type is not an array. */
+  readonly #elements = new Map<number, number | undefined>(SCALAR_TYPES.map((oid) => [oid, undefined]));
+  #isRunning = false;
+  #wasCancelled = false;
+  #cancelTimer: NodeJS.Timeout | undefined;
+
+  constructor(session: PgSession) {
+    this.#session = session;
+  }
+
+  get inTransaction(): boolean {
+    return this.#session.transaction !== "none";
+  }
+
+  /** A late cancel request must not hit another caller's statement. */
+  get isBroken(): boolean {
+    return this.#session.isLost || this.#wasCancelled;
+  }
+
+  async run({ text, parameters }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+    throwIfCancelled(signal);
+    this.#isRunning = true;
+    try {
+      const results = await this.#session.query(text, parameters);
+      if (results.some(({ columns, rows, tag }) => tag.startsWith("COPY") && columns.length === 0 && rows.length > 0))
+        throw new SqlError("0A000", "COPY TO STDOUT needs a PostgreSQL driver");
+      const [result] = results;
+      return parameters === undefined || result === undefined ? EMPTY_RESPONSE : await this.#withElementTypes(result);
+    } finally {
+      this.#isRunning = false;
+      clearTimeout(this.#cancelTimer);
+    }
+  }
+
+  cancel(): void {
+    if (!this.#isRunning) return;
+    this.#wasCancelled = true;
+    this.#session.cancel();
+    clearTimeout(this.#cancelTimer);
+    this.#cancelTimer = setTimeout(() => void this.close(), CANCEL_MS);
+  }
+
+  close(): Promise<void> {
+    return this.#session.close();
+  }
+
+  async #withElementTypes({ columns, rows, tag }: SqlResponse): Promise<SqlResponse> {
+    for (const [i, { oid }] of columns.entries()) {
+      if (this.#elements.has(oid) || !/^[{[]/.test(rows.find((row) => row[i] !== null)?.[i] ?? "")) continue;
+      const [found] = await this.#session.query(ELEMENT_TYPE, [String(oid)]);
+      const element = found?.rows[0]?.[0] ?? null;
+      this.#elements.set(oid, element === null ? undefined : Number(element));
+    }
+    return { columns: columns.map((column) => ({ ...column, element: this.#elements.get(column.oid) })), rows, tag };
+  }
+}

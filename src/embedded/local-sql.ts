@@ -1,0 +1,125 @@
+/** The connections of `node.sql`: sessions of the node's own SQL server, without the wire protocol. */
+import { EMPTY_RESPONSE, type SqlRequest, type SqlResponse } from "../client/sql/sql-service.ts";
+import { type SqlConnection, SqlSessions, throwIfCancelled } from "../client/sql/sql-sessions.ts";
+import type { RowsResult, SqlResult, SqlServer, SqlSession } from "../sql/contract/sql-session.ts";
+import { SqlError } from "../sql/sql-error.ts";
+
+/** The memory overhead of a string or a row. */
+const OVERHEAD_BYTES = 24;
+
+const ignore = (): undefined => undefined;
+
+export function localSqlSessions(server: SqlServer): SqlSessions {
+  return new SqlSessions(async () => {
+    const state = { isTerminated: false };
+    const terminated = (): void => void (state.isTerminated = true);
+    const listener = { notice: ignore, notification: ignore, setting: ignore, terminated };
+    const session = await server.open({ user: "althing", database: "althing", settings: new Map(), listener });
+    return new LocalConnection(session, state);
+  });
+}
+
+class LocalConnection implements SqlConnection {
+  readonly #session: SqlSession;
+  readonly #state: { readonly isTerminated: boolean };
+  /** A session that has lost an advisory lock reports that to one more statement, and is replaced afterwards. */
+  isBroken = false;
+
+  constructor(session: SqlSession, state: { readonly isTerminated: boolean }) {
+    this.#session = session;
+    this.#state = state;
+  }
+
+  get inTransaction(): boolean {
+    return this.#session.transaction !== "none";
+  }
+
+  async run({ text, parameters }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+    const session = this.#session;
+    try {
+      if (parameters === undefined) return await runScript(session, text, signal);
+      await bind(session, text, parameters);
+      throwIfCancelled(signal);
+      return await responseOf(session, await session.execute("", 0, true));
+    } catch (error) {
+      session.fail(); // the session has not seen an invalid parameter or a cancellation between two calls
+      throw error;
+    } finally {
+      this.isBroken = this.#state.isTerminated;
+      await session.sync();
+    }
+  }
+
+  cancel(): void {
+    this.#session.cancel();
+  }
+
+  close(): Promise<void> {
+    return this.#session.close();
+  }
+}
+
+async function runScript(session: SqlSession, text: string, signal: AbortSignal | undefined): Promise<SqlResponse> {
+  throwIfCancelled(signal);
+  for await (const result of session.query(text)) await responseOf(session, result);
+  return EMPTY_RESPONSE;
+}
+
+async function bind(session: SqlSession, text: string, parameters: readonly (string | null)[]): Promise<void> {
+  const { parameterTypes } = await session.prepare("", text, []);
+  if (parameters.length !== parameterTypes.length) {
+    const counts = `the statement has ${parameterTypes.length} parameters, and ${parameters.length} were given`;
+    throw new SqlError("08P01", counts);
+  }
+  const values = parameters.map((value, i) => {
+    if (value?.includes("\0") === true) throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
+    return value === null ? null : (parameterTypes[i]?.parse(value, -1, session.environment) ?? null);
+  });
+  await session.bind("", "", values);
+}
+
+async function responseOf(session: SqlSession, result: SqlResult): Promise<SqlResponse> {
+  switch (result.type) {
+    case "empty":
+      return EMPTY_RESPONSE;
+    case "done":
+      return { columns: [], rows: [], tag: result.tag };
+    case "rows": {
+      const rows = await readRows(session, result);
+      const columns = result.columns.map(({ name, type }) => ({
+        name,
+        oid: type.oid,
+        ...(type.element === undefined ? {} : { element: type.element.oid }),
+      }));
+      return { columns, rows, tag: result.end?.type === "done" ? result.end.tag : "" };
+    }
+    case "copy-in":
+      return await result.fail("COPY FROM STDIN needs a PostgreSQL driver");
+    case "copy-out":
+      throw new SqlError("0A000", "COPY TO STDOUT needs a PostgreSQL driver");
+  }
+}
+
+/** The whole result is in memory at once, so it counts against the statement's budget. */
+async function readRows({ environment }: SqlSession, result: RowsResult): Promise<SqlResponse["rows"]> {
+  const rows: (readonly (string | null)[])[] = [];
+  const { budget } = environment;
+  let bytes = 0;
+  try {
+    for (let batch = await result.next(); batch !== undefined; batch = await result.next()) {
+      for (const row of batch) {
+        if (budget.isDue) await budget.pause();
+        const texts = row.map((value, i) =>
+          value === null ? null : (result.columns[i]?.type.textOf(value, environment) ?? null),
+        );
+        const size = texts.reduce((sum, text) => sum + OVERHEAD_BYTES + (text?.length ?? 0), OVERHEAD_BYTES);
+        budget.hold(size);
+        bytes += size;
+        rows.push(texts);
+      }
+    }
+    return rows;
+  } finally {
+    budget.release(bytes);
+  }
+}
