@@ -18,6 +18,7 @@ import { shellCommands } from "../lib/page-commands.ts";
 const cannotRun: Readonly<Record<string, string>> = {
   "10.0.0.1:7400": "it connects to another machine",
   "postgres://shop@localhost/shop": "it needs PostgreSQL; src/saga.test.ts has the same program",
+  "@prisma/adapter-pg": "Prisma downloads a binary at install, so it is not a dependency",
   "createServer(charge).listen": "it needs PostgreSQL, and serves until it is stopped",
 };
 
@@ -101,7 +102,7 @@ let project: InstalledProject;
 let endpoint = "";
 
 beforeAll(async () => {
-  project = await InstalledProject.create(["pg", "etcd3", "@aws-sdk/client-s3"]);
+  project = await InstalledProject.create(["drizzle-orm", "knex", "kysely", "etcd3", "@aws-sdk/client-s3"]);
   endpoint = await project.startNode();
   const althing = async (...args: readonly string[]): Promise<string> => {
     const { code, stdout, stderr } = await project.althing(...args, "--endpoints", endpoint);
@@ -127,6 +128,8 @@ test.each(runnable)("$page, example $number", async ({ page, number, code, earli
   await project.write({
     [`${directory}/surroundings.ts`]: `${surroundings}process.env.AWS_ACCESS_KEY_ID = process.env.AWS_SECRET_ACCESS_KEY = "local";`,
     [`${directory}/lock-machine.ts`]: machine.replace("../../../src/sim.ts", "althing/sim"),
+    [`${directory}/drizzle/meta/_journal.json`]: JSON.stringify({ entries: [{ tag: "0000_users", when: 1 }] }),
+    [`${directory}/drizzle/0000_users.sql`]: "create table users (id serial primary key)",
     [`${directory}/example.ts`]: `import "./surroundings.ts";\n${program}`,
     // Some examples leave a node or an engine open, as a server would.
     [`${directory}/main.ts`]: `await import("./example.ts");\n${program.includes("node:test") ? "" : "process.exit();"}`,
