@@ -3,10 +3,12 @@
  * Leaves  numbers and batches to `call-port.ts`, streams to `stream-calls.ts` and `watch-calls.ts`.
  * Source  rpc.proto, v3lock.proto and v3election.proto of etcd 3.4, whose messages are the bytes of the calls.
  */
+import { concatBytes } from "../base/bytes.ts";
 import { hasCode } from "../base/errors.ts";
 import type { Message } from "../base/protobuf.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import { EtcdError } from "../coordination/etcd-error.ts";
+import type { BytesDone } from "../coordination/kv-service.ts";
 import * as m from "../coordination/messages.ts";
 import type { CallOptions } from "../group/handle.ts";
 import type { Caller, CallHandler, CallHandlers } from "./call-port.ts";
@@ -215,12 +217,12 @@ export function etcdHandlers(coordination: Coordination): CallHandlers<EtcdCallN
 }
 
 /** The hot paths take bytes and make no promise. They have no options. */
-function inBytes(
-  withOptions: CallHandler,
-  serve: (body: Uint8Array, done: (error: unknown, response: Uint8Array | undefined) => void) => void,
-): CallHandler {
+function inBytes(withOptions: CallHandler, serve: (body: Uint8Array, done: BytesDone) => void): CallHandler {
   return (body, call) => {
     if (call.options !== undefined) return withOptions(body, call);
-    serve(body, (error, response) => (response === undefined ? call.fail(error) : call.answer(response)));
+    serve(body, (error, response, more = []) => {
+      if (response === undefined) call.fail(error);
+      else call.answer(more.length === 0 ? response : concatBytes([response, ...more]));
+    });
   };
 }
