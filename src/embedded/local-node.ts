@@ -36,7 +36,7 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
       split: (tablet, at) => admin.split(tablet, at),
       merge: (tablet) => admin.merge(tablet),
       move: (tablet, to) => admin.move(tablet, to),
-      drain: (node, isDrained) => admin.drain(node, isDrained),
+      drain: (node, drained) => admin.drain(node, drained),
       place: (node, place) => admin.place(node, place),
       transactions: (limits) => admin.transactions(limits),
       transaction: (id) => admin.transaction(id),

@@ -141,7 +141,7 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
     const rows: unknown[] = [];
     for await (const [, value] of db.scan({ prefix: ["row"] })) rows.push(value);
     expect(rows).toEqual(Array.from({ length: 50 }, (_, i) => ({ i })));
-    expect(await node.keyspace.nodes()).toMatchObject([{ node: 1, isDrained: false }]);
+    expect(await node.keyspace.nodes()).toMatchObject([{ node: 1, drained: false }]);
     expect(await node.keyspace.tablets()).toMatchObject([{ replicas: [1], range: { from: new Uint8Array() } }]);
   });
 

@@ -31,7 +31,7 @@ export interface TabletDescriptor {
    */
   readonly replicas: readonly NodeId[];
   /** An operator has placed it: it stays where it is when the slot table changes. */
-  readonly isPinned: boolean;
+  readonly pinned: boolean;
   /**
    * An operator has split it from its right neighbour: the two are not merged automatically. CockroachDB calls this the
    * sticky bit.
@@ -68,12 +68,12 @@ export function encodeDescriptor({
   range,
   epoch,
   replicas,
-  isPinned,
+  pinned,
   hasStickyEnd,
   bootstrap,
   change,
 }: TabletDescriptor): Uint8Array {
-  const flags = (isPinned ? PINNED : 0) | (bootstrap === undefined ? 0 : BOOTSTRAP) | (hasStickyEnd ? STICKY_END : 0);
+  const flags = (pinned ? PINNED : 0) | (bootstrap === undefined ? 0 : BOOTSTRAP) | (hasStickyEnd ? STICKY_END : 0);
   const out = new ByteWriter(64).u8(VERSION).u8(flags);
   encodeRange(out.varint(tablet), range);
   out.varint(epoch).varint(replicas.length);
@@ -110,9 +110,9 @@ export function decodeDescriptor(bytes: Uint8Array): TabletDescriptor {
   const bootstrap = (flags & BOOTSTRAP) === 0 ? undefined : decodeConfiguration(input.bytes());
   const change = decodeChange(input);
   input.end();
-  const isPinned = (flags & PINNED) !== 0;
+  const pinned = (flags & PINNED) !== 0;
   const hasStickyEnd = (flags & STICKY_END) !== 0;
-  return { tablet, range, epoch, replicas, isPinned, hasStickyEnd, bootstrap, change };
+  return { tablet, range, epoch, replicas, pinned, hasStickyEnd, bootstrap, change };
 }
 
 function decodeChange(input: ByteReader): TabletChange | undefined {

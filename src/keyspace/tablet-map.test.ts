@@ -112,7 +112,7 @@ describe("TabletMap", () => {
     step(records, completeSplit(records, FIRST));
     const before = TabletMap.from(records);
     expect(before.refreshed(records)).toBe(before);
-    step(records, placeTablet(records, SECOND, { replicas: [nodeId(4)], isPinned: true }));
+    step(records, placeTablet(records, SECOND, { replicas: [nodeId(4)], pinned: true }));
     const after = before.refreshed(records);
     expect(after.descriptorOf(FIRST)).toBe(before.descriptorOf(FIRST));
     expect(after.descriptorOf(SECOND)?.replicas).toEqual([4]);
@@ -169,7 +169,7 @@ describe("updates of the directory", () => {
         range: EVERY_KEY,
         epoch: 1,
         replicas: nodes,
-        isPinned: false,
+        pinned: false,
         hasStickyEnd: false,
         bootstrap,
         change: undefined,
@@ -194,7 +194,7 @@ describe("updates of the directory", () => {
     const half = {
       epoch: 2,
       replicas: nodes,
-      isPinned: false,
+      pinned: false,
       hasStickyEnd: false,
       bootstrap: undefined,
       change: undefined,
@@ -284,12 +284,12 @@ describe("updates of the directory", () => {
     const records = newRecords();
     step(records, declareSplit(records, FIRST, utf8("m")));
     const late = completeSplit(records, FIRST);
-    step(records, placeTablet(records, FIRST, { replicas: [nodeId(5)], isPinned: true }));
-    expect(placeTablet(records, FIRST, { replicas: [nodeId(5)], isPinned: true })).toBeUndefined();
+    step(records, placeTablet(records, FIRST, { replicas: [nodeId(5)], pinned: true }));
+    expect(placeTablet(records, FIRST, { replicas: [nodeId(5)], pinned: true })).toBeUndefined();
     expect(late !== undefined && records.update(late)).toBe(false); // made from older records (M3)
     step(records, completeSplit(records, FIRST));
     const [, child] = TabletMap.from(records).descriptors;
-    expect(child).toMatchObject({ tablet: SECOND, replicas: [5], isPinned: true });
+    expect(child).toMatchObject({ tablet: SECOND, replicas: [5], pinned: true });
   });
 });
 
@@ -343,9 +343,9 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 2,
     arbitrary: fc.tuple(tabletId, someNodes, fc.boolean()).map(
-      ([tablet, replicas, isPinned]): Step =>
+      ([tablet, replicas, pinned]): Step =>
         (records) =>
-          placeTablet(records, tablet, { replicas, isPinned }),
+          placeTablet(records, tablet, { replicas, pinned }),
     ),
   },
 );
@@ -430,7 +430,7 @@ test("decodeDescriptor() gives back what encodeDescriptor() wrote", () => {
     range: fc.record({ from: key, to: fc.option(key, { nil: undefined }) }),
     epoch: fc.nat(),
     replicas: someNodes,
-    isPinned: fc.boolean(),
+    pinned: fc.boolean(),
     hasStickyEnd: fc.boolean(),
     bootstrap: fc.constantFrom(undefined, bootstrap),
     change,

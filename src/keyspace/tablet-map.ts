@@ -76,7 +76,7 @@ const NOWHERE: DescribedPlace = placeOf({
   range: EVERY_KEY,
   epoch: 0,
   replicas: [],
-  isPinned: false,
+  pinned: false,
   hasStickyEnd: false,
   bootstrap: undefined,
   change: undefined,
@@ -267,7 +267,7 @@ export function bootstrapUpdate(
       range: EVERY_KEY,
       epoch: FIRST_EPOCH,
       replicas,
-      isPinned: false,
+      pinned: false,
       hasStickyEnd: false,
       bootstrap,
       change: undefined,
@@ -337,7 +337,7 @@ export function completeSplit(
   const half = { ...parent, epoch: parent.epoch + 1, bootstrap: undefined, change: undefined };
   draft.write({ ...half, range: { from: parent.range.from, to: at }, hasStickyEnd: isSticky });
   const isSame = order.length === half.replicas.length && half.replicas.every((id) => order.includes(id));
-  const replicas = isSame && !half.isPinned ? order : half.replicas;
+  const replicas = isSame && !half.pinned ? order : half.replicas;
   return draft.write({ ...half, tablet: child, range: { from: at, to: parent.range.to }, replicas }).finish();
 }
 
@@ -387,14 +387,14 @@ export function cancelMerge(records: TabletRecords, left: GroupId): TabletUpdate
 export function placeTablet(
   records: TabletRecords,
   tablet: GroupId,
-  { replicas, isPinned }: Pick<TabletDescriptor, "replicas" | "isPinned">,
+  { replicas, pinned }: Pick<TabletDescriptor, "replicas" | "pinned">,
 ): TabletUpdate | undefined {
   const draft = new Draft(records);
   const before = draft.read(tablet);
   if (before === undefined) return undefined;
   const isSame = replicas.length === before.replicas.length && replicas.every((id, i) => id === before.replicas[i]);
-  if (isSame && isPinned === before.isPinned) return undefined;
-  return draft.write({ ...before, replicas, isPinned }).finish();
+  if (isSame && pinned === before.pinned) return undefined;
+  return draft.write({ ...before, replicas, pinned }).finish();
 }
 
 function mergingPair(

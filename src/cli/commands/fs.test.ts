@@ -185,7 +185,7 @@ test("errors say what to do next, and have their exit codes", async () => {
   expect(await run("mkdir", "box")).toMatchObject({ code: 5 });
   await ok("append", "box/a", "12345");
   expect(await run("rm", "box")).toMatchObject({ code: 5, stderr: expect.stringContaining("fs rm -r BUCKET") });
-  expect(JSON.parse(await ok("doctor", "--json"))).toMatchObject({ isHealthy: true, problems: [] });
+  expect(JSON.parse(await ok("doctor", "--json"))).toMatchObject({ healthy: true, problems: [] });
   expect(await ok("quota", "box", "--bytes", "6")).toBe("box: 5 B used, limit 6 B\n     1 files, limit none\n");
   expect(await run("append", "box/a", "123")).toMatchObject({
     code: 1,

@@ -227,9 +227,9 @@ export async function doctor(context: CommandContext, options: ClientOptions): P
     );
     for (const problem of report.problems) output.line(problem);
     output.line(
-      report.isHealthy ? "Every file is fully replicated" : "The nodes repair missing replicas automatically",
+      report.healthy ? "Every file is fully replicated" : "The nodes repair missing replicas automatically",
     );
-    return report.isHealthy ? "success" : "unhealthy";
+    return report.healthy ? "success" : "unhealthy";
   });
 }
 

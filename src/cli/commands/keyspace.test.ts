@@ -165,7 +165,7 @@ const leading = {
 describe("tablet", () => {
   test("lists ranges, nodes, leaders, sizes and running changes", async () => {
     keyspace.admin.tabletViews = [
-      tabletView(4, undefined, ["user", 7], { leading, replicas: [2, 11].map(nodeId), isPinned: true }),
+      tabletView(4, undefined, ["user", 7], { leading, replicas: [2, 11].map(nodeId), pinned: true }),
       tabletView(5, ["user", 7], "m", {
         leading: {
           ...leading,
@@ -312,8 +312,8 @@ describe("tx", () => {
 describe("nodes that hold tablets", () => {
   test("ring ls, ring place and member drain", async () => {
     keyspace.admin.nodeViews = [
-      { node: nodeId(1), name: "node-1", zone: "a", weight: 1_000, isDrained: false, tablets: 3 },
-      { node: nodeId(10), name: "node-10", zone: "", weight: 1_500, isDrained: true, tablets: 1 },
+      { node: nodeId(1), name: "node-1", zone: "a", weight: 1_000, drained: false, tablets: 3 },
+      { node: nodeId(10), name: "node-10", zone: "", weight: 1_500, drained: true, tablets: 1 },
     ];
     expect((await run("ring", "ls")).stdout).toBe(
       [

@@ -124,7 +124,7 @@ function open(bodies: BodyBuffers, uploadBytesMax = 1_000_000): ReplicatedConten
       requestAudit: () => undefined,
     },
     putHere: (blob) => nodes.put(nodes.self, blob, new AbortController().signal),
-    report: async () => ({ isHealthy: true, nodes: [], problems: [] }),
+    report: async () => ({ healthy: true, nodes: [], problems: [] }),
     bodies,
     uploadBytesMax,
     isHeld: () => isHeld(),

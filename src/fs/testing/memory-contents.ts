@@ -62,7 +62,7 @@ export class MemoryContents implements ContentStore {
   }
 
   async health(): Promise<FilesReport> {
-    return { isHealthy: true, nodes: [], problems: [] };
+    return { healthy: true, nodes: [], problems: [] };
   }
 
   store(bytes: Uint8Array, inline = true): Content {

@@ -27,7 +27,7 @@ export class FilesReporter {
     const hasFiles = placement.version > 0 && (await this.#options.sessionCount()) > 0;
     const nodes = await this.#ask(placement.everybody);
     const problems = hasFiles ? nodes.flatMap((one) => problemsOf(one, placement.version)) : [];
-    return { isHealthy: problems.length === 0, nodes, problems };
+    return { healthy: problems.length === 0, nodes, problems };
   }
 
   /** R1. Fails with MEMBERSHIP_REFUSED. */

@@ -44,7 +44,7 @@ export interface NodeCopies {
 
 export interface FilesReport {
   /** True: every blob has all its copies, as far as the last audits know, and all nodes answer. */
-  readonly isHealthy: boolean;
+  readonly healthy: boolean;
   readonly nodes: readonly NodeCopies[];
   /** What is wrong, and what follows from it. */
   readonly problems: readonly string[];

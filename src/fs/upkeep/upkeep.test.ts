@@ -204,11 +204,11 @@ describe("FilesReporter", () => {
     name(blob(1));
     silent.add(4);
     for (let i = 0; i < 3; i++) await untilAudited();
-    const { isHealthy, problems } = await reporter().report();
-    expect(isHealthy).toBe(false);
+    const { healthy, problems } = await reporter().report();
+    expect(healthy).toBe(false);
     expect(problems.join()).toMatch(/node 1: parts of files that no node has: 1;.*node 4 does not answer/);
     sessions = 0;
-    expect((await reporter().report()).isHealthy).toBe(true);
+    expect((await reporter().report()).healthy).toBe(true);
     expect(await refusal(1)).toBe("removable");
   });
 });

@@ -51,7 +51,7 @@ describe("SlotPlacement", () => {
   it("follows the slot table; a drained node gives its copies away, and can still be asked", async () => {
     const { directory, members, placement } = await clusterOf(4);
     const before = placement.version;
-    await directory.update(nodeRecordUpdate(directory, nodeId(2), { ...defaultNodeRecord, isDrained: true }));
+    await directory.update(nodeRecordUpdate(directory, nodeId(2), { ...defaultNodeRecord, drained: true }));
     const table = slotTable(directory);
     if (table === undefined) throw new Error("there is a table");
     await directory.update(slotTableUpdate(directory, nextSlotTable(table, eligibleNodes(directory, members))));

@@ -62,7 +62,7 @@ export class SlotPlacement implements BlobPlacement {
    * too few then.
    */
   get copiesNeeded(): number {
-    const places = this.everybody.filter((node) => !nodeRecord(this.#directory, node).isDrained);
+    const places = this.everybody.filter((node) => !nodeRecord(this.#directory, node).drained);
     return Math.floor(Math.min(REPLICAS, Math.max(places.length, 1)) / 2) + 1;
   }
 

@@ -274,7 +274,7 @@ describe("AdminService refuses", () => {
     const ends = await Promise.allSettled([1, 2].map((id) => admin.drain(nodeId(id), true)));
     const message = "Cannot drain node 2: another request has changed the nodes meanwhile; look at them and try again";
     expect(ends).toMatchObject([{ status: "fulfilled" }, { reason: { code: "CONFLICT", message } }]);
-    expect(admin.nodes().map(({ isDrained }) => isDrained)).toEqual([true, false, true, false, false]);
+    expect(admin.nodes().map(({ drained }) => drained)).toEqual([true, false, true, false, false]);
   });
 
   test("to move a tablet to no node, unless the slot table has some for it", async () => {
@@ -284,11 +284,11 @@ describe("AdminService refuses", () => {
 
     const cluster = await Cluster.found();
     await cluster.admin.move(LEFT, [nodeId(2)]);
-    expect(cluster.map.descriptorOf(LEFT)).toMatchObject({ replicas: [2], isPinned: true });
+    expect(cluster.map.descriptorOf(LEFT)).toMatchObject({ replicas: [2], pinned: true });
     await cluster.admin.move(LEFT, []);
-    const { replicas, isPinned } = cluster.map.descriptorOf(LEFT) ?? {};
+    const { replicas, pinned } = cluster.map.descriptorOf(LEFT) ?? {};
     expect(replicas?.toSorted()).toEqual([1, 2, 3]);
-    expect(isPinned).toBe(false);
+    expect(pinned).toBe(false);
   });
 
   test.each(["two words", "a/b", "zürich", "x".repeat(65)])("zone %j", async (zone) => {
@@ -348,7 +348,7 @@ describe("AdminService.checkRemovable() refuses a member", () => {
     for (const tablet of [LEFT, RIGHT]) cluster.groups.set(tablet, [1, 2]);
     const { directory } = cluster;
     directory.refresh = () =>
-      cluster.declare(placeTablet(directory, LEFT, { replicas: [3].map(nodeId), isPinned: true }));
+      cluster.declare(placeTablet(directory, LEFT, { replicas: [3].map(nodeId), pinned: true }));
     await expect(cluster.admin.checkRemovable(nodeId(3))).rejects.toThrow(`replicas of 1 tablet, for example ${LEFT}`);
   });
 

@@ -72,10 +72,10 @@ export class AdminService implements KeyspaceAdmin {
 
   async #look(descriptors: readonly TabletDescriptor[]): Promise<readonly TabletInfo[]> {
     const look = async (descriptor: TabletDescriptor): Promise<TabletInfo> => {
-      const { tablet, range, epoch, replicas, isPinned, change } = descriptor;
+      const { tablet, range, epoch, replicas, pinned, change } = descriptor;
       const bytes = await this.#callLeader(descriptor, { type: "look", tablet }, LOOK_MS);
       const leading = bytes === undefined ? undefined : decodeTabletLeaderInfo(bytes);
-      return { tablet, range, epoch, replicas, isPinned, change, leading };
+      return { tablet, range, epoch, replicas, pinned, change, leading };
     };
     const views: TabletInfo[] = [];
     for (let from = 0; from < descriptors.length; from += LOOKS_AT_ONCE) {
@@ -147,19 +147,19 @@ export class AdminService implements KeyspaceAdmin {
       if (node.acceptor === true)
         throw invalid(`Cannot move tablet ${tablet}: node ${id} is an acceptor and holds no state`);
     }
-    const update = placeTablet(directory, tablet, { replicas, isPinned: to.length > 0 });
+    const update = placeTablet(directory, tablet, { replicas, pinned: to.length > 0 });
     if (update !== undefined && !(await directory.update(update))) throw conflict("move", tablet);
   }
 
   // Nodes
 
-  async drain(node: NodeId, isDrained: boolean): Promise<void> {
+  async drain(node: NodeId, drained: boolean): Promise<void> {
     const { directory, nodes } = this.#options;
     const other = eligibleNodes(directory, nodes()).find(({ id }) => id !== String(node));
-    if (isDrained && other === undefined) throw invalid(`Cannot drain node ${node}: no other node may hold tablets`);
+    if (drained && other === undefined) throw invalid(`Cannot drain node ${node}: no other node may hold tablets`);
     // A1: when two operators drain the last two nodes at once, each relies on the other node
-    const unchanged = isDrained && other !== undefined ? [nodeId(Number(other.id))] : [];
-    await this.#changeRecord("drain", node, (record) => ({ ...record, isDrained }), unchanged);
+    const unchanged = drained && other !== undefined ? [nodeId(Number(other.id))] : [];
+    await this.#changeRecord("drain", node, (record) => ({ ...record, drained }), unchanged);
   }
 
   /**

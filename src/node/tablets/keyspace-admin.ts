@@ -16,7 +16,7 @@ export interface TabletInfo {
   readonly epoch: number;
   /** The nodes that are to hold it. */
   readonly replicas: readonly NodeId[];
-  readonly isPinned: boolean;
+  readonly pinned: boolean;
   readonly change: TabletChange | undefined;
   /** What its leader says. Undefined: no leader could be reached. */
   readonly leading: TabletLeaderInfo | undefined;
@@ -45,7 +45,7 @@ export interface NodeInfo {
   readonly name: string;
   readonly zone: string;
   readonly weight: number;
-  readonly isDrained: boolean;
+  readonly drained: boolean;
   /** The number of tablets whose descriptors name the node. */
   readonly tablets: number;
 }
@@ -86,7 +86,7 @@ export interface KeyspaceAdmin {
    */
   move(tablet: GroupId, to: readonly NodeId[]): Promise<void>;
   /** Moves all tablets away from a node, or allows it to hold some again. Resolves when it is declared. */
-  drain(node: NodeId, isDrained: boolean): Promise<void>;
+  drain(node: NodeId, drained: boolean): Promise<void>;
   place(node: NodeId, place: { readonly zone?: string; readonly weight?: number }): Promise<void>;
 
   /** Transactions that block others or wait: prepared, staging or waiting. The oldest first. */

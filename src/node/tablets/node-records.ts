@@ -15,10 +15,10 @@ export interface NodeRecord {
   /** Its share of the tablets, compared with other nodes, in thousandths. 1000 is the usual share. */
   readonly weight: number;
   /** The node is to hold no tablets. */
-  readonly isDrained: boolean;
+  readonly drained: boolean;
 }
 
-export const defaultNodeRecord: NodeRecord = { zone: "", weight: 1_000, isDrained: false };
+export const defaultNodeRecord: NodeRecord = { zone: "", weight: 1_000, drained: false };
 
 const VERSION = 1;
 export const NODE_PREFIX = "node/";
@@ -37,7 +37,7 @@ export function expectNodeRecord(directory: Directory, node: NodeId): DirectoryU
 
 /** An update that replaces a node's record. It is rejected if somebody else has changed the record meanwhile. */
 export function nodeRecordUpdate(directory: Directory, node: NodeId, record: NodeRecord): DirectoryUpdate {
-  const bytes = new ByteWriter(32).u8(VERSION).u8(record.isDrained ? 1 : 0);
+  const bytes = new ByteWriter(32).u8(VERSION).u8(record.drained ? 1 : 0);
   bytes.varint(record.weight).text(record.zone);
   return {
     expect: [expectNodeRecord(directory, node)],
@@ -51,8 +51,8 @@ export function nodeRecordUpdate(directory: Directory, node: NodeId, record: Nod
  */
 export function eligibleNodes(directory: Directory, members: readonly Member[]): readonly NodeSpec[] {
   return members.flatMap(({ id, incarnation, acceptor }) => {
-    const { zone, weight, isDrained } = nodeRecord(directory, id);
-    if (incarnation === 0 || acceptor === true || isDrained) return [];
+    const { zone, weight, drained } = nodeRecord(directory, id);
+    if (incarnation === 0 || acceptor === true || drained) return [];
     return [{ id: String(id), zone, weight: weight / 1_000 }];
   });
 }
@@ -60,7 +60,7 @@ export function eligibleNodes(directory: Directory, members: readonly Member[]):
 function decode(bytes: Uint8Array): NodeRecord {
   const input = new ByteReader(bytes);
   if (input.u8() !== VERSION) throw new BytesError("a node's record of another version");
-  const isDrained = input.u8() === 1;
+  const drained = input.u8() === 1;
   const weight = input.varint();
-  return { isDrained, weight, zone: input.text() };
+  return { drained, weight, zone: input.text() };
 }

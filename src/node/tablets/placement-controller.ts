@@ -84,7 +84,7 @@ export class PlacementController {
         placed.add(descriptor);
         continue;
       }
-      const update = placeTablet(directory, descriptor.tablet, { replicas: nodes, isPinned: false });
+      const update = placeTablet(directory, descriptor.tablet, { replicas: nodes, pinned: false });
       if (update !== undefined) changes.push(update);
       if (changes.length === BATCH_SIZE) break;
     }

@@ -24,12 +24,12 @@ const member = (id: number, more: Partial<Member> = {}): Member => ({
 
 const members = (...ids: readonly number[]): readonly Member[] => ids.map((id) => member(id));
 
-const descriptor = (id: number, replicas: readonly number[], isPinned = false): TabletDescriptor => ({
+const descriptor = (id: number, replicas: readonly number[], pinned = false): TabletDescriptor => ({
   tablet: groupId(id),
   range: EVERY_KEY,
   epoch: 1,
   replicas: replicas.map(nodeId),
-  isPinned,
+  pinned,
   hasStickyEnd: false,
   bootstrap: undefined,
   change: undefined,
@@ -49,20 +49,20 @@ async function apply(directory: MapDirectory, update: DirectoryUpdate | undefine
 describe("placesOf()", () => {
   test("leaves out members whose data folder is not known, acceptors, and drained nodes", async () => {
     const directory = new MapDirectory();
-    await apply(directory, nodeRecordUpdate(directory, nodeId(4), { ...defaultNodeRecord, isDrained: true }));
-    await apply(directory, nodeRecordUpdate(directory, nodeId(5), { zone: "b", weight: 2_500, isDrained: false }));
+    await apply(directory, nodeRecordUpdate(directory, nodeId(4), { ...defaultNodeRecord, drained: true }));
+    await apply(directory, nodeRecordUpdate(directory, nodeId(5), { zone: "b", weight: 2_500, drained: false }));
     const all = [member(1), member(2, { incarnation: 0 }), member(3, { acceptor: true }), member(4), member(5)];
     expect(eligibleNodes(directory, all)).toEqual([
       { id: "1", zone: "", weight: 1 },
       { id: "5", zone: "b", weight: 2.5 },
     ]);
-    expect(nodeRecord(directory, nodeId(5))).toEqual({ zone: "b", weight: 2_500, isDrained: false });
+    expect(nodeRecord(directory, nodeId(5))).toEqual({ zone: "b", weight: 2_500, drained: false });
   });
 
   test("an update of a record is rejected if somebody else has changed the record", async () => {
     const directory = new MapDirectory();
     const stale = nodeRecordUpdate(directory, nodeId(1), defaultNodeRecord);
-    await apply(directory, nodeRecordUpdate(directory, nodeId(1), { ...defaultNodeRecord, isDrained: true }));
+    await apply(directory, nodeRecordUpdate(directory, nodeId(1), { ...defaultNodeRecord, drained: true }));
     expect(await directory.update(stale)).toBe(false);
   });
 });

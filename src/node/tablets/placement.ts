@@ -69,11 +69,11 @@ export function slotTableUpdate(directory: Directory, table: SlotTable): Directo
 /** The nodes that a tablet should have instead of its declared ones. Undefined: nothing has to change. */
 export function betterReplicas(
   table: SlotTable,
-  { tablet, replicas, isPinned }: TabletDescriptor,
+  { tablet, replicas, pinned }: TabletDescriptor,
   places: readonly NodeSpec[],
 ): readonly NodeId[] | undefined {
   const isPossible = replicas.every((id) => places.some((place) => place.id === String(id)));
-  if (isPinned && isPossible) return undefined;
+  if (pinned && isPossible) return undefined;
   const wanted = nodesFor(table, tablet);
   return wanted.length === replicas.length && wanted.every((id, i) => id === replicas[i]) ? undefined : wanted;
 }

@@ -313,18 +313,18 @@ export class TabletController {
    * Merges the tablet with its right neighbour if both are small. So a keyspace that was emptied has one tablet again
    * after a while.
    */
-  async #mergeIfSmall({ tablet, range, isPinned, hasStickyEnd }: TabletDescriptor): Promise<boolean> {
+  async #mergeIfSmall({ tablet, range, pinned, hasStickyEnd }: TabletDescriptor): Promise<boolean> {
     const { replica, load, limits, directory, map, calls } = this.#options;
     const nowMs = this.#options.ports.clock.monotonicMs();
     const isQuiet = load.requestsPerSecond < limits.splitRequestsPerSecond / 4;
-    if (!isQuiet || isPinned || hasStickyEnd || replica.store.sizeBytes > limits.mergeBytes / 2) {
+    if (!isQuiet || pinned || hasStickyEnd || replica.store.sizeBytes > limits.mergeBytes / 2) {
       this.#smallSinceMs = undefined;
       return false;
     }
     this.#smallSinceMs ??= nowMs;
     if (range.to === undefined || nowMs - this.#smallSinceMs < SMALL_MS) return false;
     const { descriptor: right } = map().at(range.to);
-    if (right.change !== undefined || right.isPinned) return false;
+    if (right.change !== undefined || right.pinned) return false;
     const bytes = await calls.call(right.replicas, { type: "look", tablet: right.tablet }, LOOK_MS);
     const other = bytes === undefined ? undefined : decodeTabletLeaderInfo(bytes);
     const isSmall = other !== undefined && other.sizeBytes + replica.store.sizeBytes < limits.mergeBytes;

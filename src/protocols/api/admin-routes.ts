@@ -156,14 +156,14 @@ function transactionOf({ names }: ApiCall): TransactionId {
   throw new AlthingError("REQUEST_INVALID", `Cannot find the transaction ${text.slice(0, 64)}: ${why}`);
 }
 
-function tabletJson({ tablet, range, epoch, replicas, isPinned, change, leading }: TabletInfo): JsonObject {
+function tabletJson({ tablet, range, epoch, replicas, pinned, change, leading }: TabletInfo): JsonObject {
   return {
     tablet,
     from: range.from.length === 0 ? null : keyToJson(range.from),
     to: range.to === undefined ? null : keyToJson(range.to),
     epoch,
     replicas,
-    pinned: isPinned,
+    pinned,
     change: change === undefined ? null : changeJson(change),
     leader: leading ?? null,
   };
@@ -175,8 +175,8 @@ function changeJson(change: TabletChange): JsonObject {
   return { type, at: keyToJson(at), child };
 }
 
-function nodeJson({ isDrained, weight, ...view }: NodeInfo): JsonObject {
-  return { ...view, weight: weight / USUAL_WEIGHT, drained: isDrained };
+function nodeJson({ drained, weight, ...view }: NodeInfo): JsonObject {
+  return { ...view, weight: weight / USUAL_WEIGHT, drained };
 }
 
 function transactionJson({ anchor, keys, waitsFor, ...view }: TransactionInfo): JsonObject {

@@ -53,7 +53,7 @@ describe("JsonApi", () => {
   it("lists tablets, with boundaries as keys or as stored bytes", async () => {
     keyspace.admin.tabletViews = [
       tabletView(4, undefined, "m", {
-        isPinned: true,
+        pinned: true,
         change: { type: "split", at: storedKey(["user", 7, Uint8Array.of(255)]), child: groupId(9), isSticky: true },
         leading: {
           node: nodeId(2),
@@ -115,7 +115,7 @@ describe("JsonApi", () => {
   });
 
   it("lists nodes, drains them, and changes their zone and weight", async () => {
-    const view = { node: nodeId(1), name: "a", zone: "z", weight: 2_000, isDrained: true, tablets: 4 };
+    const view = { node: nodeId(1), name: "a", zone: "z", weight: 2_000, drained: true, tablets: 4 };
     keyspace.admin.nodeViews = [view];
     expect((await get("nodes")).json).toEqual({
       nodes: [{ node: 1, name: "a", zone: "z", weight: 2, drained: true, tablets: 4 }],

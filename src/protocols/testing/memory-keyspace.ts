@@ -83,7 +83,7 @@ export function tabletView(
     },
     epoch: 1,
     replicas: [1, 2, 3].map(nodeId),
-    isPinned: false,
+    pinned: false,
     change: undefined,
     leading: undefined,
     ...more,
@@ -127,8 +127,8 @@ export class FakeAdmin implements KeyspaceAdmin {
     return this.#change(undefined, "move", tablet, to);
   }
 
-  drain(node: NodeId, isDrained: boolean): Promise<void> {
-    return this.#change(undefined, "drain", node, isDrained);
+  drain(node: NodeId, drained: boolean): Promise<void> {
+    return this.#change(undefined, "drain", node, drained);
   }
 
   place(node: NodeId, place: { readonly zone?: string; readonly weight?: number }): Promise<void> {

@@ -96,15 +96,14 @@ describe("the home of node 4", () => {
   const zones = ["a", "b", "c", "b"];
 
   /** What it asks of a keyspace with one tablet. */
-  async function placed(tablet: { readonly replicas: readonly number[]; readonly isPinned?: boolean }, drained = 0) {
+  async function placed(tablet: { readonly replicas: readonly number[]; readonly pinned?: boolean }, drained = 0) {
     const asked: string[] = [];
     let range: Awaited<ReturnType<HomeKeyspace["tablets"]>>[number]["range"] = all;
     const keyspace: HomeKeyspace = {
-      nodes: () =>
-        Promise.resolve(zones.map((zone, i) => ({ node: nodeId(i + 1), zone, isDrained: i + 1 === drained }))),
+      nodes: () => Promise.resolve(zones.map((zone, i) => ({ node: nodeId(i + 1), zone, drained: i + 1 === drained }))),
       tablets: () =>
         Promise.resolve([
-          { tablet: groupId(7), range, isPinned: false, ...tablet, replicas: tablet.replicas.map(nodeId) },
+          { tablet: groupId(7), range, pinned: false, ...tablet, replicas: tablet.replicas.map(nodeId) },
         ]),
       split: (_, at) => {
         range = range === all ? { from: at, to: undefined } : { ...range, to: at };
@@ -126,7 +125,7 @@ describe("the home of node 4", () => {
 
   it("V2: is not made in a pinned tablet, on a drained node, or with too few replicas", async () => {
     const nothing = { asked: [], range: all, isPlaced: false };
-    expect(await placed({ replicas: [1, 2, 3], isPinned: true })).toEqual(nothing);
+    expect(await placed({ replicas: [1, 2, 3], pinned: true })).toEqual(nothing);
     expect(await placed({ replicas: [1, 2, 3] }, 4)).toEqual(nothing);
     expect(await placed({ replicas: [4, 1] })).toEqual(nothing);
   });

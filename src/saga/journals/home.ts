@@ -32,12 +32,12 @@ interface Tablet {
   readonly tablet: GroupId;
   readonly range: KeyRange;
   readonly replicas: readonly NodeId[];
-  readonly isPinned: boolean;
+  readonly pinned: boolean;
 }
 
 /** What a home needs of `node.keyspace`. */
 export interface HomeKeyspace {
-  nodes(): Promise<readonly { readonly node: NodeId; readonly zone: string; readonly isDrained: boolean }[]>;
+  nodes(): Promise<readonly { readonly node: NodeId; readonly zone: string; readonly drained: boolean }[]>;
   tablets(): Promise<readonly Tablet[]>;
   split(tablet: GroupId, at: Uint8Array): Promise<unknown>;
   move(tablet: GroupId, to: readonly NodeId[]): Promise<void>;
@@ -101,12 +101,12 @@ export class NodeHome implements Home {
     const keyspace = this.#keyspace;
     const home = homeRange(this.node);
     while (!this.#isClosed) {
-      const nodes = (await keyspace.nodes()).filter(({ isDrained }) => !isDrained);
+      const nodes = (await keyspace.nodes()).filter(({ drained }) => !drained);
       const self = nodes.find(({ node }) => node === this.node);
       if (self === undefined || nodes.length < REPLICAS) return false; // V2
       const tablets = (await keyspace.tablets()).filter(({ range }) => rangesOverlap(range, home));
       if (tablets.length === 0) return undefined;
-      const next = tablets.find(({ isPinned }) => !isPinned);
+      const next = tablets.find(({ pinned }) => !pinned);
       if (next === undefined) return tablets.every(({ replicas }) => replicas[0] === this.node); // V2
       if (next.replicas.length < REPLICAS) return false;
       if (containsRange(home, next.range)) {

@@ -288,7 +288,7 @@ async function operateOnce({ random, nodes }: Client, doing: Operation, { admin 
       return true;
     case "drain": {
       const views = admin.nodes();
-      const drained = views.filter(({ isDrained }) => isDrained);
+      const drained = views.filter((view) => view.drained);
       const back = drained[0];
       if (back !== undefined) await admin.drain(back.node, false);
       else await admin.drain(random.pick(views).node, true);
