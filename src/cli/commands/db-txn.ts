@@ -16,7 +16,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { showBytesOf } from "../etcd/text.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { type ResultJson, resultsAnswer } from "../keyspace/answers.ts";
+import { type ResultJson, resultsAnswer } from "../keyspace/responses.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { type ValueInput, valueBytes, valueInput } from "../keyspace/value-text.ts";
 import { readStdin } from "../stdin.ts";

@@ -10,7 +10,7 @@ import { showBytesOf } from "../etcd/text.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
-import { anyAnswer, beginAnswer, type ResultJson, type RowJson, resultsAnswer } from "../keyspace/answers.ts";
+import { anyAnswer, beginAnswer, type ResultJson, type RowJson, resultsAnswer } from "../keyspace/responses.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { valueBytes, valueInput } from "../keyspace/value-text.ts";
 import { readValue } from "../stdin.ts";

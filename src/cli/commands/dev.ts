@@ -9,7 +9,7 @@ import { createInterface } from "node:readline";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ClusterEvent, DevCluster } from "../dev/cluster.ts";
 import { type Credentials, firstUserKey } from "../dev/first-user.ts";
-import { holdFolder } from "../dev/folder-lock.ts";
+import { holdFolder } from "../dev/directory-lock.ts";
 import { actionOfKey, actionOfLine, type DevAction, KEYS_HELP } from "../dev/keyboard.ts";
 import type { NodeCommand } from "../dev/node-process.ts";
 import { openPage } from "../dev/open-page.ts";

@@ -12,7 +12,7 @@ import {
   checkPort,
   checkSync,
 } from "../doctor/checks.ts";
-import { checkDataFolder } from "../doctor/data-folder.ts";
+import { checkDataFolder } from "../doctor/data-directory.ts";
 import type { Finding } from "../doctor/finding.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { readProfile } from "../profile.ts";

@@ -4,7 +4,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import type { Column } from "../table.ts";
 import { readSecret } from "../users/password.ts";
-import { doneAnswer, keyAnswer, userAnswer } from "../users/user-answers.ts";
+import { doneAnswer, keyAnswer, userAnswer } from "../users/user-responses.ts";
 import { allUsers, pathOf } from "./user.ts";
 
 export interface KeyCreateOptions extends ClientOptions {

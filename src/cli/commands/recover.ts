@@ -20,7 +20,7 @@ import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { keyToJson } from "../../protocols/api/keys-json.ts";
 import { blobBytesIn, copyBlobs } from "../../backup/recovered-blobs.ts";
 import { type RecoveredNode, recoverNode } from "../../backup/recovered-node.ts";
-import { StagingFolder } from "../backup/staging-folder.ts";
+import { StagingFolder } from "../backup/staging-directory.ts";
 import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";

@@ -12,7 +12,7 @@ import { hasErrno } from "../../host/system-error.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { type BackupSummary, describeBackup } from "../../backup/backup-file.ts";
 import { type RestoredMember, restoreNodes } from "../../backup/restored-node.ts";
-import { StagingFolder } from "../backup/staging-folder.ts";
+import { StagingFolder } from "../backup/staging-directory.ts";
 import { summaryJson, summaryText } from "../backup/summary.ts";
 import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import { firstMembers, parseInitialCluster } from "../../server/config/node-config.ts";

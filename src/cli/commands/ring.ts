@@ -4,7 +4,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
-import { anyAnswer, nodesAnswer } from "../keyspace/answers.ts";
+import { anyAnswer, nodesAnswer } from "../keyspace/responses.ts";
 import { showId } from "../../client/etcd/show-id.ts";
 import type { Column } from "../table.ts";
 

@@ -4,7 +4,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
-import { anyAnswer, splitAnswer, type TabletJson, tabletsAnswer } from "../keyspace/answers.ts";
+import { anyAnswer, splitAnswer, type TabletJson, tabletsAnswer } from "../keyspace/responses.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { showBytes } from "../parse.ts";
 import { showId } from "../../client/etcd/show-id.ts";

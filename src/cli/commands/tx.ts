@@ -8,7 +8,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
-import { resolveAnswer, type TransactionJson, transactionAnswer, transactionsAnswer } from "../keyspace/answers.ts";
+import { resolveAnswer, type TransactionJson, transactionAnswer, transactionsAnswer } from "../keyspace/responses.ts";
 import { showKey } from "../keyspace/key-text.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import { showDuration } from "../parse.ts";

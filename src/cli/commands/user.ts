@@ -7,8 +7,8 @@ import type { ApiClient } from "../../client/http/api-client.ts";
 import { hint } from "../invocation.ts";
 import type { Column } from "../table.ts";
 import { readSecret } from "../users/password.ts";
-import { type GivenActions, type Place, showRight } from "../users/right-text.ts";
-import { doneAnswer, type UserJson, userAnswer, usersAnswer } from "../users/user-answers.ts";
+import { type GivenActions, type Place, showRight } from "../users/permission-text.ts";
+import { doneAnswer, type UserJson, userAnswer, usersAnswer } from "../users/user-responses.ts";
 
 export interface UserCreateOptions extends ClientOptions {
   readonly admin?: boolean;

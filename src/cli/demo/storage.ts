@@ -7,7 +7,7 @@ import type { Files } from "../../fs/files/files.ts";
 import { runJobFile } from "../../jobs/run-job.ts";
 import { withFiles } from "../files/connection.ts";
 import { apiClient } from "../api-client.ts";
-import { anyAnswer } from "../keyspace/answers.ts";
+import { anyAnswer } from "../keyspace/responses.ts";
 import { showBytes } from "../parse.ts";
 import { countWords, type InputFile } from "./input.ts";
 import { count, differences, type Outcome, persist, runWorkload, type Stage, until } from "./scenario.ts";

@@ -8,7 +8,7 @@ import { SagaAbort } from "../../saga/failure.ts";
 import { saga } from "../../saga/saga.ts";
 import { clock } from "../clock.ts";
 import { apiClient } from "../api-client.ts";
-import { splitAnswer, tabletsAnswer } from "../keyspace/answers.ts";
+import { splitAnswer, tabletsAnswer } from "../keyspace/responses.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { countWords } from "./input.ts";
 import { differences, type Outcome, persist, runWorkload, type Stage, until } from "./scenario.ts";

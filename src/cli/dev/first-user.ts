@@ -7,7 +7,7 @@ import path from "node:path";
 import { hasCode } from "../../base/errors.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
-import { doneAnswer, keyAnswer, type UserJson, userAnswer } from "../users/user-answers.ts";
+import { doneAnswer, keyAnswer, type UserJson, userAnswer } from "../users/user-responses.ts";
 
 export const CREDENTIALS_FILE = "credentials";
 const NAME = "dev";

@@ -1,7 +1,7 @@
 /** The grammar of `althing fs`: the files of a cluster. */
 import type { Command } from "commander";
 import type { MoveOptions, QuotaOptions, RecursiveOptions } from "../commands/fs.ts";
-import type { SnapshotOptions } from "../commands/fs-past.ts";
+import type { SnapshotOptions } from "../commands/fs-history.ts";
 import type { ClientOptions } from "../context.ts";
 import { byteLimit, wholeNumber } from "../parse.ts";
 import { calling, oneShot } from "./command.ts";
@@ -88,7 +88,7 @@ export function defineFs(program: Command): void {
     .option("--delete", "delete the snapshot, and free the data that only it references")
     .action((path: string, name: string | undefined, options: SnapshotOptions) =>
       oneShot(options, async (context) =>
-        (await import("../commands/fs-past.ts")).snapshot(context, path, name, options),
+        (await import("../commands/fs-history.ts")).snapshot(context, path, name, options),
       ),
     );
   const trash = fs.command("trash").helpCommand(false).description("restore deleted files of unversioned buckets");
@@ -100,25 +100,25 @@ export function defineFs(program: Command): void {
     )
     .action((bucket: string, days: number | null | undefined, options: ClientOptions) =>
       oneShot(options, async (context) =>
-        (await import("../commands/fs-past.ts")).keepTrash(context, bucket, days, options),
+        (await import("../commands/fs-history.ts")).keepTrash(context, bucket, days, options),
       ),
     );
   ofTrash("ls", "list deleted files and when they expire")
     .argument("<path>", "a bucket, a folder/, or a name prefix")
     .action((path: string, options: ClientOptions) =>
-      oneShot(options, async (context) => (await import("../commands/fs-past.ts")).listTrash(context, path, options)),
+      oneShot(options, async (context) => (await import("../commands/fs-history.ts")).listTrash(context, path, options)),
     );
   ofTrash("restore", "restore the most recently deleted version of files")
     .argument("<path...>", `${PATH_HELP}, or with -r a bucket or folder/`)
     .option("-r, --recursive", "restore all files of a folder that have no newer version")
     .option("-f, --force", "replace newer files")
     .action((paths: readonly string[], options: RecursiveOptions & MoveOptions) =>
-      oneShot(options, async (context) => (await import("../commands/fs-past.ts")).restore(context, paths, options)),
+      oneShot(options, async (context) => (await import("../commands/fs-history.ts")).restore(context, paths, options)),
     );
   ofTrash("empty", "permanently delete files in the trash")
     .argument("<path>", "a bucket, a folder/, or a name prefix")
     .action((path: string, options: ClientOptions) =>
-      oneShot(options, async (context) => (await import("../commands/fs-past.ts")).emptyTrash(context, path, options)),
+      oneShot(options, async (context) => (await import("../commands/fs-history.ts")).emptyTrash(context, path, options)),
     );
   command("quota", "show or set the quota of a bucket or folder")
     .argument("<path>", "a bucket, or bucket/folder/")

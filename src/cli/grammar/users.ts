@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import type { KeyCreateOptions } from "../commands/key.ts";
 import type { UserCreateOptions } from "../commands/user.ts";
 import type { ClientOptions } from "../context.ts";
-import { type GivenActions, type Place, parseActions, parsePlace } from "../users/right-text.ts";
+import { type GivenActions, type Place, parseActions, parsePlace } from "../users/permission-text.ts";
 import { calling, oneShot } from "./command.ts";
 
 const NAME = "the user's name";

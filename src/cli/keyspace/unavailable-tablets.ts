@@ -4,7 +4,7 @@
 import type { ApiClient } from "../../client/http/api-client.ts";
 import { hintFor } from "../status/advice.ts";
 import type { Advice } from "../../client/health/judge-reports.ts";
-import { tabletsAnswer } from "./answers.ts";
+import { tabletsAnswer } from "./responses.ts";
 
 const NAMED = 5;
 

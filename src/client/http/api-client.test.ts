@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { type CliFailure, toFailure } from "../../cli/failure.ts";
-import { anyAnswer, splitAnswer } from "../../cli/keyspace/answers.ts";
+import { anyAnswer, splitAnswer } from "../../cli/keyspace/responses.ts";
 import { ApiClient } from "./api-client.ts";
 
 const DEAD = "http://127.0.0.1:1";

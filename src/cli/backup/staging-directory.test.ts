@@ -6,7 +6,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promis
 import os from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { StagingFolder } from "./staging-folder.ts";
+import { StagingFolder } from "./staging-directory.ts";
 
 describe("StagingFolder", () => {
   let folder = "";

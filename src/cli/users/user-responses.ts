@@ -1,7 +1,7 @@
 /** The response schemas of the user API, limited to the fields that commands read. */
 import * as v from "valibot";
 import type { AnswerSchema } from "../../client/http/api-client.ts";
-import type { RightJson } from "./right-text.ts";
+import type { RightJson } from "./permission-text.ts";
 
 export interface UserJson {
   readonly name: string;

@@ -12,7 +12,7 @@ import { hasCode } from "../../base/errors.ts";
 import { openNodeDisk } from "../../host/node-disk.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import type { DiskLock } from "../../ports/disk.ts";
-import { DEV_LOCK_FILE } from "../dev/folder-lock.ts";
+import { DEV_LOCK_FILE } from "../dev/directory-lock.ts";
 import { CliFailure } from "../failure.ts";
 import { PROFILE_FILE } from "../profile.ts";
 import { syncFolder } from "../../backup/snapshot-download.ts";

@@ -7,7 +7,7 @@ import { consensusEngines } from "../../config/node-config.ts";
 import { DATA_FORMAT } from "../../node/data-folder.ts";
 import { planCluster, profileOf } from "../dev/plan.ts";
 import { writeProfile } from "../profile.ts";
-import { checkDataFolder } from "./data-folder.ts";
+import { checkDataFolder } from "./data-directory.ts";
 
 let folder = "";
 beforeEach(() => {
