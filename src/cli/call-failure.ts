@@ -8,7 +8,7 @@ import { hint } from "./invocation.ts";
 import { GrpcError, grpcStatusName } from "../client/grpc/status.ts";
 
 /** The reason for a failed request, without the endpoint. */
-export function callTrouble(error: unknown): string {
+export function failureReason(error: unknown): string {
   return error instanceof GrpcError ? (error.detail ?? error.message) : toFailure(error).message;
 }
 

@@ -47,12 +47,12 @@ describe("resolveEndpoints()", () => {
   });
 
   test("a broken profile is an error that names the file", async () => {
-    const folder = path.join(root, "broken");
-    await mkdir(folder);
-    await writeFile(path.join(folder, "cluster.json"), "{");
-    await expect(readProfile(folder)).rejects.toThrow("it is not JSON");
-    await writeFile(path.join(folder, "cluster.json"), '{"version":2}');
-    await expect(readProfile(folder)).rejects.toThrow("version");
+    const directory = path.join(root, "broken");
+    await mkdir(directory);
+    await writeFile(path.join(directory, "cluster.json"), "{");
+    await expect(readProfile(directory)).rejects.toThrow("it is not JSON");
+    await writeFile(path.join(directory, "cluster.json"), '{"version":2}');
+    await expect(readProfile(directory)).rejects.toThrow("version");
   });
 
   test("a profile that was written is read back", async () => {

@@ -17,14 +17,14 @@ export interface Endpoints {
 export async function resolveEndpoints(
   flag: string | undefined,
   env: Readonly<Record<string, string | undefined>>,
-  folder: string,
+  directory: string,
 ): Promise<Endpoints> {
   if (flag !== undefined) return { urls: parseEndpoints(flag, "--endpoints"), source: "--endpoints" };
   for (const name of ["ALTHING_ENDPOINTS", "ETCDCTL_ENDPOINTS"] as const) {
     const value = env[name];
     if (value !== undefined && value.trim() !== "") return { urls: parseEndpoints(value, name), source: name };
   }
-  const profile = await findProfile(folder);
+  const profile = await findProfile(directory);
   if (profile !== undefined && profile.endpoints.length > 0) {
     return { urls: parseEndpoints(profile.endpoints.join(","), "the profile"), source: "the profile" };
   }

@@ -92,7 +92,10 @@ const nextOfCode = (): Partial<Readonly<Record<ErrorCode, string>>> => ({
 });
 
 /** The next step for an error of `host/make-folder.ts`. */
-function folderTrouble({ code, details }: CoreError): { readonly exit: ExitName; readonly next: string } | undefined {
+function directoryProblem({
+  code,
+  details,
+}: CoreError): { readonly exit: ExitName; readonly next: string } | undefined {
   if (code !== "CONFIG_INVALID" || details["folder"] === undefined) return undefined;
   switch (details["errno"]) {
     case "EACCES":
@@ -107,20 +110,20 @@ function folderTrouble({ code, details }: CoreError): { readonly exit: ExitName;
 export function toFailure(error: unknown): CliFailure {
   if (error instanceof CliFailure) return error;
   if (isCoreError(error)) {
-    const trouble = folderTrouble(error);
+    const problem = directoryProblem(error);
     const { next: advice, remoteCode } = error.details;
     // Advice that is also part of the message is meant for applications. The command line replaces it with its own.
     const message = typeof advice === "string" ? error.message.replace(`; ${advice}`, "") : error.message;
     const next = typeof advice === "string" && message === error.message ? advice : nextOfCode()[error.code];
-    return new CliFailure(trouble?.exit ?? exitOfCode[error.code], message, {
+    return new CliFailure(problem?.exit ?? exitOfCode[error.code], message, {
       code: typeof remoteCode === "string" ? remoteCode : error.code,
-      next: trouble?.next ?? next,
+      next: problem?.next ?? next,
       cause: error,
     });
   }
   if (error instanceof Error && hasErrno(error)) {
     const where = "path" in error && typeof error.path === "string" ? error.path : undefined;
-    const { exit, next } = systemTrouble(error.code, where);
+    const { exit, next } = systemProblem(error.code, where);
     const message = where === undefined ? error.message : `Cannot use ${where}: ${systemWords(error)}`;
     return new CliFailure(exit, message, { code: error.code, next, cause: error });
   }
@@ -128,7 +131,7 @@ export function toFailure(error: unknown): CliFailure {
   return new CliFailure("failure", `Bug in althing: ${message}`, { code: "BUG", cause: error });
 }
 
-function systemTrouble(code: string, where: string | undefined): { readonly exit: ExitName; readonly next?: string } {
+function systemProblem(code: string, where: string | undefined): { readonly exit: ExitName; readonly next?: string } {
   switch (code) {
     case "EACCES":
     case "EPERM":

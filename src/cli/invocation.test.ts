@@ -5,15 +5,15 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { cloneInvocation, installedInvocation, shellWord } from "./invocation.ts";
 
 describe("cloneInvocation()", () => {
-  let folder = "";
-  const at = (...parts: readonly string[]): string => path.join(folder, ...parts);
+  let directory = "";
+  const at = (...parts: readonly string[]): string => path.join(directory, ...parts);
   beforeAll(async () => {
-    folder = await mkdtemp(path.join(os.tmpdir(), "althing-invocation-"));
+    directory = await mkdtemp(path.join(os.tmpdir(), "althing-invocation-"));
     await mkdir(at("clone", "src"), { recursive: true });
     await mkdir(at("app"));
     await Promise.all([writeFile(at("clone", "package.json"), "{}"), writeFile(at("app", "package.json"), "{}")]);
   });
-  afterAll(() => rm(folder, { recursive: true }));
+  afterAll(() => rm(directory, { recursive: true }));
 
   test("is npx in the clone and below it", () => {
     expect(cloneInvocation(at("clone"), at("clone"), "/bin/node")).toBe("npx althing");
@@ -22,9 +22,9 @@ describe("cloneInvocation()", () => {
 
   test("names the clone's entry point outside of it, also in another package", () => {
     const direct = `/bin/node ${at("clone", "bin", "althing.js")}`;
-    expect(cloneInvocation(at("clone"), folder, "/bin/node")).toBe(direct);
+    expect(cloneInvocation(at("clone"), directory, "/bin/node")).toBe(direct);
     expect(cloneInvocation(at("clone"), at("app"), "/bin/node")).toBe(direct);
-    expect(cloneInvocation("/my clone", folder, "/bin/node")).toBe("/bin/node '/my clone/bin/althing.js'");
+    expect(cloneInvocation("/my clone", directory, "/bin/node")).toBe("/bin/node '/my clone/bin/althing.js'");
   });
 });
 

@@ -8,7 +8,7 @@ import * as v from "valibot";
 import { hasErrno } from "../host/system-error.ts";
 import { CliFailure } from "./failure.ts";
 
-export const DEFAULT_FOLDER = ".althing";
+export const DEFAULT_DIRECTORY = ".althing";
 export const PROFILE_FILE = "cluster.json";
 
 export interface ProfileNode {
@@ -52,8 +52,8 @@ const schema: v.GenericSchema<unknown, Profile> = v.object({
 });
 
 /** The profile in a data directory; undefined if there is none. Fails if the file exists but is not a valid profile. */
-export async function readProfile(folder: string): Promise<Profile | undefined> {
-  const file = path.join(folder, PROFILE_FILE);
+export async function readProfile(directory: string): Promise<Profile | undefined> {
+  const file = path.join(directory, PROFILE_FILE);
   let text: string;
   try {
     text = await readFile(file, "utf8");
@@ -76,17 +76,17 @@ export async function readProfile(folder: string): Promise<Profile | undefined> 
 }
 
 /** Replaces the profile atomically, so that a reader never sees a partial file. */
-export async function writeProfile(folder: string, profile: Profile): Promise<void> {
-  await mkdir(folder, { recursive: true });
-  const file = path.join(folder, PROFILE_FILE);
+export async function writeProfile(directory: string, profile: Profile): Promise<void> {
+  await mkdir(directory, { recursive: true });
+  const file = path.join(directory, PROFILE_FILE);
   await writeFile(`${file}.new`, `${JSON.stringify(profile, null, 2)}\n`);
   await rename(`${file}.new`, file);
 }
 
 /** The nearest profile, in this directory or a parent. */
 export async function findProfile(from: string): Promise<Profile | undefined> {
-  for (let folder = path.resolve(from); ; folder = path.dirname(folder)) {
-    const profile = await readProfile(path.join(folder, DEFAULT_FOLDER));
-    if (profile !== undefined || folder === path.dirname(folder)) return profile;
+  for (let directory = path.resolve(from); ; directory = path.dirname(directory)) {
+    const profile = await readProfile(path.join(directory, DEFAULT_DIRECTORY));
+    if (profile !== undefined || directory === path.dirname(directory)) return profile;
   }
 }

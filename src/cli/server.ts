@@ -43,7 +43,7 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
   const { group } = server.node;
   let last = -1;
   let lastTerm = 0;
-  const tell = (): void => {
+  const notify = (): void => {
     const leader = group.leader ?? 0;
     const { term } = group;
     if (leader === last && (leader === 0 || term === lastTerm)) return;
@@ -51,7 +51,7 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
     lastTerm = term;
     hooks.onLeader(leader, term);
   };
-  group.onChange(tell);
-  tell();
+  group.onChange(notify);
+  notify();
   return { server, log };
 }

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
-import { colourWanted, createStyle, movementWanted } from "./style.ts";
+import { supportsColor, createStyle, supportsRedraw } from "./style.ts";
 
 const tty = { isTTY: true, columns: 120 };
 const pipe = {};
 
-describe("colourWanted()", () => {
+describe("supportsColor()", () => {
   test.each([
     ["a terminal", {}, tty, true],
     ["a pipe", {}, pipe, false],
@@ -15,11 +15,11 @@ describe("colourWanted()", () => {
     ["FORCE_COLOR wins over NO_COLOR", { FORCE_COLOR: "1", NO_COLOR: "1" }, pipe, true],
     ["FORCE_COLOR=0", { FORCE_COLOR: "0" }, tty, false],
   ])("%s", (_, env, stream, wanted) => {
-    expect(colourWanted(env, stream)).toBe(wanted);
+    expect(supportsColor(env, stream)).toBe(wanted);
   });
 });
 
-describe("movementWanted()", () => {
+describe("supportsRedraw()", () => {
   test.each([
     ["a terminal", {}, tty, true],
     ["a pipe", {}, pipe, false],
@@ -28,7 +28,7 @@ describe("movementWanted()", () => {
     ["TERM=dumb", { TERM: "dumb" }, tty, false],
     ["FORCE_COLOR gives colour, not movement", { FORCE_COLOR: "1" }, pipe, false],
   ])("%s", (_, env, stream, wanted) => {
-    expect(movementWanted(env, stream)).toBe(wanted);
+    expect(supportsRedraw(env, stream)).toBe(wanted);
   });
 });
 

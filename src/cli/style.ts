@@ -11,7 +11,7 @@ export interface StreamTraits {
 }
 
 export interface Style {
-  readonly colour: boolean;
+  readonly color: boolean;
   /** True if lines may be redrawn in place. */
   readonly live: boolean;
   /** The number of columns to fit into; undefined: cut nothing. */
@@ -27,30 +27,30 @@ export interface Style {
 type Environment = Readonly<Record<string, string | undefined>>;
 type Format = Parameters<typeof styleText>[0];
 
-export function colourWanted(env: Environment, stream: StreamTraits): boolean {
+export function supportsColor(env: Environment, stream: StreamTraits): boolean {
   const forced = env["FORCE_COLOR"];
   if (forced !== undefined) return forced !== "0" && forced !== "false";
-  const refused = env["NO_COLOR"];
-  if (refused !== undefined && refused !== "") return false;
+  const disabled = env["NO_COLOR"];
+  if (disabled !== undefined && disabled !== "") return false;
   if (env["TERM"] === "dumb") return false;
   return stream.isTTY === true;
 }
 
-export function movementWanted(env: Environment, stream: StreamTraits): boolean {
+export function supportsRedraw(env: Environment, stream: StreamTraits): boolean {
   const ci = env["CI"];
   const inCi = ci !== undefined && ci !== "" && ci !== "0" && ci !== "false";
   return stream.isTTY === true && env["TERM"] !== "dumb" && !inCi;
 }
 
 export function createStyle(env: Environment, stream: StreamTraits): Style {
-  const colour = colourWanted(env, stream);
+  const color = supportsColor(env, stream);
   const paint =
     (format: Format) =>
     (text: string): string =>
-      colour && text !== "" ? styleText(format, text, { validateStream: false }) : text;
+      color && text !== "" ? styleText(format, text, { validateStream: false }) : text;
   return {
-    colour,
-    live: movementWanted(env, stream),
+    color,
+    live: supportsRedraw(env, stream),
     width: stream.isTTY === true ? terminalWidth(env, stream) : undefined,
     ok: paint("green"),
     warn: paint("yellow"),
@@ -62,7 +62,7 @@ export function createStyle(env: Environment, stream: StreamTraits): Style {
 }
 
 function terminalWidth(env: Environment, stream: StreamTraits): number {
-  const asked = Number(env["COLUMNS"]);
-  if (Number.isInteger(asked) && asked > 0) return asked;
+  const configured = Number(env["COLUMNS"]);
+  if (Number.isInteger(configured) && configured > 0) return configured;
   return stream.columns !== undefined && stream.columns > 0 ? stream.columns : 80;
 }

@@ -51,9 +51,9 @@ function renderRow(
   for (const [i, column] of columns.entries()) {
     const cell = row[i] ?? "";
     const gap = i === 0 ? 0 : GAP;
-    const room = lineWidth === undefined ? Number.POSITIVE_INFINITY : lineWidth - used - gap;
-    if (room <= 0) break; // the table is still too wide: whole columns are dropped, from the right
-    const width = Math.min(widths[i] ?? 0, room);
+    const available = lineWidth === undefined ? Number.POSITIVE_INFINITY : lineWidth - used - gap;
+    if (available <= 0) break; // the table is still too wide: whole columns are dropped, from the right
+    const width = Math.min(widths[i] ?? 0, available);
     const text = cutText(plain(cell), width);
     const padding = " ".repeat(width - textWidth(text));
     const painted = typeof cell === "string" ? text : cell.paint(text);

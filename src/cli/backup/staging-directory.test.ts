@@ -6,36 +6,36 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promis
 import os from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { StagingFolder } from "./staging-directory.ts";
+import { StagingDirectory } from "./staging-directory.ts";
 
 describe("StagingFolder", () => {
-  let folder = "";
-  const at = (...names: readonly string[]): string => path.join(folder, ...names);
+  let directory = "";
+  const at = (...names: readonly string[]): string => path.join(directory, ...names);
   const write = async (...names: readonly string[]): Promise<void> => {
     await mkdir(path.dirname(at(...names)), { recursive: true });
     await writeFile(at(...names), "x");
   };
 
   beforeEach(async () => {
-    folder = await mkdtemp(path.join(os.tmpdir(), "althing-site-"));
+    directory = await mkdtemp(path.join(os.tmpdir(), "althing-site-"));
   });
   afterEach(async () => {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   test("takes the place of its destination, which may be empty, and leaves nothing beside it", async () => {
     await mkdir(at("new"));
-    const site = await StagingFolder.open(at("new"));
+    const site = await StagingDirectory.open(at("new"));
     expect(site.clearedLeftovers).toBe(false);
     await write("new.restoring", "node-1", "log");
     await site.finish({ isLocalCluster: false });
-    expect(await readdir(folder)).toEqual(["new"]);
+    expect(await readdir(directory)).toEqual(["new"]);
     expect(await readdir(at("new"))).toEqual(["node-1"]);
   });
 
   test("S1: one restore at a time; a local cluster cannot start before the restore ends", async () => {
-    const site = await StagingFolder.open(at("new"));
-    await expect(StagingFolder.open(at("new"))).rejects.toMatchObject({
+    const site = await StagingDirectory.open(at("new"));
+    await expect(StagingDirectory.open(at("new"))).rejects.toMatchObject({
       exit: "conflict",
       message: expect.stringMatching(
         new RegExp(`^Cannot restore into .*/new: process ${process.pid} on .* is restoring`),
@@ -43,9 +43,9 @@ describe("StagingFolder", () => {
     });
     await site.finish({ isLocalCluster: true });
     expect(await readdir(at("new"))).toEqual(["dev.lock"]);
-    const next = await StagingFolder.open(at("new"));
+    const next = await StagingDirectory.open(at("new"));
     await next.abandon();
-    expect(await readdir(folder)).toEqual(["new"]);
+    expect(await readdir(directory)).toEqual(["new"]);
   });
 
   test("S2: what a killed restore left is deleted", async () => {
@@ -54,11 +54,11 @@ describe("StagingFolder", () => {
     await write("new.restoring", "node-12", "identity");
     await write("new.restoring", "cluster.json.new");
     await writeFile(at("new.restoring", "dev.lock"), "");
-    const site = await StagingFolder.open(at("new"));
+    const site = await StagingDirectory.open(at("new"));
     expect(site.clearedLeftovers).toBe(true);
     expect((await readdir(at("new.restoring"))).toSorted()).toEqual(["dev.lock", "dev.lock.owner"]);
     await site.abandon();
-    expect(await readdir(folder)).toEqual([]);
+    expect(await readdir(directory)).toEqual([]);
   });
 
   test.each([
@@ -67,7 +67,7 @@ describe("StagingFolder", () => {
   ])("S2: %s is refused and stays as it is", async (_, names) => {
     for (const name of names) await write("new.restoring", name);
     if (names.includes("dev.lock")) await writeFile(at("new.restoring", "dev.lock"), "");
-    await expect(StagingFolder.open(at("new"))).rejects.toMatchObject({
+    await expect(StagingDirectory.open(at("new"))).rejects.toMatchObject({
       exit: "conflict",
       next: expect.stringContaining("nothing was deleted"),
     });
@@ -77,7 +77,7 @@ describe("StagingFolder", () => {
 
   test("a file in the way is refused", async () => {
     await write("new.restoring");
-    await expect(StagingFolder.open(at("new"))).rejects.toMatchObject({ exit: "conflict" });
+    await expect(StagingDirectory.open(at("new"))).rejects.toMatchObject({ exit: "conflict" });
     expect(await readFile(at("new.restoring"), "utf8")).toBe("x");
   });
 });

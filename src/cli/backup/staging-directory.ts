@@ -20,7 +20,7 @@ import { syncFolder } from "../../backup/snapshot-download.ts";
 const OWNER_FILE = `${DEV_LOCK_FILE}.owner`;
 const OWN_NAMES = new RegExp(`^(node-[0-9]+|${PROFILE_FILE.replace(".", "\\.")}(\\.new)?)$`);
 
-export class StagingFolder {
+export class StagingDirectory {
   /** The parent of the nodes' data directories. */
   readonly path: string;
   /** True: an earlier restore was interrupted here, and its files were deleted. */
@@ -38,7 +38,7 @@ export class StagingFolder {
   /**
    * Fails with `conflict` if another restore is using the directory, or if it contains files that no restore created.
    */
-  static async open(destination: string): Promise<StagingFolder> {
+  static async open(destination: string): Promise<StagingDirectory> {
     const site = siteOf(destination);
     const before = await namesIn(site);
     if (before.length > 0 && !before.includes(DEV_LOCK_FILE)) throw foreign(site); // S2
@@ -47,7 +47,7 @@ export class StagingFolder {
       const left = (await namesIn(site)).filter((name) => name !== DEV_LOCK_FILE && name !== OWNER_FILE);
       if (!left.every((name) => OWN_NAMES.test(name))) throw foreign(site);
       for (const name of left) await rm(path.join(site, name), { recursive: true });
-      return new StagingFolder(destination, lock, left.length > 0);
+      return new StagingDirectory(destination, lock, left.length > 0);
     } catch (error) {
       await lock.close();
       throw error;
@@ -116,12 +116,12 @@ function foreign(site: string): CliFailure {
 }
 
 /** Empty if the directory is missing. */
-async function namesIn(folder: string): Promise<readonly string[]> {
+async function namesIn(directory: string): Promise<readonly string[]> {
   try {
-    return await readdir(folder);
+    return await readdir(directory);
   } catch (error) {
     if (hasErrno(error) && error.code === "ENOENT") return [];
-    if (hasErrno(error) && error.code === "ENOTDIR") throw foreign(folder);
+    if (hasErrno(error) && error.code === "ENOTDIR") throw foreign(directory);
     throw error;
   }
 }

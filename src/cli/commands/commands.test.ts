@@ -7,7 +7,7 @@ import { keyRange, prefixEnd } from "../etcd/range.ts";
 import { asText, jsonBytes, showBytesOf } from "../etcd/text.ts";
 import { exitCodes, exitCodesHelp } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { callTrouble } from "../call-failure.ts";
+import { failureReason } from "../call-failure.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
 import { duration, hexId, showBytes, showDuration, wholeNumber } from "../parse.ts";
 import { showId } from "../../client/etcd/show-id.ts";
@@ -131,10 +131,10 @@ describe("joinCommand()", () => {
   });
 });
 
-describe("callTrouble()", () => {
+describe("failureReason()", () => {
   test("a failed call is its reason, without a stack", () => {
     const error = new GrpcError(14, "connection refused", { progress: "not-sent", endpoint: "http://a:1" });
-    expect(callTrouble(error)).toBe("connection refused");
+    expect(failureReason(error)).toBe("connection refused");
   });
 });
 
@@ -181,9 +181,9 @@ describe("toFailure()", () => {
     expect(toFailure(denied).line).toBe(
       "Cannot use /a/f: permission denied. Next: choose another path, or change its permissions",
     );
-    const folder = (errno: string): AlthingError =>
+    const directory = (errno: string): AlthingError =>
       new AlthingError("CONFIG_INVALID", "Cannot use the folder d", { details: { folder: "d", errno } });
-    expect([folder("EACCES"), folder("ENOTDIR")].map((error) => toFailure(error))).toMatchObject([
+    expect([directory("EACCES"), directory("ENOTDIR")].map((error) => toFailure(error))).toMatchObject([
       { exit: "permission", next: expect.stringContaining("change its permissions") },
       { exit: "usage", next: expect.stringContaining("another directory") },
     ]);

@@ -16,7 +16,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { showBytesOf } from "../etcd/text.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { type ResultJson, resultsAnswer } from "../keyspace/responses.ts";
+import { type ResultJson, resultsResponse } from "../keyspace/responses.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { type ValueInput, valueBytes, valueInput } from "../keyspace/value-text.ts";
 import { readStdin } from "../stdin.ts";
@@ -47,7 +47,7 @@ export async function dbTxn(context: CommandContext, options: DbTxnOptions): Pro
   const reads = statements.every(({ type }) => type === "get" || type === "scan" || type === "check");
   let results: readonly ResultJson[];
   try {
-    ({ results } = await client.post("transactions/run", request, resultsAnswer, { reads }));
+    ({ results } = await client.post("transactions/run", request, resultsResponse, { reads }));
   } catch (error) {
     throw withLine(error, lines);
   }

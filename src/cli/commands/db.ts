@@ -10,7 +10,7 @@ import { showBytesOf } from "../etcd/text.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
-import { anyAnswer, beginAnswer, type ResultJson, type RowJson, resultsAnswer } from "../keyspace/responses.ts";
+import { anyResponse, beginResponse, type ResultJson, type RowJson, resultsResponse } from "../keyspace/responses.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { valueBytes, valueInput } from "../keyspace/value-text.ts";
 import { readValue } from "../stdin.ts";
@@ -138,7 +138,7 @@ async function runAlone(
   reads: boolean,
 ): Promise<readonly ResultJson[]> {
   const request = { statements, timeoutMs: client.transactionMs };
-  return (await client.post("transactions/run", request, resultsAnswer, { reads })).results;
+  return (await client.post("transactions/run", request, resultsResponse, { reads })).results;
 }
 
 type Run = (statements: readonly object[]) => Promise<readonly ResultJson[]>;
@@ -179,17 +179,17 @@ async function* pages(
 
 /** Sends all requests to one node, because an open transaction exists only on the node where it began. */
 async function inTransaction(client: ApiClient, isolation: string, work: (run: Run) => Promise<void>): Promise<void> {
-  const { handle } = await client.post("transactions/begin", { isolation }, beginAnswer, { reads: true });
+  const { handle } = await client.post("transactions/begin", { isolation }, beginResponse, { reads: true });
   const here = client.here();
   const reads = isolation !== "serializable"; // at a lower isolation level, this command only reads
   const place = `transactions/${handle}`;
   try {
     await work(
-      async (statements) => (await here.post(`${place}/run`, { statements }, resultsAnswer, { reads })).results,
+      async (statements) => (await here.post(`${place}/run`, { statements }, resultsResponse, { reads })).results,
     );
   } catch (error) {
-    await here.post(`${place}/rollback`, {}, anyAnswer).catch(() => undefined); // the transaction also times out
+    await here.post(`${place}/rollback`, {}, anyResponse).catch(() => undefined); // the transaction also times out
     throw error;
   }
-  await here.post(`${place}/commit`, {}, anyAnswer, { repeatable: true });
+  await here.post(`${place}/commit`, {}, anyResponse, { repeatable: true });
 }

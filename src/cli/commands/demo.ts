@@ -83,8 +83,8 @@ export async function runDemo(context: CommandContext, options: DemoOptions, nod
   try {
     for (const [engine, systems] of Map.groupBy(selected, (system) => (system === "paxos" ? "paxos" : "raft"))) {
       const port = options.port ?? (await freePorts(NODES[engine]));
-      const folder = path.join(directory, engine);
-      const plan = planCluster({ folder, nodes: NODES[engine], port, consensus: engine }, undefined);
+      const data = path.join(directory, engine);
+      const plan = planCluster({ directory: data, nodes: NODES[engine], port, consensus: engine }, undefined);
       const cluster = new DevCluster({ plan, command: nodes(plan), onEvent: () => undefined });
       try {
         output.note(output.noteStyle.dim(`\nStarting ${plan.nodes.length} nodes with ${scenarios[engine][0]}`));

@@ -9,7 +9,7 @@ import { createInterface } from "node:readline";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ClusterEvent, DevCluster } from "../dev/cluster.ts";
 import { type Credentials, firstUserKey } from "../dev/first-user.ts";
-import { holdFolder } from "../dev/directory-lock.ts";
+import { lockDirectory } from "../dev/directory-lock.ts";
 import { actionOfKey, actionOfLine, type DevAction, KEYS_HELP } from "../dev/keyboard.ts";
 import type { NodeCommand } from "../dev/node-process.ts";
 import { openPage } from "../dev/open-page.ts";
@@ -18,13 +18,13 @@ import {
   type ClusterPlan,
   dirFlag,
   endpointOf,
-  folderOf,
+  directoryOf,
   HOST,
   nodeFlags,
   planCluster,
   profileOf,
 } from "../dev/plan.ts";
-import { portHolder, portTrouble } from "../dev/port-check.ts";
+import { portHolder, portProblem } from "../dev/port-check.ts";
 import { devRestarts } from "../dev/restarts.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
@@ -70,14 +70,14 @@ export async function runDev(
   { hasUsers = false }: { readonly hasUsers?: boolean } = {},
 ): Promise<ExitName> {
   const { output } = context;
-  const folder = path.resolve(options.dir);
-  demandNoNode(folder, options.dir);
-  const lock = await holdFolder(folder);
+  const directory = path.resolve(options.dir);
+  requireNoNode(directory, options.dir);
+  const lock = await lockDirectory(directory);
   try {
-    const existing = await readProfile(folder);
+    const existing = await readProfile(directory);
     const plan = planCluster(
       {
-        folder,
+        directory,
         nodes: options.nodes,
         port: options.port,
         consensus: options.consensus,
@@ -85,29 +85,29 @@ export async function runDev(
       },
       existing,
     );
-    await demandFreePorts(plan, existing !== undefined);
-    await writeProfile(folder, profileOf(plan));
-    const narrator = new Narrator(output, plan, existing !== undefined, await endpointsFlag(plan));
+    await requireFreePorts(plan, existing !== undefined);
+    await writeProfile(directory, profileOf(plan));
+    const reporter = new EventReporter(output, plan, existing !== undefined, await endpointsFlag(plan));
     const cluster: DevCluster = new DevCluster({
       plan,
       command: commandFor(plan),
       hasButtons: true,
       onEvent: (event) => {
-        narrator.onEvent(event);
+        reporter.onEvent(event);
         if (event.type !== "asked") return;
         actOnNode(cluster, event.action, event.id).catch((error: unknown) => output.failure(toFailure(error)));
       },
       restarts: devRestarts,
     });
-    return await run(context, cluster, narrator, hasUsers ? async () => await s3AccessOf(context, plan) : undefined);
+    return await run(context, cluster, reporter, hasUsers ? async () => await s3AccessOf(context, plan) : undefined);
   } finally {
     await lock.close();
   }
 }
 
 /** A cluster directory inside a node's data directory would appear to be part of it, and be deleted with it. */
-function demandNoNode(folder: string, name: string): void {
-  if (!["identity", "wal"].every((part) => existsSync(path.join(folder, part)))) return;
+function requireNoNode(directory: string, name: string): void {
+  if (!["identity", "wal"].every((part) => existsSync(path.join(directory, part)))) return;
   throw new CliFailure("conflict", `Cannot start a cluster in ${name}: it is the data directory of one node`, {
     next: `choose another --dir; ${hint("node --dir DIR")} starts a single node`,
   });
@@ -124,7 +124,7 @@ async function s3AccessOf({ output, signal }: CommandContext, plan: ClusterPlan)
   const endpoints = plan.nodes.map(endpointOf);
   const client = new ApiClient(endpoints, { timeoutMs: FIRST_USER_MS, signal });
   try {
-    return { endpoint: endpoints[0] ?? "", ...(await firstUserKey(client, plan.folder)), region: "us-east-1" };
+    return { endpoint: endpoints[0] ?? "", ...(await firstUserKey(client, plan.directory)), region: "us-east-1" };
   } catch (error) {
     if (!signal.aborted) output.note(`There is no access key for S3: ${toFailure(error).line}`);
     return undefined;
@@ -134,14 +134,14 @@ async function s3AccessOf({ output, signal }: CommandContext, plan: ClusterPlan)
 async function run(
   context: CommandContext,
   cluster: DevCluster,
-  narrator: Narrator,
+  reporter: EventReporter,
   openS3: (() => Promise<S3Access | undefined>) | undefined,
 ): Promise<ExitName> {
   const quit = Promise.withResolvers<void>();
-  let asked = false;
+  let isStopping = false;
   const close = (): void => {
-    if (!asked) narrator.closing();
-    asked = true;
+    if (!isStopping) reporter.closing();
+    isStopping = true;
     void cluster.close().then(quit.resolve, quit.reject); // a second request kills the nodes instead of draining them
   };
   const wishes = new StopRequests();
@@ -151,31 +151,31 @@ async function run(
   process.on("SIGINT", onSignal).on("SIGTERM", onSignal).on("SIGHUP", onSignal);
   let stopInput: () => void = () => undefined;
   try {
-    narrator.starting();
+    reporter.starting();
     try {
       await cluster.start();
     } catch (error) {
-      if (asked) {
+      if (isStopping) {
         await quit.promise;
         return "success";
       }
       throw error;
     }
     const s3 = await openS3?.();
-    if (asked) {
+    if (isStopping) {
       await quit.promise;
       return "success";
     }
-    narrator.ready(cluster, s3);
+    reporter.ready(cluster, s3);
     stopInput = listenForActions(context.output, (action) => {
       if (action.type === "quit") close();
       else
-        void act(action, cluster, narrator).catch((error: unknown) => {
-          if (!asked) context.output.failure(toFailure(error)); // an error is expected if closing interrupted the start
+        void act(action, cluster, reporter).catch((error: unknown) => {
+          if (!isStopping) context.output.failure(toFailure(error)); // an error is expected if closing interrupted the start
         });
     });
     await quit.promise;
-    narrator.closed();
+    reporter.closed();
     return "success";
   } finally {
     stopInput();
@@ -186,7 +186,7 @@ async function run(
 async function act(
   action: Exclude<DevAction, { type: "quit" }>,
   cluster: DevCluster,
-  narrator: Narrator,
+  reporter: EventReporter,
 ): Promise<void> {
   switch (action.type) {
     case "kill-leader": {
@@ -203,13 +203,13 @@ async function act(
       }
       return;
     case "restart": {
-      if (action.id !== undefined) cluster.demandNode(action.id);
+      if (action.id !== undefined) cluster.requireNode(action.id);
       const stopped = cluster
         .nodes()
         .filter(({ state }) => state === "stopped" || state === "waiting")
         .filter((view) => (action.id ?? view.node.id) === view.node.id);
-      if (stopped.length === 0) narrator.nothingToRestart();
-      else narrator.restarting(stopped.map((view) => view.node.id));
+      if (stopped.length === 0) reporter.nothingToRestart();
+      else reporter.restarting(stopped.map((view) => view.node.id));
       await Promise.all(stopped.map((view) => cluster.startNode(view.node.id)));
       return;
     }
@@ -217,14 +217,14 @@ async function act(
       const up = cluster.nodes().find((view) => view.state === "ready") ?? cluster.nodes()[0];
       if (up === undefined) return;
       const url = consoleOf(up.node);
-      narrator.opening(url, await openPage(url));
+      reporter.opening(url, await openPage(url));
       return;
     }
     case "status":
-      narrator.status(cluster);
+      reporter.status(cluster);
       return;
     case "help":
-      narrator.help();
+      reporter.help();
       return;
   }
 }
@@ -259,12 +259,12 @@ function listenForActions(output: Output, onAction: (action: DevAction) => void)
   };
 }
 
-async function demandFreePorts(plan: ClusterPlan, hasData: boolean): Promise<void> {
+async function requireFreePorts(plan: ClusterPlan, hasData: boolean): Promise<void> {
   for (const node of plan.nodes) {
     for (const port of [node.port, node.peerPort]) {
-      const trouble = await portTrouble(HOST, port);
-      if (trouble === undefined) continue;
-      if (trouble === "not-permitted") {
+      const problem = await portProblem(HOST, port);
+      if (problem === undefined) continue;
+      if (problem === "not-permitted") {
         throw new CliFailure("permission", `Cannot listen on ${HOST}:${port}: permission denied`, {
           next: "choose ports above 1023 with --port",
         });
@@ -274,7 +274,7 @@ async function demandFreePorts(plan: ClusterPlan, hasData: boolean): Promise<voi
       const other = port + 1_000 <= 65_000 ? port + 1_000 - (port % 100) : 17_400;
       throw new CliFailure("conflict", `Cannot listen on ${HOST}:${port}: ${who} uses this port`, {
         code: "ADDRESS_IN_USE",
-        next: hint(`dev --port ${other}${hasData ? " --dir ANOTHER, or stop it" : dirFlag(plan.folder)}`),
+        next: hint(`dev --port ${other}${hasData ? " --dir ANOTHER, or stop it" : dirFlag(plan.directory)}`),
       });
     }
   }
@@ -295,7 +295,7 @@ function awsLine({ endpoint, accessKeyId, secretAccessKey }: S3Access): string {
 }
 
 /** Reports events as text on stderr and, once the cluster is ready, as JSON lines on stdout. */
-class Narrator {
+class EventReporter {
   readonly #output: Output;
   readonly #plan: ClusterPlan;
   readonly #hadData: boolean;
@@ -315,10 +315,10 @@ class Narrator {
   }
 
   starting(): void {
-    const { nodes, folder } = this.#plan;
+    const { nodes, directory } = this.#plan;
     const what = nodes.length === 1 ? "a cluster of one node" : `a cluster of ${nodes.length} nodes`;
     this.#output.note(
-      `Starting ${what}, ${this.#hadData ? "with existing data in" : "data in"} ${this.#shown(folder)}`,
+      `Starting ${what}, ${this.#hadData ? "with existing data in" : "data in"} ${this.#shown(directory)}`,
     );
   }
 
@@ -329,10 +329,10 @@ class Narrator {
       case "node-started":
         return;
       case "asked":
-        this.#say(`${style.dim("◌")} console request: ${event.action} node ${event.id}`);
+        this.#log(`${style.dim("◌")} console request: ${event.action} node ${event.id}`);
         return;
       case "node-ready":
-        this.#say(
+        this.#log(
           `${style.ok("●")} node ${event.id} listens on ${HOST}:${event.port} ${style.dim(`(pid ${event.pid})`)}`,
         );
         return;
@@ -347,7 +347,7 @@ class Narrator {
             ? ""
             : ` after ${showDuration(now - this.#leaderlessSince)} without a leader`;
         this.#leaderlessSince = undefined;
-        this.#say(
+        this.#log(
           `${style.accent("★")} node ${event.leader} is the leader in term ${showTerm(event.term, this.#plan.consensus)}${style.dim(without)}`,
         );
         return;
@@ -357,19 +357,19 @@ class Narrator {
         const how = exit.signal === null ? `exited with code ${exit.code}` : `was killed (${exit.signal})`;
         const why = exit.why === undefined ? "" : `: ${exit.why}`;
         const down = event.expected && !this.#closing ? style.dim(" and stays down; r restarts it") : "";
-        this.#say(`${style.bad("○")} node ${event.id} ${how}${why}${down}`);
+        this.#log(`${style.bad("○")} node ${event.id} ${how}${why}${down}`);
         return;
       }
       case "node-restarts": {
         const which = event.attempt === 1 ? "" : ` (${event.attempt} of ${event.maxAttempts})`;
-        this.#say(`${style.dim("↻")} node ${event.id} restarts in ${showDuration(event.inMs)}${which}`);
+        this.#log(`${style.dim("↻")} node ${event.id} restarts in ${showDuration(event.inMs)}${which}`);
         return;
       }
       case "node-not-started":
-        this.#say(`${style.bad("○")} node ${event.id} did not start: ${event.why}`);
+        this.#log(`${style.bad("○")} node ${event.id} did not start: ${event.why}`);
         return;
       case "node-given-up":
-        this.#say(
+        this.#log(
           `${style.bad("✗")} node ${event.id} exited after each of ${event.attempts} starts and stays down. Next: read ${this.#shown(event.log)}; r restarts it`,
         );
         return;
@@ -378,7 +378,7 @@ class Narrator {
 
   ready(cluster: DevCluster, s3: S3Access | undefined): void {
     this.#ready = true;
-    const { nodes, folder } = this.#plan;
+    const { nodes, directory } = this.#plan;
     this.#output.record({
       event: "ready",
       nodes: cluster.nodes().map(({ node, pid }) => ({
@@ -387,12 +387,12 @@ class Narrator {
         port: node.port,
         peerPort: node.peerPort,
         pid,
-        dir: folderOf(this.#plan, node),
+        dir: directoryOf(this.#plan, node),
         endpoint: endpointOf(node),
       })),
       leader: cluster.leader,
       term: cluster.term,
-      dir: folder,
+      dir: directory,
       ...(s3 === undefined ? {} : { s3 }),
     });
     const style = this.#output.noteStyle;
@@ -412,7 +412,7 @@ class Narrator {
     row("etcd3", `new Etcd3({ hosts: [${endpoints.map((endpoint) => `"http://${endpoint}"`).join(", ")}] })`);
     row("database", clientHint(endpoints.join(",")));
     const rest = nodes.length > 1 ? ` … node-${nodes.length}, logs in node-N.log` : ", log in node-1.log";
-    row("data", `${this.#shown(folder)}/node-1${rest}`);
+    row("data", `${this.#shown(directory)}/node-1${rest}`);
     this.#output.note();
     this.help();
   }
@@ -436,7 +436,7 @@ class Narrator {
 
   /** Confirms the key press immediately, because a node takes a second or two to start. */
   restarting(ids: readonly number[]): void {
-    this.#say(`${this.#output.noteStyle.dim("◌")} restarting node ${ids.join(" and node ")}`);
+    this.#log(`${this.#output.noteStyle.dim("◌")} restarting node ${ids.join(" and node ")}`);
   }
 
   opening(url: string, isOpen: boolean): void {
@@ -454,10 +454,10 @@ class Narrator {
 
   closed(): void {
     this.#output.record({ event: "stopped" });
-    this.#output.note(`Stopped. The data is in ${this.#shown(this.#plan.folder)}; run the same command to resume`);
+    this.#output.note(`Stopped. The data is in ${this.#shown(this.#plan.directory)}; run the same command to resume`);
   }
 
-  #say(text: string): void {
+  #log(text: string): void {
     const at = showDuration(performance.now() - this.#startedAt).padStart(7);
     this.#output.note(`${this.#output.noteStyle.dim(at)}  ${text}`);
   }
@@ -473,8 +473,8 @@ class Narrator {
   }
 
   /** A path in the working directory is shown relative to it. */
-  #shown(folder: string): string {
-    const relative = path.relative(process.cwd(), folder);
-    return relative !== "" && !relative.startsWith("..") ? relative : folder;
+  #shown(directory: string): string {
+    const relative = path.relative(process.cwd(), directory);
+    return relative !== "" && !relative.startsWith("..") ? relative : directory;
   }
 }

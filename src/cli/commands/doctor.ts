@@ -12,7 +12,7 @@ import {
   checkPort,
   checkSync,
 } from "../doctor/checks.ts";
-import { checkDataFolder } from "../doctor/data-directory.ts";
+import { checkDataDirectory } from "../doctor/data-directory.ts";
 import type { Finding } from "../doctor/finding.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { readProfile } from "../profile.ts";
@@ -27,14 +27,14 @@ export interface DoctorOptions extends GlobalOptions {
 export async function doctor(context: CommandContext, options: DoctorOptions): Promise<ExitName> {
   const { output } = context;
   const { style } = output;
-  const folder = path.resolve(options.dir);
-  const port = options.port ?? (await portOf(folder)) ?? DEFAULT_PORT;
+  const directory = path.resolve(options.dir);
+  const port = options.port ?? (await portOf(directory)) ?? DEFAULT_PORT;
   const checks: readonly (() => Promise<Finding> | Finding)[] = [
     checkNode,
     () => checkEngine(),
-    () => checkDataFolder(folder),
-    () => checkDiskSpace(folder),
-    () => checkSync(folder),
+    () => checkDataDirectory(directory),
+    () => checkDiskSpace(directory),
+    () => checkSync(directory),
     () => checkPort(port),
     checkDescriptors,
     checkMemory,
@@ -59,7 +59,7 @@ export async function doctor(context: CommandContext, options: DoctorOptions): P
 }
 
 /** The public port of the first node, if the directory holds a local cluster. */
-async function portOf(folder: string): Promise<number | undefined> {
-  const profile = await readProfile(folder).catch(() => undefined); // `checkDataFolder` reports a broken profile
+async function portOf(directory: string): Promise<number | undefined> {
+  const profile = await readProfile(directory).catch(() => undefined); // `checkDataDirectory` reports a broken profile
   return profile?.nodes[0]?.port;
 }

@@ -8,7 +8,7 @@ import { keepLease, untilLost } from "../../client/etcd/keep-lease.ts";
 import { jsonBytes, showBytesOf } from "../etcd/text.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { callTrouble } from "../call-failure.ts";
+import { failureReason } from "../call-failure.ts";
 import type { GrpcClient } from "../../client/grpc/client.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
 import { hint, shellWord } from "../invocation.ts";
@@ -81,7 +81,7 @@ async function campaign(
   } finally {
     holding.abort();
     await client.unary(lease.revoke, { id: granted.id }).catch((error: unknown) => {
-      output.note(`The leadership expires within ${options.ttl} s: ${callTrouble(error)}`);
+      output.note(`The leadership expires within ${options.ttl} s: ${failureReason(error)}`);
     });
   }
 }

@@ -153,14 +153,14 @@ async function* filesIn(
     const [local, name] = [path.join(folder, entry.name), `${to}${entry.name}`];
     if (entry.isDirectory()) yield* filesIn(files, local, `${name}/`, context);
     else if (isPartial(entry.name)) continue;
-    else if (entry.isFile() || (entry.isSymbolicLink() && !(await isFolderLink(local)))) {
+    else if (entry.isFile() || (entry.isSymbolicLink() && !(await isDirectoryLink(local)))) {
       yield { local, path: name, known: known.get(name) };
     } else context.output.note(`skipped ${local}: it is neither a file nor a directory`);
   }
 }
 
 /** Symbolic links to directories are skipped, because they may form a cycle. */
-const isFolderLink = async (link: string): Promise<boolean> => {
+const isDirectoryLink = async (link: string): Promise<boolean> => {
   try {
     return (await stat(link)).isDirectory();
   } catch {

@@ -4,7 +4,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import type { Column } from "../table.ts";
 import { readSecret } from "../users/password.ts";
-import { doneAnswer, keyAnswer, userAnswer } from "../users/user-responses.ts";
+import { doneResponse, keyResponse, userResponse } from "../users/user-responses.ts";
 import { allUsers, pathOf } from "./user.ts";
 
 export interface KeyCreateOptions extends ClientOptions {
@@ -19,7 +19,7 @@ export async function create(context: CommandContext, user: string, options: Key
   const { id } = options;
   const given = id === undefined ? {} : { id, secret: await readSecret(context, `secret of ${id}`) };
   const client = await apiClient(context, options);
-  const key = await client.post(`${pathOf(user)}/access-keys`, given, keyAnswer);
+  const key = await client.post(`${pathOf(user)}/access-keys`, given, keyResponse);
   output.record({ ...key });
   output.line(`AWS_ACCESS_KEY_ID=${key.id}`);
   output.line(`AWS_SECRET_ACCESS_KEY=${key.secret}`);
@@ -34,7 +34,7 @@ export async function list(
 ): Promise<ExitName> {
   const { output } = context;
   const client = await apiClient(context, options);
-  const users = user === undefined ? await allUsers(client) : [await client.get(pathOf(user), userAnswer)];
+  const users = user === undefined ? await allUsers(client) : [await client.get(pathOf(user), userResponse)];
   const keys = users.flatMap(({ name, accessKeys }) =>
     accessKeys.map(({ id, usable }) => ({ id, user: name, usable })),
   );
@@ -54,7 +54,7 @@ export async function list(
 export async function remove(context: CommandContext, id: string, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
   const client = await apiClient(context, options);
-  await client.post(`access-keys/${encodeURIComponent(id)}/remove`, {}, doneAnswer);
+  await client.post(`access-keys/${encodeURIComponent(id)}/remove`, {}, doneResponse);
   output.record({ id, removed: true });
   output.line(`removed ${id}`);
   return "success";

@@ -35,20 +35,20 @@ export async function txn(context: CommandContext, options: ClientOptions): Prom
     output.note("Type compares, a blank line, operations on success, a blank line, operations on failure, Ctrl-D");
   const request = parseTxn(new TextDecoder().decode(await readStdin(signal)));
   const client = await context.client(options);
-  const answer = await client.unary(kv.txn, request, { signal });
+  const result = await client.unary(kv.txn, request, { signal });
   output.record({
-    succeeded: answer.succeeded,
-    revision: answer.header?.revision ?? 0,
-    responses: answer.responses.map(responseJson),
+    succeeded: result.succeeded,
+    revision: result.header?.revision ?? 0,
+    responses: result.responses.map(responseJson),
   });
-  output.line(answer.succeeded ? "success" : "failure");
-  for (const { response } of answer.responses) {
+  output.line(result.succeeded ? "success" : "failure");
+  for (const { response } of result.responses) {
     switch (response?.type) {
       case "responseRange":
         output.table(keyValueColumns, response.value.kvs.map(keyValueRow));
         break;
       case "responsePut":
-        output.line(`put at revision ${answer.header?.revision ?? 0}`);
+        output.line(`put at revision ${result.header?.revision ?? 0}`);
         break;
       case "responseDeleteRange":
         output.line(`${response.value.deleted} deleted`);

@@ -62,7 +62,7 @@ export async function get(
   const single = range.rangeEnd.length === 0;
   const sorted = options.sortBy !== undefined || options.descend === true;
   const client = await context.client(options);
-  const answer = await client.unary(
+  const response = await client.unary(
     kv.range,
     {
       ...range,
@@ -76,22 +76,22 @@ export async function get(
     },
     { signal: context.signal },
   );
-  output.record(rangeJson(answer));
+  output.record(rangeJson(response));
   if (options.countOnly === true) {
-    output.line(String(answer.count));
+    output.line(String(response.count));
     return "success";
   }
-  const [first] = answer.kvs;
+  const [first] = response.kvs;
   if (single) {
     if (first === undefined) throw new CliFailure("notFound", `Cannot find the key ${key}`, { code: "NOT_FOUND" });
     if (options.keysOnly === true) output.line(showBytesOf(first.key));
     else writeValue(context, first.value);
     return "success";
   }
-  if (options.keysOnly === true) for (const found of answer.kvs) output.line(showBytesOf(found.key));
-  else output.table(keyValueColumns, answer.kvs.map(keyValueRow));
-  if (answer.more && options.limit === undefined)
-    output.note(`${answer.kvs.length} of ${answer.count} keys; a higher --limit prints more`);
+  if (options.keysOnly === true) for (const found of response.kvs) output.line(showBytesOf(found.key));
+  else output.table(keyValueColumns, response.kvs.map(keyValueRow));
+  if (response.more && options.limit === undefined)
+    output.note(`${response.kvs.length} of ${response.count} keys; a higher --limit prints more`);
   return "success";
 }
 
@@ -102,12 +102,12 @@ function writeValue(context: CommandContext, value: Uint8Array): void {
   else context.output.bytes(value);
 }
 
-export function rangeJson(answer: RangeResponse): Readonly<Record<string, unknown>> {
+export function rangeJson(response: RangeResponse): Readonly<Record<string, unknown>> {
   return {
-    revision: answer.header?.revision ?? 0,
-    count: answer.count,
-    more: answer.more,
-    kvs: answer.kvs.map(keyValueJson),
+    revision: response.header?.revision ?? 0,
+    count: response.count,
+    more: response.more,
+    kvs: response.kvs.map(keyValueJson),
   };
 }
 
@@ -139,12 +139,12 @@ export async function put(
   const client = await context.client(options);
   const wanted = options.create === true ? 0 : options.ifRev;
   if (wanted === undefined) {
-    const answer = await client.unary(kv.put, request, { signal: context.signal });
-    report(context, answer.header?.revision ?? 0, answer.prevKv);
+    const response = await client.unary(kv.put, request, { signal: context.signal });
+    report(context, response.header?.revision ?? 0, response.prevKv);
     return "success";
   }
   // The modification revision of a missing key is 0.
-  const answer = await client.unary(
+  const response = await client.unary(
     kv.txn,
     {
       compare: [
@@ -160,15 +160,15 @@ export async function put(
     },
     { signal: context.signal },
   );
-  const [first] = answer.responses;
-  if (answer.succeeded) {
+  const [first] = response.responses;
+  if (response.succeeded) {
     const put = first?.response?.type === "responsePut" ? first.response.value : undefined;
-    report(context, answer.header?.revision ?? 0, put?.prevKv);
+    report(context, response.header?.revision ?? 0, put?.prevKv);
     return "success";
   }
   const found = first?.response?.type === "responseRange" ? first.response.value.kvs[0] : undefined;
   const state = found === undefined ? "it does not exist" : `it was last changed at revision ${found.modRevision}`;
-  output.record({ succeeded: false, revision: answer.header?.revision ?? 0, modRevision: found?.modRevision ?? 0 });
+  output.record({ succeeded: false, revision: response.header?.revision ?? 0, modRevision: found?.modRevision ?? 0 });
   throw new CliFailure("conflict", `Cannot put ${key}: ${state}`, {
     code: "CONFLICT",
     next: "read the key again before you retry",
@@ -191,19 +191,19 @@ export async function del(
   const { output } = context;
   const range = keyRange(key, end, options);
   const client = await context.client(options);
-  const answer = await client.unary(kv.deleteRange, { ...range, prevKv: options.prev }, { signal: context.signal });
-  const previous = options.prev === true ? { previous: answer.prevKvs.map(keyValueJson) } : {};
-  output.record({ revision: answer.header?.revision ?? 0, deleted: answer.deleted, ...previous });
-  output.line(`${answer.deleted} deleted`);
-  if (options.prev === true && answer.prevKvs.length > 0)
-    output.table(keyValueColumns, answer.prevKvs.map(keyValueRow));
+  const response = await client.unary(kv.deleteRange, { ...range, prevKv: options.prev }, { signal: context.signal });
+  const previous = options.prev === true ? { previous: response.prevKvs.map(keyValueJson) } : {};
+  output.record({ revision: response.header?.revision ?? 0, deleted: response.deleted, ...previous });
+  output.line(`${response.deleted} deleted`);
+  if (options.prev === true && response.prevKvs.length > 0)
+    output.table(keyValueColumns, response.prevKvs.map(keyValueRow));
   return "success";
 }
 
 export async function compact(context: CommandContext, revision: number, options: ClientOptions): Promise<ExitName> {
   const client = await context.client(options);
-  const answer = await client.unary(kv.compact, { revision }, { signal: context.signal });
-  context.output.record({ revision: answer.header?.revision ?? 0, compactRevision: revision });
+  const response = await client.unary(kv.compact, { revision }, { signal: context.signal });
+  context.output.record({ revision: response.header?.revision ?? 0, compactRevision: revision });
   context.output.line(`compacted before revision ${revision}`);
   return "success";
 }

@@ -21,10 +21,10 @@ export interface TtlOptions extends ClientOptions {
 
 export async function grant(context: CommandContext, seconds: number, options: GrantOptions): Promise<ExitName> {
   const client = await context.client(options);
-  const answer = await client.unary(lease.grant, { ttl: seconds, id: options.id }, { signal: context.signal });
-  context.output.record({ id: showId(answer.id), ttl: answer.ttl });
-  context.output.line(showId(answer.id));
-  if (answer.ttl !== seconds) context.output.note(`The cluster grants ${answer.ttl} seconds`);
+  const response = await client.unary(lease.grant, { ttl: seconds, id: options.id }, { signal: context.signal });
+  context.output.record({ id: showId(response.id), ttl: response.ttl });
+  context.output.line(showId(response.id));
+  if (response.ttl !== seconds) context.output.note(`The cluster grants ${response.ttl} seconds`);
   return "success";
 }
 
@@ -52,28 +52,28 @@ export async function keepAlive(context: CommandContext, id: bigint, options: Ke
 export async function ttl(context: CommandContext, id: bigint, options: TtlOptions): Promise<ExitName> {
   const { output } = context;
   const client = await context.client(options);
-  const answer = await client.unary(
+  const response = await client.unary(
     lease.timeToLive,
     { id: signed(id), keys: options.keys },
     { signal: context.signal },
   );
-  if (answer.ttl <= 0 && answer.grantedTtl === 0) throw leaseGone(id);
-  const keys = answer.keys.map((key) => asText(key) ?? { base64: Buffer.from(key).toString("base64") });
+  if (response.ttl <= 0 && response.grantedTtl === 0) throw leaseGone(id);
+  const keys = response.keys.map((key) => asText(key) ?? { base64: Buffer.from(key).toString("base64") });
   output.record({
     id: showId(id),
-    ttl: answer.ttl,
-    grantedTtl: answer.grantedTtl,
+    ttl: response.ttl,
+    grantedTtl: response.grantedTtl,
     ...(options.keys === true ? { keys } : {}),
   });
-  output.line(`${answer.ttl} of ${answer.grantedTtl} seconds left`);
-  for (const key of answer.keys) output.line(showBytesOf(key));
+  output.line(`${response.ttl} of ${response.grantedTtl} seconds left`);
+  for (const key of response.keys) output.line(showBytesOf(key));
   return "success";
 }
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const client = await context.client(options);
-  const answer = await client.unary(lease.leases, {}, { signal: context.signal });
-  const ids = answer.leases.map((found) => showId(found.id)).sort();
+  const response = await client.unary(lease.leases, {}, { signal: context.signal });
+  const ids = response.leases.map((found) => showId(found.id)).sort();
   context.output.record({ leases: ids });
   for (const id of ids) context.output.line(id);
   return "success";

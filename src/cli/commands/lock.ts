@@ -11,7 +11,7 @@ import { lease, lock as lockMethods } from "../../client/etcd/api.ts";
 import { keepLease, untilLost } from "../../client/etcd/keep-lease.ts";
 import { showBytesOf } from "../etcd/text.ts";
 import { CliFailure } from "../failure.ts";
-import { callTrouble } from "../call-failure.ts";
+import { failureReason } from "../call-failure.ts";
 import { untilAborted } from "../stop-signal.ts";
 
 export interface LockOptions extends ClientOptions {
@@ -49,7 +49,7 @@ export async function lock(
     holding.abort();
     // Revoking the lease deletes the lock's key. The command's signal is not passed, because it may have aborted.
     await client.unary(lease.revoke, { id: granted.id }).catch((error: unknown) => {
-      output.note(`The lock expires within ${options.ttl} s: ${callTrouble(error)}`);
+      output.note(`The lock expires within ${options.ttl} s: ${failureReason(error)}`);
     });
   }
 }

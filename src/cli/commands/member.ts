@@ -10,7 +10,7 @@ import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.t
 import type { ExitName } from "../exit-codes.ts";
 import { hint, hintDirectory, shellWord } from "../invocation.ts";
 import { showId } from "../../client/etcd/show-id.ts";
-import { DEFAULT_FOLDER } from "../profile.ts";
+import { DEFAULT_DIRECTORY } from "../profile.ts";
 
 export interface MemberAddOptions extends ClientOptions {
   readonly peer: string;
@@ -30,10 +30,10 @@ export interface MemberUpdateOptions extends ClientOptions {
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const client = await context.client(options);
-  const answer = await client.unary(cluster.memberList, {}, { signal: context.signal });
-  const quorums = answer.quorums === "" ? {} : { quorums: answer.quorums };
-  context.output.record({ members: answer.members.map(memberJson), ...quorums });
-  context.output.table(memberColumns, answer.members.map(memberRow));
+  const response = await client.unary(cluster.memberList, {}, { signal: context.signal });
+  const quorums = response.quorums === "" ? {} : { quorums: response.quorums };
+  context.output.record({ members: response.members.map(memberJson), ...quorums });
+  context.output.table(memberColumns, response.members.map(memberRow));
   if (quorums.quorums !== undefined) context.output.note(`Quorums: ${quorums.quorums}`);
   return "success";
 }
@@ -42,16 +42,16 @@ export async function add(context: CommandContext, name: string, options: Member
   const { output } = context;
   const peer = peerUrl(options.peer);
   const client = await context.client(options);
-  const answer = await client.unary(
+  const response = await client.unary(
     cluster.memberAdd,
-    { peerUrls: [peer], isLearner: options.learner, isAcceptor: options.acceptor, ...asked(options.quorums) },
+    { peerUrls: [peer], isLearner: options.learner, isAcceptor: options.acceptor, ...quorumsField(options.quorums) },
     { signal: context.signal },
   );
-  const id = answer.member?.id ?? 0n;
-  output.record({ member: answer.member === undefined ? undefined : memberJson(answer.member) });
+  const id = response.member?.id ?? 0n;
+  output.record({ member: response.member === undefined ? undefined : memberJson(response.member) });
   output.line(showId(id));
   const named = options.cluster ?? context.env["ALTHING_CLUSTER"];
-  const known = await clusterName(answer.header?.clusterId, named);
+  const known = await clusterName(response.header?.clusterId, named);
   const { consensus } = await client.unary(maintenance.status, {}, { signal: context.signal });
   const start = joinCommand({
     id,
@@ -59,7 +59,7 @@ export async function add(context: CommandContext, name: string, options: Member
     peer,
     cluster: known,
     consensus,
-    dir: freshFolder(id),
+    dir: unusedDirectory(id),
     ...acceptorOf(options),
   });
   output.note(`Start it now: ${hint(start)}`);
@@ -110,11 +110,11 @@ const acceptorOf = ({ acceptor }: MemberAddOptions): { readonly acceptor?: boole
   acceptor === undefined ? {} : { acceptor };
 
 /** Finds a data directory that does not exist on this machine, because a new member must start empty. */
-function freshFolder(id: bigint): string {
-  const plain = `${DEFAULT_FOLDER}/node-${BigInt.asUintN(64, id)}`;
-  let folder = plain;
-  for (let n = 2; existsSync(path.join(hintDirectory(), folder)); n++) folder = `${plain}-${n}`;
-  return folder;
+function unusedDirectory(id: bigint): string {
+  const plain = `${DEFAULT_DIRECTORY}/node-${BigInt.asUintN(64, id)}`;
+  let directory = plain;
+  for (let n = 2; existsSync(path.join(hintDirectory(), directory)); n++) directory = `${plain}-${n}`;
+  return directory;
 }
 
 /** Finds the cluster's name. The protocol carries only its hash, so this tries the likely names. */
@@ -125,7 +125,7 @@ async function clusterName(id: bigint | undefined, named: string | undefined): P
 
 export async function promote(context: CommandContext, id: bigint, options: MemberChangeOptions): Promise<ExitName> {
   const client = await context.client(options);
-  await client.unary(cluster.memberPromote, { id, ...asked(options.quorums) }, { signal: context.signal });
+  await client.unary(cluster.memberPromote, { id, ...quorumsField(options.quorums) }, { signal: context.signal });
   return done(context, id, "promoted");
 }
 
@@ -136,12 +136,12 @@ export interface MemberRemoveOptions extends MemberChangeOptions {
 export async function remove(context: CommandContext, id: bigint, options: MemberRemoveOptions): Promise<ExitName> {
   const client = await context.client(options);
   const { force = false } = options;
-  await client.unary(cluster.memberRemove, { id, force, ...asked(options.quorums) }, { signal: context.signal });
+  await client.unary(cluster.memberRemove, { id, force, ...quorumsField(options.quorums) }, { signal: context.signal });
   return done(context, id, "removed");
 }
 
 export async function quorums(context: CommandContext, spec: string, options: ClientOptions): Promise<ExitName> {
-  const wanted = asked(spec);
+  const wanted = quorumsField(spec);
   const client = await context.client(options);
   await client.unary(cluster.memberUpdate, { id: 0n, ...wanted }, { signal: context.signal });
   context.output.record(wanted);
@@ -150,7 +150,7 @@ export async function quorums(context: CommandContext, spec: string, options: Cl
 }
 
 /** Validates quorums before the request is sent, and returns their canonical notation. */
-function asked(spec: string | undefined): { readonly quorums?: string } {
+function quorumsField(spec: string | undefined): { readonly quorums?: string } {
   return spec === undefined ? {} : { quorums: formatQuorums(parseQuorums(spec)) };
 }
 

@@ -55,13 +55,13 @@ export interface NodeFlags extends GlobalOptions {
 
 export async function node(context: CommandContext, flags: NodeFlags): Promise<ExitName> {
   const { output } = context;
-  const tell = (event: NodeEvent): void => output.record({ ...event });
+  const emit = (event: NodeEvent): void => output.record({ ...event });
   try {
     const settings = await settingsOf(flags, context.env, (text) => output.note(text));
-    return await serve(context, settings, flags.exitWithParent === true, tell);
+    return await serve(context, settings, flags.exitWithParent === true, emit);
   } catch (error) {
     const failure: CliFailure = toFailure(error);
-    tell({
+    emit({
       event: "failed",
       message: failure.message,
       ...(failure.code === undefined ? {} : { code: failure.code }),
@@ -106,7 +106,7 @@ async function serve(
   context: CommandContext,
   settings: NodeSettings,
   exitWithParent: boolean,
-  tell: (event: NodeEvent) => void,
+  emit: (event: NodeEvent) => void,
 ): Promise<ExitName> {
   const isTerminal = process.stderr.isTTY;
   const stop = new StopSignals(exitWithParent);
@@ -114,15 +114,15 @@ async function serve(
   try {
     // Loads the whole node, so only after the configuration was checked.
     const { openServer } = await import("../server.ts");
-    const ask = (action: NodeAction, id: number): void => tell({ event: "asked", action, node: id });
+    const request = (action: NodeAction, id: number): void => emit({ event: "asked", action, node: id });
     const { server, log } = await openServer(settings, {
-      onLeader: (leader, term) => tell({ event: "leader-changed", leader, term }),
-      ...(exitWithParent ? { dev: new SupervisorLink(process.stdin, ask) } : {}),
+      onLeader: (leader, term) => emit({ event: "leader-changed", leader, term }),
+      ...(exitWithParent ? { dev: new SupervisorLink(process.stdin, request) } : {}),
     });
     const jobs = await openJobs(settings, server, log);
     try {
       const { address, peerAddress } = server;
-      tell({ event: "ready", id: settings.node.id, pid: process.pid, address, peerAddress });
+      emit({ event: "ready", id: settings.node.id, pid: process.pid, address, peerAddress });
       setHeapFlags();
       // Only on a terminal. Otherwise the JSON log has the same information.
       if (isTerminal)
@@ -139,7 +139,7 @@ async function serve(
         endSoon(); // a failed node must end even if closing the rest of it hangs
         throw ending.error;
       }
-      tell({ event: "draining" });
+      emit({ event: "draining" });
       if (isTerminal) context.output.note("Shutting down; signal again to stop immediately");
       else log.observe({ type: "draining", level: "info" });
       await notifySystemd("STOPPING=1");
@@ -160,15 +160,16 @@ async function openJobs(
   { address, node: { keyspace } }: Server,
   observer: Observer,
 ): Promise<JobHost | undefined> {
-  const folders = { folder: path.join(dir, WORK_FOLDER), runsFolder: path.join(dir, RUNS_FOLDER) };
+  const directories = { folder: path.join(dir, WORK_FOLDER), runsFolder: path.join(dir, RUNS_FOLDER) };
   if (keyspace === undefined || slots === 0) {
     // Removes the files of tasks from when the node still had slots. This can be slow, so the node does not wait.
-    for (const folder of Object.values(folders)) rm(folder, { recursive: true, force: true }).catch(() => undefined);
+    for (const directory of Object.values(directories))
+      rm(directory, { recursive: true, force: true }).catch(() => undefined);
     return undefined;
   }
   const { JobHost, urlFromHere } = await import("../../jobs/cluster/job-host.ts");
   const reserveBytes = JOB_RESERVES * limits.diskReserveBytes;
-  return new JobHost({ node: id, slots, url: urlFromHere(address), ...folders, reserveBytes, keyspace, observer });
+  return new JobHost({ node: id, slots, url: urlFromHere(address), ...directories, reserveBytes, keyspace, observer });
 }
 
 /** Tasks leave this multiple of the disk reserve free. Below half of that, the node starts to reject row writes. */

@@ -20,7 +20,7 @@ import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { keyToJson } from "../../protocols/api/keys-json.ts";
 import { blobBytesIn, copyBlobs } from "../../backup/recovered-blobs.ts";
 import { type RecoveredNode, recoverNode } from "../../backup/recovered-node.ts";
-import { StagingFolder } from "../backup/staging-directory.ts";
+import { StagingDirectory } from "../backup/staging-directory.ts";
 import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
@@ -52,11 +52,11 @@ export async function recover(context: CommandContext, name: string, options: Re
   const from = path.resolve(name);
   const secret =
     options.clusterSecretFile === undefined ? undefined : await readClusterSecret(options.clusterSecretFile);
-  await demandNode(from, name);
+  await requireNode(from, name);
   const to = options.dir === undefined ? undefined : path.resolve(options.dir);
   if (to !== undefined) {
-    demandOutside(from, to, options.dir ?? "");
-    await demandEmpty(to, options.dir ?? "");
+    requireOutside(from, to, options.dir ?? "");
+    await requireEmpty(to, options.dir ?? "");
   }
   output.progress("Reading the data directory");
   const ports = await openNodePorts({ folder: from, observer: silentObserver });
@@ -78,15 +78,15 @@ export async function recover(context: CommandContext, name: string, options: Re
         next: "review the list above, then add --force to continue without them; nothing was changed",
       });
     }
-    const made = await make(context, { survivor, from, to, cluster, secret, ports });
+    const recovered = await writeDataDirectory(context, { survivor, from, to, cluster, secret, ports });
     output.record({
       ...planOf(from, survivor),
       dir: to,
       newCluster: cluster,
-      keyspace: { keys: made.keyspace.keys, bytes: made.keyspace.bytes },
+      keyspace: { keys: recovered.keyspace.keys, bytes: recovered.keyspace.bytes },
     });
     output.line(`created cluster ${cluster} from node ${identity.nodeId} in ${options.dir}`);
-    sayHowToStart(context, survivor, { to, cluster, made });
+    printStartCommands(context, survivor, { to, cluster, recovered });
     return "success";
   } finally {
     await survivor.close();
@@ -95,11 +95,11 @@ export async function recover(context: CommandContext, name: string, options: Re
 
 /** Takes the directory's lock. */
 async function openSurvivor(
-  folder: string,
+  directory: string,
   ports: Parameters<typeof SurvivingFolder.open>[0],
 ): Promise<SurvivingFolder | undefined> {
   try {
-    return await SurvivingFolder.open(ports, lmdbOpener(folder));
+    return await SurvivingFolder.open(ports, lmdbOpener(directory));
   } catch (error) {
     if (!hasCode(error, "DATA_LOCKED")) throw error;
     const { message, code, exit } = toFailure(error);
@@ -108,7 +108,7 @@ async function openSurvivor(
   }
 }
 
-interface Making {
+interface RecoveryOptions {
   readonly survivor: SurvivingFolder;
   readonly from: string;
   readonly to: string;
@@ -117,18 +117,18 @@ interface Making {
   readonly ports: Parameters<typeof recoverNode>[1]["ports"];
 }
 
-async function make(
+async function writeDataDirectory(
   { output, signal }: CommandContext,
-  { survivor, from, to, cluster, secret, ports }: Making,
+  { survivor, from, to, cluster, secret, ports }: RecoveryOptions,
 ): Promise<RecoveredNode> {
   await makeFolder(path.dirname(to), { mode: 0o777 });
-  const site = await StagingFolder.open(to);
+  const site = await StagingDirectory.open(to);
   if (site.clearedLeftovers) output.note(`Deleted the files of an earlier, interrupted recovery in ${site.path}`);
-  const folder = `node-${survivor.identity.nodeId}`;
+  const directory = `node-${survivor.identity.nodeId}`;
   try {
-    await demandRoom(site.path, survivor.usedBytes + (await blobBytesIn(from)));
-    const made = await recoverNode(survivor, {
-      folder: path.join(site.path, folder),
+    await requireFreeSpace(site.path, survivor.usedBytes + (await blobBytesIn(from)));
+    const recovered = await recoverNode(survivor, {
+      folder: path.join(site.path, directory),
       cluster,
       secret,
       ports,
@@ -136,13 +136,13 @@ async function make(
       onProgress: (step, keys) =>
         output.progress(`${step === "counting" ? "Checking" : "Copying"} the keyspace, ${keys} keys so far`),
     });
-    await copyBlobs(from, path.join(site.path, folder), {
+    await copyBlobs(from, path.join(site.path, directory), {
       signal,
       onProgress: (share) => output.progress(`Copying the contents of files, ${Math.floor(100 * share)} %`),
     });
     output.progress("");
-    await site.finishNode(folder);
-    return made;
+    await site.finishNode(directory);
+    return recovered;
   } catch (error) {
     await site.abandon();
     throw error;
@@ -150,12 +150,12 @@ async function make(
 }
 
 /** Checks the free space first, so that a copy of several hours does not fail on a full disk. */
-async function demandRoom(folder: string, usedBytes: number): Promise<void> {
-  const free = await (await openNodeDisk(folder)).freeBytes();
+async function requireFreeSpace(directory: string, usedBytes: number): Promise<void> {
+  const free = await (await openNodeDisk(directory)).freeBytes();
   const needed = usedBytes + defaultLimits.diskReserveBytes + 2 * nodeDefaults.walSegmentBytes;
   if (free >= needed) return;
   const why = `the copy needs about ${showBytes(needed)}, and its disk has ${showBytes(free)} free`;
-  throw new CliFailure("failure", `Cannot recover into ${path.dirname(folder)}: ${why}; nothing was changed`, {
+  throw new CliFailure("failure", `Cannot recover into ${path.dirname(directory)}: ${why}; nothing was changed`, {
     code: "DISK_FULL",
     next: "choose a --dir on another disk",
   });
@@ -228,14 +228,14 @@ function rangeText(range: KeyRange): string {
   return `the keys from ${fromText(range)} ${to === undefined ? "on" : `to before ${toText(range)}`}`;
 }
 
-function planOf(folder: string, survivor: SurvivingFolder): Readonly<Record<string, unknown>> {
+function planOf(directory: string, survivor: SurvivingFolder): Readonly<Record<string, unknown>> {
   const { groups, identity, keyspace, lostKeys, members, store } = survivor;
   const keys = ({ from, to }: KeyRange): object => ({
     from: from.length === 0 ? null : keyToJson(from),
     to: to === undefined ? null : keyToJson(to),
   });
   return {
-    source: folder,
+    source: directory,
     node: identity.nodeId,
     cluster: identity.cluster,
     consensus: identity.consensus,
@@ -255,12 +255,12 @@ function planOf(folder: string, survivor: SurvivingFolder): Readonly<Record<stri
   };
 }
 
-function sayHowToStart(
+function printStartCommands(
   { output }: CommandContext,
   { identity }: SurvivingFolder,
-  { to, cluster, made }: { readonly to: string; readonly cluster: string; readonly made: RecoveredNode },
+  { to, cluster, recovered }: { readonly to: string; readonly cluster: string; readonly recovered: RecoveredNode },
 ): void {
-  const { id, address, clientUrls } = made.member;
+  const { id, address, clientUrls } = recovered.member;
   const listen = clientUrls[0]?.replace(/^https?:\/\//, "");
   const isOpen = [address, ...(listen === undefined ? [] : [listen])].some(
     (one) => !isLoopback(parseAddress(one).host),
@@ -274,14 +274,14 @@ function sayHowToStart(
     ...(identity.consensus === nodeDefaults.consensus ? [] : [`--consensus ${identity.consensus}`]),
     ...(isOpen ? ["--insecure"] : []),
   ];
-  output.note(`The keyspace has ${count(made.keyspace.keys, "key")}, ${showBytes(made.keyspace.bytes)}`);
+  output.note(`The keyspace has ${count(recovered.keyspace.keys, "key")}, ${showBytes(recovered.keyspace.bytes)}`);
   output.note(`Start it, or set "dir" in the node's configuration file: ${hint(`node ${flags.join(" ")}`)}`);
   output.note(`Then add nodes with new ids: ${hint("member add NAME --peer HOST:PORT")}`);
   output.note("Never restart a node on a data directory of the old cluster. The new cluster rejects it.");
 }
 
-async function demandNode(folder: string, name: string): Promise<void> {
-  const names = await namesIn(folder);
+async function requireNode(directory: string, name: string): Promise<void> {
+  const names = await namesIn(directory);
   if (names === undefined) throw new CliFailure("notFound", `Cannot read ${name}: there is no such directory`);
   if (names.includes("identity")) return;
   const nodes = names.filter((one) => /^node-[0-9]+$/.test(one));
@@ -297,7 +297,7 @@ const notNode = (name: string): CliFailure =>
   });
 
 /** The new directory must not be inside the old one, which must stay unchanged and will be deleted eventually. */
-function demandOutside(from: string, to: string, name: string): void {
+function requireOutside(from: string, to: string, name: string): void {
   if (!to.startsWith(`${from}${path.sep}`)) return;
   throw new CliFailure(
     "usage",
@@ -308,17 +308,17 @@ function demandOutside(from: string, to: string, name: string): void {
   );
 }
 
-async function demandEmpty(folder: string, name: string): Promise<void> {
-  if (((await namesIn(folder)) ?? []).length === 0) return;
+async function requireEmpty(directory: string, name: string): Promise<void> {
+  if (((await namesIn(directory)) ?? []).length === 0) return;
   throw new CliFailure("conflict", `Cannot recover into ${name}: the directory is not empty`, {
     next: "choose another --dir; nothing was changed",
   });
 }
 
 /** Undefined: there is no such directory. */
-async function namesIn(folder: string): Promise<readonly string[] | undefined> {
+async function namesIn(directory: string): Promise<readonly string[] | undefined> {
   try {
-    return await readdir(folder);
+    return await readdir(directory);
   } catch (error) {
     if (hasErrno(error) && (error.code === "ENOENT" || error.code === "ENOTDIR")) return undefined;
     throw error;

@@ -12,7 +12,7 @@ import { hasErrno } from "../../host/system-error.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { type BackupSummary, describeBackup } from "../../backup/backup-file.ts";
 import { type RestoredMember, restoreNodes } from "../../backup/restored-node.ts";
-import { StagingFolder } from "../backup/staging-directory.ts";
+import { StagingDirectory } from "../backup/staging-directory.ts";
 import { summaryJson, summaryText } from "../backup/summary.ts";
 import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import { firstMembers, parseInitialCluster } from "../../server/config/node-config.ts";
@@ -48,42 +48,42 @@ interface Target {
 export async function restore(context: CommandContext, name: string, options: RestoreOptions): Promise<ExitName> {
   const { output } = context;
   const file = path.resolve(name);
-  const folder = path.resolve(options.dir);
-  const target = targetOf(folder, options);
+  const directory = path.resolve(options.dir);
+  const target = targetOf(directory, options);
   const { oldSecretFile } = options;
   const oldSecret = oldSecretFile === undefined ? undefined : await readClusterSecret(oldSecretFile);
-  if (options.check !== true) await demandEmpty(folder, options.dir);
-  const summary = await check(file, name);
+  if (options.check !== true) await requireEmpty(directory, options.dir);
+  const summary = await verifyBackup(file, name);
   if (options.check === true) {
     output.record({ file, ...summaryJson(summary) });
     output.line(`${name} is valid: ${summaryText(summary)}`);
     return "success";
   }
   const { dir, keepHistory = false } = options;
-  await make(context, { file, summary, folder, dir, target, oldSecret, keepHistory });
+  await writeDataDirectories(context, { file, summary, directory, dir, target, oldSecret, keepHistory });
   output.record({
-    dir: folder,
+    dir: directory,
     cluster: target.cluster,
     ...summaryJson(summary),
     nodes: target.members.map(({ id, name: nodeName, address, dir }) => ({
       id,
       name: nodeName,
       peer: address,
-      dir: path.join(folder, dir),
+      dir: path.join(directory, dir),
     })),
   });
   output.line(`restored ${summaryText(summary)} as cluster ${target.cluster} in ${options.dir}`);
-  sayHowToStart(context, folder, target);
+  printStartCommands(context, directory, target);
   return "success";
 }
 
 /** Without `--initial-cluster`, the target is a local cluster for `althing dev`. */
-function targetOf(folder: string, options: RestoreOptions): Target {
+function targetOf(directory: string, options: RestoreOptions): Target {
   const { consensus = nodeDefaults.consensus } = options;
   const cluster = options.cluster ?? `restored-${randomBytes(4).toString("hex")}`;
   if (options.initialCluster === undefined) {
     const plan = {
-      ...planCluster({ folder, nodes: options.nodes, port: options.port, consensus }, undefined),
+      ...planCluster({ directory, nodes: options.nodes, port: options.port, consensus }, undefined),
       cluster,
     };
     const members = plan.nodes.map((node) => ({
@@ -103,7 +103,7 @@ function targetOf(folder: string, options: RestoreOptions): Target {
   return { cluster, consensus, members: placed, local: undefined };
 }
 
-async function check(file: string, name: string): Promise<BackupSummary> {
+async function verifyBackup(file: string, name: string): Promise<BackupSummary> {
   try {
     return await describeBackup(file);
   } catch (error) {
@@ -125,10 +125,10 @@ async function check(file: string, name: string): Promise<BackupSummary> {
 }
 
 /** The directory must be missing or empty, so that nothing is overwritten and no clusters are mixed. */
-async function demandEmpty(folder: string, name: string): Promise<void> {
+async function requireEmpty(directory: string, name: string): Promise<void> {
   let held: readonly string[];
   try {
-    held = await readdir(folder);
+    held = await readdir(directory);
   } catch (error) {
     if (hasErrno(error) && error.code === "ENOENT") return;
     if (hasErrno(error) && error.code === "ENOTDIR") {
@@ -142,12 +142,12 @@ async function demandEmpty(folder: string, name: string): Promise<void> {
   });
 }
 
-async function make(
+async function writeDataDirectories(
   context: CommandContext,
   {
     file,
     summary,
-    folder,
+    directory,
     dir,
     target,
     oldSecret,
@@ -155,7 +155,7 @@ async function make(
   }: {
     readonly file: string;
     readonly summary: BackupSummary;
-    readonly folder: string;
+    readonly directory: string;
     /** The directory's path as the user typed it. */
     readonly dir: string;
     readonly target: Target;
@@ -164,11 +164,11 @@ async function make(
   },
 ): Promise<void> {
   const { output, signal } = context;
-  await makeFolder(path.dirname(folder), { mode: 0o777 });
-  const site = await StagingFolder.open(folder);
+  await makeFolder(path.dirname(directory), { mode: 0o777 });
+  const site = await StagingDirectory.open(directory);
   if (site.clearedLeftovers) output.note(`Deleted the files of an earlier, interrupted restore in ${site.path}`);
   try {
-    await demandEmpty(folder, dir); // another restore may have finished first
+    await requireEmpty(directory, dir); // another restore may have finished first
     const { lacksKeyspace, lostKeys } = await restoreNodes({
       file,
       digest: summary.digest,
@@ -220,9 +220,9 @@ function fillingText(
   return `Restoring node ${id}${of}`;
 }
 
-function sayHowToStart({ output }: CommandContext, folder: string, target: Target): void {
+function printStartCommands({ output }: CommandContext, directory: string, target: Target): void {
   if (target.local !== undefined) {
-    output.note(`Start it: ${hint(`dev${dirFlag(folder)}`)}`);
+    output.note(`Start it: ${hint(`dev${dirFlag(directory)}`)}`);
     return;
   }
   output.note("Move each directory to its machine, then start its node:");
@@ -234,7 +234,7 @@ function sayHowToStart({ output }: CommandContext, folder: string, target: Targe
     const flags = [
       `--id ${id}`,
       `--cluster ${shellWord(target.cluster)}`,
-      `--dir ${shellWord(path.join(folder, dir))}`,
+      `--dir ${shellWord(path.join(directory, dir))}`,
       `--listen ${shellWord(listen)}`,
       `--peer-listen ${shellWord(address)}`,
       `--initial-cluster ${shellWord(first)}`,

@@ -61,7 +61,7 @@ export function ringPlan(context: CommandContext, options: RingPlanOptions): Pro
     for (const move of plan.moves) output.line(`${unit} ${move.unit}: ${move.from} → ${move.to}`);
   }
   output.line();
-  for (const line of wordsOf(plan, isTable)) output.line(line);
+  for (const line of summaryLines(plan, isTable)) output.line(line);
   output.note("█ unchanged  ▓ added  ░ removed");
   return Promise.resolve();
 }
@@ -105,7 +105,7 @@ function summaryOf(plan: ChangePlan): Readonly<Record<string, unknown>> {
   };
 }
 
-function wordsOf(plan: ChangePlan, isTable: boolean): readonly string[] {
+function summaryLines(plan: ChangePlan, isTable: boolean): readonly string[] {
   const moved = plan.moves.length;
   const percent = ((100 * moved) / plan.copies).toFixed(2);
   const extra = moved === plan.least ? "the minimum for these loads" : `the minimum for these loads is ${plan.least}`;

@@ -4,7 +4,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
-import { anyAnswer, nodesAnswer } from "../keyspace/responses.ts";
+import { anyResponse, nodesResponse } from "../keyspace/responses.ts";
 import { showId } from "../../client/etcd/show-id.ts";
 import type { Column } from "../table.ts";
 
@@ -28,7 +28,7 @@ const columns: readonly Column[] = [
 
 export async function ls(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const client = await apiClient(context, options);
-  const { nodes } = await client.get("nodes", nodesAnswer);
+  const { nodes } = await client.get("nodes", nodesResponse);
   context.output.record({ nodes });
   const { style } = context.output;
   context.output.table(
@@ -46,7 +46,7 @@ export async function drain(context: CommandContext, id: bigint, options: DrainO
   const { output } = context;
   const drained = options.undo !== true;
   const client = await apiClient(context, options);
-  await client.post(`nodes/${id}/drain`, { drained }, anyAnswer, { repeatable: true });
+  await client.post(`nodes/${id}/drain`, { drained }, anyResponse, { repeatable: true });
   output.record({ id: showId(id), drained });
   output.line(drained ? `draining ${showId(id)}` : `${showId(id)} can hold tablets again`);
   if (drained)
@@ -63,7 +63,7 @@ export async function place(context: CommandContext, id: bigint, options: PlaceO
   }
   const change = { ...(zone === undefined ? {} : { zone }), ...(weight === undefined ? {} : { weight }) };
   const client = await apiClient(context, options);
-  await client.post(`nodes/${id}/place`, change, anyAnswer, { repeatable: true });
+  await client.post(`nodes/${id}/place`, change, anyResponse, { repeatable: true });
   context.output.record({ id: showId(id), ...change });
   context.output.line(`placed ${showId(id)}`);
   return "success";

@@ -156,14 +156,14 @@ export async function decide(
   options: ClientOptions & { readonly by?: string; readonly note?: string },
 ): Promise<ExitName> {
   const { by, note } = options;
-  const answer = { ...(by === undefined ? {} : { by }), ...(note === undefined ? {} : { note }) };
+  const response = { ...(by === undefined ? {} : { by }), ...(note === undefined ? {} : { note }) };
   const word = isApproved ? "approved" : "rejected";
   return await change(context, id, options, { [word]: name }, `${name} ${word} in ${id}`, async (engine) => {
     const run = engine.run(id);
-    const asked = await awaitedBy(run);
-    await (isApproved ? run.approve(name, answer) : run.reject(name, answer));
-    if (asked.includes(name)) return;
-    const others = asked.length === 0 ? "" : `; it waits for ${asked.join(", ")}`;
+    const awaited = await awaitedBy(run);
+    await (isApproved ? run.approve(name, response) : run.reject(name, response));
+    if (awaited.includes(name)) return;
+    const others = awaited.length === 0 ? "" : `; it waits for ${awaited.join(", ")}`;
     context.output.note(`${id} has not requested ${name} yet${others}`);
   });
 }

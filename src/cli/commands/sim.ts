@@ -132,7 +132,7 @@ async function runSeed(
         return { type: "failed", message, notes: [], faults, replay: `${replay(how)} --twice`, trace };
       }
     }
-    demandFaults(keepFaults, result);
+    requireFaults(keepFaults, result);
     return { type: "passed", result, trace: result.trace, operations: operations() };
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error;
@@ -162,7 +162,7 @@ function positionsOf({ faults, seeds }: SimOptions): readonly number[] | undefin
 }
 
 /** A replay without the requested faults would prove nothing. */
-function demandFaults(keepFaults: readonly number[] | undefined, { seed, faults }: SimulationResult): void {
+function requireFaults(keepFaults: readonly number[] | undefined, { seed, faults }: SimulationResult): void {
   if (keepFaults === undefined || faults.length >= new Set(keepFaults).size) return;
   const why = `its schedule contains only ${faults.length} of the faults ${positionsText(keepFaults)}`;
   throw new CliFailure("usage", `Cannot replay seed ${seed}: ${why}`, {

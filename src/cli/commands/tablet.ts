@@ -4,7 +4,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
-import { anyAnswer, splitAnswer, type TabletJson, tabletsAnswer } from "../keyspace/responses.ts";
+import { anyResponse, splitResponse, type TabletJson, tabletsResponse } from "../keyspace/responses.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { showBytes } from "../parse.ts";
 import { showId } from "../../client/etcd/show-id.ts";
@@ -30,7 +30,7 @@ const columns: readonly Column[] = [
 export async function ls(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
   const client = await apiClient(context, options);
-  const { tablets } = await client.get("tablets", tabletsAnswer);
+  const { tablets } = await client.get("tablets", tabletsResponse);
   output.record({ tablets });
   if (tablets.length === 0) {
     output.note("No tablets yet: the first transaction creates the keyspace");
@@ -96,7 +96,7 @@ export async function split(
 ): Promise<ExitName> {
   const at = typed === undefined ? {} : { at: parseKey(typed) };
   const client = await apiClient(context, options, CHANGE_MS);
-  const { left, right } = await client.post(`tablets/${tablet}/split`, at, splitAnswer);
+  const { left, right } = await client.post(`tablets/${tablet}/split`, at, splitResponse);
   context.output.record({ left, right });
   context.output.line(`split ${left}: its upper part is now tablet ${right}`);
   return "success";
@@ -104,7 +104,7 @@ export async function split(
 
 export async function merge(context: CommandContext, tablet: number, options: ClientOptions): Promise<ExitName> {
   const client = await apiClient(context, options, CHANGE_MS);
-  await client.post(`tablets/${tablet}/merge`, {}, anyAnswer);
+  await client.post(`tablets/${tablet}/merge`, {}, anyResponse);
   context.output.record({ tablet, merged: true });
   context.output.line(`merged ${tablet} with the next tablet`);
   return "success";
@@ -120,16 +120,16 @@ export async function move(
   const to = nodes.map(Number);
   if (new Set(to).size < to.length) throw new CliFailure("usage", "Cannot move the tablet: a node is given twice");
   const client = await apiClient(context, options);
-  if (options.force !== true) await demandCopies(client, tablet, to.length);
-  await client.post(`tablets/${tablet}/move`, { to }, anyAnswer, { repeatable: true });
+  if (options.force !== true) await requireReplicaCount(client, tablet, to.length);
+  await client.post(`tablets/${tablet}/move`, { to }, anyResponse, { repeatable: true });
   context.output.record({ tablet, to });
   context.output.line(`tablet ${tablet} moves to ${nodes.map(showId).join(", ")} and is pinned there`);
   return "success";
 }
 
 /** Each given node holds one replica, so fewer nodes than now would tolerate fewer disk failures. */
-async function demandCopies(client: ApiClient, tablet: number, copies: number): Promise<void> {
-  const { tablets } = await client.get("tablets", tabletsAnswer);
+async function requireReplicaCount(client: ApiClient, tablet: number, copies: number): Promise<void> {
+  const { tablets } = await client.get("tablets", tabletsResponse);
   const now = tablets.find((each) => each.tablet === tablet)?.replicas.length ?? 0;
   if (copies >= now) return;
   const what = `${copies === 1 ? "one replica" : `${copies} replicas`} would remain of ${now}; nothing was changed`;
@@ -140,7 +140,7 @@ async function demandCopies(client: ApiClient, tablet: number, copies: number): 
 
 export async function unpin(context: CommandContext, tablet: number, options: ClientOptions): Promise<ExitName> {
   const client = await apiClient(context, options);
-  await client.post(`tablets/${tablet}/unpin`, {}, anyAnswer, { repeatable: true });
+  await client.post(`tablets/${tablet}/unpin`, {}, anyResponse, { repeatable: true });
   context.output.record({ tablet, pinned: false });
   context.output.line(`tablet ${tablet} is no longer pinned`);
   return "success";

@@ -8,7 +8,12 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
-import { resolveAnswer, type TransactionJson, transactionAnswer, transactionsAnswer } from "../keyspace/responses.ts";
+import {
+  resolveResponse,
+  type TransactionJson,
+  transactionResponse,
+  transactionsResponse,
+} from "../keyspace/responses.ts";
 import { showKey } from "../keyspace/key-text.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import { showDuration } from "../parse.ts";
@@ -29,7 +34,7 @@ const KEYS_SHOWN = 3;
 export async function ls(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
   const client = await apiClient(context, options);
-  const { transactions } = await client.get("transactions", transactionsAnswer);
+  const { transactions } = await client.get("transactions", transactionsResponse);
   const silent = await unavailableTablets(client, options.endpoints);
   output.record({ transactions });
   if (silent !== undefined) {
@@ -106,7 +111,7 @@ export async function why(context: CommandContext, typed: string, options: Clien
   const id = idOf(typed);
   const client = await apiClient(context, options);
   const lookUp = (transaction: string): Promise<TransactionJson> =>
-    client.get(`transactions/${transaction}`, transactionAnswer);
+    client.get(`transactions/${transaction}`, transactionResponse);
   const steps = await waitsBehind(await lookUp(id), async (transaction) => {
     try {
       return await lookUp(transaction);
@@ -165,7 +170,7 @@ function endOf({ transaction, view }: WaitStep): string {
 export async function resolve(context: CommandContext, typed: string, options: ClientOptions): Promise<ExitName> {
   const id = idOf(typed);
   const client = await apiClient(context, options);
-  const { outcome } = await client.post(`transactions/${id}/resolve`, {}, resolveAnswer, { repeatable: true });
+  const { outcome } = await client.post(`transactions/${id}/resolve`, {}, resolveResponse, { repeatable: true });
   context.output.record({ transaction: id, outcome });
   context.output.line(`${id} ${outcome === "forgotten" ? "has nothing to resolve" : `is ${outcome}`}`);
   return "success";

@@ -7,8 +7,8 @@ import type { ApiClient } from "../../client/http/api-client.ts";
 import { hint } from "../invocation.ts";
 import type { Column } from "../table.ts";
 import { readSecret } from "../users/password.ts";
-import { type GivenActions, type Place, showRight } from "../users/permission-text.ts";
-import { doneAnswer, type UserJson, userAnswer, usersAnswer } from "../users/user-responses.ts";
+import { type GivenActions, type Place, showPermission } from "../users/permission-text.ts";
+import { doneResponse, type UserJson, userResponse, usersResponse } from "../users/user-responses.ts";
 
 export interface UserCreateOptions extends ClientOptions {
   readonly admin?: boolean;
@@ -29,7 +29,7 @@ export async function create(context: CommandContext, name: string, options: Use
   const admin = options.admin === true;
   const password = options.password === true ? { password: await readSecret(context, `password of ${name}`) } : {};
   const client = await apiClient(context, options);
-  await client.post("users", { name, admin, ...password }, doneAnswer);
+  await client.post("users", { name, admin, ...password }, doneResponse);
   output.record({ name, admin });
   output.line(`created ${name}`);
   if (!admin) output.note(`Grant ${name} permissions: ${hint(`user grant ${name} all BUCKET`)}`);
@@ -49,7 +49,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
     columns,
     users.map((user) => [
       user.name,
-      user.admin ? "admin" : user.rights.map(showRight).join("; "),
+      user.admin ? "admin" : user.rights.map(showPermission).join("; "),
       String(user.accessKeys.length),
       user.password ? "yes" : "",
     ]),
@@ -63,7 +63,7 @@ export async function allUsers(client: ApiClient): Promise<readonly UserJson[]> 
   for (;;) {
     const after = found.at(-1)?.name;
     const query = after === undefined ? "" : `?after=${encodeURIComponent(after)}`;
-    const { users, more } = await client.get(`users${query}`, usersAnswer);
+    const { users, more } = await client.get(`users${query}`, usersResponse);
     found.push(...users);
     if (!more) return found;
   }
@@ -71,10 +71,10 @@ export async function allUsers(client: ApiClient): Promise<readonly UserJson[]> 
 
 export async function show(context: CommandContext, name: string, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
-  const user = await (await apiClient(context, options)).get(pathOf(name), userAnswer);
+  const user = await (await apiClient(context, options)).get(pathOf(name), userResponse);
   output.record({ ...user });
   output.line(`${user.name}${user.admin ? ", an administrator" : ""}${user.password ? ", with a password" : ""}`);
-  for (const right of user.rights) output.line(`  allow ${showRight(right)}`);
+  for (const right of user.rights) output.line(`  allow ${showPermission(right)}`);
   for (const { id, usable } of user.accessKeys)
     output.line(`  key   ${id}${usable ? "" : " (not usable: its secret was encrypted by another cluster)"}`);
   return "success";
@@ -82,7 +82,7 @@ export async function show(context: CommandContext, name: string, options: Clien
 
 export async function remove(context: CommandContext, name: string, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
-  await (await apiClient(context, options)).post(`${pathOf(name)}/remove`, {}, doneAnswer);
+  await (await apiClient(context, options)).post(`${pathOf(name)}/remove`, {}, doneResponse);
   output.record({ name, removed: true });
   output.line(`removed ${name}, with all access keys`);
   return "success";
@@ -91,13 +91,13 @@ export async function remove(context: CommandContext, name: string, options: Cli
 export async function password(context: CommandContext, name: string, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
   const secret = await readSecret(context, `password of ${name}`);
-  await (await apiClient(context, options)).post(`${pathOf(name)}/password`, { password: secret }, doneAnswer);
+  await (await apiClient(context, options)).post(`${pathOf(name)}/password`, { password: secret }, doneResponse);
   output.record({ name, password: true });
   output.line(`set the password of ${name}`);
   return "success";
 }
 
-export async function changeRights(
+export async function changePermissions(
   context: CommandContext,
   change: "grant" | "revoke",
   name: string,
@@ -112,9 +112,9 @@ export async function changeRights(
     });
   }
   const request = actions === "admin" ? { admin: true } : { rights: [{ actions, ...place }] };
-  const user = await (await apiClient(context, options)).post(`${pathOf(name)}/${change}`, request, userAnswer);
+  const user = await (await apiClient(context, options)).post(`${pathOf(name)}/${change}`, request, userResponse);
   output.record({ ...user });
-  const rights = user.admin ? ["everything"] : user.rights.map(showRight);
+  const rights = user.admin ? ["everything"] : user.rights.map(showPermission);
   output.line(`${name} has ${rights.length === 0 ? "no permissions" : `permissions: ${rights.join("; ")}`}`);
   return "success";
 }

@@ -40,17 +40,17 @@ export async function watch(
   let opened = false;
   while (!signal.aborted) {
     try {
-      for await (const answer of responses(client, { ...range, startRevision: next, prevKv: options.prev }, signal)) {
-        refuseEnd(answer);
-        if (answer.created) {
+      for await (const response of responses(client, { ...range, startRevision: next, prevKv: options.prev }, signal)) {
+        rejectEnd(response);
+        if (response.created) {
           // A watch from "now" starts after the revision at which the server created it.
-          if (next === 0) next = (answer.header?.revision ?? 0) + 1;
+          if (next === 0) next = (response.header?.revision ?? 0) + 1;
           output.note(
             opened ? `Resumed the watch at ${client.endpoint}` : `Watching at ${client.endpoint}; Ctrl-C stops`,
           );
           opened = true;
         }
-        for (const event of answer.events) {
+        for (const event of response.events) {
           if (event.kv === undefined) continue;
           printEvent(context, event.type, event.kv, event.prevKv);
           // One response holds all events of a revision, because the request does not set `fragment`.
@@ -101,21 +101,21 @@ async function untilReachable(client: GrpcClient, signal: AbortSignal): Promise<
   }
 }
 
-function refuseEnd(answer: WatchResponse): void {
-  if (!answer.canceled) return;
-  if (answer.compactRevision > 0) {
+function rejectEnd(response: WatchResponse): void {
+  if (!response.canceled) return;
+  if (response.compactRevision > 0) {
     throw new CliFailure(
       "conflict",
-      `Cannot watch from that revision: the history before revision ${answer.compactRevision} was compacted`,
+      `Cannot watch from that revision: the history before revision ${response.compactRevision} was compacted`,
       {
         code: "COMPACTED",
-        next: `read the keys, then watch with --rev ${answer.compactRevision}`,
+        next: `read the keys, then watch with --rev ${response.compactRevision}`,
       },
     );
   }
   throw new CliFailure(
     "failure",
-    `Cannot watch: the server ended the watch${answer.cancelReason === "" ? "" : `: ${answer.cancelReason}`}`,
+    `Cannot watch: the server ended the watch${response.cancelReason === "" ? "" : `: ${response.cancelReason}`}`,
   );
 }
 

@@ -7,7 +7,7 @@ import type { Files } from "../../fs/files/files.ts";
 import { runJobFile } from "../../jobs/run-job.ts";
 import { withFiles } from "../files/connection.ts";
 import { apiClient } from "../api-client.ts";
-import { anyAnswer } from "../keyspace/responses.ts";
+import { anyResponse } from "../keyspace/responses.ts";
 import { showBytes } from "../parse.ts";
 import { countWords, type InputFile } from "./input.ts";
 import { count, differences, type Outcome, persist, runWorkload, type Stage, until } from "./scenario.ts";
@@ -55,7 +55,7 @@ export function consistentHashing(stage: Stage): Promise<Outcome> {
     const placement = (): Promise<(readonly number[])[]> =>
       Promise.all(objects.map(async ({ name }) => (await files.blockLocations(`ring/${name}`))[0]?.nodes ?? []));
     const setDrained = (drained: boolean): Promise<unknown> =>
-      persist(stage, () => api.post(`nodes/${added}/drain`, { drained }, anyAnswer, { repeatable: true }));
+      persist(stage, () => api.post(`nodes/${added}/drain`, { drained }, anyResponse, { repeatable: true }));
     const awaitPlacement = async (hasAdded: boolean): Promise<(readonly number[])[]> => {
       const pending = `node ${added} is ${hasAdded ? "not" : "still"} on the ring`;
       await until(stage, pending, async () => (await placement()).flat().includes(added) === hasAdded);
@@ -86,7 +86,7 @@ export function mapReduce(stage: Stage): Promise<Outcome> {
     const numbered = input.files.map(({ text }, index) => ({ name: `${index}.txt`, text }));
     await upload(stage, files, "jobs/input", numbered);
     if (stage.corrupt) await persist(stage, () => files.write("jobs/input/0.txt", "corrupt"));
-    const program = path.join(stage.cluster.plan.folder, "word-count.mjs");
+    const program = path.join(stage.cluster.plan.directory, "word-count.mjs");
     await writeFile(program, WORD_COUNT);
     let killing: Promise<void> | undefined;
     await runJobFile(program, {

@@ -8,7 +8,7 @@ import { SagaAbort } from "../../saga/failure.ts";
 import { saga } from "../../saga/saga.ts";
 import { clock } from "../clock.ts";
 import { apiClient } from "../api-client.ts";
-import { splitAnswer, tabletsAnswer } from "../keyspace/responses.ts";
+import { splitResponse, tabletsResponse } from "../keyspace/responses.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { countWords } from "./input.ts";
 import { differences, type Outcome, persist, runWorkload, type Stage, until } from "./scenario.ts";
@@ -71,9 +71,11 @@ export async function twoPhaseCommit(stage: Stage): Promise<Outcome> {
 async function splitAt(stage: Stage, tuple: readonly (string | number)[]): Promise<void> {
   const api = await apiClient(stage.context, { endpoints: stage.endpoints.join() });
   await until(stage, "the accounts are not split into two tablets", async () => {
-    const { tablets } = await api.get("tablets", tabletsAnswer);
+    const { tablets } = await api.get("tablets", tabletsResponse);
     if (tablets.some(({ from }) => JSON.stringify(from) === JSON.stringify({ tuple }))) return true;
-    await Promise.any(tablets.map(({ tablet }) => api.post(`tablets/${tablet}/split`, { at: { tuple } }, splitAnswer)));
+    await Promise.any(
+      tablets.map(({ tablet }) => api.post(`tablets/${tablet}/split`, { at: { tuple } }, splitResponse)),
+    );
     return false;
   });
 }

@@ -26,21 +26,21 @@ const PROGRAM = `
   }`;
 
 describe("DevCluster", () => {
-  let folder = "";
+  let directory = "";
   let program = process.execPath;
   let cluster: DevCluster;
   let events: ClusterEvent[] = [];
   const types = (): readonly string[] => events.map(({ type }) => type);
   const pid = (): number => cluster.nodes()[0]?.pid ?? 0;
   const state = (): string | undefined => cluster.nodes()[0]?.state;
-  const broken = (): string => path.join(folder, "broken");
+  const broken = (): string => path.join(directory, "broken");
 
   beforeEach(async () => {
-    folder = await mkdtemp(path.join(os.tmpdir(), "althing-cluster-"));
+    directory = await mkdtemp(path.join(os.tmpdir(), "althing-cluster-"));
     program = process.execPath;
     events = [];
     cluster = new DevCluster({
-      plan: planCluster({ folder, nodes: 1, port: 7400, consensus: undefined }, undefined),
+      plan: planCluster({ directory, nodes: 1, port: 7400, consensus: undefined }, undefined),
       command: () => ({ file: program, args: ["-e", PROGRAM, broken()] }),
       onEvent: (event) => events.push(event),
       restarts: { firstMs: 5, maxAttempts: 3, steadyMs: 60_000 },
@@ -48,7 +48,7 @@ describe("DevCluster", () => {
   });
   afterEach(async () => {
     await cluster.close();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   test("restarts a node that was killed from outside, and reports both events", async () => {
@@ -102,7 +102,7 @@ describe("DevCluster", () => {
 
   test("reports when no process can be created, and retries that too", async () => {
     await cluster.start();
-    program = path.join(folder, "nowhere");
+    program = path.join(directory, "nowhere");
     process.kill(pid(), "SIGKILL");
     await expect.poll(types).toContain("node-given-up");
     expect(events.filter(({ type }) => type === "node-not-started")).toHaveLength(3);
@@ -135,12 +135,14 @@ describe("DevCluster", () => {
   test("an unknown node is an error that names the existing nodes", async () => {
     await cluster.start();
     await expect(cluster.kill(9)).rejects.toThrow("Cannot find node 9: the cluster has node 1 only");
-    expect(() => cluster.demandNode(2)).toThrow("Cannot find node 2");
+    expect(() => cluster.requireNode(2)).toThrow("Cannot find node 2");
     expect(state()).toBe("ready");
   });
 
   test("the data folder and the log exist", async () => {
     await cluster.start();
-    await expect(Promise.all([access(cluster.logFile(1)), access(path.join(folder, "node-1"))])).resolves.toBeDefined();
+    await expect(
+      Promise.all([access(cluster.logFile(1)), access(path.join(directory, "node-1"))]),
+    ).resolves.toBeDefined();
   });
 });

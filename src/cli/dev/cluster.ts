@@ -15,7 +15,7 @@ import type { ProfileNode } from "../profile.ts";
 import { LeaderViews } from "./leader-views.ts";
 import type { NodeAction, NodeEvent } from "./node-events.ts";
 import { type NodeCommand, type NodeExit, NodeProcess } from "./node-process.ts";
-import { type ClusterPlan, folderOf } from "./plan.ts";
+import { type ClusterPlan, directoryOf } from "./plan.ts";
 import { type RestartPolicy, Restarts } from "./restarts.ts";
 
 export type ClusterEvent =
@@ -115,14 +115,14 @@ export class DevCluster {
   }
 
   logFile(id: number): string {
-    return path.join(this.plan.folder, `node-${id}.log`);
+    return path.join(this.plan.directory, `node-${id}.log`);
   }
 
   /**
    * Starts every node. Resolves when all nodes listen and one leads. If a node fails to start, the others are stopped.
    */
   async start(): Promise<void> {
-    await mkdir(this.plan.folder, { recursive: true });
+    await mkdir(this.plan.directory, { recursive: true });
     const starts = this.plan.nodes.map((node) => this.startNode(node.id));
     try {
       await Promise.all(starts);
@@ -140,7 +140,7 @@ export class DevCluster {
   }
 
   /** Fails if there is no such node, and names the existing ones. */
-  demandNode(id: number): void {
+  requireNode(id: number): void {
     this.#node(id);
   }
 
@@ -162,7 +162,7 @@ export class DevCluster {
     const ready = new Deferred<void>();
     let process: NodeProcess;
     try {
-      await mkdir(folderOf(this.plan, node), { recursive: true });
+      await mkdir(directoryOf(this.plan, node), { recursive: true });
       process = await NodeProcess.spawn(this.#command(node), {
         logFile: this.logFile(id),
         onEvent: (event) => this.#onNodeEvent(node, event),
@@ -212,7 +212,7 @@ export class DevCluster {
   #mark(marks: Set<number>, id: number, isMarked: boolean): void {
     if (isMarked) marks.add(id);
     else marks.delete(id);
-    this.#tellNodes();
+    this.#broadcastStates();
   }
 
   #runningProcess(doing: string, id: number): NodeProcess {
@@ -222,15 +222,15 @@ export class DevCluster {
   }
 
   /** Sends the process states to the nodes, which show them in the console. */
-  #tellNodes(): void {
+  #broadcastStates(): void {
     if (!this.#hasButtons) return;
-    const states = Object.fromEntries(this.plan.nodes.map(({ id }) => [id, this.#wordFor(id)]));
+    const states = Object.fromEntries(this.plan.nodes.map(({ id }) => [id, this.#displayState(id)]));
     for (const [id, state] of this.#states) {
-      if (state.type === "ready") state.process.tell(JSON.stringify({ states, isCut: this.#cut.has(id) }));
+      if (state.type === "ready") state.process.send(JSON.stringify({ states, isCut: this.#cut.has(id) }));
     }
   }
 
-  #wordFor(id: number): string {
+  #displayState(id: number): string {
     const { type } = this.#state(id);
     if (type !== "ready") return type === "waiting" || type === "spawning" ? "starting" : type;
     return this.#paused.has(id) ? "paused" : this.#cut.has(id) ? "cut off" : "running";
@@ -261,13 +261,13 @@ export class DevCluster {
         const state = this.#state(node.id);
         if (state.type !== "starting") return;
         this.#states.set(node.id, { type: "ready", process: state.process, sinceMs: performance.now() });
-        this.#tellNodes();
+        this.#broadcastStates();
         this.#onEvent({ type: "node-ready", id: node.id, pid: state.process.pid, port: node.port });
         state.ready.resolve();
         return;
       }
       case "leader-changed":
-        if (this.#leaders.told(node.id, { id: event.leader, term: event.term })) this.#announceLeader();
+        if (this.#leaders.report(node.id, { id: event.leader, term: event.term })) this.#announceLeader();
         return;
       case "asked":
         this.#onEvent({ type: "asked", action: event.action, id: event.node });
@@ -293,7 +293,7 @@ export class DevCluster {
     this.#states.set(node.id, { type: "stopped" });
     this.#paused.delete(node.id);
     this.#cut.delete(node.id);
-    this.#tellNodes();
+    this.#broadcastStates();
     this.#onEvent({ type: "node-exited", id: node.id, expected, exit });
     if (this.#leaders.ended(node.id)) this.#announceLeader();
     const how =

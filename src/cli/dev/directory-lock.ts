@@ -7,16 +7,16 @@ import { CliFailure } from "../failure.ts";
 
 export const DEV_LOCK_FILE = "dev.lock";
 
-export async function holdFolder(folder: string): Promise<DiskLock> {
-  await makeFolder(folder, { mode: 0o777 }); // the directory holds logs, which other users may read if the umask allows it
-  const disk = await openNodeDisk(folder);
+export async function lockDirectory(directory: string): Promise<DiskLock> {
+  await makeFolder(directory, { mode: 0o777 }); // the directory holds logs, which other users may read if the umask allows it
+  const disk = await openNodeDisk(directory);
   try {
     return await disk.lock(DEV_LOCK_FILE);
   } catch (error) {
     if (!hasCode(error, "DATA_LOCKED")) throw error;
     const { owner } = error.details;
     const who = typeof owner === "string" ? owner : "another process";
-    throw new CliFailure("conflict", `Cannot start a cluster in ${folder}: ${who} already runs one there`, {
+    throw new CliFailure("conflict", `Cannot start a cluster in ${directory}: ${who} already runs one there`, {
       code: "DATA_LOCKED",
       next: "use that one, stop it, or choose another --dir",
       cause: error,

@@ -7,7 +7,7 @@ import path from "node:path";
 import { hasCode } from "../../base/errors.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
-import { doneAnswer, keyAnswer, type UserJson, userAnswer } from "../users/user-responses.ts";
+import { doneResponse, keyResponse, type UserJson, userResponse } from "../users/user-responses.ts";
 
 export const CREDENTIALS_FILE = "credentials";
 const NAME = "dev";
@@ -18,23 +18,23 @@ export interface Credentials {
 }
 
 /** Fails with `CliFailure`, and with errors of the file system. */
-export async function firstUserKey(client: ApiClient, folder: string): Promise<Credentials> {
-  const file = path.join(folder, CREDENTIALS_FILE);
+export async function firstUserKey(client: ApiClient, directory: string): Promise<Credentials> {
+  const file = path.join(directory, CREDENTIALS_FILE);
   const stored = await readCredentials(file);
   const user = await findUser(client);
   if (stored !== undefined && user?.accessKeys.some(({ id, usable }) => usable && id === stored.accessKeyId) === true)
     return stored;
-  if (user === undefined) await client.post("users", { name: NAME, admin: true }, doneAnswer);
-  const { id, secret } = await client.post(`users/${NAME}/access-keys`, {}, keyAnswer);
-  const made = { accessKeyId: id, secretAccessKey: secret };
-  await writeFile(`${file}.new`, credentialsText(made), { mode: 0o600 });
+  if (user === undefined) await client.post("users", { name: NAME, admin: true }, doneResponse);
+  const { id, secret } = await client.post(`users/${NAME}/access-keys`, {}, keyResponse);
+  const credentials = { accessKeyId: id, secretAccessKey: secret };
+  await writeFile(`${file}.new`, credentialsText(credentials), { mode: 0o600 });
   await rename(`${file}.new`, file);
-  return made;
+  return credentials;
 }
 
 async function findUser(client: ApiClient): Promise<UserJson | undefined> {
   try {
-    return await client.get(`users/${NAME}`, userAnswer);
+    return await client.get(`users/${NAME}`, userResponse);
   } catch (error) {
     if (hasCode(error, "NOT_FOUND")) return undefined;
     throw error;

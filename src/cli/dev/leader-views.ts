@@ -20,7 +20,7 @@ export class LeaderViews {
   }
 
   /** A node reports its view of the leader. Returns whether the leader has changed, or is gone. */
-  told(node: number, view: LeaderView): boolean {
+  report(node: number, view: LeaderView): boolean {
     this.#views.set(node, view);
     return this.#settle();
   }

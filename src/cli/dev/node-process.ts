@@ -79,7 +79,7 @@ export class NodeProcess {
   }
 
   /** Writes one line to the node's stdin. */
-  tell(line: string): void {
+  send(line: string): void {
     if (this.running) this.#child.stdin?.write(`${line}\n`);
   }
 

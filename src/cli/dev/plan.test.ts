@@ -3,7 +3,7 @@ import { CliFailure } from "../failure.ts";
 import { nodeFlags, type PlanOptions, planCluster, profileOf } from "./plan.ts";
 
 const options = (parts: Partial<PlanOptions> = {}): PlanOptions => ({
-  folder: "/data",
+  directory: "/data",
   nodes: undefined,
   port: undefined,
   consensus: undefined,

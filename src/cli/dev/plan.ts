@@ -8,7 +8,7 @@ import { memberQuorums } from "../../consensus/quorum/member-quorums.ts";
 import { formatQuorums, parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { CliFailure } from "../failure.ts";
 import { hint, hintDirectory, shellWord } from "../invocation.ts";
-import { DEFAULT_FOLDER, type Profile, type ProfileNode } from "../profile.ts";
+import { DEFAULT_DIRECTORY, type Profile, type ProfileNode } from "../profile.ts";
 
 export const HOST = "127.0.0.1";
 export const NODES_MAX = 9;
@@ -16,7 +16,7 @@ const PORT_STEP = 10;
 
 export interface ClusterPlan {
   /** An absolute path. */
-  readonly folder: string;
+  readonly directory: string;
   readonly consensus: string;
   /** The initial quorums of the cluster; undefined: majorities. */
   readonly quorums?: string;
@@ -26,7 +26,7 @@ export interface ClusterPlan {
 }
 
 export interface PlanOptions {
-  readonly folder: string;
+  readonly directory: string;
   /** Undefined: as many as the data directory has, else three. */
   readonly nodes: number | undefined;
   /** Undefined: the ports of the data directory, else from 7400. */
@@ -39,21 +39,21 @@ const DEFAULTS = { nodes: 3, port: 7400, consensus: "raft" };
 
 /** Combines the flags with what the directory already holds. A contradiction is a conflict. */
 export function planCluster(options: PlanOptions, existing: Profile | undefined): ClusterPlan {
-  const folder = path.resolve(options.folder);
+  const directory = path.resolve(options.directory);
   const count = options.nodes ?? existing?.nodes.length ?? DEFAULTS.nodes;
   if (existing !== undefined && existing.nodes.length !== count) {
     const held = existing.nodes.length;
-    throw new CliFailure("conflict", `Cannot start ${count} nodes: ${folder} holds a cluster of ${held}`, {
-      next: `${hint(`dev${dirFlag(folder)} --nodes ${held}`)}, or another --dir`,
+    throw new CliFailure("conflict", `Cannot start ${count} nodes: ${directory} holds a cluster of ${held}`, {
+      next: `${hint(`dev${dirFlag(directory)} --nodes ${held}`)}, or another --dir`,
     });
   }
   const consensus = options.consensus ?? existing?.consensus ?? DEFAULTS.consensus;
   if (existing !== undefined && existing.consensus !== consensus) {
     throw new CliFailure(
       "conflict",
-      `Cannot start with ${consensus}: ${folder} holds a cluster of ${existing.consensus}`,
+      `Cannot start with ${consensus}: ${directory} holds a cluster of ${existing.consensus}`,
       {
-        next: `${hint(`dev${dirFlag(folder)} --consensus ${existing.consensus}`)}, or another --dir`,
+        next: `${hint(`dev${dirFlag(directory)} --consensus ${existing.consensus}`)}, or another --dir`,
       },
     );
   }
@@ -61,7 +61,7 @@ export function planCluster(options: PlanOptions, existing: Profile | undefined)
   if (held !== undefined && options.port !== undefined && options.port !== held) {
     throw new CliFailure(
       "conflict",
-      `Cannot use --port ${options.port}: the cluster in ${folder} was created with port ${held}`,
+      `Cannot use --port ${options.port}: the cluster in ${directory} was created with port ${held}`,
       {
         next: "omit --port, or choose another --dir",
       },
@@ -84,32 +84,32 @@ export function planCluster(options: PlanOptions, existing: Profile | undefined)
       dir: `node-${id}`,
     };
   });
-  const quorums = plannedQuorums(options, existing, { folder, consensus, ids: nodes.map(({ id }) => nodeId(id)) });
-  return { folder, consensus, nodes, ...quorums, ...clusterOf(existing) };
+  const quorums = plannedQuorums(options, existing, { directory, consensus, ids: nodes.map(({ id }) => nodeId(id)) });
+  return { directory, consensus, nodes, ...quorums, ...clusterOf(existing) };
 }
 
 /** Quorums are set when the cluster is created. Later only its members can change them (`member quorums`). */
 function plannedQuorums(
   options: PlanOptions,
   existing: Profile | undefined,
-  plan: { readonly folder: string; readonly consensus: string; readonly ids: readonly NodeId[] },
+  plan: { readonly directory: string; readonly consensus: string; readonly ids: readonly NodeId[] },
 ): { readonly quorums?: string } {
-  const { folder, consensus, ids } = plan;
+  const { directory, consensus, ids } = plan;
   const text = options.quorums ?? existing?.quorums;
   if (text === undefined) return {};
   const spec = parseQuorums(text);
-  const asked = formatQuorums(spec);
-  if (existing !== undefined && (existing.quorums ?? "majority") !== asked) {
+  const requested = formatQuorums(spec);
+  if (existing !== undefined && (existing.quorums ?? "majority") !== requested) {
     const held = existing.quorums ?? "majority";
-    throw new CliFailure("conflict", `Cannot start with quorums ${asked}: ${folder} was created with ${held}`, {
-      next: `${hint(`member quorums ${asked}`)} while it runs, or another --dir`,
+    throw new CliFailure("conflict", `Cannot start with quorums ${requested}: ${directory} was created with ${held}`, {
+      next: `${hint(`member quorums ${requested}`)} while it runs, or another --dir`,
     });
   }
   if (spec.type === "majority") return {};
   if (consensus !== "paxos") {
     throw new CliFailure(
       "usage",
-      `Cannot use the quorums ${asked} with ${consensus}: only Paxos supports non-majority quorums`,
+      `Cannot use the quorums ${requested} with ${consensus}: only Paxos supports non-majority quorums`,
       {
         next: "add --consensus paxos",
       },
@@ -117,8 +117,8 @@ function plannedQuorums(
   }
   const verdict = memberQuorums(spec, ids);
   if (verdict.type === "refused")
-    throw new CliFailure("usage", `Cannot use the quorums ${asked}: ${verdict.fault.why}`);
-  return { quorums: asked };
+    throw new CliFailure("usage", `Cannot use the quorums ${requested}: ${verdict.fault.why}`);
+  return { quorums: requested };
 }
 
 function clusterOf(from: { readonly cluster?: string } | undefined): { readonly cluster?: string } {
@@ -137,16 +137,16 @@ export function profileOf(plan: ClusterPlan): Profile {
 }
 
 /** The `--dir` flag for a hint; empty if the command finds the directory by default. */
-export function dirFlag(folder: string): string {
-  return folder === path.join(hintDirectory(), DEFAULT_FOLDER) ? "" : ` --dir ${shellWord(folder)}`;
+export function dirFlag(directory: string): string {
+  return directory === path.join(hintDirectory(), DEFAULT_DIRECTORY) ? "" : ` --dir ${shellWord(directory)}`;
 }
 
 export function endpointOf(node: ProfileNode): string {
   return `http://${HOST}:${node.port}`;
 }
 
-export function folderOf(plan: ClusterPlan, node: ProfileNode): string {
-  return path.join(plan.folder, node.dir);
+export function directoryOf(plan: ClusterPlan, node: ProfileNode): string {
+  return path.join(plan.directory, node.dir);
 }
 
 /** The flags of `althing node` for one node of the plan. */
@@ -158,7 +158,7 @@ export function nodeFlags(plan: ClusterPlan, node: ProfileNode): readonly string
     "--exit-with-parent",
     ...["--id", String(node.id)],
     ...["--name", node.name],
-    ...["--dir", folderOf(plan, node)],
+    ...["--dir", directoryOf(plan, node)],
     ...["--listen", `${HOST}:${node.port}`],
     ...["--peer-listen", `${HOST}:${node.peerPort}`],
     ...["--initial-cluster", cluster],

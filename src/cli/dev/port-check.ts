@@ -9,7 +9,7 @@ import { hasErrno } from "../../host/system-error.ts";
 import { CliFailure } from "../failure.ts";
 
 /** Undefined if a program can listen on the address, else the reason why not. */
-export async function portTrouble(host: string, port: number): Promise<"in-use" | "not-permitted" | undefined> {
+export async function portProblem(host: string, port: number): Promise<"in-use" | "not-permitted" | undefined> {
   const server = createServer();
   try {
     await new Promise<void>((resolve, reject) => {
@@ -81,8 +81,8 @@ export async function freePorts(nodes: number): Promise<number> {
   for (let attempt = 0; attempt < 100; attempt++) {
     const port = 20_000 + 100 * randomInt(120);
     const wanted = Array.from({ length: nodes }, (_, i) => [port + 10 * i, port + 10 * i + 1]).flat();
-    const troubles = await Promise.all(wanted.map((one) => portTrouble("127.0.0.1", one)));
-    if (troubles.every((trouble) => trouble === undefined)) return port;
+    const problems = await Promise.all(wanted.map((one) => portProblem("127.0.0.1", one)));
+    if (problems.every((problem) => problem === undefined)) return port;
   }
   throw new CliFailure("failure", "Cannot find free ports between 20000 and 32000");
 }

@@ -11,14 +11,14 @@ import type { Network } from "../../ports/network.ts";
 import type { DevControl } from "../../protocols/console/dev-control.ts";
 import type { NodeAction } from "./node-events.ts";
 
-export interface SupervisorNews {
+export interface SupervisorUpdate {
   /** The state of each node's process, as the console displays it. */
   readonly states: Readonly<Record<string, string>>;
   /** Whether the receiving node is partitioned from its peers. */
   readonly isCut: boolean;
 }
 
-const schema: v.GenericSchema<unknown, SupervisorNews> = v.object({
+const schema: v.GenericSchema<unknown, SupervisorUpdate> = v.object({
   states: v.record(v.string(), v.string()),
   isCut: v.boolean(),
 });
@@ -27,22 +27,22 @@ const schema: v.GenericSchema<unknown, SupervisorNews> = v.object({
 const LINE_MAX = 4_096;
 
 export class SupervisorLink implements DevControl {
-  readonly #tell: (action: NodeAction, node: number) => void;
-  #states: SupervisorNews["states"] = {};
+  readonly #onRequest: (action: NodeAction, node: number) => void;
+  #states: SupervisorUpdate["states"] = {};
   #network: SeverableNetwork | undefined;
   #unread = "";
 
-  constructor(input: NodeJS.ReadStream, tell: (action: NodeAction, node: number) => void) {
-    this.#tell = tell;
+  constructor(input: NodeJS.ReadStream, onRequest: (action: NodeAction, node: number) => void) {
+    this.#onRequest = onRequest;
     input.setEncoding("utf8").on("data", (text: string) => this.#hear(text));
   }
 
-  get states(): SupervisorNews["states"] {
+  get states(): SupervisorUpdate["states"] {
     return this.#states;
   }
 
   ask(action: NodeAction, node: number): void {
-    this.#tell(action, node);
+    this.#onRequest(action, node);
   }
 
   around(network: Network): Network {
@@ -54,7 +54,7 @@ export class SupervisorLink implements DevControl {
     const lines = (this.#unread + text).split("\n");
     this.#unread = (lines.pop() ?? "").slice(0, LINE_MAX);
     for (const line of lines) {
-      const news = parseNews(line);
+      const news = parseUpdate(line);
       if (news === undefined) continue;
       this.#states = news.states;
       this.#network?.cut(news.isCut);
@@ -63,7 +63,7 @@ export class SupervisorLink implements DevControl {
 }
 
 /** Returns undefined for any other line, because the node may have been started manually. */
-export function parseNews(line: string): SupervisorNews | undefined {
+export function parseUpdate(line: string): SupervisorUpdate | undefined {
   try {
     const parsed = v.safeParse(schema, JSON.parse(line));
     return parsed.success ? parsed.output : undefined;

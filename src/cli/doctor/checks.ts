@@ -6,7 +6,7 @@ import path from "node:path";
 import { defaultLimits, defaultTimings } from "../../config/limits.ts";
 import { sleep } from "../../ports/clock.ts";
 import { clock } from "../clock.ts";
-import { portHolder, portTrouble } from "../dev/port-check.ts";
+import { portHolder, portProblem } from "../dev/port-check.ts";
 import { toFailure } from "../failure.ts";
 import { showBytes, showDuration } from "../parse.ts";
 import type { Finding } from "./finding.ts";
@@ -26,10 +26,10 @@ export function checkNode(): Finding {
 
 /** Loads the storage engine and performs one durable write in a temporary directory. */
 export async function checkEngine(): Promise<Finding> {
-  const folder = await mkdtemp(path.join(os.tmpdir(), "althing-doctor-"));
+  const directory = await mkdtemp(path.join(os.tmpdir(), "althing-doctor-"));
   try {
     const { open: openLmdb } = await import("lmdb");
-    const store = openLmdb({ path: folder });
+    const store = openLmdb({ path: directory });
     await store.put("probe", "value");
     const found: unknown = store.get("probe");
     await store.close();
@@ -45,14 +45,14 @@ export async function checkEngine(): Promise<Finding> {
       `install again without --omit=optional; the binary is the package @lmdb/lmdb-${platform}`,
     );
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 }
 
-export async function checkDiskSpace(folder: string): Promise<Finding> {
+export async function checkDiskSpace(directory: string): Promise<Finding> {
   const name = "disk space";
   try {
-    const stats = await statfs(await nearestExisting(folder));
+    const stats = await statfs(await nearestExisting(directory));
     const free = stats.bavail * stats.bsize;
     const text = `${showBytes(free)} free`;
     if (free < defaultLimits.diskReserveBytes) {
@@ -74,11 +74,11 @@ export async function checkDiskSpace(folder: string): Promise<Finding> {
 const SYNCS = 40;
 
 /** Measures write and fdatasync in the log's directory, because every acknowledged write waits for one. */
-export async function checkSync(folder: string): Promise<Finding> {
+export async function checkSync(directory: string): Promise<Finding> {
   const name = "disk sync";
   let probe: string | undefined;
   try {
-    probe = await mkdtemp(path.join(await nearestExisting(folder), ".althing-doctor-"));
+    probe = await mkdtemp(path.join(await nearestExisting(directory), ".althing-doctor-"));
     const file = await open(path.join(probe, "sync"), "w");
     const times: number[] = [];
     try {
@@ -125,10 +125,10 @@ export async function checkSync(folder: string): Promise<Finding> {
 
 export async function checkPort(port: number): Promise<Finding> {
   for (const wanted of [port, port + 1]) {
-    const trouble = await portTrouble("127.0.0.1", wanted);
-    if (trouble === "not-permitted")
+    const problem = await portProblem("127.0.0.1", wanted);
+    if (problem === "not-permitted")
       return finding("port", "fail", `${wanted} is not permitted`, "choose one above 1023 with --port");
-    if (trouble === "in-use") {
+    if (problem === "in-use") {
       const holder = await portHolder(wanted);
       const who = holder === undefined ? "another program" : `${holder.name} (pid ${holder.pid})`;
       return finding(

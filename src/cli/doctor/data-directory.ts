@@ -18,66 +18,66 @@ import { nearestExisting } from "./nearest-existing.ts";
 
 const NAME = "data directory";
 
-interface NodeFolder {
+interface NodeIdentity {
   readonly nodeId: number;
   readonly cluster: string;
   readonly consensus: string;
 }
 
-const schema: v.GenericSchema<unknown, NodeFolder> = v.object({
+const schema: v.GenericSchema<unknown, NodeIdentity> = v.object({
   nodeId: v.number(),
   cluster: v.string(),
   consensus: v.string(),
 });
 
-/** Fails if the directory cannot be used, or if the nodes' directories have different engines or belong to other nodes. */
-export async function checkDataFolder(folder: string): Promise<Finding> {
+/** Fails if the directory is unusable, or if a node's directory has another engine or belongs to another node. */
+export async function checkDataDirectory(directory: string): Promise<Finding> {
   try {
-    const profile = await readProfile(folder);
-    const nearest = await nearestExisting(folder);
+    const profile = await readProfile(directory);
+    const nearest = await nearestExisting(directory);
     await access(nearest, constants.R_OK | constants.W_OK | constants.X_OK);
-    if (profile !== undefined) return await checkCluster(folder, profile);
-    const node = nearest === path.resolve(folder) ? await readNodeFolder(folder) : undefined;
+    if (profile !== undefined) return await checkCluster(directory, profile);
+    const node = nearest === path.resolve(directory) ? await readIdentity(directory) : undefined;
     if (node !== undefined) {
-      return ok(`${folder} holds node ${node.nodeId} of cluster "${node.cluster}" on ${node.consensus}`);
+      return ok(`${directory} holds node ${node.nodeId} of cluster "${node.cluster}" on ${node.consensus}`);
     }
-    return nearest === path.resolve(folder)
-      ? ok(`${folder} is writable`)
-      : ok(`${folder} does not exist yet and can be created`);
+    return nearest === path.resolve(directory)
+      ? ok(`${directory} is writable`)
+      : ok(`${directory} does not exist yet and can be created`);
   } catch (error) {
     if (hasErrno(error)) {
-      return fail(`${folder} is not writable: ${error.code}`, "choose another with --dir, or change its owner");
+      return fail(`${directory} is not writable: ${error.code}`, "choose another with --dir, or change its owner");
     }
     return fail(toFailure(error).message, "move the directory away, or choose another with --dir");
   }
 }
 
 /** Each node's log must come from the engine with which `dev` would start it. */
-async function checkCluster(folder: string, profile: Profile): Promise<Finding> {
+async function checkCluster(directory: string, profile: Profile): Promise<Finding> {
   const { nodes, consensus } = profile;
   for (const { id, dir } of nodes) {
-    const node = await readNodeFolder(path.resolve(folder, dir));
+    const node = await readIdentity(path.resolve(directory, dir));
     if (node === undefined) continue; // not started yet, or lost: the other nodes will resynchronize it
     const written = node.consensus;
     if (written !== consensus) {
       return fail(
-        `${folder} holds a local cluster on ${consensus}, but the log in ${dir} was written by ${written}`,
+        `${directory} holds a local cluster on ${consensus}, but the log in ${dir} was written by ${written}`,
         `restore the original ${dir}, or move it away: the other nodes will resynchronize it`,
       );
     }
     if (node.nodeId !== id) {
       return fail(
-        `${folder} lists ${dir} as node ${id}, but it holds the data of node ${node.nodeId}`,
+        `${directory} lists ${dir} as node ${id}, but it holds the data of node ${node.nodeId}`,
         `restore the original ${dir}, or move it away: the other nodes will resynchronize it`,
       );
     }
   }
-  return ok(`${folder} holds a local cluster of ${nodes.length} on ${consensus}`);
+  return ok(`${directory} holds a local cluster of ${nodes.length} on ${consensus}`);
 }
 
 /** Undefined if no node has ever run there. Fails with a clear error if the identity exists but cannot be read. */
-async function readNodeFolder(folder: string): Promise<NodeFolder | undefined> {
-  const file = path.join(folder, "identity");
+async function readIdentity(directory: string): Promise<NodeIdentity | undefined> {
+  const file = path.join(directory, "identity");
   let text: string;
   try {
     text = await readFile(file, "utf8");

@@ -6,8 +6,8 @@ import { hasErrno } from "../../host/system-error.ts";
  * The directory itself, or its nearest parent that exists, as an absolute path.
  * Fails with the system's error if there is none.
  */
-export async function nearestExisting(folder: string): Promise<string> {
-  for (let at = path.resolve(folder); ; at = path.dirname(at)) {
+export async function nearestExisting(directory: string): Promise<string> {
+  for (let at = path.resolve(directory); ; at = path.dirname(at)) {
     try {
       await access(at);
       return at;

@@ -20,7 +20,7 @@ export interface FilesConnection {
 }
 
 /** How long a request is retried while the cluster is unavailable, for example during an election. */
-const PATIENCE_MS = 15_000;
+const TIMEOUT_MS = 15_000;
 
 /** Runs one command with a connection, and adds a next step to file errors. */
 export async function withFiles<T extends ExitName | object>(
@@ -33,7 +33,7 @@ export async function withFiles<T extends ExitName | object>(
     urls,
     clock,
     accessKey: accessKeyFor(urls, context.env),
-    retryForMs: options.timeout ?? PATIENCE_MS,
+    retryForMs: options.timeout ?? TIMEOUT_MS,
   });
   try {
     return await work({

@@ -57,7 +57,9 @@ export function defineRecover(program: Command): void {
     .option("--cluster <name>", "the new cluster's name (default: the old one)")
     .option("--cluster-secret-file <file>", "the new cluster's secret (default: a random one)")
     .option("--force", "continue even if some keys were only on lost nodes")
-    .action((folder: string, options: RecoverOptions) =>
-      oneShot(options, async (context) => (await import("../commands/recover.ts")).recover(context, folder, options)),
+    .action((directory: string, options: RecoverOptions) =>
+      oneShot(options, async (context) =>
+        (await import("../commands/recover.ts")).recover(context, directory, options),
+      ),
     );
 }

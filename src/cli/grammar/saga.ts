@@ -45,10 +45,11 @@ export function defineSaga(program: Command): void {
       .argument("<name>", "the name that the saga waits for")
       .option("--by <person>", "the person who decided")
       .option("--note <text>", "a comment on the decision")
-      .action((run: string, asked: string, options: ClientOptions & { readonly by?: string; readonly note?: string }) =>
-        oneShot(options, async (context) =>
-          (await import("../commands/saga.ts")).decide(context, run, asked, isApproved, options),
-        ),
+      .action(
+        (run: string, request: string, options: ClientOptions & { readonly by?: string; readonly note?: string }) =>
+          oneShot(options, async (context) =>
+            (await import("../commands/saga.ts")).decide(context, run, request, isApproved, options),
+          ),
       );
   };
   decision("approve", "approve a request that a run is waiting for", true);

@@ -53,7 +53,7 @@ export function defineUser(program: Command): void {
       .argument("[place]", "BUCKET, BUCKET/PREFIX, or '*' for all buckets", parsePlace)
       .action((name: string, actions: GivenActions, place: Place | undefined, options: ClientOptions) =>
         oneShot(options, async (context) =>
-          (await import("../commands/user.ts")).changeRights(context, change, name, { actions, place }, options),
+          (await import("../commands/user.ts")).changePermissions(context, change, name, { actions, place }, options),
         ),
       );
   };

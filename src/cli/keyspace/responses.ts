@@ -5,18 +5,18 @@
 import * as v from "valibot";
 import type { BytesJson, KeyJson, PartJson } from "../../protocols/api/keys-json.ts";
 
-type Answer<T> = v.GenericSchema<unknown, T>;
+type ResponseSchema<T> = v.GenericSchema<unknown, T>;
 
 const text = v.object({ text: v.string() });
 const base64 = v.object({ base64: v.string() });
 const part = v.custom<PartJson>(() => true); // printed unchanged
-const key: Answer<KeyJson> = v.union([
+const key: ResponseSchema<KeyJson> = v.union([
   text,
   v.object({ tuple: v.array(part) }),
   base64,
   v.object({ stored: v.string() }),
 ]);
-const value: Answer<BytesJson> = v.union([text, base64]);
+const value: ResponseSchema<BytesJson> = v.union([text, base64]);
 const id = v.number();
 
 export interface TabletJson {
@@ -41,7 +41,7 @@ export interface TabletJson {
   } | null;
 }
 
-const tablet: Answer<TabletJson> = v.looseObject({
+const tablet: ResponseSchema<TabletJson> = v.looseObject({
   tablet: id,
   from: v.nullable(key),
   to: v.nullable(key),
@@ -66,10 +66,13 @@ const tablet: Answer<TabletJson> = v.looseObject({
     }),
   ),
 });
-export const tabletsAnswer: Answer<{ readonly tablets: readonly TabletJson[] }> = v.object({
+export const tabletsResponse: ResponseSchema<{ readonly tablets: readonly TabletJson[] }> = v.object({
   tablets: v.array(tablet),
 });
-export const splitAnswer: Answer<{ readonly left: number; readonly right: number }> = v.object({ left: id, right: id });
+export const splitResponse: ResponseSchema<{ readonly left: number; readonly right: number }> = v.object({
+  left: id,
+  right: id,
+});
 
 export interface NodeJson {
   readonly node: number;
@@ -80,7 +83,7 @@ export interface NodeJson {
   readonly tablets: number;
 }
 
-export const nodesAnswer: Answer<{ readonly nodes: readonly NodeJson[] }> = v.object({
+export const nodesResponse: ResponseSchema<{ readonly nodes: readonly NodeJson[] }> = v.object({
   nodes: v.array(
     v.looseObject({
       node: id,
@@ -103,7 +106,7 @@ export interface TransactionJson {
   readonly waitsFor: readonly { readonly transaction: string; readonly key: KeyJson }[];
 }
 
-export const transactionAnswer: Answer<TransactionJson> = v.looseObject({
+export const transactionResponse: ResponseSchema<TransactionJson> = v.looseObject({
   transaction: v.string(),
   began: v.number(),
   gateway: id,
@@ -111,10 +114,10 @@ export const transactionAnswer: Answer<TransactionJson> = v.looseObject({
   keys: v.array(key),
   waitsFor: v.array(v.object({ transaction: v.string(), key })),
 });
-export const transactionsAnswer: Answer<{ readonly transactions: readonly TransactionJson[] }> = v.object({
-  transactions: v.array(transactionAnswer),
+export const transactionsResponse: ResponseSchema<{ readonly transactions: readonly TransactionJson[] }> = v.object({
+  transactions: v.array(transactionResponse),
 });
-export const resolveAnswer: Answer<{ readonly outcome: string }> = v.looseObject({ outcome: v.string() });
+export const resolveResponse: ResponseSchema<{ readonly outcome: string }> = v.looseObject({ outcome: v.string() });
 
 export interface RowJson {
   readonly key: KeyJson;
@@ -128,7 +131,7 @@ export interface ResultJson {
   readonly more?: boolean;
 }
 
-export const resultsAnswer: Answer<{ readonly results: readonly ResultJson[] }> = v.object({
+export const resultsResponse: ResponseSchema<{ readonly results: readonly ResultJson[] }> = v.object({
   results: v.array(
     v.object({
       value: v.exactOptional(v.nullable(value)),
@@ -137,5 +140,5 @@ export const resultsAnswer: Answer<{ readonly results: readonly ResultJson[] }> 
     }),
   ),
 });
-export const beginAnswer: Answer<{ readonly handle: string }> = v.object({ handle: v.string() });
-export const anyAnswer: Answer<Readonly<Record<string, unknown>>> = v.looseObject({});
+export const beginResponse: ResponseSchema<{ readonly handle: string }> = v.object({ handle: v.string() });
+export const anyResponse: ResponseSchema<Readonly<Record<string, unknown>>> = v.looseObject({});

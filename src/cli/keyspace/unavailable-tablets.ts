@@ -4,7 +4,7 @@
 import type { ApiClient } from "../../client/http/api-client.ts";
 import { hintFor } from "../status/advice.ts";
 import type { Advice } from "../../client/health/judge-reports.ts";
-import { tabletsAnswer } from "./responses.ts";
+import { tabletsResponse } from "./responses.ts";
 
 const NAMED = 5;
 
@@ -13,7 +13,7 @@ export async function unavailableTablets(
   client: ApiClient,
   endpoints: string | undefined,
 ): Promise<Advice | undefined> {
-  const { tablets } = await client.get("tablets", tabletsAnswer);
+  const { tablets } = await client.get("tablets", tabletsResponse);
   const silent = tablets.filter(({ leader }) => leader === null).map(({ tablet }) => tablet);
   if (silent.length === 0) return undefined;
   const named = silent.slice(0, NAMED).join(", ") + (silent.length > NAMED ? ", …" : "");

@@ -56,7 +56,7 @@ const SAMPLES = 65_536;
 
 /** Fails with PlacementError for impossible nodes, changes or settings. */
 export function planChange(options: PlanOptions): ChangePlan {
-  const old = makePlacement(options);
+  const old = createPlacement(options);
   const next = old.with(...options.changes);
   const replicas = options.replicas ?? (old instanceof SlotTable ? old.replicas : 1);
   const units = old instanceof SlotTable ? old.slots : SAMPLES;
@@ -81,7 +81,7 @@ export function planChange(options: PlanOptions): ChangePlan {
   };
 }
 
-function makePlacement(options: PlanOptions): Placement {
+function createPlacement(options: PlanOptions): Placement {
   const { algorithm, nodes, changes: _, ...settings } = options;
   const { seed = 0 } = settings;
   switch (algorithm) {

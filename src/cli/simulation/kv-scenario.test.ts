@@ -15,8 +15,8 @@ import type { CommandContext } from "../context.ts";
 import { Output } from "../output.ts";
 import { kvRun, nodeHost } from "./kv-scenario.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "sim-command-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "sim-command-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 const options: SimOptions = { seed: 3, seeds: 1, nodes: 3, seconds: 5, json: true };
 
@@ -101,7 +101,7 @@ describe("althing sim", () => {
   });
 
   it("writes the trace and the diagram, without changing the run", async () => {
-    const files = { trace: join(folder, "run.jsonl"), diagram: join(folder, "run.mmd") };
+    const files = { trace: join(directory, "run.jsonl"), diagram: join(directory, "run.mmd") };
     const plain = await run({});
     const traced = await run(files);
     expect(plain.exit).toBe("success");
@@ -110,15 +110,15 @@ describe("althing sim", () => {
     const types = new Set(lines.map((line) => (JSON.parse(line) as { readonly type: string }).type)); // our own lines
     for (const type of ["message", "call", "answer", "booted", "role"]) expect([...types]).toContain(type);
     expect(readFileSync(files.diagram, "utf8")).toMatch(/^sequenceDiagram\n {2}participant c1\n/);
-    await run({ diagram: join(folder, "run.txt") });
-    expect(readFileSync(join(folder, "run.txt"), "utf8")).toMatch(/ms {2}.*append/);
+    await run({ diagram: join(directory, "run.txt") });
+    expect(readFileSync(join(directory, "run.txt"), "utf8")).toMatch(/ms {2}.*append/);
   });
 
   it("refuses invalid positions, positions for several seeds, and a file that it cannot write", async () => {
     await expect(run({ faults: "x" })).rejects.toThrow(/--faults must be "none" or positions/);
     await expect(run({ faults: "1", seeds: 2 })).rejects.toThrow(/Cannot choose faults for several seeds/);
     await expect(run({ faults: "0,999" })).rejects.toThrow(/contains only 1 of the faults 0,999/);
-    await expect(run({ seconds: 1, trace: join(folder, "no", "where") })).rejects.toThrow(/Cannot write .*where/);
-    expect(existsSync(join(folder, "no"))).toBe(false);
+    await expect(run({ seconds: 1, trace: join(directory, "no", "where") })).rejects.toThrow(/Cannot write .*where/);
+    expect(existsSync(join(directory, "no"))).toBe(false);
   });
 });

@@ -77,8 +77,8 @@ async function perform(kv: KvNode["kv"], input: KvInput, serializable: boolean):
   const key = encode(input.key);
   switch (input.type) {
     case "get": {
-      const answer = await kv.range(RangeRequest.make({ key, serializable }));
-      const [found] = answer.kvs;
+      const response = await kv.range(RangeRequest.make({ key, serializable }));
+      const [found] = response.kvs;
       return {
         type: "get",
         value: found === undefined ? undefined : decode(found.value),
@@ -86,15 +86,15 @@ async function perform(kv: KvNode["kv"], input: KvInput, serializable: boolean):
       };
     }
     case "put": {
-      const answer = await kv.put(PutRequest.make({ key, value: encode(input.value) }));
-      return { type: "put", revision: answer.header?.revision ?? 0 };
+      const response = await kv.put(PutRequest.make({ key, value: encode(input.value) }));
+      return { type: "put", revision: response.header?.revision ?? 0 };
     }
     case "delete": {
-      const answer = await kv.deleteRange(DeleteRangeRequest.make({ key }));
-      return { type: "delete", deleted: answer.deleted > 0, revision: answer.header?.revision ?? 0 };
+      const response = await kv.deleteRange(DeleteRangeRequest.make({ key }));
+      return { type: "delete", deleted: response.deleted > 0, revision: response.header?.revision ?? 0 };
     }
     case "cas": {
-      const answer = await kv.txn(
+      const response = await kv.txn(
         TxnCodec.make({
           compare: [
             {
@@ -108,7 +108,7 @@ async function perform(kv: KvNode["kv"], input: KvInput, serializable: boolean):
           failure: [{ request: { type: "requestRange", value: { key } } }],
         }),
       );
-      return { type: "cas", swapped: answer.succeeded, revision: answer.header?.revision ?? 0 };
+      return { type: "cas", swapped: response.succeeded, revision: response.header?.revision ?? 0 };
     }
   }
 }

@@ -42,35 +42,36 @@ const etcd = spawn(
   ),
   { stdio: ["ignore", "ignore", "inherit"] },
 );
-const say = (event: Readonly<Record<string, unknown>>): void => void process.stdout.write(`${JSON.stringify(event)}\n`);
+const emit = (event: Readonly<Record<string, unknown>>): void =>
+  void process.stdout.write(`${JSON.stringify(event)}\n`);
 
 let ending = false;
 const end = (): void => {
-  if (!ending) say({ event: "draining" });
+  if (!ending) emit({ event: "draining" });
   ending = true;
   etcd.kill("SIGTERM");
 };
 process.on("SIGTERM", end);
 process.stdin.on("end", end).on("error", end).resume();
 etcd.on("exit", (code) => {
-  if (!ending) say({ event: "failed", message: `Cannot continue: etcd exited with code ${code}` });
+  if (!ending) emit({ event: "failed", message: `Cannot continue: etcd exited with code ${code}` });
   process.exit(ending ? 0 : 1);
 });
 
 const client = new GrpcClient([url], { timeoutMs: 500 });
 let ready = false;
-let told = "";
+let reported = "";
 while (!ending) {
   try {
     const status = await client.unary(maintenance.status, {});
     if (!ready) {
       ready = true;
-      say({ event: "ready", id, pid: process.pid, address: values["listen"], peerAddress: values["peer-listen"] });
+      emit({ event: "ready", id, pid: process.pid, address: values["listen"], peerAddress: values["peer-listen"] });
     }
     const leader = status.leader === 0n ? 0 : await leaderNumber(status.leader);
-    if (leader !== undefined && `${leader}@${status.raftTerm}` !== told) {
-      told = `${leader}@${status.raftTerm}`;
-      say({ event: "leader-changed", leader, term: status.raftTerm });
+    if (leader !== undefined && `${leader}@${status.raftTerm}` !== reported) {
+      reported = `${leader}@${status.raftTerm}`;
+      emit({ event: "leader-changed", leader, term: status.raftTerm });
     }
   } catch {
     // not started yet, or shutting down

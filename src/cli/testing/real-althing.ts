@@ -7,10 +7,10 @@ import type { RealServer } from "./real-etcd.ts";
 import { startCli } from "./run-cli.ts";
 
 export async function startAlthing(): Promise<RealServer> {
-  const folder = await mkdtemp(path.join(os.tmpdir(), "althing-real-"));
+  const directory = await mkdtemp(path.join(os.tmpdir(), "althing-real-"));
   const port = await freePorts(1);
   const listen = `127.0.0.1:${port}`;
-  const node = startCli(["node", "--json", "--name", "real", "--dir", folder, "--listen", listen]);
+  const node = startCli(["node", "--json", "--name", "real", "--dir", directory, "--listen", listen]);
   await node.waitFor('"event":"ready"');
   await node.waitFor('"leader":1');
   return {
@@ -19,7 +19,7 @@ export async function startAlthing(): Promise<RealServer> {
     close: async () => {
       node.child.kill("SIGKILL");
       await node.done;
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     },
   };
 }

@@ -20,12 +20,12 @@ export interface RealServer {
 }
 
 export async function startEtcd(): Promise<RealServer> {
-  const folder = await mkdtemp(path.join(os.tmpdir(), "althing-etcd-"));
+  const directory = await mkdtemp(path.join(os.tmpdir(), "althing-etcd-"));
   const port = await freePorts(1);
   const [client, peer] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 1}`];
   const child = spawn(
     "etcd",
-    ["--data-dir", folder, "--name", "real", "--initial-cluster", `real=${peer}`].concat(
+    ["--data-dir", directory, "--name", "real", "--initial-cluster", `real=${peer}`].concat(
       ["--listen-client-urls", client, "--advertise-client-urls", client],
       ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
     ),
@@ -49,7 +49,7 @@ export async function startEtcd(): Promise<RealServer> {
     close: async () => {
       child.kill("SIGKILL");
       await exited;
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     },
   };
 }

@@ -14,12 +14,12 @@ export async function readSecret({ signal }: CommandContext, what: string): Prom
     if (secret !== "") return secret;
     throw new CliFailure("usage", `Cannot read the ${what}: stdin is empty`, { next: "pipe it in, or use a terminal" });
   }
-  const first = await ask(`New ${what}: `, signal);
-  if (first === (await ask("Retype it: ", signal))) return first;
+  const first = await prompt(`New ${what}: `, signal);
+  if (first === (await prompt("Retype it: ", signal))) return first;
   throw new CliFailure("usage", `Cannot set the ${what}: the two entries differ`, { next: "try again" });
 }
 
-async function ask(question: string, signal: AbortSignal): Promise<string> {
+async function prompt(question: string, signal: AbortSignal): Promise<string> {
   const { stdin, stderr } = process;
   signal.throwIfAborted();
   stderr.write(question);

@@ -30,6 +30,6 @@ export interface RightJson extends Place {
   readonly actions: readonly string[];
 }
 
-export function showRight({ actions: allowed, bucket, prefix }: RightJson): string {
+export function showPermission({ actions: allowed, bucket, prefix }: RightJson): string {
   return `${allowed.join(",")} ${bucket}${prefix === "" ? "" : `/${prefix}`}`;
 }

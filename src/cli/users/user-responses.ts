@@ -11,7 +11,7 @@ export interface UserJson {
   readonly accessKeys: readonly { readonly id: string; readonly usable: boolean }[];
 }
 
-export const userAnswer: AnswerSchema<UserJson> = v.looseObject({
+export const userResponse: AnswerSchema<UserJson> = v.looseObject({
   name: v.string(),
   admin: v.boolean(),
   rights: v.array(v.looseObject({ actions: v.array(v.string()), bucket: v.string(), prefix: v.string() })),
@@ -19,14 +19,13 @@ export const userAnswer: AnswerSchema<UserJson> = v.looseObject({
   accessKeys: v.array(v.looseObject({ id: v.string(), usable: v.boolean() })),
 });
 
-export const usersAnswer: AnswerSchema<{ readonly users: readonly UserJson[]; readonly more: boolean }> = v.looseObject(
-  {
-    users: v.array(userAnswer),
+export const usersResponse: AnswerSchema<{ readonly users: readonly UserJson[]; readonly more: boolean }> =
+  v.looseObject({
+    users: v.array(userResponse),
     more: v.boolean(),
-  },
-);
+  });
 
-export const keyAnswer: AnswerSchema<{ readonly id: string; readonly secret: string; readonly user: string }> =
+export const keyResponse: AnswerSchema<{ readonly id: string; readonly secret: string; readonly user: string }> =
   v.looseObject({ id: v.string(), secret: v.string(), user: v.string() });
 
-export const doneAnswer: AnswerSchema<object> = v.looseObject({});
+export const doneResponse: AnswerSchema<object> = v.looseObject({});

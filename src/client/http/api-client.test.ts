@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { type CliFailure, toFailure } from "../../cli/failure.ts";
-import { anyAnswer, splitAnswer } from "../../cli/keyspace/responses.ts";
+import { anyResponse, splitResponse } from "../../cli/keyspace/responses.ts";
 import { ApiClient } from "./api-client.ts";
 
 const DEAD = "http://127.0.0.1:1";
@@ -48,9 +48,9 @@ describe("ApiClient", () => {
   test("explains that the port belongs to another kind of server", async () => {
     const page = await serve((_, response) => response.writeHead(403).end("<html><h1>Forbidden</h1></html>"));
     const other = /^Cannot complete the request to \S+: a proxy or another server responded with HTTP status 403$/;
-    expect((await failureOf(connect([page]).get("tablets", anyAnswer))).message).toMatch(other);
+    expect((await failureOf(connect([page]).get("tablets", anyResponse))).message).toMatch(other);
     const secure = connect([page.replace("http:", "https:")]);
-    expect((await failureOf(secure.get("tablets", anyAnswer))).message).toContain("does not speak TLS");
+    expect((await failureOf(secure.get("tablets", anyResponse))).message).toContain("does not speak TLS");
   });
 
   test("failover/at-most-once: a change whose answer is lost is reported as unknown and not sent again; a read is sent to the next endpoint", async () => {
@@ -62,28 +62,31 @@ describe("ApiClient", () => {
     });
     const good = await serve(answer({ left: 1, right: 2 }));
     const client = connect([breaks, good]);
-    expect(await failureOf(client.post("tablets/1/split", {}, splitAnswer))).toMatchObject({
+    expect(await failureOf(client.post("tablets/1/split", {}, splitResponse))).toMatchObject({
       exit: "failure",
       code: "OUTCOME_UNKNOWN",
       message: expect.stringMatching(/^Cannot complete the request to .* the change may or may not have happened$/),
     });
     expect(asked).toBe(1);
-    expect(await client.get("tablets", splitAnswer)).toEqual({ left: 1, right: 2 });
+    expect(await client.get("tablets", splitResponse)).toEqual({ left: 1, right: 2 });
     expect(asked).toBe(1); // the client avoids the endpoint that failed
-    expect(await connect([breaks, good]).get("tablets", splitAnswer)).toEqual({ left: 1, right: 2 });
+    expect(await connect([breaks, good]).get("tablets", splitResponse)).toEqual({ left: 1, right: 2 });
     expect(asked).toBe(2);
   });
 
   test("api-client/probe-first: an endpoint that accepts calls but never answers is skipped", async () => {
     const mute = await serve(() => undefined);
     const good = await serve(answer({ left: 1, right: 2 }));
-    expect(await connect([mute, good], 1_500).post("tablets/1/split", {}, splitAnswer)).toEqual({ left: 1, right: 2 });
+    expect(await connect([mute, good], 1_500).post("tablets/1/split", {}, splitResponse)).toEqual({
+      left: 1,
+      right: 2,
+    });
   });
 
   test("failover/at-most-once: a call marked as repeatable is sent to the next endpoint too", async () => {
     const breaks = await serve((request) => request.socket.destroy());
     const good = await serve(answer({}));
-    expect(await connect([breaks, good]).post("x", {}, anyAnswer, { repeatable: true })).toEqual({});
+    expect(await connect([breaks, good]).post("x", {}, anyResponse, { repeatable: true })).toEqual({});
   });
 
   test("api-client/one-deadline: endpoints without a leader are called until the deadline, then their own error is reported", async () => {
@@ -94,7 +97,7 @@ describe("ApiClient", () => {
       answer({ error }, 503)(request, response);
     });
     const start = performance.now();
-    const failure = await failureOf(connect([leaderless, DEAD], 2_000).post("x", {}, anyAnswer));
+    const failure = await failureOf(connect([leaderless, DEAD], 2_000).post("x", {}, anyResponse));
     expect(failure).toMatchObject({ exit: "unhealthy", message: "Cannot read: no leader answers" });
     expect(asked).toBeGreaterThan(1);
     expect(performance.now() - start).toBeLessThan(30_000);
@@ -107,7 +110,7 @@ describe("ApiClient", () => {
       asked++;
       setTimeout(() => answer({ error }, 503)(request, response), 1_000);
     });
-    const failure = await failureOf(connect([slow], 2_000).post("x", {}, anyAnswer));
+    const failure = await failureOf(connect([slow], 2_000).post("x", {}, anyResponse));
     expect({ exit: failure.exit, asked }).toEqual({ exit: "unhealthy", asked: 1 });
   });
 
@@ -122,27 +125,27 @@ describe("ApiClient", () => {
       asked.lost++;
       answer({ error: { ...refusal, missing: [2] } }, 503)(request, response);
     });
-    expect((await failureOf(connect([lost], 60_000).post("x", {}, anyAnswer))).message).toBe(refusal.message);
+    expect((await failureOf(connect([lost], 60_000).post("x", {}, anyResponse))).message).toBe(refusal.message);
     expect(asked.lost).toBe(1);
     const electing = await serve((request, response) => {
       const isOver = ++asked.electing > 3;
       answer(isOver ? {} : { error: refusal }, isOver ? 200 : 503)(request, response);
     });
-    expect(await connect([lost, electing], 60_000).post("x", {}, anyAnswer)).toEqual({});
+    expect(await connect([lost, electing], 60_000).post("x", {}, anyResponse)).toEqual({});
   });
 
   test("api-client/one-deadline: a call without an answer ends at the deadline, and a change may still happen", async () => {
     const mute = await serve(() => undefined);
-    expect(await failureOf(connect([mute], 200).post("x", {}, anyAnswer))).toMatchObject({
+    expect(await failureOf(connect([mute], 200).post("x", {}, anyResponse))).toMatchObject({
       exit: "timeout",
       code: "TIMEOUT",
       message: expect.stringContaining("the change may still happen"),
     });
-    expect((await failureOf(connect([mute], 200).get("x", anyAnswer))).message).not.toContain("may still happen");
+    expect((await failureOf(connect([mute], 200).get("x", anyResponse))).message).not.toContain("may still happen");
   });
 
   test("names all endpoints if none can be reached", async () => {
-    expect(await failureOf(connect([DEAD, "http://127.0.0.1:2"]).get("x", anyAnswer))).toMatchObject({
+    expect(await failureOf(connect([DEAD, "http://127.0.0.1:2"]).get("x", anyResponse))).toMatchObject({
       exit: "unreachable",
       message: `Cannot reach any of ${DEAD}, http://127.0.0.1:2: connection refused`,
     });
@@ -150,26 +153,26 @@ describe("ApiClient", () => {
 
   test("refuses answers that it does not understand", async () => {
     const odd = connect([await serve(answer({ left: "1" }))]);
-    expect((await failureOf(odd.get("x", splitAnswer))).message).toMatch(/^Cannot read the response of .*left/);
+    expect((await failureOf(odd.get("x", splitResponse))).message).toMatch(/^Cannot read the response of .*left/);
     const page = connect([await serve((_, response) => response.writeHead(502).end("<h1>Bad gateway</h1>"))], 1_000);
-    expect((await failureOf(page.get("x", anyAnswer))).message).toContain("HTTP status 502");
+    expect((await failureOf(page.get("x", anyResponse))).message).toContain("HTTP status 502");
     const newer = connect([await serve(answer({ error: { code: "OF_TOMORROW", message: "Cannot do it" } }, 400))]);
-    expect(await failureOf(newer.get("x", anyAnswer))).toMatchObject({ exit: "failure", code: "OF_TOMORROW" });
+    expect(await failureOf(newer.get("x", anyResponse))).toMatchObject({ exit: "failure", code: "OF_TOMORROW" });
   });
 
   test("a read skips an endpoint without a keyspace, and does not wait for it", async () => {
     let requests = 0;
     const acceptor = await serve((_, response) => response.writeHead(404).end(String(++requests)));
-    expect(await connect([acceptor, await serve(answer({}))]).get("x", anyAnswer)).toEqual({});
+    expect(await connect([acceptor, await serve(answer({}))]).get("x", anyResponse)).toEqual({});
     requests = 0;
-    expect((await failureOf(connect([acceptor]).get("x", anyAnswer))).message).toContain("it has no keyspace");
+    expect((await failureOf(connect([acceptor]).get("x", anyResponse))).message).toContain("it has no keyspace");
     expect(requests).toBe(1);
   });
 
   test("here() stays with the endpoint that answered", async () => {
     const good = await serve(answer({}));
     const client = connect([DEAD, good]);
-    await client.get("x", anyAnswer);
+    await client.get("x", anyResponse);
     expect(client.here().endpoints).toEqual([good]);
   });
 });
