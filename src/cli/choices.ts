@@ -1,6 +1,6 @@
 /** Flag values that the grammar and the commands share. Every `--help` loads this module, so it must stay small. */
 
-/** How values are entered and printed. `text`: JSON strings without their quotes. `json`: any JSON. `bytes`: unchanged. */
+/** The value formats. `text`: JSON strings without their quotes. `json`: any JSON. `bytes`: unchanged. */
 export const valueForms = ["text", "json", "bytes"] as const;
 export type ValueForm = (typeof valueForms)[number];
 

@@ -68,7 +68,7 @@ export class StagingDirectory {
   }
 
   /**
-   * For a restore of a single node: renames its directory to the destination, which must be missing or empty, and deletes the
+   * For a single node: renames its directory to the destination, which must be missing or empty, and deletes the
    * staging directory.
    */
   async finishNode(name: string): Promise<void> {
