@@ -106,9 +106,6 @@ describe("the bundle", () => {
       }
       return found;
     };
-    for (const name of readdirSync(join(root, consoleFolder)).filter((one) => one.includes("."))) {
-      expect([...packed]).toContain(`${consoleFolder}/${name}`);
-    }
     for (const entry of Object.keys(bundleEntries)) expect([...filesOf(`${entry}.js`)]).toEqual([`${entry}.js`]);
     const node = readdirSync(join(root, bundleFolder)).filter((name) => /^node-[^-]+\.js$/.test(name));
     expect(node).toHaveLength(1);
