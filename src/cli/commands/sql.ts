@@ -1,4 +1,4 @@
-/** `althing sql`: statements from the command line, from files, from a pipe, or typed one after the other. */
+/** `althing sql`: runs statements from arguments, files or a pipe, or in an interactive shell. */
 import { readFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
@@ -25,7 +25,7 @@ export interface SqlOptions extends ClientOptions {
   readonly csv?: boolean;
 }
 
-/** Loading SQL is part of a node's first answer. */
+/** Includes the time in which a node loads its SQL layer for the first connection. */
 const CONNECT_MS = 30_000;
 
 export async function sql(context: CommandContext, options: SqlOptions): Promise<ExitName> {
@@ -79,7 +79,7 @@ async function connectTo({ env, output }: CommandContext, options: SqlOptions): 
 function passwordFor(user: string, env: CommandContext["env"]): string {
   const given = env["PGPASSWORD"];
   if (given !== undefined) return given;
-  throw new CliFailure("permission", `Cannot log in as ${user}: the user has a password`, {
+  throw new CliFailure("permission", `Cannot log in as ${user}: a password is required`, {
     next: "set PGPASSWORD for this command",
   });
 }
@@ -109,7 +109,7 @@ class SqlShell {
   readonly #output: Output;
   readonly #isCsv: boolean;
   isTimed = false;
-  /** Each value on a line of its own, and not cut. */
+  /** Prints each value on its own line, without truncation. */
   isExpanded = false;
 
   constructor(client: PgSession, output: Output, isCsv: boolean) {
@@ -156,7 +156,7 @@ class SqlShell {
     output.note(`${rows.length} ${rows.length === 1 ? "row" : "rows"}`);
   }
 
-  /** Numbers are never cut, and no column is left out: rows that do not fit then are shown expanded. */
+  /** Never truncates numbers or omits columns. Rows that still do not fit are shown expanded. */
   #table({ columns, rows }: Pick<SqlResponse, "columns" | "rows">): void {
     const output = this.#output;
     const heads = columns.map(({ name, oid }): Column => {
@@ -176,7 +176,7 @@ class SqlShell {
   }
 }
 
-/** Numbers that JSON has exactly are numbers; `bigint` and `numeric` stay texts. */
+/** Converts the numbers that JSON represents exactly; `bigint` and `numeric` remain strings. */
 function jsonOf(value: string | null, oid = 0): unknown {
   if (value === null) return null;
   if ([21, 23, 26, 700, 701].includes(oid)) return Number.isFinite(Number(value)) ? Number(value) : value;
@@ -189,9 +189,9 @@ const csvField = (value: string | null): string => {
   return value === "" || /[",\n\r]/.test(value) ? `"${value.replaceAll('"', '""')}"` : value;
 };
 
-// Typing
+// Interactive shell
 
-/** What begins with a backslash, as in psql. */
+/** The queries behind the backslash commands, as in psql. */
 const described: Readonly<Record<string, string>> = {
   "\\d":
     "SELECT table_schema AS schema, table_name AS name, table_type AS type FROM information_schema.tables WHERE table_schema NOT IN ('pg_catalog', 'information_schema') ORDER BY 1, 2",
@@ -200,7 +200,7 @@ const described: Readonly<Record<string, string>> = {
     "SELECT nspname AS schema FROM pg_catalog.pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' ORDER BY 1",
 };
 
-/** For `\d NAME`. The name is read as in a statement, so a wrong one is an error. */
+/** The query for `\d NAME`. The name is parsed as in a statement, so an unknown one is an error. */
 const columnsQuery = (name: string): string =>
   `SELECT attname AS column, format_type(atttypid, atttypmod) AS type, CASE WHEN attnotnull THEN 'NO' ELSE 'YES' END AS nullable, pg_get_expr(adbin, adrelid) AS default
   FROM pg_catalog.pg_attribute LEFT JOIN pg_catalog.pg_attrdef ON adrelid = attrelid AND adnum = attnum
@@ -216,7 +216,7 @@ const HELP = `Statements end with a semicolon.
 async function typed(shell: SqlShell, client: PgSession, { output, signal }: CommandContext): Promise<void> {
   const lines = await TypedLines.open(join(homedir(), ".althing_sql_history"), () => client.cancel(), signal);
   output.note("\\? for help, \\q to quit");
-  /** The beginning of a statement, and all that was typed since the last whole one. */
+  /** The incomplete statement, and all input since the last complete one. */
   let [pending, entry] = ["", ""];
   try {
     for (;;) {
