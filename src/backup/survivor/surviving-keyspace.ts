@@ -169,9 +169,7 @@ export class SurvivingKeyspace {
   }
 }
 
-/**
- * Y1. A deletion wins over a version with the same timestamp, because it represents the state at a tablet's horizon.
- */
+/** Y1. A deletion wins a tie, because it represents the state of the key at a tablet's horizon. */
 function newer(a: Version | undefined, b: Version): Version {
   if (a === undefined || b.timestamp > a.timestamp) return b;
   return b.timestamp === a.timestamp && b.value === undefined ? b : a;
