@@ -114,7 +114,7 @@ const probes: Probes = {
     node.db.transaction(probe),
   ),
   ...probesOf(
-    "Files.",
+    "EmbeddedNode.files.",
     {
       "buckets health": [unknown],
       "blockLocations bytes createBucket emptyTrash exists folderQuotas json list quota remove": ["a/b", unknown],
