@@ -80,6 +80,7 @@ export class PgSession {
       const session = new PgSession(url, client as Driver);
       try {
         await client.connect();
+        session.#client.unref(); // see `query`
         return session;
       } catch (error) {
         client.connection.stream.destroy();
