@@ -34,6 +34,7 @@ export interface NodeReport {
   readonly connected: readonly number[];
   readonly keys: number;
   readonly rowBytes: number;
+  readonly fileBytes: number;
   readonly memoryBytes: number;
   readonly cpu: number;
   readonly upMs: number;

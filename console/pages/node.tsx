@@ -31,7 +31,8 @@ export function NodePage(): JSX.Element {
           stats={[
             ["CPU", formatPercent(report.cpu)],
             ["Memory", formatBytes(report.memoryBytes)],
-            ["Data size", formatBytes(report.rowBytes)],
+            ["Row data", formatBytes(report.rowBytes)],
+            ["File data", formatBytes(report.fileBytes)],
             ["Disk free", report.diskFreeBytes === undefined ? "–" : formatBytes(report.diskFreeBytes)],
             ["Uptime", formatDuration(report.upMs)],
             ["Version", report.version],

@@ -124,7 +124,7 @@ function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
       <td class="number">
         {live(({ diskFreeBytes }) => (diskFreeBytes === undefined ? "?" : formatBytes(diskFreeBytes)))}
       </td>
-      <td class="number">{live(({ rowBytes }) => formatBytes(rowBytes))}</td>
+      <td class="number">{live(({ rowBytes, fileBytes }) => formatBytes(rowBytes + fileBytes))}</td>
       <td class="number">{live(({ status }) => formatCount(Math.max(0, committed - status.raftAppliedIndex)))}</td>
       <td class="number">{live(({ upMs }) => formatDuration(upMs))}</td>
       {view.latest?.dev !== null && <NodeButtons id={id} name={member.name} state={view.latest?.dev[id] ?? ""} />}
