@@ -1,5 +1,6 @@
-/** The page of one node: its status, resources, request metrics and events. */
+/** The page of one node: its status, resources, request metrics, background tasks and events. */
 import type { JSX } from "preact";
+import { BackgroundTasks } from "../components/background-tasks.tsx";
 import { Alert, State, Stats } from "../components/basics.tsx";
 import { EventList } from "../components/event-list.tsx";
 import { RequestCharts } from "../components/request-charts.tsx";
@@ -16,6 +17,7 @@ export function NodePage(): JSX.Element {
   if (view.latest === undefined) return <p class="quiet">Connecting…</p>;
   if (node === undefined) return <Alert>Node “{rest}” not found.</Alert>;
   const { id, member, origin, report, isUp } = node;
+  const url = `${origin}${location.pathname}${hrefOf("nodes", rest)}`;
   const [tone, status] = statusOf(node, view);
   return (
     <>
@@ -40,9 +42,21 @@ export function NodePage(): JSX.Element {
         />
       )}
       <p class="quiet">
-        Node ID {id} · <a href={`${origin}${location.pathname}${hrefOf("nodes", rest)}`}>{origin}</a>
+        Node ID {id} · <a href={url}>{origin}</a>
       </p>
       <RequestCharts view={view} nodes={[node]} />
+      {isUp && !member.isAcceptor && (
+        <section aria-label="Background tasks">
+          <h2>Background tasks</h2>
+          {id === view.here ? (
+            <BackgroundTasks />
+          ) : (
+            <p class="empty">
+              <a href={url}>Open this page on {member.name}</a> to see its tasks.
+            </p>
+          )}
+        </section>
+      )}
       <EventList nodes={view.nodes} events={view.events.filter((event) => event.node === id)} />
     </>
   );

@@ -111,6 +111,11 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("link", { name: "node-2" }).click();
       await page.getByRole("heading", { name: "Nodes / node-2" }).waitFor();
       await page.getByText("node-2 started").waitFor();
+      const { tasks } = (await (await fetch(`http://${hosts()[1]}/_althing/v1/tasks`)).json()) as {
+        readonly tasks: readonly { readonly name: string }[];
+      };
+      expect(tasks.length).toBeGreaterThan(0);
+      for (const { name } of tasks) await page.getByRole("rowheader", { name, exact: true }).waitFor();
       await page.getByRole("link", { name: "Laboratory" }).click(); // the policy of the port lets it run
       await page.getByRole("link", { name: "Althing laboratory" }).waitFor();
     });
