@@ -24,7 +24,6 @@ const makes: readonly { readonly make: string; readonly open: () => Promise<Real
 describe.each(makes)("against $make", ({ make, open }) => {
   /** Tests of features that only etcd has. They are not registered for Althing. */
   const onEtcd = make === "etcd" ? test : undefined;
-  const onAlthing = make === "althing" ? test : undefined;
   let server: RealServer;
   const env = (): Record<string, string> => ({ ALTHING_ENDPOINTS: server.endpoint });
   const run = (...args: readonly string[]): Promise<CliResult> => runCli(args, { env: env() });
@@ -211,18 +210,6 @@ describe.each(makes)("against $make", ({ make, open }) => {
     });
   });
 
-  onAlthing?.("status counts keys, SQL rows and files in the data size", async () => {
-    const sizes = async (): Promise<Readonly<Record<string, number>>> =>
-      ((await json("status"))["members"] as readonly { size: Record<string, number> }[])[0]?.size ?? {}; // as documented
-    await run("fs", "mkdir", "sized");
-    await runCli(["fs", "put", "-", "sized/file"], { env: env(), input: "x".repeat(300_000) });
-    await run("sql", "-c", "create table sized as select i, repeat('x', 100) as s from generate_series(1, 3000) i");
-    await expect.poll(async () => (await sizes())["keyspaceBytes"], { timeout: 30_000 }).toBeGreaterThan(300_000);
-    const { totalBytes, kvBytes = 0, keyspaceBytes = 0, fileBytes = 0 } = await sizes();
-    expect(fileBytes).toBeGreaterThanOrEqual(300_000);
-    expect(totalBytes).toBe(kvBytes + keyspaceBytes + fileBytes);
-  });
-
   test("exit 3: status and writes after a member was added that does not run; it names the next step", async () => {
     const added = await run("member", "add", "second", "--peer", "127.0.0.1:1", "--learner");
     expect(added.code).toBe(0);
@@ -311,4 +298,27 @@ describe.each(makes)("against $make", ({ make, open }) => {
     const manifest: unknown = JSON.parse(await readFile(new URL("../../../package.json", import.meta.url), "utf8"));
     expect(await run("--version")).toMatchObject({ code: 0, stdout: `${(manifest as { version: string }).version}\n` });
   });
+});
+
+// On its own node, because tablets and files would prevent the member changes above.
+test("status counts keys, SQL rows and files in the data size", async () => {
+  const node = await startAlthing();
+  const run = (args: readonly string[], input = ""): Promise<CliResult> =>
+    runCli([...args, "--endpoints", node.endpoint], { input });
+  const sizes = async (): Promise<Readonly<Record<string, number>>> => {
+    const [report] = jsonLines((await run(["status", "--json"])).stdout);
+    const members = report?.["members"] as readonly { readonly size: Record<string, number> }[]; // as documented
+    return members[0]?.size ?? {};
+  };
+  try {
+    await run(["fs", "mkdir", "sized"]);
+    await run(["fs", "put", "-", "sized/file"], "x".repeat(300_000));
+    await run(["sql", "-c", "create table sized as select i, repeat('x', 100) as s from generate_series(1, 3000) i"]);
+    await expect.poll(async () => (await sizes())["keyspaceBytes"], { timeout: 30_000 }).toBeGreaterThan(300_000);
+    const { totalBytes, kvBytes = 0, keyspaceBytes = 0, fileBytes = 0 } = await sizes();
+    expect(fileBytes).toBeGreaterThanOrEqual(300_000);
+    expect(totalBytes).toBe(kvBytes + keyspaceBytes + fileBytes);
+  } finally {
+    await node.close();
+  }
 });
